@@ -17,6 +17,11 @@ use crate::archive::member::{Member, Task};
 use crate::archive::point::Point;
 use crate::error::{Error, Result};
 
+/// The way on if all replicas of a group have stopped before its replacement was archived.
+const BEHIND_A_GAP: &str = "Restore each with --group to the last time before its gap, which \
+    `raftctl history` shows, and repeat the undo. Writes in the gap are lost. To undo only the \
+    others, use --force, or History::force";
+
 /// Whether a restore goes on without its caller. The first of the two to ask decides that.
 #[derive(Clone, Default)]
 pub(super) struct Handover(Arc<OnceLock<bool>>);
@@ -224,8 +229,7 @@ impl History {
         lost.retain(|name| done.binary_search(name).is_ok() && !kept.contains(name));
         if let Some(name) = lost.first().filter(|_| !reading.options.is_forced) {
             return Err(Error::Invalid(format!(
-                "the archive lacks the former states of {} groups, such as {name:?}. To undo the \
-                 others, use --force, or History::force",
+                "the archive lacks the former states of {} groups, such as {name:?}. {BEHIND_A_GAP}",
                 lost.len()
             )));
         }

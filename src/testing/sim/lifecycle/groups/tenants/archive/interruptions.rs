@@ -1,12 +1,12 @@
 //! Interrupts a restore of all groups at one of its steps: A11 and A12.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use tokio::time::sleep;
 
 use super::super::account::OLD_NAMES;
-use super::Run;
-use crate::archive::{History, Point};
+use super::{Run, now};
+use crate::archive::{History, Point, RangeEnd};
 use crate::status::alarm::Kind;
 use crate::transport::memory::Faults;
 
@@ -28,12 +28,13 @@ impl Run {
         // The agreed time of the next writes must be later.
         sleep(Duration::from_secs(1)).await;
         let marks = Marks { before, after: self.write_to_all("A11").await };
+        let began = now();
         let has_killed = self.interrupt(point).await;
         let mut expected = None;
         if self.stays_unfinished(has_killed).await {
             self.tenants.world.note("unfinished restores", 0);
             let written = self.write_to_all("A12").await;
-            expected = self.resume_or_undo().await;
+            expected = self.resume_or_undo(began).await;
             if expected == Some(OLD_NAMES.len()) {
                 self.check_replaced_once(&marks, &written).await;
             }
@@ -96,7 +97,7 @@ impl Run {
     }
 
     /// Returns how many groups must be set back then. None if the restore has ended by itself.
-    async fn resume_or_undo(&mut self) -> Option<usize> {
+    async fn resume_or_undo(&mut self, began: SystemTime) -> Option<usize> {
         let resumes = self.tenants.world.rng.one_in(2);
         self.tenants.world.note(if resumes { "resumed restores" } else { "undone restores" }, 0);
         let end = |history: History| async move {
@@ -108,7 +109,27 @@ impl Run {
                 false => history.undo().await.map(|_| Some(0)),
             }
         };
+        match end(self.whole_history()).await {
+            Ok(count) => return count,
+            Err(_) if !resumes => self.restore_before_gaps(began).await,
+            Err(_) => {}
+        }
         self.insist("A12", |run| Some(end(run.whole_history()))).await
+    }
+
+    /// Follows the advice of an undo for the groups whose only replica was killed in the restore.
+    async fn restore_before_gaps(&mut self, began: SystemTime) {
+        self.flush("A12").await;
+        for name in OLD_NAMES {
+            let list = |history: History| async move { history.ranges().await };
+            let ranges = self.insist("A12", |run| run.history(name).map(list)).await;
+            let first = ranges.iter().find(|range| range.to >= began);
+            let Some(range) = first.filter(|range| range.end == RangeEnd::Gap) else { continue };
+            let point = Point::Time(range.to);
+            let restore = |history: History| async move { history.restore(point).await };
+            self.insist("A12", |run| run.history(name).map(restore)).await;
+            self.tenants.world.note("undone behind a gap", 0);
+        }
     }
 
     /// A group that was set back before it had the `written` rows keeps them in a resume.
