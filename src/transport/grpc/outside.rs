@@ -214,7 +214,11 @@ async fn converse(
 }
 
 /// Runs a connection, and renews its ration each time that its task has had to wait for a turn.
-async fn in_turns<F: Future>(mut serving: Pin<&mut F>, read: &AtomicUsize) -> F::Output {
+/// With a type parameter, the compiler cannot prove that the task is `Send`.
+async fn in_turns(
+    mut serving: Pin<&mut (dyn Future<Output = hyper::Result<()>> + Send)>,
+    read: &AtomicUsize,
+) -> hyper::Result<()> {
     poll_fn(|cx| {
         read.store(0, Ordering::Relaxed);
         serving.as_mut().poll(cx)
