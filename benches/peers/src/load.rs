@@ -3,6 +3,7 @@
 //! The open loop omits no wait. Its calls are due at times that do not depend on the answers, each
 //! latency counts from that time, and every call that was due in the window is awaited.
 
+use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -147,7 +148,7 @@ impl<P: Peer> Client<P> {
     /// Starts each call when it is due, and returns their tasks. It blocks its thread, because
     /// tokio's timer would add a millisecond to each latency.
     fn open_loop(self: Arc<Self>) -> Vec<JoinHandle<()>> {
-        let mut random = Random::new(1);
+        let mut random = Random::new(RandomState::new().hash_one(0u8));
         let mut calls = Vec::new();
         let mut due = self.window.start - self.load.warmup;
         while due < self.window.end {

@@ -210,7 +210,7 @@ pub async fn run(setup: Setup) -> Result<()> {
             serve(raftline::client::start(&setup)?).await
         }
         Variant::RaftlineTyped | Variant::RaftlineFollower | Variant::RaftlineClient => {
-            serve(raftline::typed::start::<serde_bytes::ByteBuf>(&setup)?).await
+            serve(raftline::typed::start::<String>(&setup)?).await
         }
         Variant::RaftlineVec => serve(raftline::typed::start::<Vec<u8>>(&setup)?).await,
         Variant::RaftlineSqlite if setup.id == OUTSIDE => {

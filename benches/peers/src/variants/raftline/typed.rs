@@ -27,9 +27,9 @@ impl Value for Vec<u8> {
     }
 }
 
-impl Value for serde_bytes::ByteBuf {
+impl Value for String {
     fn of(bytes: &[u8]) -> Self {
-        Self::from(bytes)
+        str::from_utf8(bytes).expect("invariant: `kv::put` writes ASCII").to_owned()
     }
 }
 
