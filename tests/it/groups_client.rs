@@ -217,7 +217,7 @@ async fn r39_neither_a_handle_nor_a_repeated_deletion_reaches_a_later_group() {
     connect(&nodes[0].addr).await.delete_group(repeated).await.unwrap();
     assert_eq!(new.propose(3).await.unwrap(), 1);
     while new.propose_indexed(4).await.unwrap().1 <= cursor.index() {}
-    let next = within_limit(futures::StreamExt::next(&mut new.changes(cursor))).await;
+    let next = within_limit(new.changes(cursor).next()).await;
     assert!(matches!(next, Some(Err(raftline::ChangesError::Missed(_)))));
 }
 
@@ -421,6 +421,25 @@ async fn the_program_keeps_a_client_from_the_groups_of_others() {
         assert_eq!(raw.delete_group(request).await.is_err(), name == "other");
     }
     assert_eq!(nodes[0].lists.list().await.unwrap(), ["other", "own"]);
+}
+
+#[tokio::test]
+async fn r50_only_the_node_of_a_recent_lookup_repeats_it() {
+    let nodes = Setup::of(1, 1).start().await;
+    nodes[0].lists.open("a").await.unwrap();
+    let mut raw = connect(&nodes[0].addr).await;
+    let mut open = wire::FindGroupRequest { kind: "list".into(), ..Default::default() };
+    open.find = Some(wire::find_group_request::Find::Open("a".to_owned()));
+    open.unconfirmed = true;
+    let group = raw.find_group(open.clone()).await.unwrap().into_inner();
+    for (lookup, age_ms, refusal) in [
+        (group.lookup, 0, None),
+        (group.lookup, u64::MAX, Some(failure::Kind::NoSuchGroup)),
+        (Some(wire::Lookup::default()), 0, Some(failure::Kind::NotReady)),
+    ] {
+        open.gone = Some(wire::Gone { id: group.id, lookup, age_ms });
+        assert_eq!(raw.find_group(open.clone()).await.err().as_ref().map(kind), refusal);
+    }
 }
 
 #[tokio::test]

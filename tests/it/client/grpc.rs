@@ -215,6 +215,24 @@ async fn r39_each_query_of_a_batch_has_its_own_outcome_and_a_large_one_comes_in_
 }
 
 #[tokio::test]
+async fn r68_the_commands_after_a_refused_link_of_a_chain_are_applied_once_and_in_order() {
+    static SEEN: Mutex<Vec<u64>> = Mutex::new(Vec::new());
+    let options = ServeOptions::default().authorize_commands(|_, number: &mut u64| {
+        SEEN.lock().unwrap().push(*number);
+        if *number == 2 { Err("no".to_owned()) } else { Ok(()) }
+    });
+    let node = Node::alone(volatile(), options).await;
+    node.running.until(|status| status.protocol >= 5).await;
+    let client = client_of(&node.addr);
+    client.propose(0).await.unwrap();
+    let replies = client.propose_many([1, 2, 3, 4]).await;
+    assert!(matches!(replies[..], [Ok(2), Err(Error::PermissionDenied(_)), Ok(3), Ok(4)]));
+    assert_eq!(node.list().await, [0, 1, 3, 4]);
+    let attempts = SEEN.lock().unwrap().iter().filter(|number| **number == 3).count();
+    assert!(attempts > 1, "the replica has refused the rest of the first chain");
+}
+
+#[tokio::test]
 async fn r66_the_program_sees_the_caller_with_each_command_query_and_change() {
     fn user(call: &raftline::ClientCall) -> u64 {
         call.metadata.get("user").unwrap().to_str().unwrap().parse().unwrap()

@@ -69,8 +69,6 @@ pub(super) struct Peer {
     /// The number of the sweep after which it has last taken a full part of a large response.
     read_at: AtomicU64,
     pub(super) rounds: order::Rounds,
-    /// Held by a chain until its commands have begun, so that the next part of it follows them.
-    pub(super) chains: tokio::sync::Mutex<()>,
     queries: Arc<Semaphore>,
     pub(super) health_streams: Arc<Semaphore>,
     /// Each of its watchers holds a clone.
@@ -89,7 +87,6 @@ impl Peer {
             response_bytes,
             read_at: AtomicU64::new(0),
             rounds: order::Rounds::default(),
-            chains: tokio::sync::Mutex::default(),
             queries,
             health_streams: Semaphore::new(MAX_HEALTH_STREAMS).into(),
             watchers,

@@ -40,7 +40,7 @@ type Admitted<R> = (R, Result<Call>);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Order {
     Any,
-    /// That of their arrival. The replicas enforce it; keeping it here only saves retries.
+    /// That of their positions. The replicas enforce it; keeping it here only saves retries.
     Chain,
 }
 
@@ -175,11 +175,6 @@ impl Batch<wire::Outcome> {
         mut commands: Vec<Admitted<wire::ProposeRequest>>,
         order: Order,
     ) -> Vec<Call> {
-        let peer = &self.call.peer;
-        let chain = match order {
-            Order::Any => None,
-            Order::Chain => Some(peer.chains.lock().await),
-        };
         // The program may take a different time for each command.
         if order == Order::Chain {
             let checks: Vec<_> =
@@ -191,8 +186,7 @@ impl Batch<wire::Outcome> {
             .zip(commands)
             .map(|(position, command)| Box::pin(self.propose_one(position, command, order)))
             .collect();
-        let mut running = peer.rounds.begin(calls).await;
-        drop(chain);
+        let mut running = self.call.peer.rounds.begin(calls).await;
         let mut in_doubt = Vec::new();
         while let Some(ended) = running.next_outcomes().await {
             let mut outcomes = Vec::with_capacity(ended.len());
