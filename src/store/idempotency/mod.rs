@@ -26,7 +26,7 @@ use async_trait::async_trait;
 use super::demands::Demands;
 use super::digest::{DigestView, Internals, ReplyDigests};
 use super::feed::Feed;
-use super::skipping::{self, EarlyReplies, SkippedKey, SkippedKeys};
+use super::skipping::{self, EarlyReplies, Handling, SkippedKey, SkippedKeys};
 use super::stream::{Capture, Snapshot};
 use super::wake::Journal;
 use super::{Command, SnapshotCheck, Store, panic_text};
@@ -222,7 +222,8 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
         let mut new_in_batch = NewKeys::default();
         for (position, command) in batch.iter().enumerate() {
             self.cache.expire(command);
-            let source = match command.key {
+            // The key of a refused command stays unused (R58), which also ends its chain (R65).
+            let source = match command.key.filter(|_| command.handling != Handling::Refused) {
                 Some(key) => self.cache.classify(command, key, &new_in_batch),
                 None => Source::Store(None),
             };

@@ -347,3 +347,42 @@ fn r65_only_the_first_command_of_a_chain_enters_an_entry_below_version_5() {
         assert_eq!(envelope::accepts_keyed(&command, protocol), is_accepted);
     }
 }
+
+/// A client sends the rest of such a chain again under new keys, so it would be applied twice.
+async fn a_refusal_for_space_ends_a_chain(store: Box<dyn Store>) {
+    let keys = [0, 1, 2].map(|position| chained(&key_at(0, [0; 12]), position));
+    let mut batch = [1, 2, 3].map(|offset: u32| {
+        let context = Context { protocol: 5, offset, ..at(2, 1) };
+        let command = Command::new(&[7], context).with_key(&keys[offset as usize - 1]);
+        Command { since: 1, position: offset, ..command }
+    });
+    batch[1].handling = Handling::Refused;
+    let replies = IdempotentStore::new(store, Arc::default()).apply_commands(&batch).await;
+    let [Ok(_), Err(_), Err(Error::Rejected(reason))] = &replies[..] else { panic!("{replies:?}") };
+    assert_eq!(reason, horizon::KEY_FORGOTTEN);
+}
+
+#[tokio::test]
+async fn r65_a_refusal_for_space_ends_a_chain_in_memory() {
+    a_refusal_for_space_ends_a_chain(Box::new(Lines::default())).await;
+}
+
+#[cfg(feature = "sqlite")]
+#[tokio::test]
+async fn r65_a_refusal_for_space_ends_a_chain_in_a_database() {
+    use crate::state::sqlite::{self, Transaction};
+
+    struct Table;
+    impl sqlite::StateMachine for Table {
+        type Command = u8;
+        type Reply = usize;
+        const MIGRATIONS: &[(u32, &str)] = &[(1, "CREATE TABLE list(number)")];
+
+        fn apply(&self, tx: &Transaction<'_>, number: u8, _: &Context) -> Result<usize> {
+            Ok(tx.execute("INSERT INTO list VALUES(?)", [number])?)
+        }
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let store = sqlite::open_migrated(dir.path(), Table).unwrap();
+    a_refusal_for_space_ends_a_chain(Box::new(store)).await;
+}
