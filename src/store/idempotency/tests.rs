@@ -367,7 +367,7 @@ async fn r65_a_refusal_for_space_ends_a_chain_in_memory() {
     a_refusal_for_space_ends_a_chain(Box::new(Lines::default())).await;
 }
 
-#[cfg(feature = "sqlite")]
+#[cfg(all(feature = "sqlite", feature = "testing"))]
 #[tokio::test]
 async fn r65_a_refusal_for_space_ends_a_chain_in_a_database() {
     use crate::state::sqlite::{self, Transaction};
@@ -383,6 +383,7 @@ async fn r65_a_refusal_for_space_ends_a_chain_in_a_database() {
         }
     }
     let dir = tempfile::tempdir().unwrap();
-    let store = sqlite::open_migrated(dir.path(), Table).unwrap();
+    let mut store = sqlite::open_migrated(dir.path(), Table).unwrap();
+    store.belongs_to(Incarnation::from_u128(1)).await.unwrap();
     a_refusal_for_space_ends_a_chain(Box::new(store)).await;
 }
