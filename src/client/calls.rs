@@ -13,7 +13,7 @@ use super::batcher::Request;
 use super::changes::Follower;
 use super::failure::Failure;
 use super::nodes::{Node, Nodes};
-use super::retries::{self, Attempt, Doubt, Effect};
+use super::retries::{self, Attempt, Effect};
 use super::wire::{self, find_group_request::Find};
 use crate::config::{LONGEST_TIMEOUT, Tls};
 use crate::error::{Error, Result};
@@ -79,9 +79,9 @@ impl Calls {
                 if calls.needs_index() {
                     // Boxed, so that it does not enlarge the future of every command.
                     let rest = Box::pin(calls.fetch_index()).await?;
-                    return Box::pin(rest.send_command(key, command, None)).await;
+                    return Box::pin(rest.send_command(key, command)).await;
                 }
-                calls.send_command(key, command, None).await
+                calls.send_command(key, command).await
             };
             let error = match proposed.await {
                 Ok(answer) => return Ok(answer),
@@ -134,20 +134,22 @@ impl Calls {
         }
     }
 
-    pub(super) async fn send_command(
+    pub(super) async fn attempt_command(
         &self,
+        attempt: Attempt,
         key: &[u8],
         command: &Encoded,
-        doubt: Option<Doubt>,
-    ) -> Result<Answer> {
-        let send = |attempt: Attempt| async move {
-            let request = self.command_request(&attempt, key, command);
-            let node = attempt.node;
-            check_size(&node, &request)?;
-            let sent = node.commands.call(Request::Command(request)).await;
-            sent.map_err(|status| node.failure(&status))
-        };
-        let result = retries::call(self, Effect::Writes, command.bytes.len(), doubt, send).await;
+    ) -> Result<Answer, Failure> {
+        let request = self.command_request(&attempt, key, command);
+        let node = attempt.node;
+        check_size(&node, &request)?;
+        let sent = node.commands.call(Request::Command(request)).await;
+        sent.map_err(|status| node.failure(&status))
+    }
+
+    async fn send_command(&self, key: &[u8], command: &Encoded) -> Result<Answer> {
+        let send = |attempt: Attempt| self.attempt_command(attempt, key, command);
+        let result = retries::call(self, Effect::Writes, command.bytes.len(), None, send).await;
         self.note_outcome(&result);
         Ok(result?)
     }

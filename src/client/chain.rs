@@ -6,13 +6,14 @@
 //!
 //! Invariants:
 //! - A chain begins only when every earlier command has a known outcome.
-//! - After a refusal the rest of a chain can never be applied, so it gets new keys.
-//! - After an unknown outcome it keeps its keys and its `since`, until each command has a reply.
+//! - A command keeps its key for all attempts, because a proxy may repeat a request unnoticed.
+//! - Only when a command is refused for good does the rest of its chain get new keys. It can then
+//!   never be applied under the old ones.
 
 use std::collections::VecDeque;
-use std::pin::pin;
 use std::sync::Arc;
 
+use futures::FutureExt;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
@@ -22,20 +23,28 @@ use super::failure::Failure;
 use super::nodes::Node;
 use super::retries::{self, Attempt, Doubt, Effect};
 use crate::error::{Error, Result};
+use crate::mailbox::Answer;
 use crate::state::typed::remote::{Encoded, Replies};
 use crate::store::idempotency::generated::new_key;
+use crate::types::Index;
 use crate::types::generated_key::chained;
 
 /// Fewer commands are sent alone.
 const SHORTEST: usize = 2;
+/// The most commands in the first chain, while the speed of the link and the Store is unknown.
+const FIRST_WINDOW: usize = 64;
+
+/// A command that was sent in a chain, and has no outcome yet.
+struct Link {
+    key: Vec<u8>,
+    doubt: Option<Doubt>,
+}
 
 /// One call of `propose_many`.
 struct Progress {
     replies: Replies,
-    /// The keys of the next commands, if they were sent and may have been applied.
-    keys: VecDeque<Vec<u8>>,
-    /// The attempt that has left those in doubt.
-    doubt: Option<Doubt>,
+    /// The commands after those with a reply, as far as they were sent.
+    links: VecDeque<Link>,
     /// The most commands in the next chain. It follows what gets through, because the rest of a
     /// broken chain is sent in vain. 0 if the cluster takes no chains.
     window: usize,
@@ -46,14 +55,13 @@ impl Calls {
         let began = Instant::now();
         let mut progress = Progress {
             replies: Vec::with_capacity(commands.len()),
-            keys: VecDeque::new(),
-            doubt: None,
-            window: commands.len(),
+            links: VecDeque::new(),
+            window: FIRST_WINDOW,
         };
         let mut calls = self.current();
         while let Some(rest @ [_, ..]) = commands.get(progress.replies.len()..) {
             // Commands in doubt stay with the group that may have applied them.
-            if progress.doubt.is_none() {
+            if progress.links.is_empty() {
                 calls = self.current();
             }
             if progress.try_chain(&calls.rest(began), rest).await.is_some() {
@@ -69,36 +77,68 @@ impl Calls {
                 break;
             }
         }
-        let Progress { mut replies, keys, .. } = progress;
+        let Progress { mut replies, links, .. } = progress;
         let reason = "it was sent together with an earlier command whose outcome is unknown";
-        replies.extend(keys.iter().map(|_| Err(Error::unknown(reason))));
+        replies.extend(links.iter().map(|link| match link.doubt {
+            Some(_) => Err(Error::unknown(reason)),
+            None => Err(Error::Dropped),
+        }));
         replies.resize_with(commands.len(), || Err(Error::Dropped));
         replies
+    }
+
+    /// Retries a command whose predecessor has its outcome. None if it was never applied, and the
+    /// replicas still refuse its key: the predecessor may have left none.
+    async fn retry_link(&self, link: &Link, command: &Encoded) -> Option<Result<Answer, Failure>> {
+        let send = |attempt: Attempt| async move {
+            let in_doubt = attempt.in_doubt;
+            match self.attempt_command(attempt, &link.key, command).await {
+                Err(Failure::KeyExpired(index)) if !in_doubt => {
+                    self.saw_committed(index);
+                    Ok(None)
+                }
+                result => result.map(Some),
+            }
+        };
+        let doubt = link.doubt.clone();
+        let result = retries::call(self, Effect::Writes, command.bytes.len(), doubt, send).await;
+        let result = result.transpose()?;
+        self.note_outcome(&result);
+        Some(result)
     }
 }
 
 impl Progress {
     /// Records the outcome of the next command.
     fn finish(&mut self, reply: Result<Vec<u8>>) {
+        self.links.pop_front();
         self.replies.push(reply);
-        self.keys.pop_front();
-        if self.keys.is_empty() {
-            self.doubt = None;
-        }
     }
 
-    async fn send_alone(&self, calls: &Calls, command: &Encoded) -> Result<Vec<u8>> {
-        let answer = match self.keys.front() {
-            Some(key) => calls.send_command(key, command, self.doubt.clone()).await?,
-            None if calls.timeout.is_zero() => return Err(Error::Timeout),
-            None => calls.propose(&new_key()?, command).await?,
-        };
-        Ok(answer.data)
+    async fn send_alone(&mut self, calls: &Calls, command: &Encoded) -> Result<Vec<u8>> {
+        let began = Instant::now();
+        if let Some(link) = self.links.front() {
+            let retried = calls.retry_link(link, command).await;
+            match retried {
+                // After `NoSuchGroup`, the handle may find that its lookup was stale.
+                None | Some(Err(Failure::Error(Error::NoSuchGroup { .. }))) => self.links.clear(),
+                Some(Err(Failure::Error(error))) if !error.outcome_unknown() => {
+                    self.links.clear();
+                    return Err(error);
+                }
+                Some(result) => return Ok(result?.data),
+            }
+        }
+        let rest = calls.rest(began);
+        if rest.timeout.is_zero() {
+            return Err(Error::Timeout);
+        }
+        Ok(rest.propose(&new_key()?, command).await?.data)
     }
 
     /// Makes one attempt with the first of these commands. None if the next one must go alone.
     async fn try_chain(&mut self, calls: &Calls, commands: &[Encoded]) -> Option<()> {
-        let available = if self.doubt.is_some() { self.keys.len() } else { commands.len() };
+        let available = if self.links.is_empty() { commands.len() } else { self.links.len() };
         let commands = commands.get(..available.min(self.window))?;
         let time = retries::first_patience(calls.timeout).min(calls.timeout);
         if commands.len() < SHORTEST || time.is_zero() {
@@ -114,16 +154,18 @@ impl Progress {
         let (node, _permit) = timeout_at(began + time, ready).await.ok()?.ok()?;
         let before = self.replies.len();
         let result = self.send_chain(&calls.rest(began), &node, commands).await;
-        if self.doubt.is_none() {
-            self.keys.clear();
-        }
         if self.window > 0 {
             self.window = SHORTEST.max(2 * (self.replies.len() - before));
         }
         result
     }
 
-    /// Sends as many commands as fit, and takes their outcomes up to the first one that fails.
+    /// An index from before each attempt that is in doubt.
+    fn since(&self) -> Option<Index> {
+        self.links.iter().filter_map(|link| link.doubt.as_ref()).map(|(since, _)| *since).min()
+    }
+
+    /// Sends as many commands as fit, and takes their outcomes. None if one must be retried.
     async fn send_chain(
         &mut self,
         calls: &Calls,
@@ -132,32 +174,35 @@ impl Progress {
     ) -> Option<()> {
         let deadline = Instant::now() + calls.timeout;
         let time = retries::first_patience(calls.timeout).min(calls.timeout);
-        let since = self.doubt.as_ref().map_or_else(|| calls.committed(), |(since, _)| *since);
-        let attempt = Attempt::new(node, time, since);
+        let since = self.since().unwrap_or_else(|| calls.committed());
+        let attempt = Attempt::new(node, time, since, self.since().is_some());
+        let first = new_key().ok()?;
         let mut batch = Batch::default();
         let mut sent = Vec::new();
-        let first = new_key().ok()?;
         for (position, command) in (0..u16::MAX).zip(commands) {
-            let in_doubt = self.keys.get(usize::from(position)).cloned();
-            let key = in_doubt.unwrap_or_else(|| chained(&first, position));
+            let known = self.links.get(sent.len());
+            let key = known.map_or_else(|| chained(&first, position), |link| link.key.clone());
             let request = Request::Command(calls.command_request(&attempt, &key, command));
             if !node.chains.fits(&batch, &request) {
                 break;
             }
             let Some(permit) = calls.nodes.permits.try_take(calls.group_id()) else { break };
+            if known.is_none() {
+                self.links.push_back(Link { key, doubt: None });
+            }
             let (caller, receiver) = oneshot::channel();
             batch.add(&request, caller);
             sent.push((receiver, permit));
-            if self.doubt.is_none() {
-                self.keys.push_back(key);
-            }
         }
         if sent.len() < SHORTEST {
             return None;
         }
         node.chains.send(batch, None);
 
-        let mut abandoned = pin!(retries::supervise(calls, node, time, time, deadline));
+        let abandoned = retries::supervise(calls, node, time, time, deadline);
+        let abandoned = abandoned.map(retries::reason_of).boxed().shared();
+        // How many commands of this attempt remain without an outcome.
+        let mut open = 0;
         for (receiver, _permit) in sent {
             let result = tokio::select! {
                 biased;
@@ -168,37 +213,44 @@ impl Progress {
                         return None;
                     }
                 },
-                error = &mut abandoned => Err(Failure::from(error)),
+                reason = abandoned.clone() => Err(Failure::from(Error::unknown(reason))),
             };
             calls.note_outcome(&result);
+            let link = self.links.get_mut(open)?;
             match result {
-                Ok(answer) => self.finish(Ok(answer.data)),
-                Err(Failure::Applied(error, _)) => self.finish(Err(error)),
-                Err(failure) => return self.broken(calls, &attempt, failure),
+                Ok(answer) if open == 0 => self.finish(Ok(answer.data)),
+                Err(Failure::Applied(error, _)) if open == 0 => self.finish(Err(error)),
+                Err(failure) if open == 0 && link.is_refused_for_good(&failure) => {
+                    self.links.clear();
+                    self.finish(Err(failure.into()));
+                    return Some(());
+                }
+                result => {
+                    link.note(calls, node, since, result);
+                    open += 1;
+                }
             }
         }
-        Some(())
+        (open == 0).then_some(())
+    }
+}
+
+impl Link {
+    fn is_refused_for_good(&self, failure: &Failure) -> bool {
+        retries::is_final(failure, self.doubt.is_some())
+            && !matches!(failure, Failure::Error(Error::NoSuchGroup { .. }))
     }
 
-    /// Takes the failure of the next command. None if that must go alone.
-    fn broken(&mut self, calls: &Calls, attempt: &Attempt, failure: Failure) -> Option<()> {
-        let is_final = retries::is_final(&failure, self.doubt.is_some());
-        if let Failure::KeyExpired(index) = failure {
-            calls.saw_committed(index);
-        }
-        match Error::from(failure) {
-            // The lookup of the handle may have been stale.
-            Error::NoSuchGroup { .. } => None,
-            error if is_final => {
-                self.finish(Err(error));
-                Some(())
+    /// Takes the result of an attempt after which the command is sent again.
+    fn note(&mut self, calls: &Calls, node: &Node, since: Index, result: Result<Answer, Failure>) {
+        let reason = match result {
+            Ok(_) | Err(Failure::Applied(..)) => "an earlier command had no reply".to_owned(),
+            Err(Failure::Error(error)) if error.outcome_unknown() => {
+                calls.nodes.leave(node);
+                retries::reason_of(error)
             }
-            error if error.outcome_unknown() => {
-                calls.nodes.leave(&attempt.node);
-                self.doubt.get_or_insert_with(|| (attempt.since, retries::reason_of(error)));
-                None
-            }
-            _ => None,
-        }
+            Err(_) => return,
+        };
+        self.doubt.get_or_insert((since, reason));
     }
 }

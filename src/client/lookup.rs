@@ -92,9 +92,12 @@ impl Calls {
             let age_ms = began.saturating_duration_since(lookup.ended).as_millis() as u64;
             let gone = wire::Gone { id: group.id, lookup: Some(lookup.of_node), age_ms };
             let rest = self.rest(began);
-            let found = match rest.find(&group.kind, find(group.name.clone()), Some(gone)).await {
+            let find = find(group.name.clone());
+            let creates = matches!(find, Find::Open(_));
+            let found = match rest.find(&group.kind, find, Some(gone)).await {
                 Ok(found) => Some(found),
-                Err(Error::NoSuchGroup { .. }) => None,
+                // After a watcher's lookup, a command may still have to create the group.
+                Err(Error::NoSuchGroup { .. }) if creates => None,
                 // Whatever became of the creation, the caller's command was not sent.
                 Err(error) if error.outcome_unknown() => return Err(Error::Timeout),
                 Err(error) => return Err(error),

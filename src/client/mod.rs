@@ -151,7 +151,7 @@ impl<M: Replicated, C: Codec> Client<M, C> {
     /// 256 commands and 1 MiB share a round trip, once every member runs release 0.5.
     ///
     /// The timeout holds for all together. After an unknown outcome, those of the commands that were
-    /// sent with it are unknown too, and the rest fail with `Dropped`. The order holds even then.
+    /// sent with it may be unknown too, and the rest fail with `Dropped`. The order still holds.
     pub async fn propose_many(
         &self,
         commands: impl IntoIterator<Item = M::Command>,

@@ -46,11 +46,18 @@ pub(super) struct Attempt {
     pub(super) timeout_ms: u64,
     /// An index that was committed before any attempt that may have been applied.
     pub(super) since: Index,
+    /// Whether an earlier attempt may have been applied.
+    pub(super) in_doubt: bool,
 }
 
 impl Attempt {
-    pub(super) fn new(node: &Arc<Node>, time: Duration, since: Index) -> Self {
-        Self { node: node.clone(), timeout_ms: for_node(time).as_millis().max(1) as u64, since }
+    pub(super) fn new(node: &Arc<Node>, time: Duration, since: Index, in_doubt: bool) -> Self {
+        Self {
+            node: node.clone(),
+            timeout_ms: for_node(time).as_millis().max(1) as u64,
+            since,
+            in_doubt,
+        }
     }
 }
 
@@ -96,7 +103,7 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
                 let since = doubt.as_ref().map_or_else(|| calls.committed(), |(since, _)| *since);
                 let failure = tokio::select! {
                     biased;
-                    result = send(Attempt::new(&node, time, since)) => match result {
+                    result = send(Attempt::new(&node, time, since, doubt.is_some())) => match result {
                         Ok(value) => return Ok(value),
                         Err(failure) => failure,
                     },

@@ -72,6 +72,8 @@ struct Balancer {
     /// The addresses of the members, at which nothing responds.
     members: [std::net::TcpListener; 5],
     requests: Mutex<Vec<http::Uri>>,
+    /// The bytes of all requests.
+    bodies: Mutex<Vec<Vec<u8>>>,
     script: Script,
 }
 
@@ -87,7 +89,13 @@ impl Balancer {
         let addr = listener.local_addr().unwrap().to_string();
         let client = Client::new([&addr], None).unwrap().with_timeout(TIMEOUT);
         let members = [(); 5].map(|()| std::net::TcpListener::bind(ANY_PORT).unwrap());
-        let balancer = Arc::new(Self { addr, members, requests: Mutex::default(), script });
+        let balancer = Arc::new(Self {
+            addr,
+            members,
+            requests: Mutex::default(),
+            bodies: Mutex::default(),
+            script,
+        });
         let serving = balancer.clone();
         tokio::spawn(async move {
             for number in 0..usize::MAX {
@@ -106,7 +114,11 @@ impl Balancer {
             let this = self.clone();
             tokio::spawn(async move {
                 let (head, mut body) = request.into_parts();
-                while body.data().await.transpose().ok()?.is_some() {}
+                let mut bytes = Vec::new();
+                while let Some(data) = body.data().await.transpose().ok()? {
+                    bytes.extend_from_slice(&data);
+                }
+                this.bodies.lock().unwrap().push(bytes);
                 let method = head.uri.path().rsplit('/').next()?;
                 this.respond(method, (this.script)(method, number, count), send).await
             });

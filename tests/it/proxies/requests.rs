@@ -16,6 +16,11 @@ fn number(number: u8) -> Ended {
     Ended::Response(wire::QueryResponse { answer: vec![number].into(), index: 9 })
 }
 
+fn refusal(kind: Kind) -> Ended {
+    let failure = Some(wire::Failure { kind: kind.into(), ..Default::default() });
+    Ended::Refusal(wire::Refusal { code: Code::Aborted.into(), failure, ..Default::default() })
+}
+
 fn unconfirmed(id: u64) -> Vec<u8> {
     wire::Group { id, lookup: Some(wire::Lookup::default()), ..Default::default() }.encode_to_vec()
 }
@@ -75,6 +80,36 @@ async fn r68_the_rest_of_a_lost_chain_is_unknown_and_no_later_command_is_sent() 
         panic!("{replies:?}");
     };
     assert!(second.outcome_unknown() && third.outcome_unknown(), "{replies:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn r68_a_command_keeps_its_key_after_its_chain_is_refused() {
+    let script: Script = |method, _, _| match method {
+        "ProposeChain" => Act::Fails(Kind::Overloaded, Code::ResourceExhausted),
+        _ => Act::After(0),
+    };
+    let (balancer, client) = Balancer::start(script).await;
+    assert!(client.propose_many(0..2).await.iter().all(Result::is_ok));
+    let bodies = balancer.bodies.lock().unwrap();
+    let [_describe, chain, first, second] = &bodies[..] else { panic!("{bodies:?}") };
+    for alone in [first, second] {
+        let key = wire::ProposeRequest::decode(&alone[5..]).unwrap().key;
+        assert!(chain.windows(key.len()).any(|bytes| key == bytes));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn r68_a_refused_command_does_not_inherit_the_doubt_of_the_one_before_it() {
+    let script: Script = |method, _, request| match (method, request) {
+        ("ProposeChain", _) => {
+            Act::Sends(|| outcomes([(0, refusal(Kind::Unknown)), (1, refusal(Kind::Invalid))]))
+        }
+        ("Propose", 2..) => Act::Fails(Kind::Invalid, Code::InvalidArgument),
+        _ => Act::After(0),
+    };
+    let (_, client) = Balancer::start(script).await;
+    let replies = client.propose_many(0..2).await;
+    assert!(matches!(replies[..], [Ok(7), Err(Error::Invalid(_))]), "{replies:?}");
 }
 
 #[tokio::test(start_paused = true)]
