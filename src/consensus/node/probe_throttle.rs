@@ -43,6 +43,7 @@ pub(super) fn throttle(core: &mut Core, append: &mut Message) {
 /// belongs to an earlier probe.
 pub(super) fn on_append_response(peer: &mut Peer, response: &Message) {
     let Some(probe) = &mut peer.probe else { return };
-    let answers = !response.reject || response.index == probe.index;
+    // An acknowledgement of index 0 may only ask for the commit index (R64).
+    let answers = (!response.reject && response.index > 0) || response.index == probe.index;
     probe.answered |= answers && !zoo::has(Bug::ProbeStaysEmpty);
 }
