@@ -6,10 +6,21 @@
 
 use std::time::Duration;
 
-use crate::consensus::node::event::Proposal;
+use crate::consensus::node::event::{Again, Proposal};
 
 /// What each open batch after the first adds to the pause.
 const PAUSE: Duration = Duration::from_millis(1);
+
+/// A turn with more bytes of ordered commands is sent at once, in requests of its own.
+const MAX_ORDERED_BYTES: usize = 64 << 10;
+
+/// Whether the commands of a turn may share a batch with those of others. The ordered commands of a
+/// batch are sent one request after the other (R14), so large lists would wait for each other. Small
+/// ones must share, because they can be as frequent as single commands.
+pub(crate) fn may_share(proposals: &[Proposal]) -> bool {
+    let ordered = proposals.iter().filter(|p| p.again == Again::Never);
+    ordered.map(|p| p.data.len()).sum::<usize>() <= MAX_ORDERED_BYTES
+}
 
 /// The commands for one leader. All times count from the same arbitrary moment.
 #[derive(Debug, Default)]

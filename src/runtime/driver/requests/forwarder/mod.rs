@@ -14,7 +14,7 @@ use crate::base::pb::{self, request::Kind, response::Kind as Answer};
 use crate::base::tasks;
 use crate::consensus::node::effect::Forward;
 use crate::consensus::node::event::Proposal;
-use crate::consensus::replica::forward::batches::Batches;
+use crate::consensus::replica::forward::batches::{Batches, may_share};
 use crate::consensus::replica::forward::{self, Forwarding, Next};
 use crate::error::{Error, Leader, Result};
 use crate::runtime::driver::replica_handle::ReplicaHandle;
@@ -57,7 +57,7 @@ impl Forwarder {
         let Self { route, queue } = self;
         match work {
             // The requests of hosted groups share the bundle of their turn, and need no stream.
-            Forward::Propose(proposals) if !route.replica.is_hosted() => {
+            Forward::Propose(proposals) if !route.replica.is_hosted() && may_share(&proposals) => {
                 queue.take_if(|queue| queue.leader != *leader);
                 let queue = queue.get_or_insert_with(|| Arc::new(Queue::new(leader.clone())));
                 let is_first = lock(&queue.batches).push(proposals);

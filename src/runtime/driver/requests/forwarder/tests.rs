@@ -119,3 +119,17 @@ async fn r63_single_commands_for_a_distant_leader_share_few_evenly_spaced_reques
     assert!(sent.windows(2).all(|pair| pair[1].0 - pair[0].0 <= DISTANCE / 6), "a long pause");
     assert!(sent.windows(25).all(|run| run[24].0 - run[0].0 >= DISTANCE), "too many are open");
 }
+
+#[tokio::test(start_paused = true)]
+async fn r63_large_ordered_commands_of_two_turns_share_no_request() {
+    let link = Arc::new(Distant::default());
+    let mut forwarder = Forwarder::new(setup(false).0, link.clone());
+    let began = Instant::now();
+    let _waiters = [proposal(b""), proposal(b"")].map(|(mut large, waiter)| {
+        large.data = vec![0; 100 << 10].into();
+        forwarder.forward(&leader(), Forward::Propose(vec![large]));
+        waiter
+    });
+    tokio::time::sleep(SECOND).await;
+    assert_eq!(*lock(&link.0), [(began, 1); 2]);
+}
