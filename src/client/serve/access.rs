@@ -250,6 +250,7 @@ fn expired(cause: Error) -> Status {
 }
 
 #[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;
 
