@@ -1,6 +1,7 @@
 //! The handle of one group. Each call goes to the replica on this node if one runs, and otherwise
 //! to the nodes that have one.
 
+mod answers;
 mod attempts;
 mod cause;
 mod changes;
