@@ -27,7 +27,8 @@ pub(super) fn fail(proposals: Vec<Proposal>, error: impl Fn() -> Error) {
 /// Answers the callers whose outcome is final. Returns the proposals that can be sent again without
 /// overtaking another one, or being overtaken.
 pub(super) fn resolve(answers: Vec<(Proposal, Result<Applied>)>) -> Vec<Proposal> {
-    let (mut again, mut in_doubt) = (Vec::<Proposal>::new(), false);
+    let mut again = Vec::<Proposal>::new();
+    let mut in_doubt = false;
     for (proposal, answer) in answers {
         let is_unknown = answer.as_ref().is_err_and(Error::outcome_unknown);
         match outcomes::resolve(proposal, answer) {
@@ -52,7 +53,8 @@ mod tests {
     fn resolved(answers: Vec<Result<Applied>>) -> (Vec<u8>, Vec<u8>) {
         let mut waiters = Vec::new();
         let answers = (0..).zip(answers).map(|(place, answer)| {
-            let ((reply, waiter), data) = (reply(None), vec![place].into());
+            let (reply, waiter) = reply(None);
+            let data = vec![place].into();
             waiters.push(waiter);
             (Proposal { data, keyed: false, reply, again: Again::Never }, answer)
         });
@@ -75,8 +77,8 @@ mod tests {
 
     #[test]
     fn a_command_is_sent_again_only_if_that_keeps_the_order() {
-        let (done, later) =
-            (|| Ok(Applied { index: 1, data: Vec::new() }), || Err(Error::NoLeader));
+        let done = || Ok(Applied { index: 1, data: Vec::new() });
+        let later = || Err(Error::NoLeader);
         assert_eq!(resolved(vec![done(), later(), later()]), (vec![1, 2], vec![]));
         assert_eq!(resolved(vec![later(), done(), later()]), (vec![2], vec![0]));
         assert_eq!(resolved(vec![Err(Error::unknown("lost")), later()]), (vec![], vec![1]));

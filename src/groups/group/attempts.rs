@@ -96,7 +96,8 @@ impl Attempts<'_> {
 
     /// Ends with `NoSuchGroup` once the deletion is complete, unless the call has another group.
     pub(super) async fn look_again(&mut self) -> Result<()> {
-        let (old, name) = (self.target.id, &*self.target.name);
+        let old = self.target.id;
+        let name = &*self.target.name;
         self.directory().await_deleted(old).await?;
         let Some(lookup) = &self.target.lookup else { return Err(self.target.no_such_group()) };
         let found = match self.may_be_stale(lookup) {

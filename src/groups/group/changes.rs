@@ -39,7 +39,8 @@ pub(crate) struct Poller {
 impl Poller {
     pub(in crate::groups) fn new(target: Target, after: Cursor) -> Self {
         target.shared.hub.hosted(target.id).inspect(|hosted| hosted.replica.feed.enable());
-        let (node, sources) = (target.shared.node(), Vec::new());
+        let node = target.shared.node();
+        let sources = Vec::new();
         let mut poller = Self { node, target, sources, reminded: Time::now() };
         poller.remind(after);
         poller
@@ -107,9 +108,11 @@ impl Source for Poller {
 
 impl Poller {
     async fn poll_replicas(&mut self, after: Cursor) -> Result<Batch, ChangesError> {
-        let (began, config) = (Time::now(), self.target.shared.config.clone());
+        let began = Time::now();
+        let config = self.target.shared.config.clone();
         loop {
-            let (mut missed, mut failure) = (None, None);
+            let mut missed = None;
+            let mut failure = None;
             for node in self.nodes()? {
                 match self.ask(node, after).await {
                     Ok(Polled::Changes(batch)) => {

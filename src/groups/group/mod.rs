@@ -279,7 +279,8 @@ impl Group<Raw> {
         query: impl Into<Vec<u8>>,
         consistency: Consistency,
     ) -> Result<Answer> {
-        let (mut call, query) = (self.target.attempts(), query.into());
+        let mut call = self.target.attempts();
+        let query = query.into();
         if let Some(mailbox) = call.target.mailbox(call.target.serving()) {
             match call.target.settle(mailbox.query_with(query.clone(), consistency).await) {
                 Ok(Some(answer)) => return Ok(call.answered(answer, consistency)),

@@ -93,7 +93,8 @@ impl Route {
     }
 
     fn admit(&self, target: &Target, data: &[u8]) -> Result<(Reply<Applied>, Waiter<Applied>)> {
-        let (size, limit) = (data.len() as u64, target.shared.config.max_entry_size);
+        let size = data.len() as u64;
+        let limit = target.shared.config.max_entry_size;
         if size > limit {
             return Err(Error::TooLarge { size, limit });
         }
@@ -137,7 +138,8 @@ impl Route {
         let leader = view.membership.as_ref().and_then(|m| m.by_node(hint)).map(|m| m.raft_id);
         let leader = leader.filter(|node| *node != asked);
         let mut state = lock(&self.state);
-        (state.next, state.leader) = (leader.unwrap_or(asked + 1), leader.unwrap_or(0));
+        state.next = leader.unwrap_or(asked + 1);
+        state.leader = leader.unwrap_or(0);
         leader.is_some()
     }
 }
@@ -175,7 +177,8 @@ async fn propose_numbered(
 ) -> Result<Applied> {
     let route = Route::of(target)?;
     let (reply, waiter) = route.admit(target, &data)?;
-    let (number, proposal) = (route.number(), Proposal { data, keyed, reply, again: Again::Never });
+    let number = route.number();
+    let proposal = Proposal { data, keyed, reply, again: Again::Never };
     let cause = Cause::default();
     let sending = send(target, (&route, &cause), Some(number.1), vec![proposal], program);
     let result = cause.explain(beside(sending, waiter.wait(target.timeout)).await);
@@ -185,7 +188,9 @@ async fn propose_numbered(
 
 /// Proposes commands in order, as `Mailbox::propose_many` does, with few requests.
 pub(super) async fn propose_many(target: &Target, commands: &[Bytes], program: u32) -> Replies {
-    let (began, mut replies, mut in_doubt) = (clock::Time::now(), Vec::new(), false);
+    let began = clock::Time::now();
+    let mut replies = Vec::new();
+    let mut in_doubt = false;
     let left = || target.timeout.saturating_sub(began.elapsed());
     while let Some(rest) = commands.get(replies.len()..).filter(|rest| !rest.is_empty()) {
         let route = match Route::of(target) {
@@ -201,7 +206,9 @@ pub(super) async fn propose_many(target: &Target, commands: &[Bytes], program: u
                 continue;
             }
         };
-        let (mut proposals, mut waiters, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let mut proposals = Vec::new();
+        let mut waiters = Vec::new();
+        let mut bytes = 0;
         for data in rest {
             bytes += data.len() as u64 + COMMAND_OVERHEAD;
             if bytes > target.shared.config.max_entry_size && !proposals.is_empty() {
@@ -250,10 +257,12 @@ async fn send(
     mut proposals: Vec<Proposal>,
     program: u32,
 ) {
-    let (shared, view) = (&target.shared, target.shared.hub.host.view());
+    let shared = &target.shared;
+    let view = target.shared.hub.host.view();
     let Some((identity, (cluster, own))) = view.identity.zip(view.cluster()) else { return };
     let session = SessionId { origin: OF_NODE | own, start: identity.boot, token: shared.token };
-    let (began, mut followed_hint) = (clock::Time::now(), false);
+    let began = clock::Time::now();
+    let mut followed_hint = false;
     let mut attempts = Attempts::new(&shared.hub);
     while !proposals.is_empty() {
         let Ok(node) = route.choose(target) else {

@@ -150,7 +150,8 @@ impl Target {
     }
 
     pub(super) async fn propose_many(&self, commands: Vec<Encoded>) -> Replies {
-        let (versions, mut call) = (remote::versions(&commands), self.attempts());
+        let versions = remote::versions(&commands);
+        let mut call = self.attempts();
         let needed = remote::needed(&commands);
         let commands: Vec<Bytes> =
             commands.into_iter().map(|c| c.for_log(&self.shared.root)).collect();

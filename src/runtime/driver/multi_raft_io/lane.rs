@@ -104,7 +104,9 @@ impl Link for Lane {
         let mut context = Vec::new();
         [self.replica.group, from, to].into_iter().for_each(|number| context.put_u64_le(number));
         let inner = &mut message.inner;
-        (inner.from, inner.to, inner.context) = (node_of(from), node, context.into());
+        inner.from = node_of(from);
+        inner.to = node;
+        inner.context = context.into();
         self.transport.send_snapshot(message, body)
     }
 }

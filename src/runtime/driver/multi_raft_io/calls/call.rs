@@ -120,7 +120,7 @@ impl Call {
     }
 }
 
-// `Frame` is released and exhaustive, so a relay and a cancellation have no variants. They reuse
+// The bytes are released, so a relay and a cancellation have no variants of `Frame`. They reuse
 // the encodings of two answers, which no other request has.
 
 fn relay_frame() -> Frame {
