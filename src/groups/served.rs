@@ -93,6 +93,10 @@ impl ServedKind {
     /// What a client keeps of the local lookup of a handle (R50). None if it must be confirmed.
     pub(crate) fn notices_before(&self, group: &Group<Raw>) -> Option<u64> {
         let target = &group.target;
+        // A node without a leader may be cut off, and have missed a deletion.
+        if !target.shared.root.replica.status.borrow().has_leader() {
+            return None;
+        }
         target.shared.notices.unannounced(target.id, target.lookup.as_deref()?)
     }
 
