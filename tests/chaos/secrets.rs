@@ -1,7 +1,8 @@
 //! A running cluster changes from plain TCP to a secret, rotates it under load, and changes to a CA.
 
 use std::cell::Cell;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::process::Output;
 
 use futures::future::try_join_all;
 use raftline::Secret;
@@ -14,13 +15,13 @@ use tokio::time::sleep;
 
 use crate::Failure;
 use crate::clients::put;
-use crate::cluster::{Cluster, TIMEOUT};
+use crate::cluster::{Cluster, Place, TIMEOUT};
 use crate::places::{self, Program};
 use crate::rolling::PAUSE;
 
-const ROTATIONS: usize = 3;
+const ROTATIONS: usize = 2;
 const WRITERS_PER_NODE: usize = 4;
-/// Minimum number of writes after each rotation.
+/// Minimum number of writes after a node has removed a secret.
 const WRITES: u64 = 200;
 const KEY: &str = "/kv/k0";
 
@@ -29,22 +30,30 @@ const KEY: &str = "/kv/k0";
 /// # Errors
 /// If a write fails during a rotation, a restarted node does not serve, or a log shows a secret.
 pub(crate) async fn run(program: &Program, dir: &Path) -> Result<String, Failure> {
-    let mut cluster = places::with_settings(3, program, dir, &settings(&Value::Null))?;
+    let mut cluster = places::with_settings(3, program, dir, "{}")?;
     cluster.bootstrap().await?;
-    let file = dir.join("secret");
-    std::fs::write(&file, Secret::generate()?.expose())?;
-    restart_all(&mut cluster, dir, &json!({ "secret_file": file, "allow_plain": true })).await?;
-    restart_all(&mut cluster, dir, &json!({ "secret_file": file })).await?;
+    let mut secret = Secret::generate()?.expose();
+    for node in &cluster.nodes {
+        std::fs::write(secret_file(&node.place), &secret)?;
+    }
+    for allow_plain in [true, false] {
+        let tls = |file: PathBuf| json!({ "secret_file": file, "allow_plain": allow_plain });
+        restart_all(&mut cluster, dir, tls).await?;
+    }
 
-    let writes = rotate_under_load(&cluster, &file).await?;
+    let writes = rotate_under_load(&cluster, &mut secret).await?;
 
     let ca = certificates(&dir.join("ca"), "127.0.0.1");
-    for secret in [Some(&file), None] {
-        let tls = json!({ "secret_file": secret, "cert": ca.cert, "key": ca.key, "ca": ca.ca });
-        restart_all(&mut cluster, dir, &tls).await?;
+    for has_secret in [true, false] {
+        let tls = |file: PathBuf| {
+            let file = has_secret.then_some(file);
+            json!({ "secret_file": file, "cert": ca.cert, "key": ca.key, "ca": ca.ca })
+        };
+        restart_all(&mut cluster, dir, tls).await?;
     }
-    wait_for_access(&cluster, &Secret::read(&file)?.expose(), false).await?;
-    for log in cluster.nodes.iter().map(|node| node.log()) {
+    for node in &cluster.nodes {
+        wait_for(&node.place, &secret, is_refused).await?;
+        let log = node.log();
         if Secret::occurs_in(&std::fs::read_to_string(log)?) {
             return Err(format!("{} shows a secret", log.display()).into());
         }
@@ -52,16 +61,20 @@ pub(crate) async fn run(program: &Program, dir: &Path) -> Result<String, Failure
     Ok(format!("plain, secret, CA; none of {writes} writes failed in {ROTATIONS} rotations"))
 }
 
-/// The timeouts are long, so that a busy machine fails no write.
-fn settings(tls: &Value) -> String {
-    json!({ "election_tick": 50, "request_timeout": "20s", "tls": tls }).to_string()
+fn secret_file(node: &Place) -> PathBuf {
+    node.data.with_extension("secret")
 }
 
 /// Restarts one node after the other. Each mix of settings must serve on all nodes.
-async fn restart_all(cluster: &mut Cluster, dir: &Path, tls: &Value) -> Result<(), Failure> {
-    std::fs::write(dir.join("settings.json"), settings(tls))?;
+async fn restart_all(
+    cluster: &mut Cluster,
+    dir: &Path,
+    tls: impl Fn(PathBuf) -> Value,
+) -> Result<(), Failure> {
     for id in cluster.ids() {
         cluster.stop(id).await?;
+        let tls = tls(secret_file(&cluster.node(id)?.place));
+        std::fs::write(dir.join("settings.json"), json!({ "tls": tls }).to_string())?;
         cluster.start(id)?;
         cluster.wait_for_catch_up(id).await?;
         for (_, http) in cluster.http_addrs() {
@@ -71,24 +84,29 @@ async fn restart_all(cluster: &mut Cluster, dir: &Path, tls: &Value) -> Result<(
     Ok(())
 }
 
-/// Returns the number of writes. They have no idempotency key, and are not retried.
-async fn rotate_under_load(cluster: &Cluster, file: &Path) -> Result<u64, Failure> {
+/// Returns the number of writes. They have the default timeout and no idempotency key, and are not
+/// retried.
+async fn rotate_under_load(cluster: &Cluster, secret: &mut String) -> Result<u64, Failure> {
     let writes = Cell::new(0);
     let is_over = Cell::new(false);
     let addrs = cluster.nodes.iter().flat_map(|node| [&node.place.http; WRITERS_PER_NODE]);
     let load = try_join_all(addrs.map(|http| keep_writing(Client::new(http), &writes, &is_over)));
     let rotations = async {
         for _ in 0..ROTATIONS {
-            let old = Secret::read(file)?.expose();
             let new = Secret::generate()?.expose();
-            std::fs::write(file, format!("{old}\n{new}\n"))?;
-            wait_for_access(cluster, &new, true).await?;
-            std::fs::write(file, new)?;
-            wait_for_access(cluster, &old, false).await?;
-            let wanted = writes.get() + WRITES;
-            while writes.get() < wanted {
-                sleep(PAUSE).await;
+            for node in &cluster.nodes {
+                std::fs::write(secret_file(&node.place), format!("{secret}\n{new}\n"))?;
+                wait_for(&node.place, &new, |output| output.status.success()).await?;
             }
+            for node in &cluster.nodes {
+                std::fs::write(secret_file(&node.place), &new)?;
+                wait_for(&node.place, secret, is_refused).await?;
+                let wanted = writes.get() + WRITES;
+                while writes.get() < wanted {
+                    sleep(PAUSE).await;
+                }
+            }
+            *secret = new;
         }
         is_over.set(true);
         Ok::<_, Failure>(())
@@ -112,16 +130,25 @@ async fn keep_writing(
     Ok(())
 }
 
-/// Waits until every node admits raftctl with this secret, or until none does.
-async fn wait_for_access(cluster: &Cluster, secret: &str, wanted: bool) -> Result<(), Failure> {
+fn is_refused(output: &Output) -> bool {
+    String::from_utf8_lossy(&output.stderr).contains("share no secret")
+}
+
+/// Runs raftctl with this secret against a node, until its output is as expected.
+async fn wait_for(
+    node: &Place,
+    secret: &str,
+    expected: fn(&Output) -> bool,
+) -> Result<(), Failure> {
     let deadline = Deadline::new(TIMEOUT);
-    for node in &cluster.nodes {
-        let mut members = raftctl(support::raftctl!(), &node.place.listen, "members");
-        members.env("RAFTCTL_SECRET", secret);
-        while members.output().await?.status.success() != wanted {
-            deadline.check(format_args!("node {} ignores the new secrets", node.place.id))?;
-            sleep(5 * PAUSE).await;
+    let mut members = raftctl(support::raftctl!(), &node.listen, "members");
+    members.env("RAFTCTL_SECRET", secret);
+    loop {
+        let output = members.output().await?;
+        if expected(&output) {
+            return Ok(());
         }
+        deadline.check(format_args!("node {} ignores its new secrets: {output:?}", node.id))?;
+        sleep(5 * PAUSE).await;
     }
-    Ok(())
 }
