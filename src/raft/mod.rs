@@ -93,21 +93,33 @@ impl<S: Store> Raft<S> {
     }
 
     /// A node whose gRPC service is carried by the program's own tonic or axum server, which
-    /// listens where `Config::advertise_addr` says. If that server checks a token, send it with
-    /// [`Mailbox::set_peer_header`].
+    /// listens where `Config::advertise_addr` says. That server must admit only nodes to the service:
+    /// by their certificates, or by a token that they send with [`Mailbox::set_peer_header`].
     ///
     /// Peers keep streams open until the node ends, and a graceful shutdown of the server waits for
     /// them. So stop the node, and let its end stop the server:
     ///
     /// ```no_run
-    /// use axum::serve::ListenerExt;
+    /// use axum::{Router, extract::Request, http::StatusCode, middleware, serve::ListenerExt};
     /// use raftline::{Config, Raft, Result, Store};
     ///
-    /// async fn one_port(store: impl Store, app: axum::Router, peers: Vec<String>) -> Result<()> {
+    /// async fn one_port(
+    ///     store: impl Store,
+    ///     app: Router,
+    ///     peers: Vec<String>,
+    ///     node_token: &str,
+    ///     has_node_token: fn(&Request) -> bool, // no user's token may pass
+    /// ) -> Result<()> {
     ///     let config = Config { advertise_addr: Some("10.0.0.1:8080".into()), ..Config::default() };
     ///     let (raft, service) = Raft::mounted(store, raftline::tracing_logger(), config)?;
+    ///     raft.mailbox().set_peer_header("authorization", node_token)?;
+    ///     // A caller of this route can act as a member, and the layers of `app` do not cover it.
+    ///     let only_nodes = middleware::map_request(move |request: Request| async move {
+    ///         if has_node_token(&request) { Ok(request) } else { Err(StatusCode::UNAUTHORIZED) }
+    ///     });
     ///     // Do not merge tonic's router: it answers every unknown path with status 200.
-    ///     let app = app.route_service("/raftline.v1.Raft/{method}", service);
+    ///     let nodes: Router = Router::new().route_service("/raftline.v1.Raft/{method}", service);
+    ///     let app = app.merge(nodes.route_layer(only_nodes));
     ///     let listener = tokio::net::TcpListener::bind("0.0.0.0:8080").await?;
     ///     let listener = listener.tap_io(|tcp| drop(tcp.set_nodelay(true)));
     ///     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
