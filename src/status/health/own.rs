@@ -43,7 +43,10 @@ pub(super) fn add(s: &Status, to: Audience, health: &mut HealthReport) {
         let remedy =
             "replace the files that Config::tls names: they are read again while the node runs";
         health.problems.push(Finding::new(Cause::Tls, s.id, &s.certificate, remedy));
-        health.worsen(Level::Degraded, "the certificate of this node has to be renewed");
+        health.worsen(
+            Level::Degraded,
+            "the secret or the certificate of this node has to be renewed",
+        );
     }
 }
 
