@@ -452,12 +452,15 @@ async fn r66_each_kind_has_the_callbacks_for_its_types() {
             command.extend(call.group.as_ref().unwrap().bytes());
             Ok(())
         })
+        .authorize_queries(|_, _: &mut Vec<u8>| Ok(()))
+        .filter_changes(|_, _: &raftline::typed::Change<List>| true)
         .filter_changes(|_, change: &raftline::Change| change.command.starts_with(b"shown"));
     let nodes = setup.start().await;
     let client = client_of(&nodes[0].addr);
     let list = client.kind::<List>("list").open("a").await.unwrap();
     assert_fails(list.propose(1).await, "permission denied: no numbers");
     assert_fails(list.query(()).await, "permission denied: no lists");
+    assert_fails(client.kind::<List>("list").delete("a").await, "needs ServeOptions::authorize");
 
     let journal = client.kind::<Raw>("journal").open("b").await.unwrap();
     journal.propose("first in ").await.unwrap();

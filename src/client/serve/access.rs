@@ -173,6 +173,7 @@ pub(super) async fn authorize(
     if options.authorizer.is_none() && options.callbacks.is_empty() {
         return Ok(());
     }
+    verdict(&call.limits, Ok(options.check_operation(operation)))?;
     let (metadata, (kind, group)) = asked();
     let identity = call.peer.identity.clone();
     let caller = call

@@ -3,6 +3,7 @@
 //! Invariants:
 //! - The state gets the value that the callbacks have left, never the bytes of the client.
 //! - A callback that could never run is an error, because the program relies on it.
+//! - No other kind or operation leads around a callback, unless the program has allowed that.
 
 use std::any::{Any, TypeId, type_name};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -14,7 +15,7 @@ use tonic::Status;
 use tonic::codegen::BoxStream;
 
 use super::ServeOptions;
-use super::access::{Callback, ClientCall, verdict};
+use super::access::{Callback, ClientCall, ClientOperation, verdict};
 use super::limits::{Call, Limits};
 use crate::client::failure::Failure;
 use crate::client::wire;
@@ -68,8 +69,9 @@ impl ServeOptions {
     /// to record the caller. An error or a panic refuses it with `PERMISSION_DENIED`.
     ///
     /// `T` is the `Command` of the state, or `Vec<u8>` for Stores of bytes. `serve_clients` fails if
-    /// it serves no such state. With many groups, `check` runs for every kind with that type and for
-    /// no other, so call this once for each type. Callbacks for the same type run in order.
+    /// it serves no such state. With many groups, it also fails unless every served kind has a
+    /// callback, so call this once for each type. Callbacks for the same type run in order. Clients
+    /// can then delete a group only if `authorize` is set, and admits that.
     ///
     /// It runs on the thread for clients, and must not block. It runs again for each retry, perhaps
     /// on another node, and the first attempt that is applied counts. Make the same change each
@@ -99,6 +101,9 @@ impl ServeOptions {
     }
 
     /// As [`authorize_commands`](Self::authorize_commands), for the `Query` of the state.
+    ///
+    /// The changes would show what it hides, so watches are refused unless
+    /// [`filter_changes`](Self::filter_changes) is set too.
     #[must_use]
     pub fn authorize_queries<T: 'static>(
         self,
@@ -141,7 +146,7 @@ impl ServeOptions {
         self
     }
 
-    /// Fails if a callback takes a type that none of these states has.
+    /// Fails if a callback takes a type that none of these states has, or leaves one of them out.
     pub(super) fn check_callbacks(&self, served: &[ValueTypes]) -> Result<()> {
         for callback in &self.callbacks {
             if !served.iter().any(|types| callback.subject.type_in(types) == callback.value_type) {
@@ -152,13 +157,44 @@ impl ServeOptions {
                 );
                 return Err(Error::Config { field: callback.subject.method(), reason });
             }
+            if !served.iter().all(|types| self.covers(callback.subject, types)) {
+                let reason = "a served kind has no such callback, and would be unchecked: add one \
+                    for the type of each kind, even if it admits everything";
+                return Err(Error::Config {
+                    field: callback.subject.method(),
+                    reason: reason.to_owned(),
+                });
+            }
         }
         Ok(())
     }
 
-    fn has_callback(&self, subject: Subject, types: &ValueTypes) -> bool {
+    fn covers(&self, subject: Subject, types: &ValueTypes) -> bool {
         let wanted = (subject, subject.type_in(types));
         self.callbacks.iter().any(|callback| (callback.subject, callback.value_type) == wanted)
+    }
+
+    fn has_callback(&self, subject: Subject) -> bool {
+        self.callbacks.iter().any(|callback| callback.subject == subject)
+    }
+
+    /// Refuses an operation that would lead around a callback.
+    pub(super) fn check_operation(&self, operation: ClientOperation) -> Result<(), String> {
+        if operation == ClientOperation::Watch
+            && self.has_callback(Subject::Query)
+            && !self.has_callback(Subject::Change)
+        {
+            let reason = "the node checks queries, so a watch needs ServeOptions::filter_changes";
+            return Err(reason.to_owned());
+        }
+        if operation == ClientOperation::DeleteGroup
+            && self.has_callback(Subject::Command)
+            && self.authorizer.is_none()
+        {
+            let reason = "the node checks commands, so a deletion needs ServeOptions::authorize";
+            return Err(reason.to_owned());
+        }
+        Ok(())
     }
 }
 
@@ -174,7 +210,7 @@ pub(super) fn command(call: &Call, types: &ValueTypes, sent: &[u8]) -> Result<En
 
 /// Returns the query that the state is to answer.
 pub(super) fn query(call: &Call, types: &ValueTypes, sent: Bytes) -> Result<Bytes> {
-    if !call.limits.options.has_callback(Subject::Query, types) {
+    if !call.limits.options.has_callback(Subject::Query) {
         return Ok(sent);
     }
     let inspect =
@@ -190,7 +226,7 @@ pub(super) fn filtered(
     types: ValueTypes,
     responses: BoxStream<wire::WatchResponse>,
 ) -> BoxStream<wire::WatchResponse> {
-    if !call.limits.options.has_callback(Subject::Change, &types) {
+    if !call.limits.options.has_callback(Subject::Change) {
         return responses;
     }
     let limits = call.limits.clone();
@@ -233,4 +269,23 @@ fn contained<T>(what: &str, work: impl FnOnce() -> Result<T>) -> Result<T> {
 
 pub(super) fn panicked(what: &str, panic: &(dyn Any + Send)) -> Error {
     Error::Invalid(format!("the program panicked at the {what}: {}", panic_text(panic)))
+}
+
+#[test]
+fn r66_a_check_of_queries_closes_unfiltered_watches() {
+    let options = ServeOptions::default().authorize_queries(|_, _: &mut u8| Ok(()));
+    assert!(options.check_operation(ClientOperation::Watch).is_err());
+    let options = options.filter_changes(|_, _: &u8| true);
+    assert_eq!(options.check_operation(ClientOperation::Watch), Ok(()));
+}
+
+#[cfg(feature = "groups")]
+#[test]
+fn r66_every_served_kind_needs_a_callback_if_one_has_it() {
+    let bytes = ValueTypes::bytes();
+    let served = [bytes, ValueTypes { command: TypeId::of::<u8>(), ..bytes }];
+    let options = ServeOptions::default().authorize_commands(|_, _: &mut u8| Ok(()));
+    assert!(options.check_callbacks(&served).is_err());
+    let options = options.authorize_commands(|_, _: &mut Vec<u8>| Ok(()));
+    assert!(options.check_callbacks(&served).is_ok());
 }

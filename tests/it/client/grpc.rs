@@ -233,6 +233,27 @@ async fn r68_the_commands_after_a_refused_link_of_a_chain_are_applied_once_and_i
 }
 
 #[tokio::test]
+async fn r66_an_open_watch_ends_after_its_caller_is_revoked() {
+    static IS_REVOKED: Mutex<bool> = Mutex::new(false);
+    let options = ServeOptions::default().authorize(|call| async move {
+        // Only a callback can advance the clock of the thread for clients.
+        if call.operation == Operation::Describe {
+            *IS_REVOKED.lock().unwrap() = true;
+            tokio::time::pause();
+            futures::FutureExt::now_or_never(tokio::time::advance(Duration::from_secs(10)));
+            tokio::time::resume();
+        }
+        if *IS_REVOKED.lock().unwrap() { Err("revoked".to_owned()) } else { Ok(()) }
+    });
+    let node = Node::alone(volatile(), options).await;
+    let mut raw = connect(&node.addr).await;
+    let changes = raw.watch(watch(0)).await.unwrap().into_inner();
+    raw.describe(wire::DescribeRequest {}).await.unwrap_err();
+    let mut errors = changes.filter(|response| std::future::ready(response.is_err()));
+    assert_fails(within_limit(errors.next()).await.unwrap(), "revoked");
+}
+
+#[tokio::test]
 async fn r66_the_program_sees_the_caller_with_each_command_query_and_change() {
     fn user(call: &raftline::ClientCall) -> u64 {
         call.metadata.get("user").unwrap().to_str().unwrap().parse().unwrap()
