@@ -247,7 +247,7 @@ step_features() {
   for feature in sqlite redb client groups s3 service; do
     "${clippy[@]}" --no-default-features --features "$feature" -- -D warnings
   done
-  # As in the packaged crate: an example that needs more than the default features must require them.
+  # An example that needs more than the default features and `service` must require them.
   "${clippy[@]}" --all-targets -- -D warnings
 }
 

@@ -8,7 +8,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use slog::Logger;
 
-use super::Service;
+use super::{Service, Settings, SettingsError};
 use crate::config::Config;
 use crate::error::{Error, Result};
 #[cfg(feature = "groups")]
@@ -62,13 +62,30 @@ impl From<Groups> for Node {
 }
 
 impl Node {
+    /// Refuses a node that ignores a setting on which security or data depend.
+    pub(super) fn check(&self, settings: &Settings) -> Result<(), SettingsError> {
+        let wanted = &settings.config;
+        let used = &self.mailbox.replica.config;
+        let reason = if wanted.tls.is_some() && wanted.tls != used.tls {
+            "tls is set, but the node does not use it: build it with Settings::config"
+        } else if wanted.data_dir.is_some() && wanted.data_dir != used.data_dir {
+            "data_dir is set, but the node does not use it: build it with Settings::config"
+        } else if settings.archive.is_some() && !self.has_archive() {
+            "archive is set, but the node has none: build with --features archive, or s3, and \
+             call with_archive if Service did not build the node"
+        } else {
+            return Ok(());
+        };
+        Err(SettingsError::new(reason))
+    }
+
     #[cfg(feature = "archive")]
-    pub(super) fn has_archive(&self) -> bool {
+    fn has_archive(&self) -> bool {
         self.mailbox.replica.archive.get().is_some()
     }
 
     #[cfg(not(feature = "archive"))]
-    pub(super) fn has_archive(&self) -> bool {
+    fn has_archive(&self) -> bool {
         false
     }
 }
@@ -174,5 +191,27 @@ impl Service {
             return Ok(raft.with_archive(archive, empty));
         }
         Ok(raft)
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use super::*;
+    use crate::config::Tls;
+
+    #[tokio::test]
+    async fn a_node_that_ignores_its_settings_is_refused() {
+        let raft = Raft::election("127.0.0.1:0", crate::tracing_logger(), Config::default());
+        let node = Node::from(raft.unwrap());
+        let refusal = |settings: &Settings| node.check(settings).unwrap_err().to_string();
+        let mut settings = Settings::new(1, "127.0.0.1:0");
+        node.check(&settings).unwrap();
+        settings.archive = Some("archive".to_owned());
+        assert!(refusal(&settings).starts_with("archive"));
+        settings.config.data_dir = Some("data".into());
+        assert!(refusal(&settings).starts_with("data_dir"));
+        settings.config.tls = Some(Tls::from_secret_file("secret"));
+        assert!(refusal(&settings).starts_with("tls"));
     }
 }

@@ -3,9 +3,12 @@
 //! Neither outlives the other: a server without its node could only fail, and a node without its
 //! server would look healthy to a supervisor.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::Router;
+use axum::serve::ListenerExt;
 use futures::future::{BoxFuture, maybe_done};
 use futures::{FutureExt, TryFutureExt};
 use slog::info;
@@ -14,7 +17,8 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::{Node, Service, SettingsError, routes};
+use super::http::routes_until;
+use super::{Node, Service, SettingsError};
 use crate::store::stream::BoxError;
 
 /// How long open requests may go on using the node. A stream never ends, so the node then stops
@@ -53,9 +57,10 @@ impl Service {
     }
 
     /// Runs the node beside any server, until SIGTERM or Ctrl-C, or until one of the two ends. If
-    /// `ops_addr` is set, it also serves [`routes`] there. It stops in this order:
+    /// `ops_addr` is set, it also serves [`routes`](super::routes) there. It stops in this order:
     ///
     /// 1. The future that `serve` got resolves: the server should accept no further request.
+    ///    `/ready` at `ops_addr` fails.
     /// 2. Open requests have 2 s to finish, while the node still works.
     /// 3. The node hands leadership over, fails the calls that still wait, and stops.
     /// 4. The server has 1 s to send its last responses.
@@ -67,7 +72,7 @@ impl Service {
     ///
     /// # Errors
     /// The error of the node, or else that of the server. It also fails if `ops_addr` cannot be
-    /// used, or if the settings name an archive and the node has none.
+    /// used, or if the node lacks the `tls`, the `data_dir` or the `archive` of the settings.
     ///
     /// # Cancel safety
     /// Dropping the future aborts the node and the server.
@@ -87,22 +92,21 @@ impl Service {
     async fn run_beside(self, node: Node, server: Server) -> Ended {
         let Self { settings, logger, signal, has_built } = self;
         let may_be_mounted = !has_built.into_inner();
-        if settings.archive.is_some() && !node.has_archive() {
-            let reason = "archive is set, but the node has none: build with --features archive, \
-                or s3, and call with_archive if Service did not build the node";
-            return Err(SettingsError::new(reason).into());
-        }
+        node.check(&settings)?;
+        let stopping = Arc::new(AtomicBool::new(false));
         let Node { mailbox, start } = node;
         // It serves until this function returns, so that a monitor can follow the stop.
         let _ops = match &settings.ops_addr {
             Some(addr) => {
-                let ops = http_server(addr, routes(mailbox.clone())).await?;
+                let ops =
+                    http_server(addr, routes_until(mailbox.clone(), stopping.clone())).await?;
                 Some((spawn(ops.task), ops.accepting))
             }
             None => None,
         };
         let signal = async {
             signal.await;
+            stopping.store(true, Ordering::Relaxed);
             info!(logger, "asked to stop");
             if may_be_mounted {
                 drop(mailbox.shutdown().await);
@@ -120,6 +124,8 @@ impl Service {
 async fn http_server(addr: &str, router: Router) -> Result<Server, BoxError> {
     let listener = TcpListener::bind(addr).await;
     let listener = listener.map_err(|e| format!("cannot listen for HTTP on {addr}: {e}"))?;
+    // The small messages of a mounted node must not wait for an acknowledgement.
+    let listener = listener.tap_io(|socket| drop(socket.set_nodelay(true)));
     Ok(Server::new(|stop| task(axum::serve(listener, router).with_graceful_shutdown(stop))))
 }
 

@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 use super::sources::Sources;
 use super::tree::Tree;
 use super::{Settings, SettingsError};
+use crate::config::Secret;
 
 /// The flags of a node, which lead to its [`Settings`]. `--help` lists them.
 ///
@@ -122,7 +123,15 @@ impl Flags {
     /// Parses the command line of a program without flags of its own. As clap does, it ends the
     /// process after `--help` or an unknown flag.
     pub fn from_args() -> Self {
-        Self::parse()
+        Self::try_parse().unwrap_or_else(|error| {
+            // clap quotes an unexpected argument.
+            if Secret::occurs_in(&error.to_string()) {
+                let reason =
+                    "an argument is a secret: give the path of its file to --secret-file\n";
+                clap::Error::raw(error.kind(), reason).exit();
+            }
+            error.exit()
+        })
     }
 
     /// Reads the file, the environment and these flags.
@@ -135,7 +144,8 @@ impl Flags {
 
     /// Like [`Flags::settings`], and also returns the program's own settings: the table `app` of
     /// the file, and variables such as `RAFTLINE_NODE_APP__GREETING`. Give their type
-    /// `#[serde(deny_unknown_fields)]`, so that a misspelt one is refused too.
+    /// `#[serde(deny_unknown_fields)]`, so that a misspelt one is refused too. Errors name
+    /// keys, so keep passwords and tokens in values.
     ///
     /// # Errors
     /// Also if they do not fit the type.
@@ -153,9 +163,15 @@ impl Flags {
     }
 
     pub(super) fn resolve(&self, sources: Sources) -> Result<Settings, SettingsError> {
+        let reason = "it has an address that --peer lacks: list the peers in one place";
+        let conflict = sources.wrong("peers", reason);
         let mut settings = Settings::from_sources(sources)?;
         if !self.peer.is_empty() {
-            // `Config::peers` stays, so an empty node still asks those for an existing cluster.
+            // If an empty node asked that address, it might join the wrong cluster. If it did not,
+            // it might create a second one.
+            if settings.peers.iter().any(|addr| !self.peer.contains(addr)) {
+                return Err(conflict);
+            }
             settings.peers.clone_from(&self.peer);
         }
         Ok(settings)

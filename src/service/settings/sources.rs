@@ -76,6 +76,15 @@ impl Sources {
             table = inner;
             start = dot + 1;
         }
+        // A secret and its file are two forms of one setting. Two variables have no order, so both
+        // stay, and the node refuses them.
+        let is_secret = |key: &str| matches!(key, "tls.secret" | "tls.secret_file");
+        let is_tie =
+            source.starts_with(PREFIX) && self.overrides.iter().any(|(set, _)| is_secret(set));
+        if is_secret(key) && !is_tie {
+            table.remove("secret");
+            table.remove("secret_file");
+        }
         table.insert(key[start..].to_owned(), value);
         self.overrides.push((key.to_owned(), source.to_owned()));
         Ok(())
