@@ -28,7 +28,7 @@ mod upgrade;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use raftline::service::{Flags, Service, exit_code};
+use raftline::service::{Flags, Service, exit_code, parse_args};
 
 use common::Failure;
 use store::Jobs;
@@ -50,7 +50,7 @@ enum Command {
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    exit_code(match Cli::parse().command {
+    exit_code(match parse_args::<Cli>().command {
         Command::Node(flags) => run_node(*flags).await,
         Command::Cluster(flags) => cluster::run(flags).await,
     })

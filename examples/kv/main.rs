@@ -25,7 +25,7 @@ mod verify;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use raftline::service::{Flags, Service, exit_code};
+use raftline::service::{Flags, Service, exit_code, parse_args};
 
 use common::Failure;
 use store::Kv;
@@ -79,7 +79,7 @@ enum Command {
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    let cli = Cli::parse();
+    let cli = parse_args::<Cli>();
     exit_code(match cli.command {
         None => run_node(cli.node).await,
         Some(Command::Node(flags)) => run_node(*flags).await,

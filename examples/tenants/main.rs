@@ -22,7 +22,7 @@ mod usage;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use raftline::service::{Flags, Service, exit_code};
+use raftline::service::{Flags, Service, exit_code, parse_args};
 
 use common::Failure;
 use usage::Usage;
@@ -50,7 +50,7 @@ enum Command {
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    exit_code(match Cli::parse().command {
+    exit_code(match parse_args::<Cli>().command {
         Command::Node { flags, zone } => run_node(*flags, &zone).await,
         Command::Cluster(flags) => cluster::run(flags).await,
     })

@@ -52,7 +52,7 @@ use crate::store::stream::BoxError;
 pub use http::{IdempotencyKey, OUTCOME_HEADER, backup_routes, routes};
 pub use nodes::Node;
 pub use prometheus::install_metrics;
-pub use settings::{Flags, Settings, SettingsError, read_file};
+pub use settings::{Flags, Settings, SettingsError, parse_args, read_file};
 
 /// Builds a node from [`Settings`], and runs it beside the program's server.
 pub struct Service {

@@ -15,7 +15,7 @@ use crate::config::Secret;
 
 /// The flags of a node, which lead to its [`Settings`]. `--help` lists them.
 ///
-/// Use [`Flags::from_args`], or add them to your own parser of clap 4:
+/// Use [`Flags::from_args`], or add them to your own parser of clap 4 and call [`parse_args`]:
 ///
 /// ```
 /// #[derive(clap::Parser)]
@@ -123,15 +123,7 @@ impl Flags {
     /// Parses the command line of a program without flags of its own. As clap does, it ends the
     /// process after `--help` or an unknown flag.
     pub fn from_args() -> Self {
-        Self::try_parse().unwrap_or_else(|error| {
-            // clap quotes an unexpected argument.
-            if Secret::occurs_in(&error.to_string()) {
-                let reason =
-                    "an argument is a secret: give the path of its file to --secret-file\n";
-                clap::Error::raw(error.kind(), reason).exit();
-            }
-            error.exit()
-        })
+        parse_args()
     }
 
     /// Reads the file, the environment and these flags.
@@ -231,4 +223,16 @@ impl Flags {
         }
         Ok(())
     }
+}
+
+/// Like `Parser::parse` of clap, for a program's own parser, but no error shows a [`Secret`].
+pub fn parse_args<P: Parser>() -> P {
+    P::try_parse().unwrap_or_else(|error| {
+        // clap quotes an unexpected argument.
+        if Secret::occurs_in(&error.to_string()) {
+            let reason = "an argument is a secret: give the path of its file to --secret-file\n";
+            clap::Error::raw(error.kind(), reason).exit();
+        }
+        error.exit()
+    })
 }

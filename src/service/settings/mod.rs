@@ -23,7 +23,7 @@ use crate::archive::Archive;
 use crate::config::{Checks, Config, Secret, units};
 use crate::error::Error;
 use crate::types::NodeId;
-pub use flags::Flags;
+pub use flags::{Flags, parse_args};
 use sources::{PREFIX, Sources};
 use tree::Tree;
 
