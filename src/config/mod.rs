@@ -95,7 +95,8 @@ pub struct Config {
     #[serde(deserialize_with = "duration")]
     pub heartbeat: Duration,
     /// Ticks without a leader before a follower campaigns (raft-rs `election_tick`); the actual
-    /// timeout is drawn from one to two times as many. Default 10: one to two seconds.
+    /// timeout is drawn from one to two times as many. It must be above `heartbeat_tick`.
+    /// Default 10: one to two seconds.
     pub election_tick: usize,
     /// Ticks between heartbeats of a leader (raft-rs `heartbeat_tick`). Default 1: 100 ms.
     pub heartbeat_tick: usize,
@@ -126,7 +127,7 @@ pub struct Config {
     pub max_committed_size_per_ready: u64,
     /// Backpressure: how many bytes of log the Store may lag behind. At this limit a leader answers
     /// `Overloaded`, and a follower ignores appends. A follower also ignores them while this many
-    /// bytes wait for its disk. Default 256 MiB.
+    /// bytes wait for its disk. It must be above `max_entry_size`. Default 256 MiB.
     #[serde(deserialize_with = "size")]
     pub max_apply_lag: u64,
     /// Entries of the log after which a snapshot is taken. Each member lowers this limit and the
@@ -168,7 +169,7 @@ pub struct Config {
     pub auto_promote: bool,
     /// The leader removes a voter from which it has not heard for this long, if a quorum of the
     /// others is reachable. If that node comes back, it has to join with an empty directory. Use
-    /// the same value on every node. Default: never.
+    /// the same value on every node, of at least ten election timeouts. Default: never.
     #[serde(deserialize_with = "maybe_duration")]
     #[doc(alias = "eviction")]
     pub remove_dead_after: Option<Duration>,
@@ -191,12 +192,13 @@ pub struct Config {
     pub reuseport: bool,
     /// This node fills gRPC messages up to this many bytes. It accepts larger ones, and sends a
     /// larger one if a single entry needs it. Default 0: as large as `max_entry_size` and
-    /// `max_size_per_msg` need.
+    /// `max_size_per_msg` need. Another value must hold both and 64 KiB, and is at most 2 GiB.
     #[serde(deserialize_with = "size")]
     pub grpc_message_size: u64,
-    /// Connections that the listener serves at a time; more wait to be accepted. Default 512.
+    /// Connections that the listener serves at a time; more wait to be accepted. At most
+    /// 1,048,576. Default 512.
     pub max_connections: usize,
-    /// Bytes of one segment of the durable log. Default 16 MiB.
+    /// Bytes of one segment of the durable log, from 64 KiB to 1 GiB. Default 16 MiB.
     #[serde(deserialize_with = "size")]
     pub log_segment_size: u64,
     /// Bytes that the log keeps free on its disk for votes, membership changes and a restart. When

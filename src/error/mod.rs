@@ -151,7 +151,7 @@ pub enum Error {
     ReplyLost,
     /// The Store called the [`Mailbox`](crate::Mailbox) of its own node, and the call would have
     /// waited for that Store. Not applied. Make the call from a task that the Store does not wait
-    /// for.
+    /// for. It is no rejection, because replicas would differ if only some made the call.
     #[error(
         "the Store called the Mailbox of its own node, and the call would wait for that Store \
          (deadlock), so nothing was done. Make the call from a separate task, and do not wait for \
