@@ -28,7 +28,7 @@ use transfer::{Transfers, upload};
 const LOGGED: usize = 512;
 const READ_ONLY: &str = "this node refuses backups, comparisons and changes from raftctl, because it \
     accepts connections without TLS: set Config::admin_without_tls, or Config::tls without \
-    allow_plain, and restart it";
+    allow_plain, and restart it. A mounted node cannot see TLS, and needs the former";
 
 /// The handler of `raftctl` requests on one node.
 #[derive(Debug)]
