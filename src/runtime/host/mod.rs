@@ -216,7 +216,8 @@ impl Host {
         let now = (certificate.clone(), plain_unneeded);
         let (before, _) = std::mem::replace(&mut *lock(&self.tls), now);
         if before != certificate && !certificate.is_empty() {
-            warn!(self.logger, "the certificate of this node has to be renewed"; "reason" => certificate);
+            warn!(self.logger, "the secret or the certificate of this node has to be renewed";
+                "reason" => certificate);
         }
     }
 
