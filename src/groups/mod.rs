@@ -297,6 +297,12 @@ impl Groups {
         self.raft.listen_addr()
     }
 
+    /// Whether peers reach this node without a server or a transport of the program.
+    #[cfg(feature = "service")]
+    pub(crate) fn has_own_listener(&self) -> bool {
+        self.raft.has_own_listener()
+    }
+
     /// The handle of the node, for its status, its members and its shutdown. Its health is that of
     /// the worst group on this node. Its leader and its indices are those of the catalogue, which
     /// lists the groups.

@@ -209,6 +209,12 @@ impl<S: Store> Raft<S> {
         self.node.listen.as_deref()
     }
 
+    /// Whether peers reach this node without a server or a transport of the program.
+    #[cfg(feature = "service")]
+    pub(crate) fn has_own_listener(&self) -> bool {
+        self.node.own_listener
+    }
+
     /// The handle of this node; usable before and after the start.
     pub fn mailbox(&self) -> Mailbox {
         self.node.mailbox()

@@ -87,6 +87,8 @@ pub(super) struct Unstarted {
     pub(super) listen: Option<String>,
     /// Whether peers may know this node's address from an earlier run.
     pub(super) is_known: bool,
+    #[cfg(feature = "service")]
+    pub(super) own_listener: bool,
     /// None: the default log.
     pub(super) log: Option<SyncLog>,
     /// The file layer of the data directory.
@@ -164,7 +166,17 @@ impl Unstarted {
         handler.orders = Some(Box::new(Remote::new(Mailbox::new(replica.clone()), own_listener)));
         let vfs = opening::file_layer(&replica.config);
         let driver = Driver::new(replica, transport, handler);
-        Self { store, driver, listen, is_known: false, log: None, vfs, asked: Mutex::default() }
+        Self {
+            store,
+            driver,
+            listen,
+            is_known: false,
+            #[cfg(feature = "service")]
+            own_listener,
+            log: None,
+            vfs,
+            asked: Mutex::default(),
+        }
     }
 
     pub(super) fn mailbox(&self) -> Mailbox {
@@ -246,7 +258,7 @@ impl Unstarted {
     }
 
     async fn run_to_end(self, id: NodeId, addr: Option<String>, mut mode: StartMode) -> Result<()> {
-        let Self { store, driver, listen, is_known, log, vfs, asked } = self;
+        let Self { store, driver, listen, is_known, log, vfs, asked, .. } = self;
         let replica = driver.replica.clone();
         let _abort = AbortOnDrop(replica.clone());
         if replica.phase() >= Phase::Stopping {

@@ -42,7 +42,6 @@ use std::fmt;
 use std::io::{self, Write};
 use std::process::ExitCode;
 use std::sync::Mutex;
-use std::sync::atomic::AtomicBool;
 
 use futures::future::BoxFuture;
 use slog::{Drain, Logger, o};
@@ -59,8 +58,6 @@ pub struct Service {
     settings: Settings,
     logger: Logger,
     signal: BoxFuture<'static, ()>,
-    /// Whether this value has built the node, which then has a listener of its own.
-    has_built: AtomicBool,
 }
 
 impl fmt::Debug for Service {
@@ -84,7 +81,7 @@ impl Service {
         let lines = Mutex::new(slog_term::FullFormat::new(terminal).build());
         let lines = lines.filter_level(settings.log_level).ignore_res();
         let logger = Logger::root(lines, o!("node" => settings.id));
-        Ok(Self { settings, logger, signal, has_built: AtomicBool::new(false) })
+        Ok(Self { settings, logger, signal })
     }
 
     /// Replaces the log on standard error, for example by [`tracing_logger`](crate::tracing_logger).

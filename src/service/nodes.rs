@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::path::Path;
-use std::sync::atomic::Ordering;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -35,6 +34,7 @@ type Start = dyn FnOnce(NodeId, Vec<String>) -> BoxFuture<'static, Result<()>> +
 /// archive of [`Service::settings`].
 pub struct Node {
     pub(super) mailbox: Mailbox,
+    pub(super) has_own_listener: bool,
     pub(super) start: Box<Start>,
 }
 
@@ -47,8 +47,9 @@ impl fmt::Debug for Node {
 impl<S: Store> From<Raft<S>> for Node {
     fn from(raft: Raft<S>) -> Self {
         let mailbox = raft.mailbox();
+        let has_own_listener = raft.has_own_listener();
         let start = move |id: NodeId, peers: Vec<String>| raft.start(id, peers).boxed();
-        Self { mailbox, start: Box::new(start) }
+        Self { mailbox, has_own_listener, start: Box::new(start) }
     }
 }
 
@@ -56,8 +57,9 @@ impl<S: Store> From<Raft<S>> for Node {
 impl From<Groups> for Node {
     fn from(groups: Groups) -> Self {
         let mailbox = groups.mailbox();
+        let has_own_listener = groups.has_own_listener();
         let start = move |id: NodeId, peers: Vec<String>| groups.start(id, peers).boxed();
-        Self { mailbox, start: Box::new(start) }
+        Self { mailbox, has_own_listener, start: Box::new(start) }
     }
 }
 
@@ -169,7 +171,6 @@ impl Service {
         &self,
         new: impl FnOnce(String, Logger, Config) -> Result<N>,
     ) -> Result<N, BoxError> {
-        self.has_built.store(true, Ordering::Relaxed);
         let addr = &self.settings.raft_addr;
         match new(addr.clone(), self.logger.clone(), self.settings.config.clone()) {
             Ok(node) => Ok(node),

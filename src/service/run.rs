@@ -65,7 +65,7 @@ impl Service {
     /// 3. The node hands leadership over, fails the calls that still wait, and stops.
     /// 4. The server has 1 s to send its last responses.
     ///
-    /// A node that you have built yourself stops first, because a mounted one needs the server to
+    /// A mounted node, or one with your own transport, stops first, because it may need the server to
     /// hand leadership over.
     ///
     /// A program without a server passes `|stop| async { stop.await; Ok::<_, BoxError>(()) }`.
@@ -90,11 +90,10 @@ impl Service {
     }
 
     async fn run_beside(self, node: Node, server: Server) -> Ended {
-        let Self { settings, logger, signal, has_built } = self;
-        let may_be_mounted = !has_built.into_inner();
+        let Self { settings, logger, signal } = self;
         node.check(&settings)?;
         let stopping = Arc::new(AtomicBool::new(false));
-        let Node { mailbox, start } = node;
+        let Node { mailbox, has_own_listener, start } = node;
         // It serves until this function returns, so that a monitor can follow the stop.
         let _ops = match &settings.ops_addr {
             Some(addr) => {
@@ -108,7 +107,7 @@ impl Service {
             signal.await;
             stopping.store(true, Ordering::Relaxed);
             info!(logger, "asked to stop");
-            if may_be_mounted {
+            if !has_own_listener {
                 drop(mailbox.shutdown().await);
             }
         };
