@@ -220,8 +220,14 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
         let mut sources = Vec::with_capacity(batch.len());
         let mut firsts = Vec::with_capacity(batch.len());
         let mut new_in_batch = NewKeys::default();
+        let mut entry = None;
         for (position, command) in batch.iter().enumerate() {
-            self.cache.expire(command);
+            // The commands of an entry share their time.
+            let current = Some((command.context.index, command.context.time));
+            if entry != current {
+                entry = current;
+                self.cache.expire(command);
+            }
             // The key of a refused command stays unused (R58), which also ends its chain (R65).
             let source = match command.key.filter(|_| command.handling != Handling::Refused) {
                 Some(key) => self.cache.classify(command, key, &new_in_batch),

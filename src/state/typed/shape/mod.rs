@@ -411,6 +411,8 @@ impl<'a> Serializer for Walk<'a> {
         Ok(Parts { entries, ..self.begin(1, 28)? })
     }
 
+    // Inlined, so that the compiler hashes the name.
+    #[inline]
     fn serialize_struct(self, name: Name, _: usize) -> Result<Parts<'a>, Error> {
         self.begin(1, named(29, &[name]))
     }
