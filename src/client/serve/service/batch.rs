@@ -3,7 +3,7 @@
 //! Invariant: each call is authorized, counted against the limits and answered as if it had come
 //! alone. So a slow or refused one affects no other, except in a chain.
 
-use std::mem::take;
+use std::mem::{replace, take};
 use std::sync::Arc;
 use std::task::Poll;
 
@@ -131,15 +131,19 @@ impl<O: Message> Batch<O> {
             .collect())
     }
 
+    /// Replaces a call by its refusal, unless the program admits it.
     async fn authorize(
         &self,
-        call: Result<Call>,
+        call: &mut Result<Call>,
         operation: ClientOperation,
         group: Option<&wire::Group>,
-    ) -> Result<Call> {
-        let call = call?;
-        authorize(&call, operation, || (self.metadata.clone(), named(group))).await?;
-        Ok(call)
+    ) {
+        let Ok(admitted) = &*call else { return };
+        let verdict =
+            authorize(admitted, operation, || (self.metadata.clone(), named(group))).await;
+        if let Err(refusal) = verdict {
+            *call = Err(refusal);
+        }
     }
 
     fn respond(&self, ended: Vec<O>) {
@@ -177,13 +181,15 @@ impl Batch<wire::Outcome> {
     ) -> Vec<Call> {
         // The program may take a different time for each command.
         if order == Order::Chain {
-            let checks: Vec<_> =
-                commands.into_iter().map(|command| self.authorized(command)).collect();
-            commands = join_all(checks).await;
+            let mut checks = Vec::with_capacity(commands.len());
+            for (request, call) in &mut commands {
+                checks.push(self.authorize(call, ClientOperation::Propose, request.group.as_ref()));
+            }
+            join_all(checks).await;
         }
         // Boxed, because these futures are large, and would be copied at each move.
         let calls: Vec<_> = (0..)
-            .zip(commands)
+            .zip(&mut commands)
             .map(|(position, command)| Box::pin(self.propose_one(position, command, order)))
             .collect();
         let mut running = self.call.peer.rounds.begin(calls).await;
@@ -192,41 +198,35 @@ impl Batch<wire::Outcome> {
             let mut outcomes = Vec::with_capacity(ended.len());
             for (outcome, doubted) in ended {
                 outcomes.push(outcome);
-                in_doubt.extend(doubted);
+                in_doubt.extend(doubted.map(|call| *call));
             }
             self.respond(outcomes);
         }
         in_doubt
     }
 
-    async fn authorized(
-        &self,
-        (request, call): Admitted<wire::ProposeRequest>,
-    ) -> Admitted<wire::ProposeRequest> {
-        let call = self.authorize(call, ClientOperation::Propose, request.group.as_ref()).await;
-        (request, call)
-    }
-
-    /// Also returns the call of a command whose outcome is unknown.
+    /// Also returns the call of a command whose outcome is unknown. It borrows the command and
+    /// empties it at the end, because a future holds each argument that it owns twice.
     async fn propose_one(
         &self,
         position: u32,
-        command: Admitted<wire::ProposeRequest>,
+        (request, call): &mut Admitted<wire::ProposeRequest>,
         order: Order,
-    ) -> (wire::Outcome, Option<Call>) {
-        let (request, call) = match order {
-            Order::Any => self.authorized(command).await,
-            Order::Chain => command,
-        };
-        let (result, in_doubt) = match call {
+    ) -> (wire::Outcome, Option<Box<Call>>) {
+        if order == Order::Any {
+            self.authorize(call, ClientOperation::Propose, request.group.as_ref()).await;
+        }
+        let result = match &mut *call {
             Ok(call) => {
-                let result = self.served.propose(&request, &call).await;
+                let result = self.served.propose(request, call).await;
                 self.served.limits.metrics.ended(Method::Propose, result.is_err());
-                let is_unknown = matches!(result, Err(Failure::Error(Error::Unknown { .. })));
-                (result, is_unknown.then_some(call))
+                result
             }
-            Err(error) => (Err(Failure::from(error)), None),
+            Err(refusal) => Err(Failure::from(replace(refusal, Error::Dropped))),
         };
+        *request = wire::ProposeRequest::default();
+        let is_unknown = matches!(result, Err(Failure::Error(Error::Unknown { .. })));
+        let in_doubt = replace(call, Err(Error::Dropped)).ok().filter(|_| is_unknown).map(Box::new);
         let result = Some(match result {
             Ok(response) => outcome::Result::Response(response),
             Err(failure) => outcome::Result::Refusal(failure.into()),
@@ -256,11 +256,11 @@ impl Batch<wire::QueryOutcome> {
     async fn answer_one(
         &self,
         position: u32,
-        (request, call): Admitted<wire::QueryRequest>,
+        (request, mut call): Admitted<wire::QueryRequest>,
         barrier: &OnceCell<Index>,
         parts: &UnboundedSender<wire::QueryOutcome>,
     ) -> Option<wire::QueryOutcome> {
-        let call = self.authorize(call, ClientOperation::Query, request.group.as_ref()).await;
+        self.authorize(&mut call, ClientOperation::Query, request.group.as_ref()).await;
         let result = match call {
             Ok(call) => {
                 let result = self.served.query(request, &call, Some(barrier)).await;

@@ -13,7 +13,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use futures::TryStreamExt;
+use futures::{FutureExt, TryStreamExt};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout_at};
 use tonic::codegen::BoxStream;
@@ -131,7 +131,12 @@ impl Served {
 
     /// An error of a migration says nothing about the client's command, which was not proposed.
     async fn migrate(&self, deadline: Instant) -> Result<()> {
-        let migrated = timeout_at(deadline, self.state.one()?.migrate()).await;
+        let mut migration = self.state.one()?.migrate();
+        // Nearly always nothing is left to migrate, and a timer would cost more than the check.
+        let migrated = match (&mut migration).now_or_never() {
+            Some(migrated) => Ok(migrated),
+            None => Box::pin(timeout_at(deadline, migration)).await,
+        };
         migrated.map_err(|_| Error::Timeout)?.map_err(|error| match error.outcome() {
             Outcome::NotApplied => error,
             Outcome::Applied | Outcome::Unknown => Error::NotReady { reason: error.to_string() },
