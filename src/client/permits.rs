@@ -66,24 +66,27 @@ impl Permits {
         Some((own, self.all.try_acquire().ok()?))
     }
 
-    /// Waits until this many more bytes fit into half of the node's `limit`, which is the share of a
-    /// group. One command always fits. A `limit` of 0 is unknown.
+    /// Waits until this many more bytes fit into the share of the node's `limit` that this group,
+    /// or else this connection, may hold. One command always fits. A `limit` of 0 is unknown.
     ///
     /// # Errors
     /// `Overloaded` at the deadline.
     pub(super) async fn room(
         &self,
-        group: u64,
+        group: Option<u64>,
         bytes: usize,
         limit: u64,
         deadline: Instant,
     ) -> Result<Option<OwnedSemaphorePermit>> {
-        let bound = limit / 2;
+        // A node admits half for a group, and three quarters for a connection. A little of that is
+        // left for keys and small calls.
+        let percent = if group.is_some() { 48 } else { 73 };
+        let bound = limit / 100 * percent;
         if bound == 0 {
             return Ok(None);
         }
         let parts = (bytes as u64 * ROOM_PARTS).div_ceil(bound).min(ROOM_PARTS);
-        let room = semaphore(&self.rooms, group, ROOM_PARTS as usize);
+        let room = semaphore(&self.rooms, group.unwrap_or(0), ROOM_PARTS as usize);
         match timeout_at(deadline, unconstrained(room.acquire_many_owned(parts as u32))).await {
             Ok(permit) => Ok(permit.ok()),
             Err(_) => Err(Error::Overloaded { what: "bytes in flight of this client", bound }),
@@ -109,11 +112,11 @@ fn semaphore(all: &Semaphores, key: u64, permits: usize) -> Arc<Semaphore> {
 
 #[cfg(test)]
 #[tokio::test(start_paused = true)]
-async fn the_large_commands_of_each_group_take_half_of_the_bytes_of_the_node() {
+async fn large_commands_stay_within_their_share_of_the_bytes_of_the_node() {
     let permits = Permits::new();
     let mut held = Vec::new();
-    for (group, bytes, total) in [(1, 100, 4), (2, 5000, 5)] {
-        while let Ok(permit) = permits.room(group, bytes, 800, Instant::now()).await {
+    for (group, bytes, total) in [(Some(1), 100, 4), (Some(2), 5000, 5), (None, 100, 12)] {
+        while let Ok(permit) = permits.room(group, bytes, 1000, Instant::now()).await {
             held.push(permit);
         }
         assert_eq!(held.len(), total);

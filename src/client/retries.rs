@@ -163,7 +163,7 @@ pub(super) async fn choose(
     let latest = deadline - FIRST_ATTEMPT.min(calls.timeout / 3);
     let room = if bytes > LARGE_COMMAND {
         let limit = nodes.current().await?.max_request_bytes;
-        nodes.permits.room(half.unwrap_or(0), bytes, limit, latest).await?
+        nodes.permits.room(calls.group_id(), bytes, limit, latest).await?
     } else {
         None
     };
