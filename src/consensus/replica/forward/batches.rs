@@ -1,15 +1,19 @@
 //! Decides when the commands that wait for one leader are sent, all in one batch (R63).
 //!
 //! The pause between two batches grows with the number of open ones. If a response takes `n`
-//! milliseconds, about `sqrt(n)` batches are open at any load, and a command waits for at most about
-//! `sqrt(n)` milliseconds. A fixed window would fill in a burst, and then stall for a round trip.
+//! milliseconds, about `sqrt(n / 2)` batches are open at any load, and a command waits for up to
+//! `sqrt(2 n)` milliseconds. A fixed window would fill in a burst, and then stall for a round trip.
+//!
+//! A second batch needs no pause once it is as large as the open one. So with a near leader, busy
+//! callers form two large batches that take turns. If it left at once, it would hold only the first
+//! callers that a response has woken, and still cost a request, and a sync on every node.
 
 use std::time::Duration;
 
 use crate::consensus::node::event::{Again, Proposal};
 
-/// What each open batch after the first adds to the pause.
-const PAUSE: Duration = Duration::from_millis(1);
+/// What each open batch adds to the pause.
+const PAUSE: Duration = Duration::from_millis(2);
 
 /// A turn with more bytes of ordered commands is sent at once, in requests of its own.
 const MAX_ORDERED_BYTES: usize = 64 << 10;
@@ -29,6 +33,8 @@ pub(crate) struct Batches {
     waiting: Vec<Proposal>,
     /// How many batches were sent, and have not ended.
     open: u32,
+    /// How many commands they hold.
+    open_commands: usize,
     last_sent: Duration,
 }
 
@@ -43,23 +49,30 @@ impl Batches {
         false
     }
 
+    /// Whether the next batch is large enough to leave without a pause.
+    pub(crate) fn is_full(&self) -> bool {
+        self.open == 1 && self.waiting.len() >= self.open_commands
+    }
+
     /// Takes the next batch, which is open until [`Batches::close`].
     ///
     /// # Errors
-    /// The time at which it is due, unless another one ends before.
+    /// The time at which it is due, unless it fills or another one ends before.
     pub(crate) fn take(&mut self, now: Duration) -> Result<Vec<Proposal>, Duration> {
-        let due = self.last_sent + PAUSE * self.open.saturating_sub(1);
-        if now < due {
+        let due = self.last_sent + PAUSE * self.open;
+        if now < due && !self.is_full() {
             return Err(due);
         }
         self.open += 1;
+        self.open_commands += self.waiting.len();
         self.last_sent = now;
         Ok(std::mem::take(&mut self.waiting))
     }
 
     /// A batch has its response, or has failed. Returns whether another one waits.
-    pub(crate) fn close(&mut self) -> bool {
+    pub(crate) fn close(&mut self, commands: usize) -> bool {
         self.open -= 1;
+        self.open_commands -= commands;
         !self.waiting.is_empty()
     }
 }

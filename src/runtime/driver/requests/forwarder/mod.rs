@@ -43,7 +43,7 @@ struct Queue {
     leader: Leader,
     created: Instant,
     batches: Mutex<Batches>,
-    batch_ended: Notify,
+    may_be_due: Notify,
 }
 
 impl Forwarder {
@@ -63,6 +63,8 @@ impl Forwarder {
                 let is_first = lock(&queue.batches).push(proposals);
                 if is_first {
                     tasks::spawn(route.clone().send_batch(queue.clone()));
+                } else if lock(&queue.batches).is_full() {
+                    queue.may_be_due.notify_one();
                 }
             }
             work => route.plan(leader, work).for_each(|forwarding| route.spawn(forwarding)),
@@ -76,7 +78,7 @@ impl Queue {
             leader,
             created: Instant::now(),
             batches: Mutex::default(),
-            batch_ended: Notify::new(),
+            may_be_due: Notify::new(),
         }
     }
 
@@ -88,7 +90,7 @@ impl Queue {
                 Err(due) => self.created + due,
             };
             // The batch may be due after either event.
-            let _ = tokio::time::timeout_at(due, self.batch_ended.notified()).await;
+            let _ = tokio::time::timeout_at(due, self.may_be_due.notified()).await;
         }
     }
 }
@@ -104,14 +106,15 @@ impl Route {
 
     async fn send_batch(self, queue: Arc<Queue>) {
         let batch = queue.next_batch().await;
+        let commands = batch.len();
         let mut forwardings = self.plan(&queue.leader, Forward::Propose(batch));
         // Nearly every batch is one request, so the first one stands for it.
         if let Some(first) = forwardings.next() {
             forwardings.for_each(|forwarding| self.spawn(forwarding));
             self.run(first).await;
         }
-        if lock(&queue.batches).close() {
-            queue.batch_ended.notify_one();
+        if lock(&queue.batches).close(commands) {
+            queue.may_be_due.notify_one();
         }
     }
 

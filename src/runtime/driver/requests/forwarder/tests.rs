@@ -116,7 +116,7 @@ async fn r63_single_commands_for_a_distant_leader_share_few_evenly_spaced_reques
     let sent = lock(&link.0);
     assert_eq!(sent[0], (began, 1), "a lone command does not wait");
     assert_eq!(sent.iter().map(|(_, count)| count).sum::<usize>(), waiters.len());
-    assert!(sent.windows(2).all(|pair| pair[1].0 - pair[0].0 <= DISTANCE / 6), "a long pause");
+    assert!(sent.windows(2).all(|pair| pair[1].0 - pair[0].0 <= DISTANCE / 5), "a long pause");
     assert!(sent.windows(25).all(|run| run[24].0 - run[0].0 >= DISTANCE), "too many are open");
 }
 
@@ -132,4 +132,20 @@ async fn r63_large_ordered_commands_of_two_turns_share_no_request() {
     });
     tokio::time::sleep(SECOND).await;
     assert_eq!(*lock(&link.0), [(began, 1); 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn r63_a_second_batch_leaves_once_it_is_as_large_as_the_open_one() {
+    let link = Arc::new(Distant::default());
+    let mut forwarder = Forwarder::new(setup(false).0, link.clone());
+    let began = Instant::now();
+    let mut waiters = Vec::new();
+    for count in [3, 1, 1, 1] {
+        let (turn, callers): (Vec<_>, Vec<_>) = (0..count).map(|_| proposal(b"a")).unzip();
+        waiters.extend(callers);
+        forwarder.forward(&leader(), Forward::Propose(turn));
+        tokio::task::yield_now().await;
+    }
+    tokio::time::sleep(SECOND).await;
+    assert_eq!(*lock(&link.0), [(began, 3); 2]);
 }
