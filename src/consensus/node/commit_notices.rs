@@ -11,7 +11,6 @@ use raft_rs::ProgressState;
 
 use super::Node;
 use super::core::Core;
-use super::reads::Reads;
 use crate::types::{Index, Message, MessageType, RaftId, eraftpb};
 
 /// `HeartbeatExtra::health` in an acknowledgement: its sender asks for notices.
@@ -41,11 +40,11 @@ impl CommitNotices {
     /// Queues the messages that are due in the engine. Must follow the appends of a turn, which
     /// make notices needless.
     #[inline]
-    pub(super) fn poll(&mut self, core: &mut Core, reads: &Reads) {
+    pub(super) fn poll(&mut self, core: &mut Core, read_waits: bool) {
         if !self.followers.is_empty() {
             self.notify(core);
         }
-        let awaits = self.is_watched || reads.waits_above(core.commit());
+        let awaits = self.is_watched || read_waits;
         let has_awaited = std::mem::replace(&mut core.store.awaits_commits, awaits);
         if awaits && !has_awaited {
             ask(core);

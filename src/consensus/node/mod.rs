@@ -218,7 +218,8 @@ impl Node {
             self.changes.start_next(&mut self.core, &mut self.leadership);
             self.changes.answers.confirm_leadership(&mut self.core, &mut self.reads);
             self.reads.request_index(&mut self.core);
-            self.notices.poll(&mut self.core, &self.reads);
+            let read_waits = self.reads.waits_above(self.core.commit());
+            self.notices.poll(&mut self.core, read_waits);
             self.drain();
             let core = &mut self.core;
             self.snapshots.finish_checkpoint(core);
