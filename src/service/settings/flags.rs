@@ -60,6 +60,7 @@ pub struct Flags {
     ops_addr: Option<String>,
     /// The raft address of a node; repeat it for each node, the same on every node, this one
     /// included. Without any, this node is alone, unless members of an existing cluster contact it.
+    /// An empty node also joins the cluster of any `peers` in the file.
     #[arg(long)]
     peer: Vec<String>,
     /// How many nodes create the cluster. With it, one --peer is enough if that name resolves to
@@ -155,15 +156,9 @@ impl Flags {
     }
 
     pub(super) fn resolve(&self, sources: Sources) -> Result<Settings, SettingsError> {
-        let reason = "it has an address that --peer lacks: list the peers in one place";
-        let conflict = sources.wrong("peers", reason);
         let mut settings = Settings::from_sources(sources)?;
         if !self.peer.is_empty() {
-            // If an empty node asked that address, it might join the wrong cluster. If it did not,
-            // it might create a second one.
-            if settings.peers.iter().any(|addr| !self.peer.contains(addr)) {
-                return Err(conflict);
-            }
+            // `Config::peers` stays, or an empty node might create a second cluster beside theirs.
             settings.peers.clone_from(&self.peer);
         }
         Ok(settings)

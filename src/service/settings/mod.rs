@@ -35,7 +35,7 @@ const WEEK: Duration = Duration::from_secs(7 * 86_400);
 /// 1. The file that `--config` or `RAFTLINE_NODE_CONFIG` names, as [`read_file`] reads it.
 /// 2. Variables: `RAFTLINE_NODE_` and the key in capitals, such as `RAFTLINE_NODE_DATA_DIR`. Two
 ///    underscores lead into a table, as in `RAFTLINE_NODE_TLS__SECRET`. Lists have commas.
-/// 3. The other [`Flags`]. `--peer` must include all `peers` of the other sources.
+/// 3. The other [`Flags`]. With `--peer`, an empty node still joins the cluster of any `peers`.
 ///
 /// The keys are the names of the fields, except that those of [`Config`] stand at the top level:
 ///

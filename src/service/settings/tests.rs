@@ -43,7 +43,6 @@ fn a_wrong_setting_is_named_with_its_source() {
         ("heartbeat = 'soon'", "", "", "conf: heartbeat: invalid duration"),
         ("archive_keep = 'never'", "", "", "conf: archive_keep: invalid duration"),
         ("id_from_host_name = true", "", "", "conf: id: id_from_host_name is set too"),
-        ("peers = ['a:1']", "", "--peer b:1", "conf: peers: it has an address that --peer lacks"),
         ("seed: 1", "", "", "at line 3"),
         ("", "TSL__CA=a", "", "RAFTLINE_NODE_TSL__CA: tsl: unknown setting"),
         ("", "SKIP_APPLY=1,x", "", "RAFTLINE_NODE_SKIP_APPLY: skip_apply[1]: invalid type"),
@@ -64,6 +63,13 @@ fn a_secret_and_its_file_override_each_other() {
     let tls = |flags: &str| load(file.as_bytes(), &variable, flags).unwrap().config.tls.unwrap();
     assert!(tls("").secret_file.is_none());
     assert!(tls("--secret-file b").secret.is_none());
+}
+
+#[test]
+fn peers_are_still_asked_if_flags_name_others() {
+    let settings = load(BASE.as_bytes(), "PEERS=a:1", "--peer b:1").unwrap();
+    assert_eq!(settings.peers, ["b:1"]);
+    assert_eq!(settings.config.peers, ["a:1"]);
 }
 
 #[test]
