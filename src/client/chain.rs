@@ -199,7 +199,7 @@ impl Progress {
         }
         node.chains.send(batch, None);
 
-        let abandoned = retries::supervise(calls, node, time, time, deadline);
+        let abandoned = retries::supervise(calls, node, Effect::Writes, time, time, deadline);
         let abandoned = abandoned.map(retries::reason_of).boxed().shared();
         // How many commands of this attempt remain without an outcome.
         let mut open = 0;

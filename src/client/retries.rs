@@ -17,7 +17,7 @@ use tonic::Status;
 use super::failure::Failure;
 use super::nodes::Node;
 use super::permits::LARGE_COMMAND;
-use super::{Calls, wire};
+use super::{Calls, upload_time, wire};
 use crate::base::system;
 use crate::error::{Error, Result};
 use crate::types::Index;
@@ -96,7 +96,7 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
             Ok((node, _permit)) => {
                 let now = Instant::now();
                 let left = deadline.saturating_duration_since(now);
-                let time = if effect == Effect::Queries { left } else { patience.min(left) };
+                let time = attempt_time(effect, bytes, patience, left);
                 if time < SHORTEST_ATTEMPT && last.is_some() {
                     break;
                 }
@@ -107,7 +107,7 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
                         Ok(value) => return Ok(value),
                         Err(failure) => failure,
                     },
-                    error = supervise(calls, &node, patience, time, deadline) => error.into(),
+                    e = supervise(calls, &node, effect, patience, time, deadline) => e.into(),
                 };
                 store_errors += usize::from(matches!(failure, Failure::Error(Error::Fatal(_))));
                 if is_final(&failure, doubt.is_some()) || is_bad_read(calls, effect, store_errors) {
@@ -143,6 +143,17 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
     sleep_until(deadline).await;
     let unanswered = || nodes.unreachable(format!("no node answered in {timeout:?}"));
     Err(conclude(doubt.map(|(_, reason)| reason), last.unwrap_or_else(unanswered)).into())
+}
+
+/// The length of an attempt. An upload leaves a third of the time for a retry.
+fn attempt_time(effect: Effect, bytes: usize, patience: Duration, left: Duration) -> Duration {
+    match effect {
+        Effect::Queries => left,
+        Effect::Writes if bytes > LARGE_COMMAND => {
+            (patience + upload_time(bytes)).min(left - left / 3).max(patience).min(left)
+        }
+        Effect::Writes | Effect::Reads => patience.min(left),
+    }
 }
 
 /// The time for the first attempt of a call with this timeout.
@@ -185,15 +196,20 @@ fn for_node(time: Duration) -> Duration {
 pub(super) async fn supervise(
     calls: &Calls,
     node: &Node,
+    effect: Effect,
     patience: Duration,
     time: Duration,
     deadline: Instant,
 ) -> Error {
     // Most attempts end during the first sleep. The rest is boxed, so that it does not enlarge the
     // future of every call.
-    if time <= patience {
+    if time <= patience || effect == Effect::Writes {
         let before = node.received();
-        sleep(time).await;
+        if time <= patience {
+            sleep(time).await;
+        } else if let Ok(error) = timeout(time, Box::pin(until_lost(calls, node, patience))).await {
+            return error;
+        }
         if node.has_progressed(before) {
             // The reply may be on its way. Whatever the probe returns, the reply comes before it.
             let _ = timeout_at(deadline, Box::pin(probe(node, patience / 2))).await;
@@ -204,6 +220,20 @@ pub(super) async fn supervise(
     sleep(patience / 2).await;
     let checks = Box::pin(until_unfit(node, patience, committed));
     timeout_at(deadline, checks).await.unwrap_or(Error::Timeout)
+}
+
+/// Supervises an upload. A probe may wait behind it, in buffers that show no progress, so a node is
+/// silent only if it ignores a new connection too. The outcome is unknown in any case.
+async fn until_lost(calls: &Calls, node: &Node, patience: Duration) -> Error {
+    let committed = calls.nodes.index();
+    loop {
+        sleep(patience / 2).await;
+        let error = until_unfit(node, patience, committed).await;
+        let is_silent = matches!(error, Error::Unknown { .. });
+        if !is_silent || !calls.nodes.is_reachable(node, patience).await {
+            return Error::unknown(reason_of(error));
+        }
+    }
 }
 
 async fn until_unfit(node: &Node, patience: Duration, committed: Index) -> Error {

@@ -117,6 +117,7 @@ impl Balancer {
                 let mut bytes = Vec::new();
                 while let Some(data) = body.data().await.transpose().ok()? {
                     bytes.extend_from_slice(&data);
+                    body.flow_control().release_capacity(data.len()).ok()?;
                 }
                 this.bodies.lock().unwrap().push(bytes);
                 let method = head.uri.path().rsplit('/').next()?;
@@ -176,7 +177,7 @@ impl Balancer {
                     (1..).zip(addrs).map(|(id, addr)| wire::Member { id, addr }).collect();
                 let mut all =
                     wire::DescribeResponse { leader_id, index, members, ..Default::default() };
-                (all.max_message_size, all.interval_ms, all.max_batch) = (1000, 10_000, 256);
+                (all.max_message_size, all.interval_ms, all.max_batch) = (1 << 20, 10_000, 256);
                 all.max_query_batch = 256;
                 all.max_chain = 3;
                 all.encode_to_vec()

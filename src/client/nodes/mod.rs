@@ -18,7 +18,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use tokio::task::JoinHandle;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
 use super::batcher::{Batcher, Method, Pause};
@@ -63,6 +63,8 @@ pub(super) struct Node {
     /// 0 if the node does not report it.
     pub(super) max_request_bytes: u64,
     pub(super) interval: Duration,
+    /// The last result of [`Nodes::is_reachable`], and its time.
+    reached: tokio::sync::Mutex<Option<(bool, Instant)>>,
 }
 
 impl Node {
@@ -346,6 +348,7 @@ impl Nodes {
             chains: batcher(Method::Chain, Pause::default()),
             queries: batcher(Method::Queries, self.query_pause.clone()),
             link,
+            reached: tokio::sync::Mutex::default(),
             metadata: self.metadata.clone(),
             cluster_id: described.cluster_id,
             max_message_size: described.max_message_size,
@@ -353,6 +356,20 @@ impl Nodes {
             interval: Duration::from_millis(described.interval_ms)
                 .clamp(INTERVALS[0], INTERVALS[1]),
         })
+    }
+
+    /// Whether the address of a node answers on a new connection within `period`. The calls of that
+    /// period share one.
+    pub(super) async fn is_reachable(&self, node: &Node, period: Duration) -> bool {
+        let mut reached = node.reached.lock().await;
+        if let Some((result, at)) = *reached
+            && at.elapsed() < period
+        {
+            return result;
+        }
+        let result = matches!(timeout(period, self.connect(node.addr())).await, Ok(Ok(_)));
+        *reached = Some((result, Instant::now()));
+        result
     }
 
     /// Updates the members from this node. Returns whether it knows a leader.

@@ -298,7 +298,10 @@ impl Dialer {
     /// Reads the TLS files, so that each new connection uses the current ones.
     fn options(&self) -> GrpcOptions {
         let logger = Logger::root(slog::Discard, slog::o!());
-        GrpcOptions { tls: self.tls.clone(), logger, ..GrpcOptions::default() }.secured(false)
+        // A ping waits behind an upload, and the calls notice a silent node by themselves.
+        let keepalive_timeout = KEEPALIVE;
+        GrpcOptions { tls: self.tls.clone(), logger, keepalive_timeout, ..GrpcOptions::default() }
+            .secured(false)
     }
 
     /// Opens a connection, which never reconnects.

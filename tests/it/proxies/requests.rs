@@ -135,3 +135,19 @@ async fn r50_a_handle_repeats_its_lookup_only_until_its_group_has_answered() {
     }
     assert_eq!(balancer.count("FindGroup"), 3);
 }
+
+#[tokio::test(start_paused = true)]
+async fn r39_a_slow_upload_is_sent_once_while_its_node_is_reachable() {
+    let script: Script = |method, _, request| match (method, request) {
+        ("Describe", 0) => Act::After(0),
+        // It waits behind the upload.
+        ("Describe", _) => Act::After(NEVER),
+        ("Propose", _) => Act::After(3),
+        _ => Act::Sends(Vec::new),
+    };
+    let (balancer, _) = Balancer::start(script).await;
+    let client = Client::<Groups>::new([&balancer.addr], None).unwrap();
+    let group = client.kind::<raftline::groups::Raw>("bytes").open("a").await.unwrap();
+    assert_eq!(group.propose(vec![0_u8; 200_000]).await.unwrap(), SEVEN);
+    assert_eq!(balancer.count("Propose"), 1);
+}
