@@ -75,7 +75,7 @@ pub struct ServeOptions {
     /// reading. Default 64 MiB.
     pub max_response_bytes: usize,
     /// The time from a new connection to its first request, and from the headers of a request to
-    /// its last byte. Default 5 s.
+    /// its last byte, unless it keeps arriving at 32 KiB/s. Default 5 s.
     pub handshake_timeout: Duration,
     /// A connection without calls is closed after one to two times this duration. So is one that
     /// leaves a large response unread for this long. Default 60 s.

@@ -19,6 +19,7 @@ use super::standard::Standard;
 use super::standard::wire::health_server::HealthServer;
 use super::standard::wire::server_reflection_server::ServerReflectionServer;
 use crate::client::failure::Failure;
+use crate::client::upload_time;
 use crate::client::wire::cluster_server::ClusterServer;
 use crate::error::Error;
 use crate::transport::grpc::outside::{ClientIdentity, InUse, Responder};
@@ -110,6 +111,18 @@ struct RequestBody {
     timer: Pin<Box<Sleep>>,
 }
 
+impl RequestBody {
+    /// Bytes earn time, but never for a longer pause than `handshake_timeout`.
+    fn extend(&mut self, bytes: usize) {
+        let latest = Instant::now() + self.call.limits.options.handshake_timeout;
+        let latest = self.call.terms.grpc_deadline.map_or(latest, |at| at.min(latest));
+        let due = latest.min(self.timer.deadline() + upload_time(bytes));
+        if due > self.timer.deadline() {
+            self.timer.as_mut().reset(due);
+        }
+    }
+}
+
 impl HttpBody for RequestBody {
     type Data = Bytes;
     type Error = Status;
@@ -125,6 +138,9 @@ impl HttpBody for RequestBody {
         Poll::Ready(frame.map(|frame| {
             let frame = frame?;
             self.call.receive(frame.data_ref().map_or(0, Bytes::len)).map_err(status)?;
+            if !self.body.is_end_stream() {
+                self.extend(frame.data_ref().map_or(0, Bytes::len));
+            }
             Ok(frame)
         }))
     }
