@@ -32,6 +32,7 @@
 //! | HTTP with axum 0.8 | [`routes`], [`install_metrics`], [`backup_routes`], [`IdempotencyKey`]; [`Error`] is a response |
 
 mod http;
+mod https;
 mod nodes;
 mod prometheus;
 mod run;

@@ -3,12 +3,13 @@
 //! Neither outlives the other: a server without its node could only fail, and a node without its
 //! server would look healthy to a supervisor.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::Router;
-use axum::serve::ListenerExt;
+use axum::serve::{Listener, ListenerExt};
 use futures::future::{BoxFuture, maybe_done};
 use futures::{FutureExt, TryFutureExt};
 use slog::info;
@@ -18,6 +19,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::http::routes_until;
+use super::https::HttpsListener;
 use super::{Node, Service, SettingsError};
 use crate::store::stream::BoxError;
 
@@ -45,14 +47,24 @@ impl Server {
 }
 
 impl Service {
-    /// Runs the node, and serves `api` over HTTP at `http_addr`, as [`Service::run_with`] describes.
+    /// Runs the node, and serves `api` at `http_addr`, as [`Service::run_with`] describes. With
+    /// `https_cert`, it serves HTTPS instead of HTTP.
     ///
     /// # Errors
-    /// If `http_addr` is not set or cannot be used, and those of [`Service::run_with`].
+    /// If `http_addr` is not set, if it or the files for HTTPS cannot be used, and those of
+    /// [`Service::run_with`].
     pub async fn run(self, node: impl Into<Node>, api: Router) -> Result<(), BoxError> {
         let addr = self.settings.http_addr.clone();
         let addr = addr.ok_or_else(|| SettingsError::missing("http_addr"))?;
-        let server = http_server(&addr, api).await?;
+        let tcp = bind(&addr).await?;
+        let server = match (&self.settings.https_cert, &self.settings.https_key) {
+            (None, None) => plain_server(tcp, api),
+            (Some(cert), Some(key)) => {
+                http_server(HttpsListener::new(tcp, cert, key, self.logger.clone())?, api)
+            }
+            (Some(_), None) => return Err(SettingsError::missing("https_key").into()),
+            (None, Some(_)) => return Err(SettingsError::missing("https_cert").into()),
+        };
         self.run_beside(node.into(), server).await
     }
 
@@ -72,7 +84,8 @@ impl Service {
     ///
     /// # Errors
     /// The error of the node, or else that of the server. It also fails if `ops_addr` cannot be
-    /// used, or if the node lacks the `tls`, the `data_dir` or the `archive` of the settings.
+    /// used, if `https_cert` is set,
+    /// or if the node lacks the `tls`, the `data_dir` or the `archive` of the settings.
     ///
     /// # Cancel safety
     /// Dropping the future aborts the node and the server.
@@ -85,6 +98,10 @@ impl Service {
         F: IntoFuture<Output = Result<(), E>, IntoFuture: Send + 'static>,
         E: Into<BoxError> + 'static,
     {
+        if self.settings.https_cert.is_some() || self.settings.https_key.is_some() {
+            let reason = "https_cert and https_key have no effect on this program's own server";
+            return Err(SettingsError::new(reason).into());
+        }
         let server = Server::new(|stop| task(serve(stop)));
         self.run_beside(node.into(), server).await
     }
@@ -97,8 +114,10 @@ impl Service {
         // It serves until this function returns, so that a monitor can follow the stop.
         let _ops = match &settings.ops_addr {
             Some(addr) => {
-                let ops =
-                    http_server(addr, routes_until(mailbox.clone(), stopping.clone())).await?;
+                let ops = plain_server(
+                    bind(addr).await?,
+                    routes_until(mailbox.clone(), stopping.clone()),
+                );
                 Some((spawn(ops.task), ops.accepting))
             }
             None => None,
@@ -120,12 +139,17 @@ impl Service {
     }
 }
 
-async fn http_server(addr: &str, router: Router) -> Result<Server, BoxError> {
-    let listener = TcpListener::bind(addr).await;
-    let listener = listener.map_err(|e| format!("cannot listen for HTTP on {addr}: {e}"))?;
+async fn bind(addr: &str) -> Result<TcpListener, String> {
+    TcpListener::bind(addr).await.map_err(|e| format!("cannot listen for HTTP on {addr}: {e}"))
+}
+
+fn plain_server(tcp: TcpListener, router: Router) -> Server {
     // The small messages of a mounted node must not wait for an acknowledgement.
-    let listener = listener.tap_io(|socket| drop(socket.set_nodelay(true)));
-    Ok(Server::new(|stop| task(axum::serve(listener, router).with_graceful_shutdown(stop))))
+    http_server(tcp.tap_io(|socket| drop(socket.set_nodelay(true))), router)
+}
+
+fn http_server(listener: impl Listener<Addr = SocketAddr>, router: Router) -> Server {
+    Server::new(|stop| task(axum::serve(listener, router).with_graceful_shutdown(stop)))
 }
 
 async fn supervise(

@@ -55,6 +55,12 @@ pub struct Flags {
     /// Where HTTP clients reach this node, host:port.
     #[arg(long)]
     http_addr: Option<String>,
+    /// Serves HTTPS there, with the certificate chain in this PEM file.
+    #[arg(long, value_name = "FILE", allow_hyphen_values = true)]
+    https_cert: Option<String>,
+    /// The file with the private key for HTTPS.
+    #[arg(long, value_name = "FILE", allow_hyphen_values = true)]
+    https_key: Option<String>,
     /// Where this node serves /health, /ready, /metrics, /status and /raft, host:port.
     #[arg(long)]
     ops_addr: Option<String>,
@@ -185,6 +191,8 @@ impl Flags {
             ("--raft-addr", "raft_addr", &self.raft_addr),
             ("--advertise-addr", "advertise_addr", &self.advertise_addr),
             ("--http-addr", "http_addr", &self.http_addr),
+            ("--https-cert", "https_cert", &self.https_cert),
+            ("--https-key", "https_key", &self.https_key),
             ("--ops-addr", "ops_addr", &self.ops_addr),
             ("--bootstrap-expect", "bootstrap_expect", &self.bootstrap_expect),
             ("--data-dir", "data_dir", &self.data_dir),

@@ -11,7 +11,7 @@ mod tests;
 mod tree;
 
 use std::num::NonZeroU64;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -48,7 +48,7 @@ const WEEK: Duration = Duration::from_secs(7 * 86_400);
 /// checks.compare_every = "10m"  # or "never"
 /// ```
 ///
-/// In the addresses and in the values of `Config`, `{id}` stands for the id, and `{ordinal}` for
+/// In addresses, paths and the values of `Config`, `{id}` stands for the id, and `{ordinal}` for
 /// one less. Relative paths begin at the working directory.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -59,6 +59,11 @@ pub struct Settings {
     pub raft_addr: String,
     /// Where the program's own server listens.
     pub http_addr: Option<String>,
+    /// A PEM file with a certificate chain, with which `http_addr` speaks HTTPS with TLS 1.3. To
+    /// renew it, replace the files. Default: none.
+    pub https_cert: Option<PathBuf>,
+    /// A PEM file with its private key.
+    pub https_key: Option<PathBuf>,
     /// A port of their own for [`routes`](super::routes). Default: none.
     pub ops_addr: Option<String>,
     /// The addresses of all nodes, for [`Raft::start`](crate::Raft::start). Default: none.
@@ -118,6 +123,8 @@ struct Written {
     id_from_host_name: bool,
     raft_addr: Option<String>,
     http_addr: Option<String>,
+    https_cert: Option<String>,
+    https_key: Option<String>,
     ops_addr: Option<String>,
     checks: Checks,
     archive: Option<String>,
@@ -129,11 +136,13 @@ struct Written {
 struct Period(#[serde(deserialize_with = "units::duration")] Duration);
 
 impl Written {
-    const KEYS: [&'static str; 9] = [
+    const KEYS: [&'static str; 11] = [
         "id",
         "id_from_host_name",
         "raft_addr",
         "http_addr",
+        "https_cert",
+        "https_key",
         "ops_addr",
         "checks",
         "archive",
@@ -163,6 +172,8 @@ impl Settings {
             id,
             raft_addr: raft_addr.into(),
             http_addr: None,
+            https_cert: None,
+            https_key: None,
             ops_addr: None,
             peers: Vec::new(),
             config: Config::default(),
@@ -196,6 +207,8 @@ impl Settings {
             id,
             raft_addr: raft_addr.ok_or_else(|| SettingsError::missing("raft_addr"))?,
             http_addr: addr("http_addr", written.http_addr)?,
+            https_cert: written.https_cert.map(|path| expand(&path, id).into()),
+            https_key: written.https_key.map(|path| expand(&path, id).into()),
             ops_addr: addr("ops_addr", written.ops_addr)?,
             peers: config.peers.clone(),
             config,

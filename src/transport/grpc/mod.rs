@@ -38,7 +38,7 @@ mod srv;
 mod state;
 pub(crate) mod status;
 #[cfg(feature = "tls")]
-mod tls;
+pub(crate) mod tls;
 #[cfg(not(feature = "tls"))]
 #[path = "no_tls.rs"]
 mod tls;

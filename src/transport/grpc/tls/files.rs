@@ -110,7 +110,7 @@ impl Files {
         Secret::parse(bytes.as_ref()?).map(Some).map_err(|e| format!("{}: {e}", path.display()))
     }
 
-    fn identity(&self, tls: &Tls) -> Result<Arc<Identity>, String> {
+    pub(super) fn identity(&self, tls: &Tls) -> Result<Arc<Identity>, String> {
         let (cert, key) = (tls.cert.display(), tls.key.display());
         let mut chain = certificates(&tls.cert, &parse(&tls.cert, &self.cert)?)?;
         if chain.len() > MAX_CHAIN {
@@ -207,7 +207,7 @@ pub(super) struct Identity {
     /// The certificate of the node comes first.
     pub(super) chain: Vec<Certificate>,
     pub(super) names: Names,
-    key: Arc<CertifiedKey>,
+    pub(super) key: Arc<CertifiedKey>,
 }
 
 /// An identity and the trusted CAs, ready for use.

@@ -14,6 +14,8 @@ mod chain;
 mod derive;
 mod files;
 mod handshake;
+#[cfg(feature = "service")]
+pub(crate) mod https;
 mod io;
 mod keyring;
 mod messages;
