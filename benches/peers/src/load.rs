@@ -33,6 +33,8 @@ pub struct Load {
     pub clients: usize,
     /// The time between an answer and the next call of a client.
     pub pause: Duration,
+    /// Each client makes one call, which also counts if it ends after the window.
+    pub is_burst: bool,
     /// Unless 0, this many calls arrive each second at random times, in place of the clients.
     pub rate: u32,
     /// Number of distinct keys.
@@ -54,6 +56,7 @@ impl Default for Load {
             op: Op::Put,
             clients: 1,
             pause: Duration::ZERO,
+            is_burst: false,
             rate: 0,
             keys: KEYS,
             payload: 128,
@@ -135,6 +138,10 @@ impl<P: Peer> Client<P> {
             }
             let outcome = self.call(random.below(self.load.keys)).await;
             let after = Instant::now();
+            if self.load.is_burst {
+                self.count(&outcome, after - before);
+                return;
+            }
             if self.window.contains(&after) || outcome.is_err() {
                 self.count(&outcome, after - before);
             }

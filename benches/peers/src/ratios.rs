@@ -144,6 +144,7 @@ fn reads(count: usize) -> Result<()> {
 }
 
 fn upload(count: usize) -> Result<()> {
+    const BURST: usize = 600;
     const PAYLOAD: usize = 64 << 10;
     if let Err(why) = Variant::Etcd.title() {
         println!("SKIPPED: a Client's upload: {why}");
@@ -153,13 +154,20 @@ fn upload(count: usize) -> Result<()> {
     let layout = Layout { client_rtt, flags: &["--etcd-connections=1"], ..Layout::default() };
     let mut ours = Cluster::start(Variant::RaftlineClient, layout)?;
     let mut etcd = Cluster::start(Variant::Etcd, layout)?;
-    let warmup = Duration::from_secs(1);
-    let window = Duration::from_millis(1500);
-    let load = Load { clients: 128, keys: 50, payload: PAYLOAD, warmup, window, ..lone() };
-    let pairs = paired(count, |is_base| {
-        measure(if is_base { &mut etcd } else { &mut ours }, Caller::ClientOfLeader, &load)
-    })?;
-    let what = "a Client's upload at 50 ms, to etcd's";
+    let mut compare = |load: &Load| {
+        paired(count, |is_base| {
+            measure(if is_base { &mut etcd } else { &mut ours }, Caller::ClientOfLeader, load)
+        })
+    };
+    let large = Load { keys: 50, payload: PAYLOAD, ..lone() };
+
+    let pairs = compare(&Load { clients: BURST, is_burst: true, ..large.clone() })?;
+    let what = "a Client's upload at 50 ms, to etcd's: 600 values at once";
+    let bytes = (BURST * PAYLOAD) as f64;
+    print_ratio(what, Goal::AtLeast(2.0), &pairs, "MB/s", |run| bytes / run.max_us as f64);
+
+    let pairs = compare(&Load { clients: 128, window: Duration::from_millis(1500), ..large })?;
+    let what = "the same, sustained with 128 values in flight";
     print_ratio(what, Goal::AtLeast(2.0), &pairs, "MB/s", |run| run.ops_s * PAYLOAD as f64 / 1e6);
     Ok(())
 }
