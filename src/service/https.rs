@@ -80,18 +80,19 @@ mod tests {
     use std::sync::Arc;
 
     use tokio_rustls::TlsConnector;
-    use tokio_rustls::rustls::crypto::ring::default_provider;
-    use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+    use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto};
 
     use super::*;
 
     /// Writes a new certificate with its key, and returns a client that trusts only that one.
+    #[allow(deprecated, reason = "the crate uses ring, which some versions of rustls deprecate")]
     fn issue(path: &Path) -> TlsConnector {
         let issued = rcgen::generate_simple_self_signed(["api".to_owned()]).unwrap();
         std::fs::write(path, issued.cert.pem() + &issued.signing_key.serialize_pem()).unwrap();
         let mut roots = RootCertStore::empty();
         roots.add(issued.cert.der().clone()).unwrap();
-        let config = ClientConfig::builder_with_provider(Arc::new(default_provider()));
+        let config =
+            ClientConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()));
         let config = config.with_safe_default_protocol_versions().unwrap();
         Arc::new(config.with_root_certificates(roots).with_no_client_auth()).into()
     }

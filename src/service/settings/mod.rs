@@ -55,7 +55,8 @@ const WEEK: Duration = Duration::from_secs(7 * 86_400);
 pub struct Settings {
     /// This node's id, unique in the cluster and not 0.
     pub id: NodeId,
-    /// Where this node listens for the other nodes and for `raftctl`.
+    /// Where this node listens for the other nodes and for `raftctl`. A mounted node does not use
+    /// it: give it the port 0.
     pub raft_addr: String,
     /// Where the program's own server listens.
     pub http_addr: Option<String>,
@@ -225,13 +226,22 @@ impl Settings {
         }
     }
 
-    /// The node checks the same later, but no longer knows the source of a value.
+    /// These mistakes would also fail later, when the source of a value is no longer known.
     fn validate(&self) -> Result<(), Error> {
         #[cfg(feature = "archive")]
         self.open_archive()?;
         if self.archive.is_some() && !cfg!(feature = "archive") {
             let reason = "build with --features archive, or s3".to_owned();
             return Err(Error::Config { field: "archive", reason });
+        }
+        let mut taken = vec![&self.raft_addr];
+        for (field, addr) in [("http_addr", &self.http_addr), ("ops_addr", &self.ops_addr)] {
+            let Some(addr) = addr else { continue };
+            if taken.contains(&addr) && !addr.ends_with(":0") {
+                let reason = "raft_addr, http_addr and ops_addr must differ".to_owned();
+                return Err(Error::Config { field, reason });
+            }
+            taken.push(addr);
         }
         self.config.validate()
     }

@@ -43,6 +43,7 @@ fn a_wrong_setting_is_named_with_its_source() {
         ("heartbeat = 'soon'", "", "", "conf: heartbeat: invalid duration"),
         ("archive_keep = 'never'", "", "", "conf: archive_keep: invalid duration"),
         ("id_from_host_name = true", "", "", "conf: id: id_from_host_name is set too"),
+        ("http_addr = 'a:1'", "", "--ops-addr a:1", "--ops-addr: ops_addr: raft_addr, http_addr"),
         ("seed: 1", "", "", "at line 3"),
         ("", "TSL__CA=a", "", "RAFTLINE_NODE_TSL__CA: tsl: unknown setting"),
         ("", "SKIP_APPLY=1,x", "", "RAFTLINE_NODE_SKIP_APPLY: skip_apply[1]: invalid type"),
