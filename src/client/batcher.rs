@@ -36,7 +36,7 @@ const PAUSE: Duration = Duration::from_secs(60);
 /// The most bytes of requests in a batch. A larger request is sent alone.
 const MAX_BYTES: usize = 256 << 10;
 /// The same for a chain. It is more, because a caller has only one in flight.
-const MAX_CHAIN_BYTES: usize = 1 << 20;
+pub(super) const MAX_CHAIN_BYTES: usize = 1 << 20;
 /// An upper bound for the bytes of a length and a tag.
 const FRAMING: usize = 16;
 /// How long a stream without callers is left to end. Proxies limit the number of resets.
@@ -144,7 +144,8 @@ impl Batcher {
     ) -> Arc<Self> {
         let (max_requests, max_bytes) = match method {
             Method::Commands => (node.max_batch, MAX_BYTES),
-            Method::Chain => (node.max_chain, MAX_CHAIN_BYTES),
+            // The caller applies `max_chain`, which can rise while the connection is open.
+            Method::Chain => (node.max_batch, MAX_CHAIN_BYTES),
             Method::Queries => (node.max_query_batch, MAX_BYTES),
         };
         let limit = node.max_message_size.min(max_bytes as u64) as usize;

@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
 use super::Calls;
-use super::batcher::{Batch, Request, outcome};
+use super::batcher::{Batch, MAX_CHAIN_BYTES, Request, outcome};
 use super::failure::Failure;
 use super::nodes::Node;
 use super::retries::{self, Attempt, Doubt, Effect};
@@ -152,6 +152,7 @@ impl Progress {
             retries::choose(calls, Effect::Writes, 0, began + calls.timeout).await
         };
         let (node, _permit) = timeout_at(began + time, ready).await.ok()?.ok()?;
+        let commands = commands.get(..commands.len().min(calls.nodes.max_chain()))?;
         let before = self.replies.len();
         let result = self.send_chain(&calls.rest(began), &node, commands).await;
         if self.window > 0 {
@@ -173,7 +174,8 @@ impl Progress {
         commands: &[Encoded],
     ) -> Option<()> {
         let deadline = Instant::now() + calls.timeout;
-        let time = retries::first_patience(calls.timeout).min(calls.timeout);
+        let patience = retries::first_patience(calls.timeout);
+        let time = retries::attempt_time(Effect::Writes, size(commands), patience, calls.timeout);
         let since = self.since().unwrap_or_else(|| calls.committed());
         let attempt = Attempt::new(node, time, since, self.since().is_some());
         let first = new_key().ok()?;
@@ -199,7 +201,7 @@ impl Progress {
         }
         node.chains.send(batch, None);
 
-        let abandoned = retries::supervise(calls, node, Effect::Writes, time, time, deadline);
+        let abandoned = retries::supervise(calls, node, Effect::Writes, patience, time, deadline);
         let abandoned = abandoned.map(retries::reason_of).boxed().shared();
         // How many commands of this attempt remain without an outcome.
         let mut open = 0;
@@ -233,6 +235,11 @@ impl Progress {
         }
         (open == 0).then_some(())
     }
+}
+
+/// About the size of a chain of as many of these commands as fit.
+fn size(commands: &[Encoded]) -> usize {
+    commands.iter().map(|command| command.bytes.len()).sum::<usize>().min(MAX_CHAIN_BYTES)
 }
 
 impl Link {

@@ -146,7 +146,12 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
 }
 
 /// The length of an attempt. An upload leaves a third of the time for a retry.
-fn attempt_time(effect: Effect, bytes: usize, patience: Duration, left: Duration) -> Duration {
+pub(super) fn attempt_time(
+    effect: Effect,
+    bytes: usize,
+    patience: Duration,
+    left: Duration,
+) -> Duration {
     match effect {
         Effect::Queries => left,
         Effect::Writes if bytes > LARGE_COMMAND => {

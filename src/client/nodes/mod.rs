@@ -154,6 +154,8 @@ struct Known {
     members_index: Index,
     /// The highest index that any node has returned.
     index: Index,
+    /// That of the last description: 0 until the cluster runs a protocol version with chains.
+    max_chain: usize,
     /// The addresses that have failed, the most recent one last.
     failed: Vec<String>,
     /// The addresses at which a member has ever answered.
@@ -196,6 +198,10 @@ impl Nodes {
     /// An index that is committed.
     pub(super) fn index(&self) -> Index {
         lock(&self.known).index
+    }
+
+    pub(super) fn max_chain(&self) -> usize {
+        lock(&self.known).max_chain
     }
 
     pub(super) fn saw_index(&self, index: Index) {
@@ -398,6 +404,7 @@ impl Nodes {
             return Err(Error::WrongCluster(reason));
         }
         known.index = known.index.max(described.index);
+        known.max_chain = described.max_chain as usize;
         if described.index >= known.members_index {
             let mut members = described.members.clone();
             // A node that has just started has not asked the others for their addresses yet.

@@ -27,6 +27,7 @@ use super::limits::{Call, Limits};
 use super::metrics::Method;
 use super::state::{Kinds, State};
 use super::watch;
+use crate::base::protocol::GENERATED_KEYS;
 use crate::client::failure::Failure;
 use crate::client::wire::find_group_request::Find;
 use crate::client::wire::{self, cluster_server::Cluster, watch_request::After};
@@ -271,6 +272,8 @@ impl Cluster for Service {
             let status = status.borrow();
             (status.cluster_id.clone(), status.leader_id, status.applied)
         };
+        // A client keeps the keys of a chain for its retries, and no earlier version takes those.
+        let takes_chains = replica.view().protocol() >= GENERATED_KEYS;
         Ok(Response::new(wire::DescribeResponse {
             cluster_id,
             leader_id,
@@ -279,7 +282,7 @@ impl Cluster for Service {
             max_message_size: limits.options.max_message_size as u64,
             max_batch: batch::MAX_BATCH as u32,
             max_query_batch: batch::MAX_BATCH as u32,
-            max_chain: batch::MAX_BATCH as u32,
+            max_chain: if takes_chains { batch::MAX_BATCH as u32 } else { 0 },
             max_request_bytes: limits.max_request_bytes() as u64,
             interval_ms: replica.config.election_timeout().as_millis() as u64,
         }))
