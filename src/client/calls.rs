@@ -63,7 +63,8 @@ impl Calls {
     }
 
     pub(super) fn group_request(&self, attempt: &Attempt) -> wire::GroupRequest {
-        let (cluster_id, timeout_ms) = (attempt.node.cluster_id.clone(), attempt.timeout_ms);
+        let cluster_id = attempt.node.cluster_id.clone();
+        let timeout_ms = attempt.timeout_ms;
         wire::GroupRequest { group: self.group(), cluster_id, timeout_ms, stale: false }
     }
 
@@ -255,7 +256,8 @@ impl Calls {
 }
 
 pub(super) fn check_size(node: &Node, request: &impl Message) -> Result<()> {
-    let (size, limit) = (request.encoded_len() as u64, node.max_message_size);
+    let size = request.encoded_len() as u64;
+    let limit = node.max_message_size;
     if size > limit {
         return Err(Error::Invalid(format!(
             "a request of {size} bytes is over the limit of {limit} bytes at {}; split it, or \

@@ -100,7 +100,8 @@ impl Follower {
         deadline: Instant,
     ) -> Result<Option<wire::WatchResponse>, ChangesError> {
         loop {
-            let (members, failures) = (self.calls.nodes.members(), search.failures);
+            let members = self.calls.nodes.members();
+            let failures = search.failures;
             let rank = |addr: &str| search.rank(addr, &members);
             if search.missed.is_some() && members.iter().all(|m| rank(&m.addr).is_none()) {
                 return Ok(None);

@@ -117,7 +117,7 @@ impl Secret {
     }
 
     /// # Errors
-    /// The line, what is wrong with it, and what to do.
+    /// If the input is not a valid list of secrets. The message names the cause.
     pub(crate) fn parse(bytes: &[u8]) -> Result<Self, String> {
         if bytes.len() > MAX_FILE {
             return Err(format!("more than {} KiB are too much for a secret", MAX_FILE >> 10));

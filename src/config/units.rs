@@ -97,7 +97,8 @@ fn to_duration<E: Error>(written: NumberOrText) -> Result<Duration, E> {
     })
 }
 
-/// Like [`duration`], for an optional value. TOML and flags have no null, so `"never"` is none too.
+/// Deserializes an optional [`duration`]. The string `"never"` also gives `None`, because TOML and
+/// command-line flags cannot express null.
 pub(super) fn maybe_duration<'de, D: Deserializer<'de>>(
     d: D,
 ) -> Result<Option<Duration>, D::Error> {
