@@ -31,14 +31,16 @@ impl Run {
         let catalogue = self.record.shared.catalogue.read();
         Ok(catalogue.last_restore().is_some_and(|record| !record.kept.contains(&name)))
     }
+}
 
+impl Record {
     /// Whether an earlier claim to this group, which has a state, has taken effect.
     pub(in crate::groups) async fn has_restored(
         &self,
         entry: &Entry,
         target: &Target,
     ) -> Result<bool> {
-        let Record { shared, root } = &self.record;
+        let Self { shared, root } = self;
         let name = names::full(&entry.kind, &entry.name);
         let claim =
             shared.catalogue.read().last_restore().and_then(|r| r.claims.get(&name).cloned());
@@ -54,9 +56,7 @@ impl Run {
         let mut rows = reports.values().filter_map(|report| report.rows.get(&entry.id));
         Ok(rows.any(|row| row.restored_at > membership))
     }
-}
 
-impl Record {
     /// Stops this restore, and keeps even a node that is not heard from replacing a further state.
     pub(in crate::groups) async fn fence(&self, id: u64) -> Result<()> {
         self.stop(id).await?;
