@@ -87,6 +87,9 @@ pub struct Piece {
     pub size: u64,
     #[prost(fixed32, tag = "13")]
     pub crc32: u32,
+    /// If it follows a gap: the last entry that has restored a backup in its group; 0: none is known.
+    #[prost(uint64, tag = "14")]
+    pub restored_at: u64,
 }
 /// A backup of one group.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -198,6 +201,9 @@ pub struct Span {
     /// The indices after which the agreed time has fallen, each with the new time.
     #[prost(btree_map = "uint64, uint64", tag = "8")]
     pub setbacks: ::prost::alloc::collections::BTreeMap<u64, u64>,
+    /// As `undo`, for a restore in the gap after it. The archive lacks the state that this has replaced.
+    #[prost(uint64, optional, tag = "9")]
+    pub lost_undo: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Group {
@@ -261,7 +267,7 @@ pub struct Ledger {
     pub time: u64,
     #[prost(btree_map = "uint64, uint64", tag = "5")]
     pub lagging: ::prost::alloc::collections::BTreeMap<u64, u64>,
-    /// The last `Span.undo`. Each is higher than the one before, whatever the clocks do.
+    /// The last `Span.undo` or `Span.lost_undo`. Each is higher than the one before, whatever the clocks do.
     #[prost(uint64, tag = "6")]
     pub undo: u64,
     /// When an archiver has last begun with a damaged chapter. Earlier bases may be intact, and not listed.

@@ -29,8 +29,6 @@ pub(crate) struct Unfinished {
     pub(crate) text: String,
     /// The sorted names of the groups that are done.
     pub(crate) done: Vec<String>,
-    /// The same for those that it has claimed, and not reported as done.
-    pub(crate) claimed: Vec<String>,
     /// The same for those that were restored alone since. A resume or an undo leaves them.
     pub(crate) kept: Vec<String>,
     /// Groups with a higher id did not exist when it began.
@@ -59,9 +57,6 @@ pub(crate) trait Journal: Send + Sync {
 
     /// Stops this restore, and keeps even a node that is not heard from replacing a further state.
     async fn fence(&self, id: u64) -> Result<()>;
-
-    /// Whether the claim to this group has taken effect. Fails unless all its replicas answer.
-    async fn has_replaced(&self, group: u64) -> Result<bool>;
 
     async fn abandon(&self) -> Result<()>;
 }

@@ -70,6 +70,13 @@ impl Ledger {
     pub(super) fn add_piece(&mut self, piece: &Piece, now: u64) {
         let Some(group) = self.groups.get_mut(&piece.group) else { return };
         if !group.is_continued_by(piece) {
+            if let Some(span) = group.spans.last_mut()
+                && span.last.index < piece.restored_at
+                && piece.restored_at <= piece.start.index
+            {
+                self.undo = now.max(self.undo.saturating_add(1));
+                span.lost_undo = Some(self.undo);
+            }
             group.begin_span(piece.start, piece.gap_from);
         }
         group.program_version = group.program_version.max(piece.program_version);
@@ -332,6 +339,11 @@ impl Base {
 }
 
 impl Span {
+    /// The time in the undo point of a restore at its end, or in the gap after it.
+    pub(super) fn restore(&self) -> Option<u64> {
+        self.undo.or(self.lost_undo)
+    }
+
     fn reaches(&self, mark: Mark) -> bool {
         mark.index <= self.last.index && mark.term <= self.last.term
     }

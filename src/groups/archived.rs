@@ -165,7 +165,6 @@ impl Journal for Record {
                 is_running: self.is_running(record),
                 text: self.describe(record),
                 done,
-                claimed: record.claims.keys().cloned().collect(),
                 kept: record.kept.clone(),
                 last_group: record.last_group,
             }
@@ -205,14 +204,6 @@ impl Journal for Record {
 
     async fn fence(&self, id: u64) -> Result<()> {
         Record::fence(self, id).await
-    }
-
-    async fn has_replaced(&self, group: u64) -> Result<bool> {
-        let entry = self.shared.catalogue.read().group(group).filter(|e| e.is_visible()).cloned();
-        let Some(entry) = entry else { return Ok(false) };
-        let full_name = names::full(&entry.kind, &entry.name);
-        let (kind, name) = Untyped::of(&self.shared, &full_name, self.root.timeout())?;
-        self.has_restored(&entry, &kind.target(group, name).await).await
     }
 
     async fn abandon(&self) -> Result<()> {

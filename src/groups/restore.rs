@@ -181,7 +181,7 @@ impl Untyped {
             }
             claim.membership = Some(members.index);
             // An attempt that commits after this check ends `members`, so this one then fails (R27).
-            if run.record.has_restored(&entry, &target).await? || !run.claim(claim).await? {
+            if run.has_restored(&entry, &target).await? || !run.claim(claim).await? {
                 return Ok(None);
             }
         }

@@ -235,13 +235,13 @@ fn add_places(chains: &mut [Chain<'_>], chapter: Id, contents: &Contents) {
 }
 
 fn is_undone(span: &Span, point: Point) -> bool {
-    matches!(point, Point::Undo(time) if span.undo >= Some(millis_of(time)))
+    matches!(point, Point::Undo(time) if span.restore() >= Some(millis_of(time)))
 }
 
 /// Whether a restore has ended this span or a later one.
 fn is_replaced(group: &Group, span: &Span) -> bool {
     let mut since = group.spans.iter().skip_while(|other| !std::ptr::eq(*other, span));
-    since.any(|span| span.undo.is_some())
+    since.any(|span| span.restore().is_some())
 }
 
 /// The chain to a point in these groups of one name, which are in the order of their creation.
@@ -257,6 +257,8 @@ fn find<'a>(
         groups.iter().flat_map(|&(id, group)| group.spans.iter().map(move |span| (id, group, span)))
     };
     let undone = spans().map(|(.., span)| span).find(|span| is_undone(span, point));
+    // Neither the state before a gap nor that before a later restore is the replaced one.
+    let undone = undone.filter(|span| span.lost_undo.is_none());
     let mut found = spans().rev().filter_map(|(id, group, span)| {
         let fits = |base: &&Base| match point {
             Point::Latest => {
@@ -345,7 +347,7 @@ impl Reading {
         }
         let mut spans = ledger.groups.values().flat_map(|group| &group.spans);
         if let Point::Undo(time) = point
-            && !spans.any(|span| span.undo == Some(millis_of(time)))
+            && !spans.any(|span| span.restore() == Some(millis_of(time)))
         {
             return Err(Error::Invalid(format!(
                 "{point} names no restore in the kept history of cluster {}: see `raftctl history`",

@@ -9,7 +9,8 @@ use tokio::time::Instant;
 use super::chain::Chain;
 use super::reports::RestoredState;
 use super::{Reading, await_segment};
-use crate::archive::format::{Damage, Group, Ledger, reason};
+use crate::archive::format::{Damage, Group, Ledger, Span, reason};
+use crate::archive::journal::Unfinished;
 use crate::archive::point::{Point, time_at};
 use crate::archive::reader::Current;
 use crate::error::{Error, Result};
@@ -66,27 +67,69 @@ pub(super) fn find(
     let mut replaced = BTreeMap::new();
     for (id, group) in &after.groups {
         let known = before.groups.get(id).map(Group::last).unwrap_or_default();
-        let span = group.spans.iter().rfind(|span| span.undo.is_some() && span.last >= known);
+        let span = group.spans.iter().rfind(|span| span.restore().is_some() && span.last >= known);
         replaced.extend(
             span.filter(|span| span.usable().next().is_some()).map(|span| (group.label(), span)),
         );
     }
     for state in states {
-        state.undo = replaced.get(&state.group).map(|span| span.last.index);
+        let span = replaced.get(&state.group).filter(|span| span.undo.is_some());
+        state.undo = span.map(|span| span.last.index);
     }
-    let times = chains.iter().filter_map(|chain| replaced.get(&chain.group.label())?.undo);
-    times.min().map(time_at).map(Point::Undo)
+    first_point(chains.iter().filter_map(|chain| replaced.get(&chain.group.label()).copied()))
 }
 
-/// The `Span.undo` of the first restore of a group after the one with this value.
-pub(super) fn first_after(group: &Group, after: u64) -> Option<u64> {
-    group.spans.iter().filter_map(|span| span.undo).find(|undo| *undo > after)
+/// The span before the first restore of a group that follows the one with this `Span.undo`.
+pub(super) fn first_after(group: &Group, after: u64) -> Option<&Span> {
+    group.spans.iter().find(|span| span.restore() > Some(after))
 }
 
 /// The point that undoes all restores after the one with this `Span.undo`, in the groups that are not
 /// among these sorted names.
 pub(super) fn point_after(ledger: &Ledger, after: u64, kept: &[String]) -> Option<Point> {
     let groups = ledger.groups.values().filter(|group| kept.binary_search(&group.name).is_err());
-    let times = groups.filter_map(|group| first_after(group, after));
-    times.min().map(time_at).map(Point::Undo)
+    first_point(groups.filter_map(|group| first_after(group, after)))
+}
+
+/// The point that undoes the restores after these spans. It includes those in a gap, so that the undo
+/// names their groups. None if there are no others.
+fn first_point<'a>(mut spans: impl Iterator<Item = &'a Span> + Clone) -> Option<Point> {
+    let first = spans.clone().filter_map(Span::restore).min()?;
+    spans.any(|span| span.undo.is_some()).then(|| Point::Undo(time_at(first)))
+}
+
+/// The groups that a restore has replaced, and whose former states the archive lacks.
+pub(super) fn lost(ledger: &Ledger, record: &Unfinished, after: u64) -> Vec<String> {
+    let is_lost = |group: &&Group| match first_after(group, after) {
+        Some(span) => span.lost_undo.is_some(),
+        None => record.done.binary_search(&group.name).is_ok(),
+    };
+    let older = ledger.groups.range(..=record.last_group).map(|(_, group)| group);
+    let wanted =
+        older.filter(|group| group.deleted.is_none() && !record.kept.contains(&group.name));
+    wanted.filter(is_lost).map(|group| group.name.clone()).collect()
+}
+
+#[test]
+fn r60_a_restore_in_a_gap_is_named_without_a_report_and_after_a_later_restore() {
+    use crate::archive::format::{Mark, Piece, Segment};
+    let piece = |group, start, last| {
+        let [start, last] = [start, last].map(|index| Mark { term: 1, index });
+        Piece { group, start, last, ..Piece::default() }
+    };
+    let created = [(1, "in the gap".to_owned()), (2, "before it".to_owned())].into();
+    let pieces = vec![
+        piece(1, 0, 5),
+        Piece { restored_at: 6, ..piece(1, 6, 7) },
+        Piece { replaced_at: 10, ..piece(1, 7, 8) },
+        piece(2, 0, 5),
+        Piece { restored_at: 5, ..piece(2, 6, 7) },
+    ];
+    let mut ledger = Ledger::default();
+    ledger.add(&Segment { created, pieces, time: 10, ..Segment::default() });
+    let record = Unfinished { last_group: 2, ..Unfinished::default() };
+    assert_eq!(lost(&ledger, &record, 0), ["in the gap"]);
+    assert_eq!(point_after(&ledger, 0, &[]), None);
+    ledger.add_piece(&Piece { replaced_at: 20, ..piece(2, 7, 8) }, 20);
+    assert_eq!(point_after(&ledger, 0, &[]), Some(Point::Undo(time_at(10))));
 }

@@ -22,8 +22,6 @@ const BEHIND_A_GAP: &str = "Restore each with --group to the last time before it
     `raftctl history` shows, and repeat the undo. Writes in the gap are lost. To undo only the \
     others, use --force, or History::force";
 
-const WITHOUT_A_GROUP: &str = "To go on without it, use --force, or History::force";
-
 /// Whether a restore goes on without its caller. The first of the two to ask decides that.
 #[derive(Clone, Default)]
 pub(super) struct Handover(Arc<OnceLock<bool>>);
@@ -96,8 +94,8 @@ impl History {
     }
 
     /// Halts an unfinished restore of many groups, and gives those that it has replaced their former
-    /// states. Groups that it has created stay, and so do those that were restored alone since.
-    /// For a finished one, see [`Restored::undo`].
+    /// states, even if they were deleted since. Groups that it has created stay, and so do those that
+    /// were restored alone since. For a finished one, see [`Restored::undo`].
     ///
     /// # Errors
     /// As [`History::restore`]; `Invalid` if there is no such restore.
@@ -192,7 +190,8 @@ impl History {
     pub(super) async fn fence(&self, journal: &dyn Journal, id: u64) -> Result<()> {
         match journal.fence(id).await {
             Err(error) if !self.is_forced => {
-                Err(Error::NotReady { reason: format!("{}. {WITHOUT_A_GROUP}", reason(error)) })
+                let advice = "To go on without it, use --force, or History::force";
+                Err(Error::NotReady { reason: format!("{}. {advice}", reason(error)) })
             }
             _ => Ok(()),
         }
@@ -222,8 +221,7 @@ impl History {
         let reading = Reading::open(self, member, true).await?;
         let halted = follows.as_ref().unwrap_or(record);
         let kept = &halted.kept;
-        let lost =
-            reading.behind_gaps(follows.is_some().then_some(&*journal), halted, after).await?;
+        let mut lost = undo::lost(&reading.current.ledger, halted, after);
         if let Some(name) = lost.first().filter(|_| !reading.options.is_forced) {
             return Err(Error::Invalid(format!(
                 "the archive lacks the former states of {} groups, such as {name:?}. {BEHIND_A_GAP}",
@@ -257,46 +255,8 @@ impl History {
             skips_unfit,
         };
         let mut restored = reading.restore(job, &|| handover.take()).boxed().await?;
+        lost.retain(|name| !restored.left_out.contains(name));
         restored.left_out.extend(lost);
         Ok(restored)
-    }
-}
-
-impl Reading {
-    /// The groups that the restore has replaced, and for which the archive has no `Span.undo` above
-    /// `after`. Without a journal, the restore has finished since `record` was read.
-    async fn behind_gaps(
-        &self,
-        journal: Option<&dyn Journal>,
-        record: &Unfinished,
-        after: u64,
-    ) -> Result<Vec<String>> {
-        let mut lost = Vec::new();
-        for (id, group) in self.current.ledger.groups.range(..=record.last_group) {
-            let is_in = |names: &[String]| names.binary_search(&group.name).is_ok();
-            let has_undo = undo::first_after(group, after).is_some();
-            if has_undo || group.deleted.is_some() || is_in(&record.kept) {
-                continue;
-            }
-            // A node can crash between a replacement and its report.
-            let is_replaced = match (is_in(&record.claimed), journal) {
-                (true, Some(journal)) => journal.has_replaced(*id).await,
-                (true, None) => Ok(true),
-                (false, _) => Ok(is_in(&record.done)),
-            };
-            match is_replaced {
-                Ok(false) => {}
-                Err(error) if !self.options.is_forced => {
-                    let reason = format!(
-                        "the restore may have replaced {}: {}. {WITHOUT_A_GROUP}",
-                        group.title(),
-                        reason(error)
-                    );
-                    return Err(Error::NotReady { reason });
-                }
-                Ok(true) | Err(_) => lost.push(group.name.clone()),
-            }
-        }
-        Ok(lost)
     }
 }

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Weak};
 
 use crate::archive::format::{Entry, Mark, Offer, Piece, Want};
+use crate::base::lock::lock;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::status::Role;
 use crate::types::Index;
@@ -77,6 +78,9 @@ impl Tail {
         let (group, program_id, last) = (want.group, self.program_id, start);
         let mut piece =
             Piece { group, start, last, program_id, program_version, ..Piece::default() };
+        if start.index != want.after.index {
+            piece.restored_at = self.replica.upgrade().map_or(0, |r| lock(&r.replicas).restored_at);
+        }
         let (mut entries, mut bytes) = (Vec::new(), 0);
         for kept @ Kept { entry, replaced_at } in self.kept.range(first..) {
             bytes += kept.size();

@@ -31,16 +31,14 @@ impl Run {
         let catalogue = self.record.shared.catalogue.read();
         Ok(catalogue.last_restore().is_some_and(|record| !record.kept.contains(&name)))
     }
-}
 
-impl Record {
     /// Whether an earlier claim to this group, which has a state, has taken effect.
     pub(in crate::groups) async fn has_restored(
         &self,
         entry: &Entry,
         target: &Target,
     ) -> Result<bool> {
-        let Self { shared, root } = self;
+        let Record { shared, root } = &self.record;
         let name = names::full(&entry.kind, &entry.name);
         let claim =
             shared.catalogue.read().last_restore().and_then(|r| r.claims.get(&name).cloned());
@@ -56,7 +54,9 @@ impl Record {
         let mut rows = reports.values().filter_map(|report| report.rows.get(&entry.id));
         Ok(rows.any(|row| row.restored_at > membership))
     }
+}
 
+impl Record {
     /// Stops this restore, and keeps even a node that is not heard from replacing a further state.
     pub(in crate::groups) async fn fence(&self, id: u64) -> Result<()> {
         self.stop(id).await?;
