@@ -175,7 +175,9 @@ impl Service {
         match new(addr.clone(), self.logger.clone(), self.settings.config.clone()) {
             Ok(node) => Ok(node),
             // The node knows only the resolved address, so add the one that was written.
-            Err(error @ Error::Listen { .. }) => Err(format!("--raft-addr {addr}: {error}").into()),
+            Err(error @ Error::Listen { .. }) => {
+                Err(format!("raft_addr or --raft-addr {addr}: {error}").into())
+            }
             Err(error) => Err(error.into()),
         }
     }

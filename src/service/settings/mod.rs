@@ -20,9 +20,9 @@ use slog::Level;
 
 #[cfg(feature = "archive")]
 use crate::archive::Archive;
-use crate::config::{Checks, Config, Secret, units};
+use crate::config::{Checks, Config, Secret, Tls, units};
 use crate::error::Error;
-use crate::types::NodeId;
+use crate::types::{NodeId, check_addr};
 pub use flags::{Flags, parse_args};
 use sources::{PREFIX, Sources};
 use tree::Tree;
@@ -243,13 +243,43 @@ impl Settings {
             }
             taken.push(addr);
         }
-        self.config.validate()
+        let invalid = |field| move |reason| Error::Config { field, reason };
+        for peer in &self.peers {
+            check_addr(peer).map_err(invalid("peers"))?;
+        }
+        if let Some(addr) = &self.config.advertise_addr {
+            check_addr(addr).map_err(invalid("advertise_addr"))?;
+        }
+        self.config.validate()?;
+        let tls = self.config.tls.as_ref();
+        for (field, path) in [
+            ("https_cert", self.https_cert.as_ref()),
+            ("https_key", self.https_key.as_ref()),
+            ("tls.cert", tls.map(|tls| &tls.cert)),
+            ("tls.key", tls.map(|tls| &tls.key)),
+            ("tls.ca", tls.map(|tls| &tls.ca)),
+            ("tls.client_ca", tls.and_then(|tls| tls.client_ca.as_ref())),
+            ("tls.secret_file", tls.and_then(|tls| tls.secret_file.as_ref())),
+        ] {
+            if let Some(path) = path.filter(|path| !path.as_os_str().is_empty()) {
+                check_exists(path).map_err(invalid(field))?;
+            }
+        }
+        Ok(())
     }
 
     #[cfg(feature = "archive")]
     pub(super) fn open_archive(&self) -> Result<Option<Archive>, Error> {
         self.archive.as_ref().map(|url| Archive::new(url, self.archive_keep)).transpose()
     }
+}
+
+fn check_exists(path: &Path) -> Result<(), String> {
+    let Err(error) = path.metadata() else { return Ok(()) };
+    if Tls::is_content(path) {
+        return Err("give the path of the file, not its contents".to_owned());
+    }
+    Err(format!("cannot read {path:?}: {error}"))
 }
 
 fn has_port(addr: &str) -> bool {

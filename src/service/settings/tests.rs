@@ -49,6 +49,11 @@ fn a_wrong_setting_is_named_with_its_source() {
         ("", "SKIP_APPLY=1,x", "", "RAFTLINE_NODE_SKIP_APPLY: skip_apply[1]: invalid type"),
         ("", "TLS__SECRET=", "", "RAFTLINE_NODE_TLS__SECRET: the value is empty"),
         ("heartbeat = 50", "HEARTBEAT=0", "", "RAFTLINE_NODE_HEARTBEAT: heartbeat: must be"),
+        ("", "PEERS=a:1,b", "", "RAFTLINE_NODE_PEERS: peers: \"b\" is not"),
+        ("", "", "--peer b", "--peer: \"b\" is not"),
+        ("advertise_addr = 'a'", "", "", "conf: advertise_addr: \"a\" is not"),
+        ("", "TLS__SECRET_FILE=none", "", "SECRET_FILE: tls.secret_file: cannot read \"none\""),
+        ("https_key = '-----BEGIN A'", "", "", "conf: https_key: give the path"),
         ("", "ID=1", "--id 0", "--id: id: invalid value"),
         ("", "", "--ops-addr 9000", "--ops-addr: ops_addr: \"9000\" is not"),
     ] {
@@ -63,7 +68,7 @@ fn a_secret_and_its_file_override_each_other() {
     let variable = format!("TLS__SECRET={}", Secret::generate().unwrap().expose());
     let tls = |flags: &str| load(file.as_bytes(), &variable, flags).unwrap().config.tls.unwrap();
     assert!(tls("").secret_file.is_none());
-    assert!(tls("--secret-file b").secret.is_none());
+    assert!(tls("--secret-file Cargo.toml").secret.is_none());
 }
 
 #[test]
