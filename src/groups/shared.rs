@@ -45,16 +45,14 @@ pub(super) struct Settings {
 
 impl Settings {
     pub(super) fn new(vfs: Arc<dyn Vfs>) -> Self {
-        let ((kinds, checks, zone), repair_after) = (Default::default(), Duration::from_secs(300));
-        let erase_within = Duration::from_secs(600);
         Self {
-            kinds,
+            kinds: BTreeMap::new(),
             replicas: 3,
             max_replicas: 20_000,
-            zone,
-            repair_after,
-            erase_within,
-            checks,
+            zone: String::new(),
+            repair_after: Duration::from_secs(300),
+            erase_within: Duration::from_secs(600),
+            checks: Checks::default(),
             vfs,
         }
     }
@@ -234,7 +232,8 @@ impl GroupsState {
         &self,
         ReplicaId { group, raft_id }: ReplicaId,
     ) -> oneshot::Receiver<Vec<Index>> {
-        let (mut arrivals, (retry, retried)) = (lock(&self.arrivals), oneshot::channel());
+        let mut arrivals = lock(&self.arrivals);
+        let (retry, retried) = oneshot::channel();
         arrivals.failed.insert(group, (raft_id, retry));
         arrivals.waiting.remove(&group);
         retried
