@@ -258,7 +258,7 @@ impl<M: Queryable> ClientGroup<M> {
     /// As [`Client::query_with`].
     ///
     /// # Errors
-    /// As `query`. A node of release 0.3 answers only linearizable queries.
+    /// As `query`.
     pub async fn query_with(
         &self,
         query: M::Query,
@@ -267,7 +267,7 @@ impl<M: Queryable> ClientGroup<M> {
         self.client.query_with(query, consistency).await
     }
 
-    /// As [`Client::changes`]. Nodes of release 0.3 do not serve it.
+    /// As [`Client::changes`].
     #[doc(alias = "watch", alias = "subscribe")]
     pub fn changes<P: Into<Cursor>>(
         &self,
