@@ -201,7 +201,7 @@ async fn run_cell(
     way: Way,
     case: &Case,
 ) -> Result<(), String> {
-    if matches!(case.scope, Scope::Files | Scope::Archive) {
+    if matches!(case.scope, Scope::ShortLog | Scope::Files | Scope::Archive) {
         end(site).await;
     }
     let run = async {

@@ -30,6 +30,8 @@ pub(crate) enum Scope {
     All,
     Typed,
     Operation,
+    /// An operation on a new cluster, whose log is too short to be trimmed when a group pauses.
+    ShortLog,
     /// An operation, on nodes that verify their files all the time.
     Files,
     /// On nodes with an archive: with one group, and with a group that can move.
@@ -61,7 +63,7 @@ pub(crate) const CASES: &[Case] = cases![
     changes::timers: Scope::Typed,
     state::slow_query: Scope::All,
     state::nested_option: Scope::Operation,
-    state::changed_replay: Scope::Operation,
+    state::changed_replay: Scope::ShortLog,
     pauses::slow_digests: Scope::Operation,
     pauses::slow_snapshot: Scope::Operation,
     operations::backup: Scope::Operation,
@@ -90,9 +92,11 @@ impl Scope {
         match (self, state, way) {
             (_, State::Store, Way::Client) => Some("a Store on one Raft has no Client"),
             (Self::Typed, State::Store, _) => Some("a Store has neither timers nor `needs`"),
-            (Self::Operation | Self::Files, _, Way::Routed | Way::Client | Way::ClientGroup) => {
-                Some("operations are calls of the Mailbox of a replica")
-            }
+            (
+                Self::Operation | Self::ShortLog | Self::Files,
+                _,
+                Way::Routed | Way::Client | Way::ClientGroup,
+            ) => Some("operations are calls of the Mailbox of a replica"),
             _ => None,
         }
     }
