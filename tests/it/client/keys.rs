@@ -98,15 +98,23 @@ async fn r39_an_attempt_whose_entry_arrives_in_a_snapshot_is_retried() {
     one_cluster([&one.running, &two.running, &three.running], 3).await;
     let since = three.running.read_index().await.unwrap();
     assert_eq!(attempt(&three.addr, 6, since).await, Ok(1));
-    let mut changes = one.handle.changes(one.running.read_index().await.unwrap());
-    network.cut_one_way(&addr(1), &addr(3));
-    let (first, ()) = tokio::join!(attempt(&three.addr, 7, since), async {
-        within_limit(changes.next()).await;
-        one.running.snapshot_now().await.unwrap();
-        network.heal();
-    });
-    assert_eq!(first, Err(Kind::Unknown));
-    assert_eq!(attempt(&three.addr, 7, since).await, Ok(2));
+    for (number, length) in (7..27).zip(2..) {
+        three.running.read_index().await.unwrap();
+        let mut changes = one.handle.changes(one.running.read_index().await.unwrap());
+        network.cut_one_way(&addr(1), &addr(3));
+        let (first, ()) = tokio::join!(attempt(&three.addr, number, since), async {
+            within_limit(changes.next()).await;
+            one.running.snapshot_now().await.unwrap();
+            network.heal();
+        });
+        // On a busy machine, the leader's reply can still be on its way when the link heals.
+        if first != Ok(length) {
+            assert_eq!(first, Err(Kind::Unknown));
+            assert_eq!(attempt(&three.addr, number, since).await, Ok(length));
+            return;
+        }
+    }
+    panic!("no reply was lost");
 }
 
 #[tokio::test]
