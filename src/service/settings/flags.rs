@@ -10,9 +10,8 @@ use serde::de::DeserializeOwned;
 
 use super::sources::Sources;
 use super::tree::Tree;
-use super::{Settings, SettingsError};
+use super::{Settings, SettingsError, check_peers};
 use crate::config::Secret;
-use crate::types::check_addr;
 
 /// The flags of a node, which lead to its [`Settings`]. `--help` lists them.
 ///
@@ -164,9 +163,8 @@ impl Flags {
 
     pub(super) fn resolve(&self, sources: Sources) -> Result<Settings, SettingsError> {
         let mut settings = Settings::from_sources(sources)?;
-        for peer in &self.peer {
-            check_addr(peer).map_err(|reason| SettingsError::new(&format!("--peer: {reason}")))?;
-        }
+        check_peers(&self.peer)
+            .map_err(|reason| SettingsError::new(&format!("--peer: {reason}")))?;
         if !self.peer.is_empty() {
             // `Config::peers` stays, or an empty node might create a second cluster beside theirs.
             settings.peers.clone_from(&self.peer);

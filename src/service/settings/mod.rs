@@ -244,9 +244,7 @@ impl Settings {
             taken.push(addr);
         }
         let invalid = |field| move |reason| Error::Config { field, reason };
-        for peer in &self.peers {
-            check_addr(peer).map_err(invalid("peers"))?;
-        }
+        check_peers(&self.peers).map_err(invalid("peers"))?;
         if let Some(addr) = &self.config.advertise_addr {
             check_addr(addr).map_err(invalid("advertise_addr"))?;
         }
@@ -272,6 +270,11 @@ impl Settings {
     pub(super) fn open_archive(&self) -> Result<Option<Archive>, Error> {
         self.archive.as_ref().map(|url| Archive::new(url, self.archive_keep)).transpose()
     }
+}
+
+/// The node ignores blank entries, which come from the empty variables of scripts.
+fn check_peers(peers: &[String]) -> Result<(), String> {
+    peers.iter().filter(|peer| !peer.trim().is_empty()).try_for_each(|peer| check_addr(peer))
 }
 
 fn check_exists(path: &Path) -> Result<(), String> {

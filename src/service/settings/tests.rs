@@ -79,6 +79,11 @@ fn peers_are_still_asked_if_flags_name_others() {
 }
 
 #[test]
+fn a_blank_peer_is_no_mistake() {
+    load(format!("{BASE}peers = [' ']").as_bytes(), "", "--peer=").unwrap();
+}
+
+#[test]
 fn no_error_shows_a_secret() {
     let secret = Secret::generate().unwrap().expose();
     for line in [format!("tls = '{secret}'"), format!("tls.secret = {secret}")] {
