@@ -27,6 +27,8 @@ pub struct Client {
     stream: Option<BufReader<TcpStream>>,
     /// Sent with each request. Writes with the same idempotency key are applied once.
     pub key: Option<String>,
+    /// How long a request may take.
+    pub timeout: Duration,
 }
 
 /// An HTTP response.
@@ -49,7 +51,7 @@ impl Response {
 
 impl Client {
     pub fn new(addr: impl Into<String>) -> Self {
-        Self { addr: addr.into(), stream: None, key: None }
+        Self { addr: addr.into(), stream: None, key: None, timeout: DEADLINE }
     }
 
     /// Opens the connection, if there is none. Call it first to distinguish a request that was
@@ -76,6 +78,7 @@ impl Client {
     ) -> Result<Response, Failure> {
         let key = self.key.as_ref().map(|key| format!("idempotency-key: {key}\r\n"));
         let key = key.unwrap_or_default();
+        let timeout = self.timeout;
         let exchange = async {
             self.open().await?;
             // Taken out: after an error or a dropped future it must not be used again.
@@ -89,9 +92,9 @@ impl Client {
             let response = read_response(&mut stream).await?;
             Ok::<_, Failure>((stream, response))
         };
-        let answered = Deadline::new(DEADLINE).wait(exchange).await;
+        let answered = Deadline::new(timeout).wait(exchange).await;
         let (stream, response) =
-            answered.map_err(|_| format!("{} did not answer within {DEADLINE:?}", self.addr))??;
+            answered.map_err(|_| format!("{} did not answer within {timeout:?}", self.addr))??;
         self.stream = Some(stream);
         Ok(response)
     }

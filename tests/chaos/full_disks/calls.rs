@@ -13,8 +13,10 @@ use support::client::Client;
 use super::rows::{Command, Found, value};
 use crate::Failure;
 
-/// The timeout of calls that are large or are not retried. That of the HTTP client is longer.
+/// The timeout of calls that are large or are not retried.
 const PATIENCE: Duration = Duration::from_secs(9);
+/// The timeout of a command that fills the disk of each replica.
+const FILL_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Call {
@@ -65,7 +67,9 @@ impl Call {
     /// Fails if the node does not answer. A node without groups ignores `group`.
     pub(super) async fn send(&self, http: &str, group: usize) -> Result<Reply, Failure> {
         let body = serde_json::to_vec(&(group, self))?;
-        let response = Client::new(http).request("POST", "/rows", &body).await?;
+        let mut client = Client::new(http);
+        client.timeout += FILL_TIMEOUT;
+        let response = client.request("POST", "/rows", &body).await?;
         Ok(serde_json::from_slice(&response.body)?)
     }
 
@@ -78,7 +82,9 @@ impl Call {
         let patient = any.with_timeout(PATIENCE);
         match self {
             Self::Insert(id) => any.propose(Command::Insert(id, value(id))).await?,
-            Self::Generate(ids) => patient.propose(Command::Generate(ids)).await?,
+            Self::Generate(ids) => {
+                any.with_timeout(FILL_TIMEOUT).propose(Command::Generate(ids)).await?
+            }
             Self::Delete(ids) => patient.propose(Command::Delete(ids)).await?,
             Self::Read(ids) => return Ok(any.query(ids).await?),
             Self::ReadStale(ids) => return Ok(own?.query_with(ids, Consistency::Stale).await?.0),
