@@ -61,8 +61,7 @@ impl Run {
             let before = self.model.counts.of("moves");
             self.model.add_node();
             self.rest();
-            let replicas: usize = self.model.catalogue.entries().map(|e| e.replicas.len()).sum();
-            let least = replicas.div_ceil(self.model.members.len()) as u64;
+            let least: u64 = self.kinds.iter().map(|kind| self.share_of(kind)).sum();
             let moves = self.model.counts.of("moves") - before;
             assert!(5 * moves <= 6 * least + 5, "P7: {moves} moves where {least} are enough");
         }
@@ -76,6 +75,14 @@ impl Run {
                 self.rest();
             }
         }
+    }
+
+    /// The replicas of this kind for each node. It rounds up, because a node that gives one away to
+    /// balance the kind may need one of another kind to balance the sum.
+    fn share_of(&self, kind: &str) -> u64 {
+        let of_kind = self.model.catalogue.entries().filter(|entry| entry.kind == kind);
+        let replicas: usize = of_kind.map(|entry| entry.replicas.len()).sum();
+        replicas.div_ceil(self.model.members.len()) as u64
     }
 
     fn create(&mut self) {
@@ -179,6 +186,13 @@ fn the_planner_keeps_its_promises_on_small_clusters() {
     let report = check(0..10, 1);
     assert!(report.failure.is_none(), "{:?}", report.failure);
     assert!(report.counts.of("moves") > 0 && report.counts.of("refused plans") > 0);
+}
+
+/// Two nodes have too many replicas of one kind, and three others too many in all. So it takes five
+/// moves to give the new node three replicas.
+#[test]
+fn a_kind_and_the_sum_may_need_moves_off_different_nodes() {
+    Run::new(2_450_435_470_198).play();
 }
 
 #[test]
