@@ -1,6 +1,6 @@
 //! What a response means for the callers of routed commands.
 
-use crate::base::pb::{self, response::Kind as Answer};
+use crate::base::pb::{self, refused::Code::UnknownOutcome, response::Kind as Answer};
 use crate::consensus::node::event::{Applied, Proposal};
 use crate::consensus::replica::outcomes;
 use crate::error::{Error, Result};
@@ -15,6 +15,14 @@ pub(super) fn with_replies(frame: Frame) -> Option<Answer> {
     response
         .kind
         .filter(|kind| matches!(kind, Answer::Proposed(p) if p.outcomes.iter().all(is_reply)))
+}
+
+/// Whether a leader has taken a command, and cannot report its outcome.
+pub(super) fn is_undecided(response: &Answer) -> bool {
+    let Answer::Proposed(proposed) = response else { return false };
+    proposed.outcomes.iter().any(|outcome| {
+        matches!(&outcome.kind, Some(pb::outcome::Kind::Refused(r)) if r.code() == UnknownOutcome)
+    })
 }
 
 /// Ends proposals whose last attempt had no effect.

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 
 use super::Target;
-use super::answers::{fail, resolve, with_replies};
+use super::answers::{fail, is_undecided, resolve, with_replies};
 use super::cause::Cause;
 use crate::base::lock::lock;
 use crate::base::pb::{self, response::Kind as Answer};
@@ -41,6 +41,10 @@ const COMMAND_OVERHEAD: u64 = 64;
 /// A query ends with the error of a Store once the replicas have returned this many, because the
 /// cause is then the query, and not the disk of one node.
 const MAX_STORE_ERRORS: u32 = 3;
+
+/// A command ends with an unknown outcome once leaders have reported that this often. After a skip
+/// or a refusal (R58) they do so for every repeat, and each repeat takes an entry of the log.
+const MAX_UNDECIDED: u32 = 3;
 
 /// A sequence number, which is settled when this is dropped.
 struct Number<'a>(&'a Route, u64);
@@ -263,6 +267,7 @@ async fn send(
     let session = SessionId { origin: OF_NODE | own, start: identity.boot, token: shared.token };
     let began = clock::Time::now();
     let mut followed_hint = false;
+    let mut undecided = 0;
     let mut attempts = Attempts::new(&shared.hub);
     while !proposals.is_empty() {
         let Ok(node) = route.choose(target) else {
@@ -283,7 +288,10 @@ async fn send(
             // The reason for a closed gate must arrive before the deadline.
             let patience = Some(target.timeout.saturating_sub(began.elapsed()) * 3 / 4);
             let call = Call::Request(request, Some(Gate { program, patience }));
+            let asked = clock::Time::now();
             let response = route.ask(target, &mut attempts, node, call).await;
+            // A leader also reports an unknown outcome when its wait for a slow Store times out.
+            let is_prompt = asked.elapsed() < shared.config.request_timeout / 2;
             // Only the attempt that was applied gets the reply. A retry would end in `ReplyLost`.
             let mut late = attempts.late_responses().find_map(with_replies);
             let is_lost = late.is_none() && response.as_ref().is_err_and(Error::outcome_unknown);
@@ -297,9 +305,11 @@ async fn send(
             }
             cause.record(target, node, &response);
             let hint = if let Ok(Answer::Refused(r)) = &response { r.leader_id } else { 0 };
+            undecided += u32::from(is_prompt && response.as_ref().is_ok_and(is_undecided));
             proposals =
                 resolve(commands::answers(proposals, response, shared.config.max_entry_size));
-            if proposals.is_empty() {
+            // Dropping a proposal that is in doubt reports `Unknown`.
+            if proposals.is_empty() || undecided == MAX_UNDECIDED {
                 return;
             }
             // Two nodes may name each other, so only every second hint is followed without a pause.

@@ -18,7 +18,7 @@ use tokio::sync::Semaphore;
 use super::nodes::{Site, copies, stop};
 use super::operators::have;
 use crate::support::{
-    Calls, Faulty, assert_contains, assert_times_out, config, logger, within_limit,
+    Calls, Faulty, assert_contains, assert_times_out, config, logger, steady, within_limit,
 };
 
 #[derive(Clone)]
@@ -104,6 +104,28 @@ async fn a_routed_call_ends_with_the_cause_of_its_refusals() {
     let write = assert_times_out(short, async |t| group.with_timeout(t).propose("").await, cause);
     let read = assert_times_out(short, async |t| group.with_timeout(t).query("").await, cause);
     assert!(matches!((write.await, read.await), (Error::NotReady { .. }, Error::NotReady { .. })));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r23_a_routed_command_whose_outcome_no_leader_knows_does_not_fill_the_log() {
+    let nodes = start(steady(config()), 1, |_| copies(Faulty(Arc::new(Semaphore::new(0))))).await;
+    let mut handles = Vec::new();
+    for id in 1..=3 {
+        handles.push(open(&nodes, id, "a").await);
+    }
+    handles[0].propose_once("first", "").await.unwrap();
+    handles.sort_by_key(|group| group.mailbox().is_ok());
+    let [router, _, holder] = &handles[..] else { unreachable!() };
+    let index = holder.mailbox().unwrap().read_index().await.unwrap() + 1;
+    let skip = until(&nodes, 1, async |node| {
+        node.groups().await[0].replicas[0].state == ReplicaState::Failed
+            && !node.cluster.retry("k/a", &[index]).await.unwrap().is_empty()
+    });
+    let (reply, ()) = tokio::join!(router.propose("panic"), skip);
+    assert!(matches!(reply, Err(Error::Unknown { .. })), "{reply:?}");
+    router.propose_once("next", "").await.unwrap();
+    let last = holder.mailbox().unwrap().read_index().await.unwrap();
+    assert!(last < index + 20, "the log has grown from {index} to {last}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
