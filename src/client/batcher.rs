@@ -31,6 +31,8 @@ const MAX_UNCONFIRMED: usize = 4;
 /// A batch counts among those for at most this long, so a longer link carries more of them. A proxy
 /// may also have passed it to a frozen node.
 const CONFIRMATION: Duration = Duration::from_millis(5);
+/// A batch yields to other callers at most this often before it is sent.
+const MAX_YIELDS: usize = 5;
 /// For this long after a proxy has not routed a batch, calls go alone.
 const PAUSE: Duration = Duration::from_secs(60);
 /// The most bytes of requests in a batch. A larger request is sent alone.
@@ -223,6 +225,20 @@ impl Batcher {
         outcome
     }
 
+    /// Yields while other callers keep adding requests. One response wakes many of them, and a
+    /// batch for the first few would cost as much as one for all.
+    async fn gather(&self) {
+        let mut seen = 0;
+        for _ in 0..MAX_YIELDS {
+            tokio::task::yield_now().await;
+            let queued = lock(&self.queue).as_ref().map_or(0, VecDeque::len);
+            if queued == seen || queued >= self.max_requests {
+                return;
+            }
+            seen = queued;
+        }
+    }
+
     /// Takes a batch from the front of `queue`.
     fn next_batch(&self, queue: &mut VecDeque<Queued>) -> Batch {
         let now = Instant::now();
@@ -356,8 +372,7 @@ struct Flush(Option<Arc<Batcher>>);
 
 impl Flush {
     async fn run(mut self) -> Option<()> {
-        // The other callers that are ready to run add their requests first.
-        tokio::task::yield_now().await;
+        self.0.as_ref()?.gather().await;
         let mut permit = self.0.as_ref()?.unconfirmed.clone().acquire_owned().await.ok()?;
         let batcher = self.0.take()?;
         let mut queue = lock(&batcher.queue).take()?;

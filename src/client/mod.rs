@@ -6,6 +6,7 @@ mod batcher;
 mod calls;
 mod chain;
 mod changes;
+mod deadline;
 mod error_pages;
 mod failure;
 #[cfg(feature = "groups")]

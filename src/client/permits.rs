@@ -6,12 +6,14 @@
 //!   call waits behind them.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, Weak};
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::unconstrained;
 use tokio::time::{Instant, timeout_at};
 
+use super::deadline::ready_by;
 use crate::base::lock::lock;
 use crate::error::{Error, Result};
 
@@ -55,7 +57,7 @@ impl Permits {
             (own, self.all.acquire().await)
         };
         let (what, bound) = ("calls in flight of this client", MAX_ATTEMPTS as u64);
-        timeout_at(deadline, unconstrained(both))
+        ready_by(deadline, pin!(unconstrained(both)))
             .await
             .map_err(|_| Error::Overloaded { what, bound })
     }

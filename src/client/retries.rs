@@ -8,12 +8,14 @@
 //! - A query is not sent again while its node responds and follows the cluster.
 //! - A node is not silent while its responses fill the link.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tonic::Status;
 
+use super::deadline::ready_by;
 use super::failure::Failure;
 use super::nodes::Node;
 use super::permits::LARGE_COMMAND;
@@ -86,7 +88,7 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
     let deadline = Instant::now() + timeout;
     let mut patience = first_patience(timeout);
     let (mut last, mut attempts, mut store_errors) = (None, 0, 0);
-    while let Ok(connected) = timeout_at(deadline, choose(calls, effect, bytes, deadline)).await {
+    while let Some(connected) = choose_in_time(calls, effect, bytes, deadline).await {
         attempts += 1;
         match connected {
             Err(denied @ Error::PermissionDenied(_)) => {
@@ -164,6 +166,16 @@ pub(super) fn attempt_time(
 /// The time for the first attempt of a call with this timeout.
 pub(super) fn first_patience(timeout: Duration) -> Duration {
     FIRST_ATTEMPT.min(timeout / 3).max(SHORTEST_ATTEMPT)
+}
+
+/// As [`choose`]. None if the deadline passes first.
+async fn choose_in_time(
+    calls: &Calls,
+    effect: Effect,
+    bytes: usize,
+    deadline: Instant,
+) -> Option<Result<(Arc<Node>, impl Sized)>> {
+    ready_by(deadline, pin!(choose(calls, effect, bytes, deadline))).await.ok()
 }
 
 /// Waits until an attempt may begin, and returns its node. Each of many groups has its own leader.

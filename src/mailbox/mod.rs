@@ -39,7 +39,7 @@ use crate::runtime::driver::applier::reentry;
 use crate::runtime::driver::reachability::failure_period;
 use crate::runtime::driver::replica_handle::outcomes::Path;
 use crate::runtime::driver::replica_handle::{Check, ReplicaHandle};
-use crate::runtime::driver::spans;
+use crate::runtime::driver::{deferred_wakes, spans};
 use crate::runtime::host::Phase;
 use crate::status::alarm::Kind;
 use crate::status::{Audience, HealthReport, LeaderChange, Role, Status};
@@ -159,7 +159,12 @@ impl Mailbox {
         self.replica.key_tracking.check()?;
         let protocol = if since > 0 { KEY_HORIZON } else { V2 };
         let left = self.await_versions(protocol, self.program_for_keys()).await?;
-        let waiter = self.post(data, true)?;
+        let (event, waiter) = self.proposal(data, true)?;
+        // Only the commands of clients have a `since`.
+        match since {
+            0 => self.replica.inbox.request(event),
+            _ => deferred_wakes::request(&self.replica.inbox, event),
+        }
         match self.await_proposal(waiter, left).await {
             Ok(applied) => Ok(applied.into()),
             // The lost reply may be that rejection. A retry with the key finds out.
@@ -339,7 +344,7 @@ impl Mailbox {
 
     fn submit(&self, data: Bytes) -> Result<Waiter<Applied>> {
         self.check(&data)?;
-        self.post(data, false)
+        self.post(data)
     }
 
     pub(crate) fn check(&self, data: &Bytes) -> Result<()> {
@@ -362,13 +367,19 @@ impl Mailbox {
     }
 
     /// Queues a command that the Store's `check` accepts.
-    pub(crate) fn post(&self, data: Bytes, keyed: bool) -> Result<Waiter<Applied>> {
+    pub(crate) fn post(&self, data: Bytes) -> Result<Waiter<Applied>> {
+        let (event, waiter) = self.proposal(data, false)?;
+        self.replica.inbox.request(event);
+        Ok(waiter)
+    }
+
+    #[inline]
+    fn proposal(&self, data: Bytes, keyed: bool) -> Result<(Event, Waiter<Applied>)> {
         let admitted = self.admit(&data);
         let (reply, waiter) =
             admitted.inspect_err(|e| self.replica.metrics().proposal_ended(Some(e)))?;
         let proposal = Proposal { data, keyed, reply, again: Again::Allowed };
-        self.replica.inbox.request(Event::Propose(proposal));
-        Ok(waiter)
+        Ok((Event::Propose(proposal), waiter))
     }
 
     fn admit(&self, data: &Bytes) -> Result<(Reply<Applied>, Waiter<Applied>)> {

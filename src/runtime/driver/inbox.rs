@@ -122,6 +122,15 @@ impl Inbox {
         self.post(|c| c.input.requests.extend(event.take_if(|_| !c.refuses_requests)));
     }
 
+    /// As [`Inbox::request`]. The caller must [`Inbox::nudge`] the loop afterwards.
+    pub(super) fn request_without_wake(&self, event: Event) {
+        // A refused request is dropped after the guard.
+        let mut state = lock(&self.state);
+        if !state.refuses_requests {
+            state.input.requests.push(event);
+        }
+    }
+
     /// Posts requests to be retried, because forwarding them to the leader had no effect. After
     /// [`Inbox::close`] they are dropped.
     pub(crate) fn retry(&self, retry: Retry) {
@@ -228,8 +237,7 @@ impl Inbox {
         input.retries.shrink_to_fit();
     }
 
-    /// Wakes the loop for work that is not in this inbox.
-    #[cfg(feature = "groups")]
+    /// Wakes the loop for work that is not in this inbox, or was posted without a wake-up.
     pub(crate) fn nudge(&self) {
         self.post(|_| ());
     }

@@ -18,6 +18,7 @@
 
 pub(crate) mod applier;
 pub(crate) mod data_dir;
+pub(crate) mod deferred_wakes;
 mod event_loop;
 mod host_thread;
 pub(crate) mod inbox;

@@ -9,6 +9,7 @@
 
 use std::future::poll_fn;
 use std::mem::take;
+use std::pin::pin;
 use std::sync::atomic::Ordering::Relaxed;
 use std::task::Poll;
 
@@ -17,6 +18,7 @@ use tokio::sync::Semaphore;
 use tokio::task::{unconstrained, yield_now};
 
 use super::Call;
+use crate::runtime::driver::deferred_wakes::DeferredWakes;
 
 /// A connection begins this many calls of batches in a round. The others wait for the next.
 const SLICE: u32 = 32;
@@ -34,17 +36,23 @@ impl Default for Rounds {
 }
 
 impl Rounds {
-    /// Polls each call of a batch once, in order, and before those of any later batch.
+    /// Polls each call of a batch once, in order, and before those of any later batch. The event
+    /// loop is woken after the last one.
     pub(in crate::client::serve) async fn begin<F, T>(&self, calls: Vec<F>) -> Running<F, T>
     where
         F: Future<Output = T>,
     {
         let _whole_rounds = self.0.acquire_many(SLICE).await;
         let mut running = Running { calls: FuturesUnordered::new(), ended: Vec::new() };
+        let mut wakes = DeferredWakes::default();
         let mut waiting = calls.into_iter();
         while !waiting.as_slice().is_empty() {
             running.calls.extend(waiting.by_ref().take(SLICE as usize));
-            running.poll_woken().await;
+            let mut polling = pin!(running.poll_woken());
+            poll_fn(|cx| wakes.during(|| polling.as_mut().poll(cx))).await;
+            if waiting.as_slice().is_empty() {
+                drop(take(&mut wakes));
+            }
             yield_now().await;
         }
         running
@@ -100,8 +108,14 @@ impl<F: Future<Output = T>, T> Running<F, T> {
 #[cfg(test)]
 mod tests {
     use std::cell::RefCell;
+    use std::sync::Arc;
 
     use super::*;
+    use crate::call::reply::Reply;
+    use crate::consensus::node::event::Event;
+    use crate::consensus::replica::input::Input;
+    use crate::runtime::driver::deferred_wakes;
+    use crate::runtime::driver::inbox::Inbox;
 
     #[tokio::test]
     async fn r39_a_light_connection_overtakes_a_busy_one_whose_calls_keep_their_order() {
@@ -122,5 +136,22 @@ mod tests {
         .await;
         let expected: Vec<u32> = (0..SLICE).chain([LIGHT]).chain(SLICE..200).collect();
         assert_eq!(begun.take(), expected);
+    }
+
+    #[tokio::test]
+    async fn the_event_loop_wakes_once_the_whole_batch_has_begun() {
+        let inbox = &Arc::<Inbox>::default();
+        let call = |_| async move {
+            deferred_wakes::request(inbox, Event::Resign { reply: Reply::to_nobody() });
+        };
+        let first_turn = async {
+            inbox.turn(std::future::pending(), false).await;
+            let mut input = Input::default();
+            inbox.take(&mut input);
+            input.requests.len()
+        };
+        let rounds = Rounds::default();
+        let batch = rounds.begin((0..100).map(call).collect());
+        assert_eq!(futures::future::join(first_turn, batch).await.0, 100);
     }
 }

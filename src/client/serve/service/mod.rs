@@ -13,9 +13,9 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use futures::{FutureExt, TryStreamExt};
+use futures::TryStreamExt;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep_until};
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
@@ -28,6 +28,7 @@ use super::metrics::Method;
 use super::state::{Kinds, State};
 use super::watch;
 use crate::base::protocol::GENERATED_KEYS;
+use crate::client::deadline::ready_by;
 use crate::client::failure::Failure;
 use crate::client::wire::find_group_request::Find;
 use crate::client::wire::{self, cluster_server::Cluster, watch_request::After};
@@ -132,12 +133,7 @@ impl Served {
 
     /// An error of a migration says nothing about the client's command, which was not proposed.
     async fn migrate(&self, deadline: Instant) -> Result<()> {
-        let mut migration = self.state.one()?.migrate();
-        // Nearly always nothing is left to migrate, and a timer would cost more than the check.
-        let migrated = match (&mut migration).now_or_never() {
-            Some(migrated) => Ok(migrated),
-            None => Box::pin(timeout_at(deadline, migration)).await,
-        };
+        let migrated = ready_by(deadline, self.state.one()?.migrate()).await;
         migrated.map_err(|_| Error::Timeout)?.map_err(|error| match error.outcome() {
             Outcome::NotApplied => error,
             Outcome::Applied | Outcome::Unknown => Error::NotReady { reason: error.to_string() },
