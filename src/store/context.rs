@@ -35,6 +35,8 @@ pub struct Context {
     pub time: SystemTime,
     /// The protocol version that the entry was written with.
     pub(crate) protocol: u32,
+    /// The agreed version of the program at the entry.
+    pub(crate) program: u32,
     /// As [`Token::offset`].
     pub(crate) offset: u32,
     /// As in the token: 0, the id of a group, or [`token::SINGLE`].
@@ -50,9 +52,9 @@ impl PartialEq for Context {
 
 impl Context {
     /// Creates a context, for testing a Store. Its token grows with `index`, and its seed depends
-    /// on both arguments.
+    /// on both arguments. Its program version is 0.
     pub fn new(index: Index, time: SystemTime) -> Self {
-        Self { index, term: 1, time, protocol: NEWEST, offset: 1, group: 0 }
+        Self { index, term: 1, time, protocol: NEWEST, program: 0, offset: 1, group: 0 }
     }
 
     /// The same context in the group with this id, for testing a Store.
@@ -61,11 +63,22 @@ impl Context {
         Self { group, ..self }
     }
 
+    /// The same context with this [`Context::program_version`], for testing a Store.
+    #[must_use]
+    pub fn with_program_version(self, version: u32) -> Self {
+        Self { program: version, ..self }
+    }
+
     /// The same context for an entry of this protocol version.
     #[cfg(feature = "internal")]
     #[must_use]
     pub fn with_protocol(self, protocol: u32) -> Self {
         Self { protocol, ..self }
+    }
+
+    /// The version of the program that the cluster had agreed on at this entry.
+    pub fn program_version(&self) -> u32 {
+        self.program
     }
 
     /// With many groups, the id of the one that applies the command, as `Group::id` returns it. In a

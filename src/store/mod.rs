@@ -76,8 +76,6 @@ pub struct Command<'a> {
     pub(crate) waking: Handling,
     /// The `wake::fingerprint` of the last wake that an operator has skipped. 0: none.
     pub(crate) skipped_wake: u32,
-    /// The agreed version of the program.
-    pub(crate) program: u32,
 }
 
 impl<'a> Command<'a> {
@@ -95,7 +93,6 @@ impl<'a> Command<'a> {
             is_refused: false,
             waking: Handling::Batched,
             skipped_wake: 0,
-            program: 0,
         }
     }
 

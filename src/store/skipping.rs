@@ -285,8 +285,9 @@ impl SkippedKeys {
         let index = first.context.index;
         // The first commands of a resumed entry may have moved the deadline.
         let is_new = self.last_wake(index).is_none_or(|last| last.index < index);
-        let time =
-            deadline.filter(|_| is_new).map(|due| wake::fingerprint(due, first.program).into());
+        let time = deadline
+            .filter(|_| is_new)
+            .map(|due| wake::fingerprint(due, first.context.program).into());
         self.add(time.map(|time| SkippedKey { hash: OF_A_WAKE, index, time }).into_iter())
     }
 

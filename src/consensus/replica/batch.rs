@@ -67,15 +67,15 @@ impl<'a> Batch<'a> {
             }
             let before = batch.proposals.len();
             if !skip.contains(&index) {
-                let context =
-                    Context::at(index, entry.term, entry.time).in_log(entry.protocol, group);
+                let context = Context::at(index, entry.term, entry.time)
+                    .in_log(entry.protocol, group)
+                    .with_program_version(entry.program);
                 let is_no_op = entry.data == envelope::NO_OP;
                 // Offsets are assigned before any command is skipped or found to repeat a key.
                 let command = |((key, since, data), offset)| store::Command {
                     key,
                     since,
                     is_no_op,
-                    program: entry.program,
                     ..store::Command::new(data, Context { offset, ..context })
                 };
                 batch.proposals.extend(envelope::keyed_commands(&entry.data).zip(1..).map(command));

@@ -76,7 +76,7 @@ pub(crate) fn panicked(context: &Context, text: &str) -> Error {
 
 /// Why the wake before this command must not run, although this deadline is due.
 pub(crate) fn withheld(first: &Command<'_>, deadline: Option<SystemTime>) -> Option<&'static str> {
-    (fingerprint(deadline?, first.program) == first.skipped_wake).then_some(
+    (fingerprint(deadline?, first.context.program) == first.skipped_wake).then_some(
         "it is skipped by Config::skip_apply, until next_wake changes or Config::program_version rises",
     )
 }

@@ -27,7 +27,7 @@ pub(super) fn reason(
     let Some(deadline) = deadline.filter(|_| first.context.protocol >= REFUSALS) else {
         return Ok(None);
     };
-    let wake = fingerprint(deadline, first.program).to_be_bytes();
+    let wake = fingerprint(deadline, first.context.program).to_be_bytes();
     if first.waking == Handling::Refused {
         return records.set_record(RECORD, &wake).map(|()| Some(REASON));
     }
