@@ -223,6 +223,9 @@ pub struct Change {
     pub time_ms: u64,
     #[prost(string, tag = "7")]
     pub position: ::prost::alloc::string::String,
+    /// as the state machine saw it; 0 from a node before release 0.6
+    #[prost(uint32, tag = "8")]
+    pub program_version: u32,
     #[prost(oneof = "change::Result", tags = "2, 3")]
     pub result: ::core::option::Option<change::Result>,
 }

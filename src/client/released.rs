@@ -90,6 +90,7 @@ fn watches_have_the_released_bytes() {
         key: Some("k".into()),
         token: "t".into(),
         time_ms: BIG,
+        program_version: 0,
         position: "p".into(),
     };
     let results = [change::Result::Reply("r".into()), change::Result::Rejected("no".into())];

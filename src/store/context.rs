@@ -45,7 +45,7 @@ pub struct Context {
 
 impl PartialEq for Context {
     fn eq(&self, other: &Self) -> bool {
-        let entry = |c: &Self| (c.index, c.term, c.time, c.protocol, c.group);
+        let entry = |c: &Self| (c.index, c.term, c.time, c.protocol, c.program, c.group);
         entry(self) == entry(other)
     }
 }
@@ -76,7 +76,29 @@ impl Context {
         Self { protocol, ..self }
     }
 
-    /// The version of the program that the cluster had agreed on at this entry.
+    /// The version of the program that the cluster had agreed on at this entry. It rises once
+    /// every member runs a higher [`Config::program_version`](crate::Config::program_version), and
+    /// is the same on every replica and in every replay. Put a changed rule behind it, so that old
+    /// entries keep their effect, and old and new nodes agree during a rollout:
+    ///
+    /// ```rust
+    /// # use std::time::SystemTime;
+    /// # use raftline::Context;
+    /// fn may_book(seats_held: u32, context: &Context) -> bool {
+    ///     if context.program_version() >= 2 { seats_held < 2 } else { true }
+    /// }
+    ///
+    /// let context = Context::new(1, SystemTime::UNIX_EPOCH);
+    /// assert!(may_book(2, &context.with_program_version(1)));
+    /// assert!(!may_book(2, &context.with_program_version(2)));
+    /// ```
+    ///
+    /// The number must exceed the [`Status::program_version`](crate::Status::program_version) of
+    /// the running cluster. Compare with `>=`, because a cluster can skip versions.
+    ///
+    /// It is 0 until the first rise, while the cluster uses protocol version 1, for entries that
+    /// release 0.4 has archived, and in a change that a node before release 0.6 has sent to a
+    /// watcher. See `docs/changing.md`.
     pub fn program_version(&self) -> u32 {
         self.program
     }
@@ -156,7 +178,7 @@ impl Context {
     ///   count as outages too. A holder that cannot reach a working cluster gets nothing back.
     /// - Each probe is a log entry, and wakes a sleeping group: about 12 for a lease of 30 s that
     ///   runs out, and 28 for one of an hour.
-    /// - In a running cluster, let a gated command set the first probe, as for any new timer.
+    /// - In a running cluster, set probes only from a new [`Context::program_version`] on.
     pub fn next_probe(&self, end: SystemTime) -> Option<SystemTime> {
         let left = end.duration_since(self.time).unwrap_or_default();
         let probe = self.time.checked_add(MIN_PROBE_INTERVAL.max(left / PROBE_DIVISOR));

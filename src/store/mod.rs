@@ -57,7 +57,7 @@ pub struct Committed<'a> {
 pub struct Command<'a> {
     /// The bytes given to `Mailbox::propose`.
     pub data: &'a [u8],
-    /// Its position in the log, and the agreed time.
+    /// Its position in the log, the agreed time and the agreed version of the program.
     pub context: Context,
     /// The idempotency key given to [`Mailbox::propose_once`](crate::Mailbox::propose_once). Only a
     /// Store that persists its own state receives it: see [`Store::remembers_answers`].
@@ -267,7 +267,7 @@ pub trait Store: Send + Sync + 'static {
         }
     }
 
-    /// Like [`Store::apply_commands`], without the agreed time and the keys. The default calls
+    /// Like [`Store::apply_commands`], without the [`Context`] and the keys. The default calls
     /// [`Store::apply`] for each command.
     async fn apply_batch(&mut self, batch: &[Committed<'_>]) -> Vec<Result<Vec<u8>>> {
         let mut replies = Vec::with_capacity(batch.len());

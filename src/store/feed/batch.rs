@@ -50,6 +50,7 @@ impl From<Record> for wire::Change {
             key: change.key.map(Into::into),
             token: change.context.token().to_string(),
             time_ms: change.context.millis(),
+            program_version: change.context.program,
             position: position.to_string(),
         }
     }
@@ -68,7 +69,8 @@ impl TryFrom<wire::Change> for Record {
         };
         let is_wake = sent.command.is_none();
         let (command, key) = (sent.command.unwrap_or_default().into(), sent.key.map(Into::into));
-        let context = Context::of(sent.token.parse()?, sent.time_ms);
+        let context = Context::of(sent.token.parse()?, sent.time_ms)
+            .with_program_version(sent.program_version);
         let change = Change { command, answer, context, key };
         Ok(Self { change, is_wake, position: sent.position.parse()? })
     }

@@ -35,7 +35,7 @@ pub struct Change {
     pub command: Vec<u8>,
     /// The Store's reply, or the reason for its rejection.
     pub answer: Result<Vec<u8>, String>,
-    /// Its position in the log, and the agreed time.
+    /// Its position in the log, the agreed time and the agreed version of the program.
     pub context: Context,
     /// Its idempotency key, if it has one.
     pub key: Option<Vec<u8>>,

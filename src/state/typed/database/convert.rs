@@ -111,7 +111,8 @@ pub(crate) fn convert<T: Backend>(
         let mut old = OldState { snapshot, keys, keeps_replies: false };
         let Position { index, term } = backup.position;
         let now = backup.label.time.max(wall_clock().as_millis() as u64);
-        let mut writer = fill(&backup.scratch, &mut old, &Context::at(index, term, now))?;
+        let context = Context::at(index, term, now).with_program_version(backup.label.program);
+        let mut writer = fill(&backup.scratch, &mut old, &context)?;
         let mut tx = writer.begin()?;
         Keys::adopt(&mut tx, old.finish()?, horizon)?;
         // Any mark will do, because no snapshot holds it.
