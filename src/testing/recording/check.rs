@@ -10,7 +10,7 @@
 //! program with itself, so its states must be equal: a node that replays the log and a node that
 //! restores a snapshot are replicas of each other.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::compare::{Difference, Path, compare, compare_exactly};
@@ -35,17 +35,32 @@ pub(super) fn run_own(program: &Program, recorded: Arc<Recorded>) -> Result<(), 
 
 fn run_as(program: &Program, recorded: Arc<Recorded>, direction: Direction) -> Result<(), Fault> {
     program.run(async move |session| {
-        let check = Check { session, queries: &recorded.queries, direction };
         let takes_keys = session.open().await?.takes_keys();
-        for log in &recorded.logs {
-            // The first command with a key waits for the version of the program that proposes it.
-            let waits = log.needs > session.program.version || (log.has_keys && !takes_keys);
-            if !(waits && check.is_older()) {
-                check.log(log, takes_keys).await?;
+        for version in versions(session.program, &recorded, direction) {
+            let check = Check { session, queries: &recorded.queries, direction, version };
+            let note = |f: Fault| f.and(format!("The cluster was at program version {version}"));
+            // Before release 0.6 no program saw the version, so a log also stands for higher ones.
+            let needs = recorded.version_up_to(version);
+            for log in recorded.logs.iter().filter(|log| log.needs == needs) {
+                // The first command with a key waits for the version of the program that proposes it.
+                let waits = log.has_keys && !takes_keys;
+                if !(waits && check.is_older()) {
+                    check.log(log, takes_keys).await.map_err(note)?;
+                }
             }
         }
         Ok(())
     })
+}
+
+/// The versions of the cluster at which the program is checked. Earlier ones are left to the files
+/// of their time, so that an old rule can be deleted with those.
+fn versions(program: &Program, recorded: &Recorded, direction: Direction) -> BTreeSet<u32> {
+    match direction {
+        Direction::Own => recorded.logs.iter().map(|log| log.needs).collect(),
+        Direction::Upgrade => [recorded.version.saturating_sub(1), recorded.version].into(),
+        Direction::Downgrade(_) => [recorded.version_up_to(program.version)].into(),
+    }
 }
 
 struct Check<'a> {
@@ -53,6 +68,8 @@ struct Check<'a> {
     /// The queries of the recording.
     queries: &'a [Vec<u8>],
     direction: Direction,
+    /// The agreed version of the program, with which the commands are applied.
+    version: u32,
 }
 
 /// A recorded snapshot, as this program sees it after a restore.
@@ -211,7 +228,7 @@ impl Check<'_> {
     ) -> Result<(), Fault> {
         let index = entry.index;
         let with_command = |fault: Fault| fault.and(format!("command: {}", show(&entry.command)));
-        let ours = replica.apply(entry).await.map_err(with_command);
+        let ours = replica.apply(entry, self.version).await.map_err(with_command);
         let ours = ours.map_err(|fault| match self.session.program.types {
             Some(_) => fault.and(fix(self.direction.changed_apply())),
             None => self.unreadable(Part::Command, fault),

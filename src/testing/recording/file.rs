@@ -37,10 +37,17 @@ pub(super) struct Recorded {
     pub(super) logs: Vec<Log>,
 }
 
+impl Recorded {
+    /// The highest version up to `limit` that has a log.
+    pub(super) fn version_up_to(&self, limit: u32) -> u32 {
+        self.logs.iter().map(|log| log.needs).filter(|needs| *needs <= limit).max().unwrap_or(0)
+    }
+}
+
 /// A log that begins at the initial state.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Log {
-    /// The highest program version that one of its commands needs.
+    /// The agreed version of the program in all its entries. No command needs a higher one.
     pub(super) needs: u32,
     /// Whether its commands have idempotency keys.
     pub(super) has_keys: bool,

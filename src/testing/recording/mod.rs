@@ -2,8 +2,9 @@
 //! version against them.
 //!
 //! It never overwrites a file. Invariants:
-//! - A file holds one log for each program version that its commands need. A program reads only the
-//!   logs that a cluster could hold while that program is a member.
+//! - A file holds one log for each of these versions of the cluster: that of the program, the one
+//!   before it, 0, and those that its commands need. A program reads only logs that a cluster could
+//!   hold while that program is a member.
 //! - The same check serves both directions. The two versions decide which side may have more
 //!   fields.
 //! - A digest is only compared with another digest of the same program, and is never stored.
@@ -39,8 +40,8 @@ use program::Types;
 ///
 /// | the file is from | the check passes if this program |
 /// | --- | --- |
-/// | an older or the same version | gets the recorded replies and states from the log, and from each snapshot with the rest of the log |
-/// | a newer version | does the same for the commands that may be proposed before the version rises |
+/// | an older or the same version | gets the recorded replies and states from the log, and from each snapshot with the rest of the log, both before and after the cluster has reached the version of the file |
+/// | a newer version | does the same before the version rises, for the commands that may be proposed then |
 ///
 /// ```
 /// # #[cfg(feature = "typed")] {
@@ -154,6 +155,10 @@ impl<C> Recording<C> {
 
     /// Applies the commands, and writes them to a new file with their replies and with snapshots.
     /// Creates the directory if necessary.
+    ///
+    /// The commands are applied several times, each from the initial state: with the version of the
+    /// program as [`Context::program_version`](crate::Context::program_version), and with earlier
+    /// ones. So the file has both sides of a changed rule.
     ///
     /// Each command is one log entry, numbered from 1. The agreed time advances between entries by
     /// up to a minute. Up to 50 commands, there is a snapshot after each, so that a failure names

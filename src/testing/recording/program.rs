@@ -211,8 +211,9 @@ impl Replica<'_> {
         self.store.applied().is_some() && self.store.remembers_answers()
     }
 
-    pub(super) async fn apply(&mut self, entry: &Entry) -> Result<Reply, Fault> {
-        let context = Context::at(entry.index, entry.term, entry.millis);
+    pub(super) async fn apply(&mut self, entry: &Entry, version: u32) -> Result<Reply, Fault> {
+        let context =
+            Context::at(entry.index, entry.term, entry.millis).with_program_version(version);
         let batch =
             [Command { key: entry.key.as_deref(), ..Command::new(&entry.command.bytes, context) }];
         let applied = async {

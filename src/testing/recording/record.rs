@@ -51,7 +51,9 @@ pub(super) fn run(
 
 async fn record(session: Session<'_>, proposals: &[Proposal]) -> Result<Recorded, Fault> {
     let takes_keys = session.open().await?.takes_keys();
-    let versions: BTreeSet<u32> = proposals.iter().map(|p| p.needs).chain([0]).collect();
+    let Program { version, queries, .. } = session.program;
+    let needed = proposals.iter().map(|p| p.needs);
+    let versions: BTreeSet<u32> = needed.chain([0, version.saturating_sub(1), *version]).collect();
     let mut logs = Vec::new();
     for needs in versions {
         let allowed = || proposals.iter().filter(move |p| p.needs <= needs);
@@ -63,7 +65,6 @@ async fn record(session: Session<'_>, proposals: &[Proposal]) -> Result<Recorded
             logs.push(log(session, needs, true, twice.collect()).await?);
         }
     }
-    let Program { version, queries, .. } = session.program;
     Ok(Recorded { version: *version, queries: queries.clone(), logs })
 }
 
@@ -87,7 +88,7 @@ async fn log(
             key: has_keys.then(|| format!("key-{}", proposal.index).into_bytes()),
             command: session.own(Part::Command, index, proposal.data.clone())?,
         };
-        let reply = replica.apply(&entry).await?;
+        let reply = replica.apply(&entry, needs).await?;
         entries.push((entry, reply));
         if (proposals.len() - entries.len()).is_multiple_of(interval) {
             snapshots.push(checkpoint(&replica, index).await?);

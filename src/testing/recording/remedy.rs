@@ -28,8 +28,9 @@ impl Direction {
             ),
             (Self::Upgrade, _, false) => "keep reading the old format".to_owned(),
             (Self::Downgrade(newer), _, true) => format!(
-                "a command that is or produces a new variant must return {newer} from \
-                 StateMachine::needs; {RENAME}, because an alias does not help old nodes; remove a \
+                "a new variant of a command must return {newer} from StateMachine::needs, and one \
+                 of the state or a reply belongs behind `if context.program_version() >= {newer}`; \
+                 {RENAME}, because an alias does not help old nodes; remove a \
                  field only after a release in which it has #[serde(default)]"
             ),
             (Self::Downgrade(newer), Part::Command | Part::Reply, false) => {
@@ -62,12 +63,13 @@ impl Direction {
             Self::Own => NONDETERMINISTIC.to_owned(),
             Self::Upgrade => {
                 "a command that a log may hold must keep its effect and its reply: put \
-                the new behaviour into a new command that needs the new program version"
+                the new behaviour behind `if context.program_version() >= N`, where N is above the \
+                version of the recording, and give the program that version"
                     .to_owned()
             }
             Self::Downgrade(newer) => format!(
-                "a command that uses a new field, a new variant or new behaviour must need program \
-                 version {newer} (StateMachine::needs); all others must keep their effect"
+                "put new behaviour behind `if context.program_version() >= {newer}`; a command that \
+                 uses a new field or variant must need program version {newer} (StateMachine::needs)"
             ),
         }
     }
@@ -75,8 +77,8 @@ impl Direction {
 
 /// For a new field of the state that depends on commands which old nodes apply, too.
 pub(super) const FILLED_EARLY: &str = "old nodes drop this new field, so the replicas would \
-    differ. It must keep its #[serde(default)], also in the initial state, until a command is \
-    applied that needs the new program version (StateMachine::needs)";
+    differ. It must keep its #[serde(default)], also in the initial state, until the version \
+    rises: fill it behind `if context.program_version() >= N`, where N is the new version";
 
 /// For a Store whose snapshot gives other answers than the Store that wrote it.
 pub(super) const LOSSY_RESTORE: &str = "restore must keep all that the snapshot holds, and a query \

@@ -47,6 +47,9 @@
 //! If its [`Store::remembers_answers`] is true, it also gets idempotency keys. They are repeated in
 //! the same entry, in later ones, after a crash and after a restore, within a minute of agreed time.
 //!
+//! [`Context::program_version`](crate::Context::program_version) rises from 0 to `u32::MAX` within
+//! the log, so that old and new rules both run.
+//!
 //! States are compared by the queries and by [`Store::digest`]. Without a digest, the suite also
 //! compares snapshots, but ignores the order of their bytes, which may be that of a `HashMap`.
 //!

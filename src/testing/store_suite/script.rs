@@ -31,6 +31,8 @@ pub(super) struct Proposal {
 pub(super) struct Entry {
     pub(super) index: Index,
     pub(super) commands: Vec<Proposal>,
+    /// The agreed version of the program.
+    program: u32,
 }
 
 impl Entry {
@@ -40,7 +42,8 @@ impl Entry {
     }
 
     pub(super) fn committed(&self) -> impl Iterator<Item = Command<'_>> {
-        let context = Context::at(self.index, 1, self.time().as_millis() as u64);
+        let context = Context::at(self.index, 1, self.time().as_millis() as u64)
+            .with_program_version(self.program);
         self.commands.iter().map(move |p| Command {
             key: p.key.as_deref(),
             ..Command::new(&p.data, Context { offset: p.offset, ..context })
@@ -77,7 +80,7 @@ fn draw_entries<S: Store>(
 ) -> Result<Vec<Entry>, Broken> {
     let mut entries = Vec::new();
     let mut index = 1;
-    for _ in 0..2 + rng.below(ENTRIES - 1) {
+    for position in 0..2 + rng.below(ENTRIES - 1) {
         // Leave gaps, as the empty entries of new leaders and membership changes do.
         index += 1 + if rng.one_in(4) { rng.below(3) } else { 0 };
         let count = 1 + rng.below(COMMANDS) as u32;
@@ -85,9 +88,15 @@ fn draw_entries<S: Store>(
             draw_command::<S>(rng, seed, command).map(|data| Proposal { data, key: None, offset })
         };
         let commands = (1..=count).map(draw).collect::<Result<_, _>>()?;
-        entries.push(Entry { index, commands });
+        entries.push(Entry { index, commands, program: program_version(seed, position) });
     }
     Ok(entries)
+}
+
+/// The version counts up from 0 in the first entries of most seeds. Then it is the highest one,
+/// because the numbers in the Store are unknown, and its newest rules matter most.
+fn program_version(seed: u64, position: u64) -> u32 {
+    if position < seed % 4 * 3 { position as u32 / 2 } else { u32::MAX }
 }
 
 /// Truncates `others` below the last entry: a Store never restores a snapshot that it is ahead of.

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use super::super::file::frame;
+use super::super::file::{create, frame, read};
 use super::super::value::Value;
 use super::{RecordingError, assert_says, base, new_path};
 
@@ -30,6 +30,11 @@ fn is_unreadable(bytes: &[u8], reason: &str) {
 #[test]
 fn format_1_is_written_and_read() {
     let (_dir, path) = base::version().recorded();
+    // Earlier releases wrote no log at a version that no command needs.
+    let mut recorded = read(&path).unwrap();
+    assert_eq!(recorded.logs.pop().unwrap().needs, 1);
+    let path = path.with_extension("first");
+    create(&path, &recorded).unwrap();
     assert_eq!(fs::read(path).unwrap(), format_1());
     check(&format_1()).unwrap();
 }

@@ -50,6 +50,7 @@ macro_rules! program {
 mod commands;
 mod files;
 mod replies;
+mod rules;
 mod state;
 mod stores;
 mod values;
