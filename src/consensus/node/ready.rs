@@ -378,7 +378,10 @@ fn for_store(core: &Core, entry: &Entry, data: Bytes, replies: Replies) -> Commi
         term: entry.term,
         time: core.sessions.current.time(),
         protocol: if data.is_empty() { OLDEST } else { of_entry(&entry.data) },
-        program: core.sessions.current.program(),
+        program: match zoo::has(Bug::OwnVersionApplied) {
+            true => core.limits.program,
+            false => core.sessions.current.program(),
+        },
         is_suspect: core.store.suspects.contains(&entry.index),
         data,
         replies,

@@ -243,7 +243,9 @@ impl World {
         self.marks.hit_if(Mark::StartsWithout, boot.snapshot_lost);
         let other = boot.snapshot.as_ref().filter(|_| boot.snapshot_lost);
         let starts_from = other.map(|(record, _)| record.position);
-        let node = Node::new(&config_of(&self.plan, id), boot, seed, &self.trace.logger(id))?;
+        let mut config = config_of(&self.plan, id);
+        config.program_version = self.deployed_version();
+        let node = Node::new(&config, boot, seed, &self.trace.logger(id))?;
         // Most nodes whose Store syncs keep only a few entries in memory (R28).
         let unloads = self.plan.get(Knob::Syncs) > 0 && storage.log.reads_back();
         let node =

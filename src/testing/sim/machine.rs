@@ -199,7 +199,6 @@ pub(super) fn config(plan: &Plan) -> Config {
         max_inflight_msgs: plan.get(Knob::Inflight) as usize,
         max_apply_lag: plan.get(Knob::ApplyLag),
         auto_promote: plan.get(Knob::AutoPromote) > 0,
-        program_version: 1,
         remove_dead_after: dead.filter(|s| *s > 0).map(Duration::from_secs),
         ..Config::default()
     }

@@ -152,6 +152,7 @@ marks! {
     StatesCompared "the states of two or more members are compared while faults go on";
     NothingToCompare "a run ends with fewer than two running members, so no Store goes wrong";
     DivergenceNamed "every member names the node and the entry at which a Store has gone wrong";
+    EarlierProgram "a Store applies an entry of an earlier program version than the cluster has reached";
 }
 
 /// How often each situation occurred.

@@ -114,6 +114,7 @@ mod plan;
 #[cfg(all(feature = "groups", any(test, feature = "internal")))]
 #[doc(hidden)]
 pub mod planner;
+mod programs;
 mod refusals;
 mod releases;
 mod report;

@@ -10,6 +10,7 @@ use super::disk_model::{self, Contents, DiskModel};
 use super::ledger::Ledger;
 use super::machine::LogJob;
 use super::marks::{Mark, Marks};
+use super::programs::Raises;
 use super::schedule::Time;
 use super::states::SeenState;
 use super::subject::{DIGEST, mix};
@@ -66,6 +67,7 @@ pub(super) struct Oracle {
     written: BTreeMap<(Index, Term), u64>,
     pub(super) memberships: BTreeMap<Index, Membership>,
     pub(super) ledger: Ledger,
+    raises: Raises,
     pub(super) names: BTreeMap<RaftId, (NodeId, Incarnation)>,
     /// The current disk of each machine.
     pub(super) incarnations: BTreeMap<NodeId, Incarnation>,
@@ -213,6 +215,7 @@ impl Oracle {
                     self.committed.insert(index, entry);
                     self.known_in.insert(index, p.term);
                     self.ledger.commits(index, kind, &data);
+                    self.raises.commits(index, kind, &data);
                 }
             }
         }
@@ -333,6 +336,7 @@ impl Oracle {
         let recorded = self.membership_record(id);
         let mut entries: BTreeMap<Index, Vec<Bytes>> = BTreeMap::new();
         for p in &batch.proposals {
+            self.raises.check(id, &p.context, marks);
             let (index, time) = (p.context.index, p.context.time);
             let known = *self.contexts.entry(index).or_insert(p.context);
             assert_eq!(known, p.context, "I5: node {id} applies {index} with another context");

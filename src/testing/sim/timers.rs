@@ -131,6 +131,7 @@ mod leases {
         fn record(&mut self, context: &Context) -> u64 {
             assert!(context.token() > self.token, "R37: {} is not new", context.token());
             (self.token, self.history) = (context.token(), mix(self.history, context.seed()));
+            self.history = mix(self.history, context.program_version().into());
             self.history
         }
     }

@@ -1,0 +1,59 @@
+//! Deploys of the user's program, and the version with which each entry must be applied (R22).
+//!
+//! A node starts with the newest program, and keeps it until it ends. So the members run different
+//! versions, and that of the cluster rises whenever the oldest process has been replaced.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use super::marks::{Mark, Marks};
+use super::schedule::{SECOND, Time};
+use super::world::World;
+use crate::base::protocol::NEWEST;
+use crate::consensus::node::envelope::{self, Envelope};
+use crate::store::Context;
+use crate::types::{EntryKind, Index, NodeId};
+
+/// The time between two versions of the program.
+const DEPLOY_INTERVAL: Time = 4 * SECOND;
+
+impl World {
+    /// The program version of a node that starts now.
+    pub(super) fn deployed_version(&self) -> u32 {
+        // The numbers in a user's Store are unknown, and only the highest one reaches all its rules.
+        if !self.subject.mixed && self.plan.seed.is_multiple_of(2) {
+            return u32::MAX;
+        }
+        1 + (self.now() / DEPLOY_INTERVAL) as u32
+    }
+}
+
+/// The committed entries that name a program version. It is read from the log, not from a node.
+#[derive(Debug, Default)]
+pub(super) struct Raises(BTreeMap<Index, u32>);
+
+impl Raises {
+    pub(super) fn commits(&mut self, index: Index, kind: u8, data: &Bytes) {
+        if kind == EntryKind::Normal as u8
+            && let Ok(Envelope::Commands(_, notes)) = envelope::read(data, NEWEST)
+            && notes.program > 0
+        {
+            self.0.insert(index, notes.program);
+        }
+    }
+
+    fn version_at(&self, index: Index) -> u32 {
+        self.0.range(..=index).map(|(_, version)| *version).max().unwrap_or(0)
+    }
+
+    /// Checks the context of a command or a no-op that a Store is about to get.
+    pub(super) fn check(&self, id: NodeId, context: &Context, marks: &mut Marks) {
+        let index = context.index;
+        let agreed = self.version_at(index);
+        let seen = context.program_version();
+        assert_eq!(seen, agreed, "R22: node {id} applies {index} with another program version");
+        let is_earlier = (1..self.version_at(Index::MAX)).contains(&agreed);
+        marks.hit_if(Mark::EarlierProgram, is_earlier);
+    }
+}
