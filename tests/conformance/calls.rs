@@ -21,6 +21,7 @@ pub(crate) struct Seen {
     pub(crate) reply: Reply,
     pub(crate) key: Option<Vec<u8>>,
     pub(crate) position: Cursor,
+    pub(crate) version: u32,
 }
 
 pub(crate) type Feed = BoxStream<'static, Result<Seen, ChangesError>>;
@@ -86,12 +87,14 @@ impl<H: TypedHandle<State: Typed>> Calls for InTypes<H> {
     }
 
     fn changes(&self, after: Cursor) -> Feed {
-        let seen = |typed::Change::<H::State> { command, reply, key, position, .. }| Seen {
-            command,
-            reply: reply.and_then(|reply| reply),
-            key,
-            position,
-        };
+        let seen =
+            |typed::Change::<H::State> { command, reply, key, position, context, .. }| Seen {
+                command,
+                reply: reply.and_then(|reply| reply),
+                key,
+                position,
+                version: context.program_version(),
+            };
         self.0.changes(after).map_ok(seen).boxed()
     }
 }
@@ -163,6 +166,7 @@ impl Calls for Bytewise {
             reply: answer.map(|reply| decode(&reply)),
             key,
             position: context.index.into(),
+            version: context.program_version(),
         };
         each!(self, handle => handle.changes(after.index()).map_ok(seen).err_into().boxed())
     }

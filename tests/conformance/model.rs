@@ -23,6 +23,8 @@ pub(crate) const REFUSAL: &str = "the model refuses this";
 pub(crate) const WOKE: u32 = 1_000_001;
 /// The item of [`Command::Diverge`] on the replica that differs. On the others it is 0.
 pub(crate) const WRONG: u32 = 1_000_002;
+/// The item of [`Command::Version`] at version 0.
+pub(crate) const VERSION: u32 = 2_000_000;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Command {
@@ -43,6 +45,10 @@ pub(crate) enum Command {
     Resize(usize),
     /// Is refused if the state has this note already.
     Note(Option<Option<u32>>),
+    /// Pushes [`VERSION`] plus the agreed version of the program.
+    Version,
+    /// Has a wake do that, as soon as possible.
+    VersionAtWake,
 }
 
 /// The number of items after the command.
@@ -63,6 +69,7 @@ pub(crate) struct Model {
     items: Vec<u32>,
     padding: String,
     wake_at: Option<SystemTime>,
+    wakes_with_version: bool,
     hook: Option<u64>,
     /// Equals `hook`, unless the state was replaced by a copy since.
     #[serde(skip)]
@@ -76,7 +83,7 @@ impl Model {
         self.items.clone()
     }
 
-    fn execute(&mut self, command: Command, time: SystemTime) -> Reply {
+    fn execute(&mut self, command: Command, context: &Context) -> Reply {
         static APPLIES: Mutex<BTreeMap<u64, u32>> = Mutex::new(BTreeMap::new());
         match command {
             Command::Push(item) | Command::Needs(item) => self.items.push(item),
@@ -85,7 +92,12 @@ impl Model {
                 self.padding += &text;
             }
             Command::Refuse => return Err(REFUSAL.to_owned()),
-            Command::WakeIn(delay) => self.wake_at = Some(time + delay),
+            Command::WakeIn(delay) => self.wake_at = Some(context.time + delay),
+            Command::Version => self.items.push(VERSION + context.program_version()),
+            Command::VersionAtWake => {
+                self.wake_at = Some(context.time);
+                self.wakes_with_version = true;
+            }
             Command::Hook(number) => {
                 self.hook = number;
                 self.live_hook = number;
@@ -111,7 +123,7 @@ impl StateMachine for Model {
     type Reply = Reply;
 
     fn apply(&mut self, command: Command, context: &Context) -> Reply {
-        self.execute(command, context.time)
+        self.execute(command, context)
     }
 
     fn needs(command: &Command) -> u32 {
@@ -124,7 +136,9 @@ impl StateMachine for Model {
 
     fn wake(&mut self, context: &Context) -> Option<Reply> {
         self.wake_at = None;
-        Some(self.execute(Command::Push(WOKE), context.time))
+        let has_version = std::mem::take(&mut self.wakes_with_version);
+        let command = if has_version { Command::Version } else { Command::Push(WOKE) };
+        Some(self.execute(command, context))
     }
 
     fn feed_digest(&self, hasher: &mut StateHasher<'_>) -> Result<(), BoxError> {
@@ -156,9 +170,9 @@ pub(crate) struct InBytes(Model);
 
 #[async_trait]
 impl Store for InBytes {
-    async fn apply(&mut self, command: &[u8]) -> Result<Vec<u8>> {
-        let count = self.0.execute(decode(command), SystemTime::UNIX_EPOCH);
-        Ok(encode(&count.map_err(Error::Rejected)?))
+    async fn apply_commands(&mut self, batch: &[raftline::Command<'_>]) -> Vec<Result<Vec<u8>>> {
+        let counts = batch.iter().map(|c| self.0.execute(decode(c.data), &c.context));
+        counts.map(|count| Ok(encode(&count.map_err(Error::Rejected)?))).collect()
     }
 
     async fn query(&self, _: &[u8]) -> Result<Vec<u8>> {
@@ -212,7 +226,7 @@ macro_rules! in_one_row {
                 Self::pad(tx, &vec![0; bytes])?;
                 return Ok(Ok(Self::load(tx)?.items.len()));
             }
-            let count = Self::change(tx, |model| model.execute(command, context.time))?;
+            let count = Self::change(tx, |model| model.execute(command, context))?;
             Ok(Ok(count.map_err(Error::Rejected)?))
         }
 

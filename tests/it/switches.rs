@@ -1,5 +1,5 @@
-//! The recipe of `docs/changing.md`: each command carries the switch to the new behaviour, so a
-//! restore cannot turn it off.
+//! Programs for release 0.5 have the switch to a new rule in each command. They rely on the node
+//! to encode the commands of old clients again.
 
 use std::fs::File;
 use std::path::Path;

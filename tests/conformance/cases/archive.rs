@@ -41,8 +41,12 @@ async fn past(site: &Site, point: Point) -> Result<Vec<u32>> {
 /// Concurrent writers, each of which reads after every write.
 async fn load(site: &Site) -> Vec<Sample> {
     let step = async |number| {
-        let timer = Command::WakeIn(Duration::from_millis(5));
-        site.write(if number % 8 == 0 { timer } else { Command::Push(unique() as u32) }).await;
+        let command = match number % 8 {
+            0 => Command::WakeIn(Duration::from_millis(5)),
+            1 => Command::Version,
+            _ => Command::Push(unique() as u32),
+        };
+        site.write(command).await;
         until(async || site.calls.query_with(Consistency::Linearizable).await.ok()).await
     };
     stream::iter(0..36).map(step).buffer_unordered(2).collect().await

@@ -10,6 +10,7 @@ mod outcomes;
 mod pauses;
 mod state;
 mod status;
+mod versions;
 
 use std::time::Duration;
 
@@ -75,6 +76,8 @@ pub(crate) const CASES: &[Case] = cases![
     status::silent_member: Scope::Once(&[Way::Raft, Way::Local]),
     status::no_placeholder_address: Scope::Once(&[Way::Local]),
     operations::restore: Scope::Operation,
+    versions::program_version: Scope::All,
+    versions::replayed_versions: Scope::ShortLog,
     operations::damaged_snapshot: Scope::Files,
     archive::past_states: Scope::Archive,
 ];

@@ -14,7 +14,7 @@ use crate::site::{MAX_ENTRY, Site, unique, until};
 /// A node that has verified its files this many times has missed the damage.
 const MAX_PASSES: usize = 20;
 
-async fn back_up(site: &Site, dir: &TempDir) -> (PathBuf, offline::Backup) {
+pub(super) async fn back_up(site: &Site, dir: &TempDir) -> (PathBuf, offline::Backup) {
     let path = dir.path().join("backup");
     let backup = site.replica(site.home).await.backup(File::create(&path).unwrap()).await;
     (path, backup.unwrap())

@@ -127,7 +127,7 @@ pub(super) async fn await_agreement(site: &Site) -> Index {
     comparison.index
 }
 
-fn database_files(dir: &Path) -> Vec<PathBuf> {
+pub(super) fn database_files(dir: &Path) -> Vec<PathBuf> {
     files_in(dir, "state.")
 }
 
