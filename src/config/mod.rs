@@ -223,10 +223,12 @@ pub struct Config {
     /// holds the version back, every member can be downgraded to the release that reads it.
     /// Default: the newest that this release supports. `docs/upgrading.md` lists the versions.
     pub max_protocol: Option<u32>,
-    /// The version of your program. Raise it when the program knows new kinds of commands, and
-    /// propose these only when [`Status::program_version`](crate::Status::program_version)
-    /// shows that every member knows them. [`StateMachine::needs`](crate::StateMachine::needs) does
-    /// that for you. A program with a lower version than that of the cluster is refused. Default 0.
+    /// The version of your program. To change a rule, raise it above
+    /// [`Status::program_version`](crate::Status::program_version), and put the rule behind
+    /// [`Context::program_version`](crate::Context::program_version), which rises once every member
+    /// runs the new program. [`StateMachine::needs`](crate::StateMachine::needs) holds new kinds of
+    /// commands back until then. A program with a lower version than that of the cluster is
+    /// refused. Default 0.
     pub program_version: u32,
     /// Seed of the election timeouts, to repeat a run. Default: random.
     pub seed: Option<u64>,

@@ -118,6 +118,7 @@ const UNKNOWN_COMMAND: &str = "The command was proposed by another program, or b
 ///
 /// # New versions of your types
 /// Fields and variants are stored by name. `docs/changing.md` has the steps for each change.
+/// - To change what a command does, put the new rule behind [`Context::program_version`].
 /// - To rename a field or variant, keep its stored name with `#[serde(rename = "old name")]`. Do
 ///   not use `default`, which loses the stored value, or `alias`, which writes a name that nodes
 ///   with the old program cannot read.
