@@ -20,7 +20,7 @@ pub(crate) const VITALS: u32 = 3;
 /// The first protocol version in which members probe their links for the leader (R30).
 pub(crate) const LINK_PROBES: u32 = 4;
 
-/// The first protocol version in which a leader finishes the comparison of its predecessor (R41),
+/// The first protocol version in which a leader leaves slow work to its followers (R41),
 /// and takes reports of changed replays (R57).
 pub(crate) const TURNS_AND_REPLAYS: u32 = 5;
 

@@ -112,9 +112,10 @@ const UNKNOWN_COMMAND: &str = "The command was proposed by another program, or b
 ///
 /// A node applies no command while it encodes its state for a snapshot or hashes it for a
 /// comparison, unless you implement [`StateMachine::view`]. Above 8 MiB, a leader therefore
-/// [transfers leadership](Raft::with_snapshot_handover) before its own turn, so that writes
-/// do not wait. A snapshot is decoded again on another thread as a check, which takes the memory of
-/// a second state. For a state above a few hundred megabytes, implement [`Store`](crate::Store).
+/// [transfers leadership](Raft::with_snapshot_handover) before a snapshot, and is left out of most
+/// comparisons, so that writes rarely wait. A snapshot is decoded again on another thread as a
+/// check, which takes the memory of a second state. For a state above a few hundred megabytes,
+/// implement [`Store`](crate::Store).
 ///
 /// # New versions of your types
 /// Fields and variants are stored by name. `docs/changing.md` has the steps for each change.

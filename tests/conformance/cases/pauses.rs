@@ -11,27 +11,26 @@ use crate::hooks::{self, Point};
 use crate::model::Command::{Hook, Push, Resize};
 use crate::site::{CAPTURE_RATE, COMPARE_RATE, Site, unique};
 
-const HANDOVER: &str = "transferring leadership before a snapshot or a comparison";
+const HANDOVER: &str = "transferring leadership before a snapshot";
 /// A `StateMachine` of this size takes turns. The others are read through a view at any size.
 const LARGE: usize = 9 << 20;
 /// On a starved machine, a transfer can fail, a follower seem to be down, or a write come late.
 const ATTEMPTS: u32 = 5;
 
-/// Writes go on while the replicas hash their states. Only a `StateMachine` needs a transfer.
+/// Writes go on while the replicas hash a view of their states, and no comparison moves the leader.
 pub(super) async fn slow_digests(site: &mut Site) {
     match site.state {
         State::Store => stop_digests(site).await,
         State::Machine => {
             site.write(Resize(LARGE)).await;
-            stop_digests(site).await;
+            await_agreement(site).await;
         }
         State::Sqlite | State::Redb => {
             overtake(site, COMPARE_RATE, async || await_agreement(site).await).await;
         }
     }
     let has_transferred = site.replicas.iter().any(|id| site.log.count(*id, HANDOVER) > 0);
-    // A group logs that only at the level debug.
-    assert_eq!(has_transferred, site.state == State::Machine && !site.way.has_groups());
+    assert!(!has_transferred);
     site.write(Resize(0)).await;
 }
 
