@@ -246,22 +246,12 @@ pub struct Answer {
     #[prost(message, repeated, tag = "11")]
     pub witnesses: ::prost::alloc::vec::Vec<Witness>,
 }
-/// A former leader has compared only its followers, and asks its successor for a second round (R41).
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Turn {
-    /// The index of the first round.
-    #[prost(uint64, tag = "1")]
-    pub index: u64,
-    /// The members whose states were equal in it.
-    #[prost(message, repeated, tag = "2")]
-    pub equal: ::prost::alloc::vec::Vec<Origin>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct TurnEnd {
-    /// The result of both rounds. Absent if they do not combine to one.
-    #[prost(message, optional, tag = "1")]
-    pub result: ::core::option::Option<Compared>,
-}
+/// A former leader of release 0.5 has compared only its followers, and waits for a `TurnEnd` (R41).
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Turn {}
+/// Lets that member send its callers to the current leader.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TurnEnd {}
 /// A member has replayed entries to other replies than it gave before its restart (R57).
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChangedReplay {

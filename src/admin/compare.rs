@@ -15,8 +15,8 @@ use crate::status::comparison::{Comparison, Difference};
 
 impl Mailbox {
     /// Compares the whole state of all members at one log index, which is not older than this call.
-    /// A large state without a view takes two indices and a leadership transfer. The leader also
-    /// does this periodically: see [`Checks`](crate::Checks).
+    /// The leader also does this periodically: see [`Checks`](crate::Checks). Unlike most periodic
+    /// comparisons, this call pauses writes while the leader hashes a large state without a view.
     ///
     /// A [`StateMachine`](crate::StateMachine) takes part by itself, a `Store` if it implements
     /// [`Store::digest`](crate::Store::digest). Each member reads its whole state, so for a large

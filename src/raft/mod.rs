@@ -177,8 +177,8 @@ impl<S: Store> Raft<S> {
         self
     }
 
-    /// Sets whether this node transfers leadership before it takes a snapshot or a digest of a
-    /// `StateMachine` that is larger than 8 MiB and has no `view`. Default: true. With false, the
+    /// Sets whether this node transfers leadership before it takes a snapshot of a `StateMachine`
+    /// that is larger than 8 MiB and has no `view`. Default: true. With false, the
     /// leader changes less often, and all writes wait meanwhile. See `docs/snapshots.md`.
     #[must_use]
     pub fn with_snapshot_handover(self, enabled: bool) -> Self {

@@ -54,7 +54,6 @@ pub(crate) fn run(values: u64) {
     println!("{values} values; one hash takes {hash:.0?}; the goal is a share of at most 0.20");
     println!("during              writes  slowest ms  share  elections");
     cluster.measure("nothing", hash, |c| c.write_for(Duration::from_secs(5)));
-    cluster.measure("a comparison", hash, |c| c.write_during(&[1], &Command::Compare));
     cluster.measure("periodic snapshots", hash, |c| c.write_during(&IDS, &Command::AwaitSnapshot));
     cluster.measure("a rolling restart", hash, |c| IDS.into_iter().for_each(|id| c.restart(id)));
 }

@@ -26,7 +26,6 @@ pub(crate) struct NodeArgs {
 pub(super) enum Command {
     Write { key: u64, count: u64 },
     Hash,
-    Compare,
     Snapshot,
     AwaitSnapshot,
     AwaitHealth,
@@ -79,7 +78,6 @@ async fn obey(machine: Machine<Plain>, handle: Handle<Plain>, command: Command) 
             answer = Answer::Written { leader: status.leader_id, term: status.term };
         }
         Command::Hash => assert!(machine.digest().await.unwrap().is_some()),
-        Command::Compare => assert!(mailbox.compare().await.unwrap().all_agree()),
         Command::Snapshot => {
             mailbox.read_index().await.unwrap();
             mailbox.snapshot_now().await.unwrap();

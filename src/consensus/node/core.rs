@@ -96,8 +96,6 @@ pub(super) struct StoreQueue {
     pub(super) awaits_commits: bool,
     /// Whether a snapshot that blocks the Store is due or being taken (R41).
     pub(super) slow_snapshot: bool,
-    /// The same for the digest of a leader or a former one.
-    pub(super) slow_digest: bool,
     /// Whether the Store keeps its state on disk and has never declined a request to sync it, which
     /// is called a checkpoint (R26).
     pub(super) syncs: bool,

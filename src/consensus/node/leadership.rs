@@ -177,25 +177,21 @@ impl Leadership {
             "to" => core.node_of(best));
     }
 
-    /// Transfers leadership if a slow snapshot or digest is due (R41). Called on each tick.
+    /// Transfers leadership if a slow snapshot is due (R41). Called on each tick.
     pub(super) fn step_down_for_turn(
         &mut self,
         core: &mut Core,
         snapshots: &mut Snapshots,
-        comparer: &mut Comparer,
+        comparer: &Comparer,
     ) {
-        if self.is_transferring() {
+        // A transfer would abort a comparison of states.
+        if self.is_transferring() || comparer.is_comparing() {
             return;
         }
-        // A transfer for a snapshot would abort a comparison of states.
-        let best = match comparer.is_comparing() {
-            true => comparer.choose_successor(core),
-            false => snapshots.choose_successor(core),
-        };
-        let Some(best) = best else { return };
+        let Some(best) = snapshots.choose_successor(core) else { return };
         self.begin(core, best);
-        slog::info!(core.logger, "transferring leadership before a snapshot or a comparison that \
-            blocks applies; implement StateMachine::view to avoid that"; "to" => core.node_of(best));
+        slog::info!(core.logger, "transferring leadership before a snapshot that blocks applies; \
+            implement StateMachine::view to avoid that"; "to" => core.node_of(best));
     }
 
     /// Transfers leadership if this leader cannot serve callers: its Store lags, its disk is nearly

@@ -349,7 +349,7 @@ impl Node {
         self.apply_progress.tick(core);
         leadership.step_down_if_unhealthy(core, &self.apply_progress, vitals);
         leadership.follow_weights(core);
-        leadership.step_down_for_turn(core, &mut self.snapshots, &mut self.comparer);
+        leadership.step_down_for_turn(core, &mut self.snapshots, &self.comparer);
         failure_detector::expire(core);
         vitals.tick(core);
         self.comparer.tick(core);

@@ -10,6 +10,7 @@ use std::time::Duration;
 use super::applier::state_of;
 use super::life::Crash;
 use super::marks::Mark;
+use super::plan::Knob;
 use super::schedule::{MS, SECOND, Time};
 use super::subject::{Act, DIGEST, Op, mix};
 use super::world::World;
@@ -75,7 +76,8 @@ pub(super) fn replied(speaks: u32, store: &dyn Store) -> Vec<Event> {
 
 impl World {
     pub(super) fn digest(&mut self, id: NodeId, epoch: u64, round: RoundId, may_decline: bool) {
-        if may_decline && self.capture_pause() > 0 {
+        // Also in the healed cluster, where a leader that has gone wrong must still be found (R41).
+        if may_decline && self.plan.get(Knob::SlowCapture) > 0 {
             let digested = Digested::Declined;
             return self.complete(id, epoch, Event::Digested { round, digested });
         }

@@ -27,7 +27,7 @@ use super::core::Core;
 use super::effect::Effect;
 use super::event::Digested;
 use super::soundness::Check;
-use crate::base::internal::{Answer, Origin, Question, RecordExtension, TurnEnd, Verdict};
+use crate::base::internal::{Answer, Origin, Question, RecordExtension, Verdict};
 use crate::base::protocol::Release;
 use crate::base::zoo::{self, Bug};
 use crate::call::reply::Reply;
@@ -39,7 +39,6 @@ use crate::types::{Index, MessageType, NodeId, RaftId, SnapshotMeta};
 use history::History;
 use leader::{Ended, Leader};
 use rounds::Task;
-use turns::OwnTurn;
 
 /// The first periodic comparison of a single group comes this soon after a start.
 const FIRST_ROUND: Duration = Duration::from_secs(60);
@@ -69,7 +68,9 @@ pub(super) struct Comparer {
     /// This node has restarted or replaced its state, and its Store was not asked for a digest since.
     is_unchecked: bool,
     leader: Option<Leader>,
-    turn: Option<Box<OwnTurn>>,
+    /// The tick of the first round that the Store has declined since its last digest. It outlasts
+    /// the term, because a leader may be a follower only between two rounds.
+    left_out_since: Option<u64>,
     /// The results for callers, until the status is published.
     pub(super) finished: Vec<Effect>,
 }
@@ -92,7 +93,7 @@ impl Comparer {
             failure: None,
             is_unchecked: has_restarted && !zoo::has(Bug::RestartUnchecked),
             leader: None,
-            turn: None,
+            left_out_since: None,
             finished: Vec::new(),
         }
     }
@@ -161,14 +162,18 @@ impl Comparer {
     }
 
     pub(super) fn on_digested(&mut self, core: &mut Core, round: RoundId, digested: Digested) {
-        let Some((task, _)) = self.task.as_mut().filter(|(task, _)| task.round == round) else {
+        let Some((task, began)) = self.task.as_mut().filter(|(task, _)| task.round == round) else {
             return;
         };
         core.soundness.has_digest = Some(!matches!(digested, Digested::Unsupported));
         let (result, failure) = match digested {
-            Digested::Digest(digest) => (Ok(digest), None),
+            Digested::Digest(digest) => {
+                self.left_out_since = None;
+                (Ok(digest), None)
+            }
             Digested::Unsupported => (Err(LeftOut::NoDigest), None),
             Digested::Declined => {
+                self.left_out_since.get_or_insert(*began);
                 self.leader.iter_mut().for_each(|leader| leader.on_declined(round));
                 (Err(LeftOut::NoDigest), self.failure.take())
             }
@@ -186,13 +191,8 @@ impl Comparer {
     /// Whether this node leads a comparison of states, or is about to.
     pub(super) fn is_comparing(&self) -> bool {
         let is_busy =
-            |leader: &Leader| leader.has_round() || leader.owes_round() || leader.is_granted;
-        self.leader.as_ref().is_some_and(|leader| is_busy(leader) || self.turn.is_some())
-    }
-
-    /// The voter to which this leader must now transfer leadership for its turn, if any.
-    pub(super) fn choose_successor(&mut self, core: &Core) -> Option<RaftId> {
-        self.turn.as_mut()?.choose_successor(core)
+            |leader: &Leader| leader.has_round() || leader.takes_part || leader.is_granted;
+        self.leader.as_ref().is_some_and(is_busy)
     }
 
     /// Whether no comparison of states is running or asked for, and the members know the verdict.
@@ -202,7 +202,6 @@ impl Comparer {
         let has_work = |leader: &Leader| leader.recheck || leader.judged.is_some_and(is_recent);
         self.task.as_ref().is_none_or(|(task, _)| task.result.is_some())
             && !self.is_comparing()
-            && self.turn.is_none()
             && core.is_replay_judged()
             && !self.leader.as_ref().is_some_and(has_work)
     }
@@ -269,18 +268,15 @@ impl Comparer {
             core.soundness.check = Check::None;
         }
         self.leader = self.leader.take().or(term.map(Leader::new));
-        self.review_turn(core);
     }
 
     /// Answers the callers, so that a comparison does not delay the shutdown.
     pub(super) fn stop(&mut self, core: &mut Core) {
-        self.review_turn(core);
         self.leader.take().into_iter().for_each(|leader| leader.resign(core));
     }
 
     pub(super) fn tick(&mut self, core: &mut Core) {
         core.accept_cleared_replay();
-        self.review_turn(core);
         self.lead(core);
     }
 
@@ -306,12 +302,6 @@ impl Comparer {
         }
         if let Some(verdict) = &question.verdict {
             adopt(core, verdict);
-        }
-        if let Some(end) = &question.turn_end
-            && let Some(turn) = self.turn.take()
-        {
-            turn.end(core, end.clone(), &mut self.finished);
-            core.store.slow_digest = false;
         }
         if kind == MessageType::MsgHeartbeat {
             self.question = Some(question);
@@ -392,7 +382,7 @@ impl Comparer {
             result: task.and_then(|task| task.result).map(Into::into),
             verdict: is_newer.then(|| verdict.clone()),
             is_unchecked: self.is_unchecked,
-            turn: self.turn.as_ref().filter(|_| !core.is_leader()).map(|own| own.turn.clone()),
+            turn: None,
             is_replaying: core.soundness.replies.is_checking(),
             changed_replay: core.soundness.replies.report.as_deref().cloned(),
             witnesses: core.witnesses(history),
@@ -419,15 +409,11 @@ impl Comparer {
             (verdict.term, verdict.serial) = (core.term(), verdict.serial.saturating_add(1));
             adopt(core, &verdict);
         }
-        match ended {
-            Some(Ended::Compared(callers, comparison)) => {
-                slog::debug!(core.logger, "compared the replicas"; "result" => ?comparison);
-                let answer = |caller| Effect::Compared(caller, Box::new(comparison.clone()));
-                self.finished.extend(callers.into_iter().map(answer));
-                core.end_check(&comparison);
-            }
-            Some(Ended::HandOver(turn)) => self.turn = Some(Box::new(turn)),
-            None => {}
+        if let Some(Ended { callers, comparison }) = ended {
+            slog::debug!(core.logger, "compared the replicas"; "result" => ?comparison);
+            let answer = |caller| Effect::Compared(caller, Box::new(comparison.clone()));
+            self.finished.extend(callers.into_iter().map(answer));
+            core.end_check(&comparison);
         }
         leader.recheck &= core.soundness.has_difference();
         self.leader = Some(leader);
@@ -437,36 +423,19 @@ impl Comparer {
     /// Begins a comparison of states, if there is a reason for one.
     fn begin_round(&mut self, core: &mut Core) {
         let is_due = self.due_in(core) == Some(0);
-        let Some(leader) = self.leader.as_mut().filter(|_| self.turn.is_none()) else { return };
+        let Some(leader) = &mut self.leader else { return };
         let may_begin = std::mem::take(&mut leader.is_granted) || !core.hosting.is_hosted();
         let is_urgent = (leader.recheck && core.tick >= leader.recheck_after)
             || matches!(core.soundness.check, Check::Wanted(_));
-        let is_wanted =
-            is_urgent || leader.owes_round() || !leader.callers.is_empty() || (is_due && may_begin);
+        let takes_part = leader.takes_part || !leader.callers.is_empty();
+        let is_wanted = is_urgent || takes_part || (is_due && may_begin);
         if is_wanted && let Some(round) = leader.begin_round(core, is_urgent) {
             if let Check::Wanted(ends) = core.soundness.check {
                 core.soundness.check = Check::Running(ends);
             }
-            let may_decline = !std::mem::take(&mut leader.takes_part) && turns::may_decline(core);
+            let may_decline = !takes_part && turns::may_decline(core, self.left_out_since);
             self.join(core, round, may_decline);
         }
-    }
-
-    /// Ends the turn of this node, if no successor will compare its state.
-    fn review_turn(&mut self, core: &mut Core) {
-        if let Some(turn) = self.turn.take_if(|turn| turn.is_lost(core)) {
-            turn.end(core, TurnEnd::default(), &mut self.finished);
-        }
-        if let Some(leader) = &mut self.leader
-            && let Some(mut turn) = self.turn.take_if(|turn| turn.has_failed(core))
-        {
-            // Otherwise the next comparison tries the transfer again.
-            leader.takes_part = !turn.callers.is_empty()
-                || core.soundness.has_difference()
-                || leader.is_overdue(core);
-            leader.callers.append(&mut turn.callers);
-        }
-        core.store.slow_digest = self.turn.is_some();
     }
 }
 

@@ -116,11 +116,8 @@ impl Round {
         }
     }
 
-    /// Gives the leader the digest of one of these members. Returns whether one has a digest.
-    pub(super) fn borrow_digest(&mut self, core: &Core, equal: &[RaftId]) -> bool {
-        let mut known = equal.iter().filter_map(|id| self.members.get(id).copied());
-        let found = known.find(|(_, result)| matches!(result, Some(Ok(_))));
-        found.map(|found| self.members.insert(core.raft_id(), found)).is_some()
+    pub(super) fn has_digest_of(&self, id: RaftId) -> bool {
+        matches!(self.members.get(&id), Some((_, Some(Ok(_)))))
     }
 
     /// The groups of equal members and the result for callers, once every member has answered or

@@ -196,21 +196,18 @@ pub(in crate::consensus::node) fn has_turns(core: &Core) -> bool {
 }
 
 /// Whether it is worth waiting for this member to take over.
-pub(in crate::consensus::node) fn may_succeed(core: &Core, id: RaftId) -> bool {
+fn may_succeed(core: &Core, id: RaftId) -> bool {
     let is_other_voter = id != core.raft_id() && core.incoming_voters().contains(&id);
     is_other_voter && !core.peers[id].disk_low && !core.is_avoided(id)
 }
 
 /// Whether this leader can leave work that blocks its Store to its time as a follower.
-pub(in crate::consensus::node) fn may_take_turns(core: &Core) -> bool {
+fn may_take_turns(core: &Core) -> bool {
     has_turns(core) && core.incoming_voters().iter().any(|id| may_succeed(core, *id))
 }
 
 /// The best of the accepted voters that can take over now, for the turn of this leader.
-pub(in crate::consensus::node) fn successor(
-    core: &Core,
-    accepts: impl Fn(RaftId) -> bool,
-) -> Option<RaftId> {
+fn successor(core: &Core, accepts: impl Fn(RaftId) -> bool) -> Option<RaftId> {
     let may_transfer = core.is_established_leader() && !core.stopping && !core.is_joint();
     if !may_transfer || pins::must_keep_leading(core) {
         return None;
@@ -244,7 +241,7 @@ fn will_serve_peer(core: &Core, id: RaftId) -> bool {
 
 /// Whether this leader may have to remove a voter. A new leader would count its silence from zero,
 /// so with regular transfers `Config::remove_dead_after` would never pass.
-pub(in crate::consensus::node) fn times_a_silent_voter(core: &Core) -> bool {
+fn times_a_silent_voter(core: &Core) -> bool {
     core.is_leader()
         && core.limits.remove_dead_after.is_some()
         && core.incoming_voters().iter().any(|voter| !core.is_active(*voter))

@@ -1,10 +1,17 @@
-//! R41: a state that is slow to hash is compared in two rounds.
+//! R41: when a leader hashes a state that is slow to hash.
 
 use super::cluster::Cluster;
 use super::comparison::compare;
+use crate::base::internal::{Answer, Turn};
+use crate::config::Checks;
+use crate::consensus::node::Node;
 use crate::consensus::node::disk_space::Resources;
-use crate::consensus::node::event::{Event, Links};
+use crate::consensus::node::event::Event;
 use crate::status::comparison::{Comparison, LeftOut};
+use crate::types::MessageType;
+
+/// The ticks between two routine comparisons.
+const PERIOD: usize = 100;
 
 fn led(nodes: u64) -> Cluster {
     let mut c = Cluster::new(1).led(nodes);
@@ -24,16 +31,94 @@ fn pauses(c: &Cluster) -> u32 {
     c.machines.values().map(|machine| machine.store.hashed_as_leader).sum()
 }
 
+/// Sets [`PERIOD`], and returns between the first comparison and the second.
+fn compare_routinely(c: &mut Cluster) {
+    for id in c.ids() {
+        c.core(id).checks.compare_every = Some(c.config.heartbeat * PERIOD as u32);
+    }
+    c.tick_all(PERIOD + 10);
+}
+
+/// Lets the others elect a successor of node 1, while that is cut off.
+fn depose(c: &mut Cluster) {
+    c.isolate(1);
+    c.tick_all(50);
+    c.cut.clear();
+    c.tick_all(5);
+    assert!(c.leader() > Some(1));
+}
+
 #[test]
-fn r41_all_replicas_are_compared_with_one_transfer_and_no_pause() {
+fn r41_routine_comparisons_move_no_leader_and_every_third_includes_it() {
     for nodes in [3, 5] {
         let mut c = led(nodes);
         let term = c.core(1).term();
-        let comparison = compare(&mut c, write_and_tick);
-        assert_eq!(comparison.groups, [Vec::from_iter(1..=nodes)]);
-        assert!(comparison.all_agree());
-        c.tick_all(400);
-        assert_eq!((pauses(&c), c.core(1).term()), (0, term + 1));
+        compare_routinely(&mut c);
+        for round in 1..=6 {
+            assert_eq!(pauses(&c), round / 3);
+            assert_eq!(c.core(1).soundness.verdict.is_partial, round % 3 != 0);
+            c.tick_all(PERIOD);
+        }
+        assert_eq!(c.core(1).term(), term);
+    }
+}
+
+#[test]
+fn r41_a_wrong_leader_is_found_as_a_follower_or_when_it_is_overdue() {
+    for is_deposed in [true, false] {
+        let mut c = led(3);
+        c.at(1).store.state.push("wrong".to_owned());
+        compare_routinely(&mut c);
+        match is_deposed {
+            true => depose(&mut c),
+            false => c.tick_all(PERIOD),
+        }
+        assert!(!c.core(2).soundness.has_difference());
+        c.tick_all(PERIOD);
+        assert!(c.core(2).is_in_minority(1), "deposed: {is_deposed}");
+    }
+}
+
+#[test]
+fn r41_a_changed_replay_is_cleared_at_once_whichever_member_leads() {
+    for (reporters, expected_pauses) in [(&[3][..], 0), (&[2, 3], 1), (&[1, 2], 1)] {
+        let mut c = led(3);
+        for id in 1..=3 {
+            c.at(id).store.checks = Some(Checks::default());
+            c.restart(id);
+        }
+        c.elect(1);
+        c.tick_all(5);
+        c.append("delete");
+        c.tick_all(PERIOD);
+        c.config.program_version = 1;
+        for id in reporters {
+            c.at(*id).store.reworded = "delete";
+            c.restart(*id);
+            assert!(c.core(*id).soundness.replies.report.is_some());
+        }
+        if reporters.contains(&1) {
+            c.elect(1);
+        }
+        // Otherwise a leader with a report would hand over.
+        for id in [2, 3] {
+            c.event(id, Event::Resources(Resources { out_of_files: true, ..Resources::default() }));
+        }
+        c.tick_all(30);
+        assert!(!c.core(1).soundness.has_difference(), "{reporters:?}");
+        assert_eq!((pauses(&c), c.leader()), (expected_pauses, Some(1)), "{reporters:?}");
+    }
+}
+
+#[test]
+fn r41_a_former_leader_of_release_0_5_gets_the_end_of_its_turn() {
+    let mut c = led(3);
+    let Node { core, comparer, .. } = c.node(1);
+    for turn in [Some(Turn {}), None] {
+        comparer.on_answer(core, 2, &Answer { turn, ..Answer::default() });
+        core.tick += 1;
+        let question = comparer.question(core, 2, MessageType::MsgHeartbeat).expect("it leads");
+        assert_eq!(question.turn_end.is_some(), turn.is_some());
     }
 }
 
@@ -49,7 +134,7 @@ fn r41_a_rolling_restart_is_compared_without_a_pause_at_any_pace() {
         }
         c.tick_all(400);
         assert_eq!(pauses(&c), 0, "{ticks}");
-        assert!(c.core(1).soundness.verdict.agreed_at > 0, "{ticks}");
+        assert!(c.core(1).soundness.verdict.compared_at > 0, "{ticks}");
     }
 }
 
@@ -60,16 +145,15 @@ fn r41_a_replica_that_differs_is_found_in_any_role_and_never_takes_over() {
         c.at(wrong).store.state.push("wrong".to_owned());
         let Comparison { groups, .. } = compare(&mut c, write_and_tick);
         assert_eq!(groups, [Vec::from_iter((1..=nodes).filter(|id| *id != wrong)), vec![wrong]]);
-        let term = c.core(1).term();
         c.tick_all(200);
         assert!(c.core(1).is_in_minority(wrong));
         assert_ne!(c.leader(), Some(wrong));
-        assert_eq!(c.core(1).term(), term);
+        assert_eq!(c.leader() == Some(1), wrong != 1);
 
         c.restart(wrong);
         c.tick_all(100);
         assert!(!c.core(1).soundness.has_difference());
-        assert_eq!(pauses(&c), u32::from(nodes == 3), "a quorum of followers needs no leader");
+        assert_eq!(pauses(&c), 1, "the followers alone clear the difference");
     }
 }
 
@@ -81,8 +165,8 @@ fn r41_a_leader_that_differs_is_found_beside_a_follower_that_does() {
     for wrong in [1, 2] {
         c.at(wrong).store.state.push("wrong".to_owned());
     }
-    assert_eq!(compare(&mut c, write_and_tick).groups, [vec![3, 4, 5], vec![1, 2]]);
-    assert!(c.leader() > Some(2));
+    compare_routinely(&mut c);
+    assert_eq!([1, 2, 3].map(|id| c.core(3).is_in_minority(id)), [true, true, false]);
 }
 
 #[test]
@@ -94,29 +178,6 @@ fn r41_a_caller_gets_a_result_if_the_leader_has_only_one_follower() {
     let Comparison { groups, left_out, .. } = compare(&mut c, write_and_tick);
     assert_eq!((groups, left_out), (vec![vec![1, 2]], vec![(3, LeftOut::Unreachable)]));
     assert_eq!(c.leader(), Some(1));
-}
-
-#[test]
-fn r41_a_leader_without_a_successor_pauses_only_for_a_caller_or_when_overdue() {
-    for is_link_broken in [true, false] {
-        let mut c = led(3);
-        c.restart(3);
-        for (id, other) in [(2, 3), (3, 2)] {
-            let obstacle = match is_link_broken {
-                true => Event::Links(Links { unreached: vec![other], ..Links::default() }),
-                false => Event::Resources(Resources { out_of_files: true, ..Resources::default() }),
-            };
-            c.event(id, obstacle);
-        }
-        c.tick_all(400);
-        assert_eq!((pauses(&c), c.leader()), (0, Some(1)), "broken link: {is_link_broken}");
-        assert!(compare(&mut c, |c| c.tick_all(1)).all_agree());
-        assert_eq!(pauses(&c), 1);
-
-        c.core(1).checks.compare_every = Some(c.config.heartbeat * 10);
-        c.tick_all(400);
-        assert!(pauses(&c) > 1, "broken link: {is_link_broken}");
-    }
 }
 
 #[test]

@@ -153,7 +153,7 @@ impl Vitals {
                 .take(MAX_LISTED)
                 .collect(),
             was_uncallable: core.tick < self.uncallable_until,
-            slow_snapshot: core.store.slow_snapshot || core.store.slow_digest,
+            slow_snapshot: core.store.slow_snapshot,
             snapshot: core.cache().snapshot_meta().map_or(0, |meta| meta.position.index),
             sqlite: core.database.sqlite,
             store_free: core.disk.shortage_of_database(),

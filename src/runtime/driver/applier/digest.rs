@@ -54,7 +54,7 @@ impl Drop for Latest {
 impl<S: Store> Task<S> {
     pub(super) async fn digest(&mut self, round: RoundId, may_decline: bool) {
         let is_slow = self.is_slow_to_read();
-        if is_slow && may_decline && self.shared.replica.snapshot_handover.load(Ordering::Relaxed) {
+        if is_slow && may_decline {
             let digested = Digested::Declined;
             return self.shared.replica.inbox.complete(Event::Digested { round, digested });
         }

@@ -7,9 +7,8 @@ use litemap::LiteMap;
 use super::history::History;
 use super::replies::{Cursor, Poll};
 use super::rounds::Round;
-use super::turns::OwnTurn;
 use crate::base::internal::{
-    Answer, ChangedReplay, Origin, Question, Range, Turn, TurnEnd, Verdict, Witness,
+    Answer, ChangedReplay, Origin, Question, Range, TurnEnd, Verdict, Witness,
 };
 use crate::call::reply::Reply;
 use crate::consensus::node::core::Core;
@@ -21,9 +20,6 @@ use crate::types::{Index, RaftId, Term};
 
 /// The origin of a member is forgotten after this many election timeouts without an answer.
 const SILENT_TIMEOUTS: u64 = 2;
-/// A leader that finds no successor for this many periods of `Checks::compare_every` hashes its
-/// state itself, because every state must be compared (R33).
-const LEFT_OUT_PERIODS: u64 = 2;
 
 /// What the leader knows about one member, or about itself.
 #[derive(Debug, Default)]
@@ -37,7 +33,8 @@ struct Member {
     asked: Option<u64>,
     /// It has restarted or replaced its state, which has not been compared since.
     is_unchecked: bool,
-    /// It has led before, and waits for the end of the second round (R41).
+    /// It runs release 0.5, and has transferred leadership during a comparison. Until it gets a
+    /// `TurnEnd`, it keeps its callers waiting and reports that it cannot lead.
     awaits_turn: bool,
     /// These three are as in its last answer (R57).
     is_replaying: bool,
@@ -47,19 +44,10 @@ struct Member {
     changed_entry: Option<Index>,
 }
 
-/// The round that the previous leader has asked for (R41).
-#[derive(Debug, Default)]
-enum Second {
-    #[default]
-    None,
-    Wanted(Turn),
-    Ended(Box<TurnEnd>),
-}
-
-/// How a round has ended.
-pub(super) enum Ended {
-    Compared(Vec<Reply<Comparison>>, Comparison),
-    HandOver(OwnTurn),
+/// The result of a round, and the callers that wait for it.
+pub(super) struct Ended {
+    pub(super) callers: Vec<Reply<Comparison>>,
+    pub(super) comparison: Comparison,
 }
 
 /// The state of one term of leadership.
@@ -70,11 +58,8 @@ pub(super) struct Leader {
     poll: Option<Poll>,
     round: Option<Round>,
     rounds: u64,
-    second: Second,
     /// A round in which this leader takes part is due, however slow its Store is.
     pub(super) takes_part: bool,
-    /// The tick since which the followers have been compared without this leader.
-    left_out_since: Option<u64>,
     /// The callers that came after the current round began.
     pub(super) callers: Vec<Reply<Comparison>>,
     /// Whether a comparison of states may change a known difference: replies have differed, or a
@@ -145,10 +130,7 @@ impl Leader {
             range: history.and_then(|history| cursor.question(history, verdict.cleared_at)),
             entry: self.poll.as_ref().filter(|poll| poll.lacks(to)).map_or(0, |poll| poll.index),
             verdict: verdict.is_newer_than(None).then(|| verdict.clone()),
-            turn_end: match &self.second {
-                Second::Ended(end) if *awaits_turn => Some(TurnEnd::clone(end)),
-                Second::None | Second::Wanted(_) | Second::Ended(_) => None,
-            },
+            turn_end: awaits_turn.then_some(TurnEnd {}),
         })
     }
 
@@ -173,12 +155,11 @@ impl Leader {
         }
         (member.answered, member.is_unchecked) = (core.tick, answer.is_unchecked);
         member.awaits_turn = answer.turn.is_some();
-        if let (Some(turn), Second::None) = (&answer.turn, &self.second) {
-            self.second = Second::Wanted(turn.clone());
-        }
         let has_new_report = member.changed_replay.as_deref() != answer.changed_replay.as_ref();
         member.is_replaying = answer.is_replaying;
         member.changed_replay = answer.changed_replay.clone().map(Box::new);
+        // The round for a report can end before its witness has learned of the report.
+        self.recheck |= self.round.is_none() && answer.witnesses.len() > member.witnesses.len();
         member.witnesses.clone_from(&answer.witnesses);
         let is_new = member.origin.replace(origin) != Some(origin) || has_new_report;
         if is_new {
@@ -229,18 +210,6 @@ impl Leader {
         self.round.is_some()
     }
 
-    /// Whether a round must begin to complete an earlier one.
-    pub(super) fn owes_round(&self) -> bool {
-        self.takes_part || matches!(self.second, Second::Wanted(_))
-    }
-
-    /// Whether this leader has been left out for [`LEFT_OUT_PERIODS`].
-    pub(super) fn is_overdue(&self, core: &Core) -> bool {
-        self.left_out_since.zip(core.checks.compare_every).is_some_and(|(since, period)| {
-            (core.tick - since) / LEFT_OUT_PERIODS >= core.config.ticks(period)
-        })
-    }
-
     pub(super) fn on_declined(&mut self, id: RoundId) {
         self.round.iter_mut().for_each(|round| round.is_declined |= round.id == id);
     }
@@ -263,6 +232,7 @@ impl Leader {
             return None;
         }
         (self.rounds, self.recheck) = (self.rounds + 1, false);
+        self.takes_part = false;
         let round = Round::new(core, self.rounds, std::mem::take(&mut self.callers));
         let round = self.round.insert(round);
         round.is_urgent = is_urgent && round.callers.is_empty();
@@ -302,9 +272,8 @@ impl Leader {
         if differed && !verdict.has_difference() {
             self.poll = None;
         }
-        if let Some(Ended::Compared(_, comparison)) = &mut ended {
+        if let Some(Ended { comparison, .. }) = &mut ended {
             comparison.majority = verdict.difference(core).map(|difference| difference.majority);
-            self.end_second(Some(comparison));
         }
         ended
     }

@@ -1,13 +1,10 @@
 //! What a leader concludes from a comparison of states.
 
-use super::{Ended, Leader, Second};
-use crate::base::internal::{Turn, TurnEnd, Verdict};
+use super::{Ended, Leader};
+use crate::base::internal::Verdict;
 use crate::consensus::node::comparison::rounds::Round;
-use crate::consensus::node::comparison::turns::{
-    Next, OwnTurn, Partial, is_follower_quorum, is_other_side_away,
-};
+use crate::consensus::node::comparison::turns::{is_other_side_away, needs_leader};
 use crate::consensus::node::comparison::verdict::Groups;
-use crate::consensus::node::comparison::wire;
 use crate::consensus::node::core::Core;
 use crate::status::comparison::{Comparison, LeftOut};
 
@@ -19,85 +16,34 @@ const LONGEST_PAUSE_TIMEOUTS: u64 = 60;
 impl Leader {
     /// Ends the round, if every member has answered or is left out.
     pub(super) fn finish_round(&mut self, core: &Core, verdict: &mut Verdict) -> Option<Ended> {
-        let finished = self.round.as_ref()?.finish(core, |id| self.origin(id).is_some())?;
-        let mut round = self.round.take()?;
-        let combined = self.combine(core, verdict, &mut round);
-        let is_complete = combined.is_some() || !round.is_declined;
-        let (groups, comparison) = combined.unwrap_or(finished);
+        let (groups, comparison) =
+            self.round.as_ref()?.finish(core, |id| self.origin(id).is_some())?;
+        let round = self.round.take()?;
         self.clear_replays(core, verdict, &round, &groups);
-        if is_complete {
-            self.left_out_since = None;
-        } else if groups.concat().len() > 1 {
-            self.left_out_since.get_or_insert(round.started);
-        }
-        let is_one_sided = is_other_side_away(core, verdict, &comparison);
-        let partial = Partial {
-            groups: &groups,
-            has_callers: !round.callers.is_empty(),
-            is_urgent: round.is_urgent,
-            is_second: matches!(self.second, Second::Wanted(_)),
-            is_one_sided,
-            is_overdue: self.is_overdue(core),
-        };
-        let next = if is_complete { Next::Conclude } else { partial.next(core, verdict) };
-        if !is_complete && next != Next::Repeat {
-            self.end_second(None);
-        }
-        if matches!(next, Next::Conclude | Next::ConcludeAndHandOver) {
-            self.conclude(core, verdict, &groups, &comparison, core.tick - round.started);
-        }
-        match next {
-            Next::Conclude => {
-                self.recheck |= round.is_declined && verdict.is_unconfirmed && !is_one_sided;
-                Some(Ended::Compared(round.callers, comparison))
-            }
-            Next::HandOver | Next::ConcludeAndHandOver => {
-                let ids = groups.into_iter().next().unwrap_or_default();
-                let equal = ids.iter().filter_map(|id| self.origin(*id)).collect();
-                let turn = Turn { index: round.id.index, equal };
-                Some(Ended::HandOver(OwnTurn::new(core, turn, ids, round.callers)))
-            }
-            Next::Repeat => {
-                self.callers.append(&mut round.callers);
-                self.takes_part = true;
-                None
-            }
-        }
-    }
-
-    /// Keeps the result for the previous leader, if that waits for one.
-    pub(super) fn end_second(&mut self, result: Option<&Comparison>) {
-        if let Second::Wanted(_) = self.second {
-            let result = result.cloned().map(wire::to_message);
-            self.second = Second::Ended(Box::new(TurnEnd { result }));
-        }
-    }
-
-    /// The result of a second round together with the first, unless it shows a new difference
-    /// that the followers alone do not decide.
-    fn combine(
-        &self,
-        core: &Core,
-        verdict: &Verdict,
-        round: &mut Round,
-    ) -> Option<(Groups, Comparison)> {
-        let Second::Wanted(turn) = &self.second else { return None };
-        let own = core.raft_id();
-        // A member that has restarted or replaced its state since then has another origin.
-        let was_equal = |id| self.origin(id).is_some_and(|origin| turn.equal.contains(&origin));
-        let mut equal = Vec::from_iter(self.members.keys().copied());
-        equal.retain(|id| was_equal(*id) && verdict.class_of(*id) == verdict.class_of(own));
-        if !round.is_declined || !was_equal(own) || !round.borrow_digest(core, &equal) {
+        // A round with callers is never declined.
+        self.takes_part = round.is_declined
+            && (needs_leader(core, verdict, &groups, &comparison)
+                || self.may_clear_replay(core, verdict, &round));
+        if self.takes_part {
             return None;
         }
-        let (groups, mut comparison) = round.finish(core, |id| self.origin(id).is_some())?;
-        if groups.len() == 1 {
-            // Nothing is known about this state above the first round.
-            comparison.index = comparison.index.min(turn.index);
-        }
-        let is_decided =
-            groups.iter().any(|group| group.contains(&own) && is_follower_quorum(core, group));
-        (is_decided || verdict.explains(&groups)).then_some((groups, comparison))
+        let is_one_sided = is_other_side_away(core, verdict, &comparison);
+        self.conclude(core, verdict, &groups, &comparison, core.tick - round.started);
+        self.recheck |= round.is_declined && verdict.is_unconfirmed && !is_one_sided;
+        Some(Ended { callers: round.callers, comparison })
+    }
+
+    /// Whether the digest of this leader could clear a changed replay that a round of the followers
+    /// has left open. The member that reports it may not be ready until then (R57).
+    fn may_clear_replay(&self, core: &Core, verdict: &Verdict, round: &Round) -> bool {
+        let own = core.raft_id();
+        verdict.open_replays().filter(|report| round.replays.contains(&report.run)).any(|report| {
+            let is_witness = |id| self.witness(id, report.run).is_some();
+            match report.id == own {
+                true => self.members.keys().any(|id| is_witness(*id) && round.has_digest_of(*id)),
+                false => is_witness(own) && round.has_digest_of(report.id),
+            }
+        })
     }
 
     /// Clears the changed replay of each member whose state equals that of a witness (R57).
@@ -141,7 +87,7 @@ impl Leader {
         }
         verdict.replace(groups, found.index);
         // The next answer of a member that was away causes another comparison.
-        for (id, member) in self.members.iter_mut().filter(|_| verdict.has_difference()) {
+        for (id, member) in self.members.iter_mut().filter(|_| verdict.has_findings()) {
             let was_away = found.left_out.contains(&(core.node_of(*id), LeftOut::Unreachable));
             member.origin.take_if(|_| was_away);
         }

@@ -40,26 +40,19 @@ impl From<Hashed> for Result<StateDigest, LeftOut> {
 }
 
 pub(crate) fn encode(comparison: Comparison) -> Vec<u8> {
-    to_message(comparison).encode_to_vec()
-}
-
-pub(crate) fn decode(bytes: &[u8]) -> Option<Comparison> {
-    Compared::decode(bytes).ok().map(from_message)
-}
-
-pub(super) fn to_message(comparison: Comparison) -> Compared {
     let Comparison { index, groups, left_out, is_partial, majority } = comparison;
     let groups = groups.into_iter().map(|ids| NodeIds { ids }).collect();
     let (left_out, reasons) = left_out.into_iter().map(|(n, r)| (n, encode_reason(r))).unzip();
     let majority = majority.map(|ids| NodeIds { ids });
-    Compared { index, groups, left_out, reasons, is_partial, majority }
+    Compared { index, groups, left_out, reasons, is_partial, majority }.encode_to_vec()
 }
 
-pub(super) fn from_message(message: Compared) -> Comparison {
+pub(crate) fn decode(bytes: &[u8]) -> Option<Comparison> {
+    let message = Compared::decode(bytes).ok()?;
     let Compared { index, groups, left_out, reasons, is_partial, majority } = message;
     let left_out = left_out.into_iter().zip(reasons.into_iter().map(decode_reason)).collect();
     let (groups, majority) = (groups.into_iter().map(|g| g.ids).collect(), majority.map(|m| m.ids));
-    Comparison { index, groups, left_out, is_partial, majority }
+    Some(Comparison { index, groups, left_out, is_partial, majority })
 }
 
 #[cfg(test)]
