@@ -4,7 +4,7 @@
 # shellcheck disable=SC2034 # .ci/run reads it.
 declare -A lanes=(
   [quick]='format scripts build kv-cluster tests clients lints'
-  [faults]='optimised clusters found operations statefulset gate growth full-disks released-builds upgrades simulations guard'
+  [faults]='optimised clusters found operations statefulset gate growth deploys full-disks released-builds upgrades simulations guard'
   [matrix]='main-job dependencies alerts workflows released-programs generated features docs lowest oldest-sqlite dependent platforms s3 more-seeds short-simulations short-chaos'
   [long]='shared-runtime all-sqlites fuzzers wine'
 )
@@ -28,7 +28,7 @@ schedule_full() {
   run dependent s3 released-builds
   await
   beside simulations
-  run clusters found operations statefulset gate growth upgrades
+  run clusters found operations statefulset gate growth deploys upgrades
   await
   run full-disks
   # It needs idle cores.
@@ -140,6 +140,12 @@ step_statefulset() {
 step_gate() { chaos gate; }
 
 step_growth() { chaos growth --groups 200; }
+
+step_deploys() {
+  chaos deploys
+  chaos deploys --order rolling --forget-if
+  chaos deploys --order together --forget-if
+}
 
 step_full_disks() { chaos full-disks; }
 

@@ -20,6 +20,8 @@ use support::client::{INDEX, OUTCOME};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::cluster::TIMEOUT;
+use crate::deploys::calls::run_node;
+use crate::deploys::seats::{Build, Release};
 use crate::full_disks::calls;
 use crate::full_disks::load::BUSY_GROUPS;
 use crate::full_disks::rows::Rows;
@@ -29,9 +31,9 @@ use crate::{Failure, group_node};
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Flags {
     #[arg(long)]
-    id: u64,
+    pub(crate) id: u64,
     #[arg(long)]
-    raft_addr: String,
+    pub(crate) raft_addr: String,
     #[arg(long)]
     advertise_addr: String,
     #[arg(long)]
@@ -39,10 +41,10 @@ pub(crate) struct Flags {
     #[arg(long)]
     config: PathBuf,
     #[arg(long)]
-    data_dir: PathBuf,
+    pub(crate) data_dir: PathBuf,
     #[arg(long)]
-    peer: Vec<String>,
-    #[arg(long)]
+    pub(crate) peer: Vec<String>,
+    #[arg(long, default_value = "1h")]
     compare_every: String,
     #[arg(long)]
     shared_runtime: bool,
@@ -52,6 +54,11 @@ pub(crate) struct Flags {
     /// each comparison reads the whole table.
     #[arg(long)]
     rows: bool,
+    /// Runs this release of the program of `deploys` instead.
+    #[arg(long)]
+    seats: Option<Release>,
+    #[arg(long)]
+    forget_if: bool,
     #[arg(long, default_value = "default")]
     zone: String,
     #[arg(long, default_value_t = 300)]
@@ -102,6 +109,10 @@ pub(crate) async fn run(flags: &Flags, database: Option<Database>) -> Result<(),
     };
     let lines = slog_term::FullFormat::new(slog_term::PlainSyncDecorator::new(std::io::stderr()));
     let logger = Logger::root(lines.build().filter_level(slog::Level::Info).fuse(), o!());
+    if let Some(release) = flags.seats {
+        let build = Build { release, forgets_if: flags.forget_if };
+        return run_node(flags, build, database, logger, config).await;
+    }
     let checks: Checks = serde_json::from_value(json!({ "compare_every": flags.compare_every }))?;
     let listen = flags.raft_addr.as_str();
     match database {
@@ -156,7 +167,7 @@ async fn serve_rows(
     serve(flags, calls::alone(handle), mailbox, raft.start(flags.id, flags.peer.clone())).await
 }
 
-async fn serve(
+pub(crate) async fn serve(
     flags: &Flags,
     routes: Router,
     mailbox: Mailbox,

@@ -14,8 +14,8 @@ use crate::places::Program;
 use crate::run::{Plan, describe};
 use crate::suite::{GATE, SHORT, Suite};
 use crate::{
-    Failure, bootstrap, disk, flaps, full_disks, groups, growth, locks, namespaces, node, once,
-    places, plain, process, receipts, run, secrets, slow, storage, tenants, upgrade,
+    Failure, bootstrap, deploys, disk, flaps, full_disks, groups, growth, locks, namespaces, node,
+    once, places, plain, process, receipts, run, secrets, slow, storage, tenants, upgrade,
 };
 
 #[derive(Parser)]
@@ -35,7 +35,7 @@ struct Args {
     #[arg(long, global = true)]
     dir: Option<PathBuf>,
     /// How many scenarios of `gate` and `short` run at the same time (default: 2), or cells of
-    /// `full-disks` (default: 6).
+    /// `full-disks` (default: 6) and `deploys` (default: 3).
     #[arg(long, global = true, value_parser = clap::value_parser!(u8).range(1..))]
     jobs: Option<u8>,
     #[command(subcommand)]
@@ -139,9 +139,12 @@ enum What {
         #[arg(long, default_value_t = 5)]
         rest: u64,
     },
-    /// Runs all scenarios except `found`, `plain`, `full-disks`, `growth` and `upgrade`. Without
-    /// `--state`, `storage` runs on both databases, and the others on the kv example. With it,
-    /// `groups` is left out.
+    /// Deploys five releases of a program under load, node by node and all at once. Without
+    /// `--state`, it runs in memory and on both databases.
+    Deploys(deploys::Cells),
+    /// Runs all scenarios except `found`, `plain`, `full-disks`, `growth`, `deploys` and `upgrade`.
+    /// Without `--state`, `storage` runs on both databases, and the others on the kv example. With
+    /// it, `groups` is left out.
     Gate,
     /// Kills, pauses and partitions a small kv cluster and one with groups. Takes under a minute,
     /// also in an unoptimised build.
@@ -193,6 +196,11 @@ async fn until_interrupted(args: &Args, what: &What) -> Result<(), Failure> {
                 let lines = cells.lines(args.state);
                 let all = lines.iter().map(|line| words(args, line, seed)).collect();
                 suite.run(all, jobs_or(full_disks::JOBS)).await
+            }
+            What::Deploys(cells) if cells.order.is_none() => {
+                let lines = cells.lines(args.state);
+                let all = lines.iter().map(|line| words(args, line, seed)).collect();
+                suite.run(all, jobs_or(deploys::JOBS)).await
             }
             _ => one(args, what, seed).await,
         }
@@ -269,7 +277,7 @@ fn program(args: &Args, what: &What) -> Result<Program, Failure> {
     let has_groups = matches!(what, What::Groups { .. } | What::Growth { .. })
         || matches!(what, What::Secrets { groups: true })
         || matches!(what, What::FullDisks(cell) if cell.layout == ["groups"]);
-    if has_groups || args.state.is_some() {
+    if has_groups || args.state.is_some() || matches!(what, What::Deploys(_)) {
         return Ok(Program { path: std::env::current_exe()?, database: args.state, has_groups });
     }
     Ok(Program::example(&match what {
@@ -339,6 +347,10 @@ fn name(scenario: &What, database: Option<Database>) -> String {
         What::Storage { .. } => "storage".to_owned(),
         What::Groups { nodes, .. } => format!("{nodes} nodes with groups"),
         What::Growth { .. } => "growth".to_owned(),
+        What::Deploys(cell) if cell.order == Some(deploys::Order::Rolling) => {
+            "rolling deploys".to_owned()
+        }
+        What::Deploys(_) => "deploys at once".to_owned(),
         What::Gate => "gate".to_owned(),
         What::Short => "short".to_owned(),
         What::Node(_) => "node".to_owned(),
@@ -395,6 +407,7 @@ async fn perform(
             groups::run(faults, &mut cluster, dir, seed).await
         }
         What::Growth { groups, rest } => growth::run((groups, rest), program, dir, seed).await,
+        What::Deploys(cell) => deploys::run(cell, program, dir, seed).await,
         What::Gate | What::Short | What::Node(_) => Err("this is not a scenario".into()),
     }
 }

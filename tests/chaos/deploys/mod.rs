@@ -1,0 +1,354 @@
+//! Deploys five releases of a program under load: a rebuild, a reworded reply, a new field, a changed
+//! rule and a new command.
+//!
+//! A cell is one sort of state, and one order in which the nodes are replaced. In each of them:
+//! - A rolling deploy waits for `ready` alone, fails no call, and ends healthy.
+//! - After each deploy the cluster reaches the version of the release, and snapshots go on.
+//! - Every replica has the sales that callers were told of, and a retry gets the first result.
+//! - Times from before and after the changed rule restore to what callers saw.
+
+pub(crate) mod calls;
+mod load;
+pub(crate) mod seats;
+
+use std::io::Write;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use clap::ValueEnum;
+use serde_json::Value;
+use support::deadline::Deadline;
+use tokio::time::sleep;
+
+use self::calls::{Admin, Call};
+use self::load::{Contradiction, Load, PAUSE};
+use self::seats::{Command, Outcome, Receipt, Release};
+use crate::cluster::{Cluster, TIMEOUT};
+use crate::machine::Database;
+use crate::places::{self, Program};
+use crate::{Failure, replicas};
+
+/// How many cells run at the same time.
+pub(crate) const JOBS: usize = 3;
+const NODES: u64 = 3;
+const SETTINGS: &str = r#"{
+    "heartbeat": "50ms", "election_tick": 16, "request_timeout": "10s", "snapshot_entries": 400
+}"#;
+/// A deploy begins when its first node has this many entries above its snapshot. The digests of
+/// some of their replies are then on disk, and the next snapshot is not yet due.
+const REPLAYED: Range<u64> = 220..320;
+/// A node that has forgotten the `if` must stay unready for this many calls.
+const STOPPED_CALLS: usize = 600;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Order {
+    /// Node by node, each as soon as the last one is ready.
+    Rolling,
+    /// All at once: by SIGTERM in every third deploy, and otherwise by SIGKILL.
+    Together,
+}
+
+/// The cells to run.
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub(crate) struct Cells {
+    /// Runs one cell, in memory unless `--state` is given.
+    #[arg(long)]
+    pub(crate) order: Option<Order>,
+    /// Changes the rule without a test of the version. A rollout in memory then passes only if it
+    /// stops at its first node, and any other cell only if its checks find a wrong result.
+    #[arg(long)]
+    forget_if: bool,
+}
+
+impl Cells {
+    /// The command line of each cell.
+    pub(crate) fn lines(self, only: Option<Database>) -> Vec<String> {
+        let states = [None, Some(Database::Sqlite), Some(Database::Redb)];
+        let mistake = if self.forget_if { " --forget-if" } else { "" };
+        let lines = |state: Option<Database>| {
+            let state = state.map(|one| format!(" --state {}", one.name())).unwrap_or_default();
+            ["rolling", "together"].map(|order| format!("deploys --order {order}{state}{mistake}"))
+        };
+        states
+            .into_iter()
+            .filter(|state| only.is_none() || *state == only)
+            .flat_map(lines)
+            .collect()
+    }
+}
+
+struct Cell<'a> {
+    cluster: Cluster,
+    load: &'a Load,
+    is_rolling: bool,
+    forgets_if: bool,
+    seed: u64,
+    executables: tempfile::TempDir,
+    /// The release that is being deployed.
+    release: Release,
+}
+
+/// Runs one cell, and returns a summary.
+///
+/// # Errors
+/// If a guarantee is violated.
+pub(crate) async fn run(
+    cells: Cells,
+    program: &Program,
+    dir: &Path,
+    seed: u64,
+) -> Result<String, Failure> {
+    std::fs::create_dir_all(dir.join("archive"))?;
+    let cluster = places::with_settings(NODES, program, dir, SETTINGS)?;
+    let load = Load::new(cluster.http_addrs());
+    let mut cell = Cell {
+        cluster,
+        load: &load,
+        is_rolling: cells.order == Some(Order::Rolling),
+        forgets_if: cells.forget_if,
+        seed,
+        executables: tempfile::tempdir_in(dir)?,
+        release: Release::First,
+    };
+    cell.bootstrap().await?;
+    let result = tokio::select! {
+        result = cell.run() => result,
+        Err(e) = load.run() => Err(e),
+    };
+    let must_fail = cell.forgets_if && !cell.must_stop() && cell.release >= Release::ChangedRule;
+    match result {
+        Ok(_) if must_fail => Err("no check has noticed the forgotten `if`".into()),
+        Err(e) if must_fail && e.is::<Contradiction>() => Ok(format!("noticed, as expected: {e}")),
+        result => result.map_err(|e| format!("{:?}: {e}", cell.release).into()),
+    }
+}
+
+fn number(status: &Value, field: &str) -> u64 {
+    status[field].as_u64().unwrap_or(0)
+}
+
+impl Cell<'_> {
+    /// A database that was shut down replays nothing, so its node cannot notice a changed rule.
+    fn must_stop(&self) -> bool {
+        self.forgets_if && self.is_rolling && self.cluster.program.database.is_none()
+    }
+
+    fn http(&self, id: u64) -> &str {
+        &self.load.backend(id).http
+    }
+
+    async fn bootstrap(&mut self) -> Result<(), Failure> {
+        self.build().await?;
+        self.start_all().await?;
+        self.cluster.wait_for_voters().await?;
+        self.flush().await.map(drop)
+    }
+
+    async fn run(&mut self) -> Result<String, Failure> {
+        let mut times = Vec::new();
+        for release in Release::value_variants().iter().copied().skip(1) {
+            let previous = std::mem::replace(&mut self.release, release);
+            self.build().await?;
+            if matches!(previous, Release::Rebuild | Release::NewField | Release::ChangedRule) {
+                times.push((previous, self.flush().await?));
+            }
+            let variation = (self.seed % NODES + release as u64) % NODES;
+            let mut ids = self.cluster.ids();
+            ids.rotate_left(variation as usize);
+            self.await_entries_to_replay(ids[0]).await?;
+            match self.is_rolling {
+                true if self.must_stop() && release == Release::ChangedRule => {
+                    return self.stop_and_go_back(ids[0], previous).await;
+                }
+                true => self.roll(&ids).await?,
+                false => self.replace_all(variation > 0).await?,
+            }
+            self.check_deploy().await?;
+        }
+        let _paused = self.load.running.write().await;
+        self.compare().await?;
+        for (release, time) in times.into_iter().rev() {
+            self.restore(release, time).await?;
+        }
+        self.compare().await?;
+        self.summary()
+    }
+
+    /// The releases alternate between two files, because a copy is large.
+    fn executable(&self, release: Release) -> PathBuf {
+        self.executables.path().join(format!("seats-{}", release as u8 % 2))
+    }
+
+    /// Makes an executable that differs from those of all earlier releases.
+    async fn build(&self) -> Result<(), Failure> {
+        let path = self.executable(self.release);
+        if !path.exists() {
+            tokio::fs::copy(&self.cluster.program.path, &path).await?;
+        }
+        let mut file = std::fs::OpenOptions::new().append(true).open(path)?;
+        Ok(file.write_all(&vec![0; 1 << self.release as u8])?)
+    }
+
+    fn start(&mut self, id: u64, release: Release) -> Result<(), Failure> {
+        let name = format!("--seats={release:?}");
+        let mut flags = vec![name.as_str()];
+        flags.extend(self.forgets_if.then_some("--forget-if"));
+        self.cluster.equip(id, &self.executable(release), &flags)?;
+        self.cluster.start(id)
+    }
+
+    async fn start_all(&mut self) -> Result<(), Failure> {
+        (1..=NODES).try_for_each(|id| self.start(id, self.release))?;
+        for id in 1..=NODES {
+            self.await_ready(id).await?;
+        }
+        Ok(())
+    }
+
+    async fn await_ready(&mut self, id: u64) -> Result<(), Failure> {
+        let deadline = Deadline::new(TIMEOUT);
+        while let Err(e) = Admin::Ready.send::<()>(self.http(id)).await {
+            self.cluster.alive()?;
+            deadline.check(format_args!("node {id} does not become ready: {e}"))?;
+            sleep(PAUSE).await;
+        }
+        Ok(())
+    }
+
+    async fn await_entries_to_replay(&mut self, id: u64) -> Result<(), Failure> {
+        let above = |s: &Value| number(s, "applied").saturating_sub(number(s, "snapshot"));
+        self.cluster
+            .wait_until(id, "between two snapshots", |s| REPLAYED.contains(&above(s)))
+            .await
+            .map(drop)
+    }
+
+    async fn replace(&mut self, id: u64, release: Release) -> Result<(), Failure> {
+        let _drained = self.load.backend(id).in_use.write().await;
+        self.cluster.stop(id).await?;
+        self.start(id, release)
+    }
+
+    async fn roll(&mut self, ids: &[u64]) -> Result<(), Failure> {
+        for id in ids.iter().copied() {
+            self.replace(id, self.release).await?;
+            self.await_ready(id).await?;
+            if self.release == Release::NewCommand && id == ids[0] {
+                let early = Call::ProposeGated(Command::Refund(0));
+                if early.send::<Receipt>(self.http(id)).await.is_ok() {
+                    return Err("the new command was applied beside old nodes".into());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn replace_all(&mut self, kills: bool) -> Result<(), Failure> {
+        self.load.is_outage.set(true);
+        for id in 1..=NODES {
+            match kills {
+                true => self.cluster.kill(id)?,
+                false => self.cluster.stop(id).await?,
+            }
+        }
+        self.start_all().await?;
+        self.load.is_outage.set(false);
+        Ok(())
+    }
+
+    /// The first node with the wrong rule is never ready, and the previous release repairs it.
+    async fn stop_and_go_back(&mut self, id: u64, previous: Release) -> Result<String, Failure> {
+        self.replace(id, self.release).await?;
+        let reports = |s: &Value| s["health"].to_string().contains("replay-differs");
+        let end = self.load.count(|_| true) + STOPPED_CALLS;
+        while self.load.count(|_| true) < end {
+            if Admin::Ready.send::<()>(self.http(id)).await.is_ok() {
+                return Err(format!("node {id} is ready with the wrong rule").into());
+            }
+            sleep(PAUSE).await;
+        }
+        self.cluster.wait_until(id, "reporting its replay", reports).await?;
+        self.release = previous;
+        self.roll(&[id]).await?;
+        self.check_deploy().await?;
+        self.compare().await?;
+        Ok(format!("the rollout has stopped at its first node, {id}, which has gone back"))
+    }
+
+    async fn check_deploy(&mut self) -> Result<(), Failure> {
+        let version = self.release.version();
+        let has_risen = |s: &Value| s["program_version"] == version;
+        let status = self.cluster.wait_until(1, "at the new version", has_risen).await?;
+        let has_snapshot = |s: &Value| number(s, "snapshot") > number(&status, "applied");
+        let is_healthy = |s: &Value| s["health"].as_str().is_some_and(|h| h.starts_with("healthy"));
+        self.load.audit().await?;
+        for id in 1..=NODES {
+            self.cluster.wait_until(id, "taking snapshots", has_snapshot).await?;
+            if self.is_rolling {
+                self.cluster.wait_until(id, "healthy", is_healthy).await?;
+            }
+        }
+        // A few rows of each caller under the new version.
+        let end = self.load.count(|_| true) + 50;
+        while self.load.count(|_| true) < end {
+            sleep(PAUSE).await;
+        }
+        self.load.audit().await
+    }
+
+    /// A node that is still busy with a restore may miss a comparison.
+    async fn compare(&self) -> Result<(), Failure> {
+        let deadline = Deadline::new(TIMEOUT);
+        loop {
+            let groups: Vec<Vec<u64>> = Admin::Compare.send(self.http(1)).await?;
+            match &groups[..] {
+                [all] if *all == self.cluster.ids() => return Ok(()),
+                [_, _, ..] => return Err(format!("the replicas differ: {groups:?}").into()),
+                _ => deadline.check(format_args!("only {groups:?} are compared"))?,
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    async fn flush(&self) -> Result<SystemTime, Failure> {
+        Admin::Flush.send(self.http(1)).await
+    }
+
+    /// Restores a time at which this release ran.
+    async fn restore(&self, release: Release, to: SystemTime) -> Result<(), Failure> {
+        let restore = |accepts_changed_replies| Admin::Restore { to, accepts_changed_replies };
+        self.flush().await?;
+        // After an outage, the archive may have a base just before that time.
+        let replays_old_words = self.is_rolling && release < Release::RewordedReply;
+        if replays_old_words && restore(false).send::<()>(self.http(1)).await.is_ok() {
+            return Err("a restore across reworded replies has needed no consent".into());
+        }
+        restore(true).send::<()>(self.http(1)).await?;
+        self.load.check_sales(Some(to)).await
+    }
+
+    /// Also checks that each change has had an effect, so that the run proves something.
+    fn summary(&self) -> Result<String, Failure> {
+        let mut replays = 0;
+        for node in &self.cluster.nodes {
+            replicas::check_log(node.log())?;
+            replays += std::fs::read_to_string(node.log())?
+                .matches("the replay has changed replies")
+                .count();
+        }
+        let calls = self.load.count(|_| true);
+        let priced = self.load.count(|o| matches!(o, Outcome::Sold(sale) if sale.price.is_some()));
+        let limited = self.load.count(|o| o == Outcome::TooMany);
+        let refunds = self.load.count(|o| o == Outcome::Refunded);
+        let summary = format!(
+            "{calls} calls, {replays} changed replays, {priced} sales with the new field, {limited} \
+             refusals by the new rule, {refunds} new commands"
+        );
+        let lacks_replay = replays == 0 && self.cluster.program.database.is_none();
+        if lacks_replay || [priced, limited, refunds].contains(&0) {
+            return Err(format!("a change has had no effect: {summary}").into());
+        }
+        Ok(summary)
+    }
+}
