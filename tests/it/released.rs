@@ -1,16 +1,19 @@
 //! Compatibility with data directories written by earlier releases (tests/released). The current
 //! code must find every acknowledged write in them, and keep running on them.
 
+mod fifth;
 mod fourth;
 mod pinned;
 mod second;
+mod stored;
 mod third;
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
+use futures::future::{FutureExt, join_all};
 use raftline::offline::{self, Report};
 use raftline::transport::PROTOCOL;
 use raftline::transport::memory::MemoryNetwork;
@@ -22,6 +25,7 @@ use crate::support::{
 };
 use generator::{Lines, addr, moved};
 use parts::{Files, Log, Sum, Wire};
+use stored::{Release, releases};
 
 #[path = "../released/archives.rs"]
 mod archives;
@@ -30,26 +34,24 @@ mod books;
 #[expect(dead_code, reason = "it writes the directories; this module only reads them")]
 #[path = "../released/generator.rs"]
 mod generator;
+#[path = "../released/notes.rs"]
+mod notes;
 #[path = "../released/parts.rs"]
 mod parts;
 #[path = "../released/pins/mod.rs"]
 mod pins;
 #[path = "../released/pins_4.rs"]
 mod pins_4;
+#[path = "../released/seats.rs"]
+mod seats;
 #[path = "../released/shelves.rs"]
 mod shelves;
 
-/// The directories of the releases, without the `earlier` ones.
-fn releases(earlier: &[&str]) -> Vec<PathBuf> {
-    let root = ::support::root().join("tests/released");
-    let paths = fs::read_dir(root).unwrap().map(|entry| entry.unwrap().path());
-    let is_release = |path: &PathBuf| {
-        let name = path.file_name().unwrap().to_str().unwrap();
-        name.starts_with(|c: char| c.is_ascii_digit()) && !earlier.contains(&name)
-    };
-    let all: Vec<_> = paths.filter(is_release).collect();
-    assert!(!all.is_empty(), "no release has left anything");
-    all
+/// Checks all copies at the same time, because a check mostly waits for elections.
+async fn each(copies: impl IntoIterator<Item = Released>, check: impl AsyncFn(Released)) {
+    // One type of future, so that `join_all` is compiled once.
+    let checks = Vec::from_iter(copies.into_iter().map(|copy| check(copy).boxed_local()));
+    join_all(checks).await;
 }
 
 /// Copies of the directories that one release wrote in one state.
@@ -69,34 +71,16 @@ impl Released {
 
     /// Like [`Self::all`], without the `earlier` releases, which cannot produce this state.
     fn without(earlier: &[&str], state: &str) -> Vec<Self> {
-        releases(earlier).iter().map(|path| Self::copy(path, state)).collect()
+        releases(earlier).iter().map(|release| Self::copy(release, state)).collect()
     }
 
-    fn copy(release: &Path, state: &str) -> Self {
+    fn copy(release: &Release, state: &str) -> Self {
+        let acknowledged = release.noted("acknowledged", state);
+        let acknowledged = acknowledged.unwrap_or_else(|| panic!("{} lacks {state}", release.name));
         let copy = tempfile::tempdir().unwrap();
-        let (mut dirs, mut acknowledged) = (BTreeMap::new(), None);
-        let manifest = fs::read_to_string(release.join("manifest")).unwrap();
-        for line in manifest.lines() {
-            let words: Vec<&str> = line.split(' ').collect();
-            let [what, path, number] = words[..] else { panic!("{line}") };
-            if (what, path) == ("acknowledged", state) {
-                acknowledged = Some(number.parse().unwrap());
-            }
-            let Some(below) = path.strip_prefix(state).and_then(|p| p.strip_prefix('/')) else {
-                continue;
-            };
-            let to = copy.path().join(below);
-            fs::create_dir_all(to.parent().unwrap()).unwrap();
-            fs::copy(release.join(path), &to).unwrap();
-            // Trailing zeros are stripped from the stored files. Restore the original length.
-            let file = fs::File::options().write(true).open(&to).unwrap();
-            file.set_len(number.parse().unwrap()).unwrap();
-            if let Some((id, _)) = below.split_once('/').filter(|(dir, _)| *dir != archives::FOLDER)
-            {
-                dirs.insert(id.parse().unwrap(), copy.path().join(id));
-            }
-        }
-        let acknowledged = acknowledged.unwrap_or_else(|| panic!("{release:?} lacks {state}"));
+        release.unpack(state, copy.path());
+        let dirs = (1..).map(|id: u64| (id, copy.path().join(id.to_string())));
+        let dirs = dirs.take_while(|(_, dir)| dir.exists()).collect();
         Self { copy, dirs, acknowledged, network: MemoryNetwork::new(1) }
     }
 
@@ -105,6 +89,16 @@ impl Released {
         let report = offline::inspect(&self.dirs[&id]).unwrap();
         assert!(report.is_sound(), "{report}");
         report
+    }
+
+    /// Replaces the directory of node 1 by that of a new cluster, which begins with the backup.
+    async fn bootstrap_from(&self, backup: PathBuf) {
+        let dir = self.dirs[&1].clone();
+        offline::inspect_backup(&backup).unwrap();
+        fs::remove_dir_all(&dir).unwrap();
+        // It waits for the clock, and must not hold up the checks of other releases.
+        let restore = move || offline::restore_backup(backup, dir, 1, &addr(1));
+        tokio::task::spawn_blocking(restore).await.unwrap().unwrap();
     }
 
     /// Starts a node with `Raft::start` and the addresses of all nodes.
@@ -189,29 +183,31 @@ async fn lines(node: &Running) -> Vec<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_goes_on_where_a_release_was_closed_or_killed() {
     for state in ["closed", "killed", "snapshot"] {
-        for released in Released::all(state) {
+        each(Released::all(state), async |released| {
             let log = released.report(1).log;
             assert_eq!(log.sealed, state == "closed");
             assert_eq!(log.snapshot.is_some(), state == "snapshot");
             assert!(log.last.index > log.compacted.index && log.segments.len() > 2, "{state}");
             released.goes_on(released.start_all(addr), addr).await;
-        }
+        })
+        .await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_snapshot_that_a_release_had_not_restored_is_restored() {
-    for released in Released::all("installing") {
+    each(Released::all("installing"), async |released| {
         assert!(released.report(2).log.snapshot.unwrap().installing);
         let nodes = released.start_all(addr);
         nodes[0].voters(2).await;
         released.goes_on(nodes, addr).await;
-    }
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_that_agreed_to_bootstrap_under_a_release_wait_for_the_last_one() {
-    for released in Released::all("founding") {
+    each(Released::all("founding"), async |released| {
         let agreed = released.report(1).agreed.unwrap();
         assert_eq!(released.report(2).agreed.as_ref(), Some(&agreed));
         assert!(released.report(3).agreed.is_none());
@@ -225,22 +221,24 @@ async fn nodes_that_agreed_to_bootstrap_under_a_release_wait_for_the_last_one() 
         let is_kept = one_cluster(&nodes, 3).await == agreed.cluster_id.to_string();
         assert_eq!(is_kept, agreed.protocol == PROTOCOL);
         released.goes_on(nodes, addr).await;
-    }
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_was_removed_under_a_release_is_refused_again() {
-    for released in Released::all("removed") {
+    each(Released::all("removed"), async |released| {
         let stays = released.start(1, addr);
         assert_contains(released.start(2, addr).error().await, &["removed"]);
         assert_eq!(lines(&stays).await.len(), released.acknowledged);
         stays.stop().await;
-    }
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_find_each_other_where_a_release_noted_that_they_moved() {
-    for released in Released::all("moved") {
+    each(Released::all("moved"), async |released| {
         assert_eq!(released.report(1).moved.len(), 2);
         let nodes = released.start_all(moved);
         let known = |s: &Status| {
@@ -250,7 +248,8 @@ async fn nodes_find_each_other_where_a_release_noted_that_they_moved() {
             assert_eq!(node.until(known).await.members.len(), 2);
         }
         released.goes_on(nodes, moved).await;
-    }
+    })
+    .await;
 }
 
 /// Two nodes whose Store, transport, log and file system were all written for the first release.

@@ -21,7 +21,7 @@ use super::shelves::{self, Shelves};
 
 pub(crate) const STATES: [&str; 2] = ["archived", "archived-groups"];
 /// The destination of the archive, beside the directory of the node.
-pub(crate) const FOLDER: &str = "history";
+const FOLDER: &str = "history";
 /// The file with a list of [`Seen`].
 pub(crate) const POINTS: &str = "points.json";
 /// No test will see the stored history expire.

@@ -1,5 +1,5 @@
 //! Writes what `generator_3.rs` does, and the states and pins of `states_4.rs` and `pins_4.rs`.
-//! `make` beside this file runs it as an example of a release from 0.4.0 on.
+//! `make` beside this file runs it as an example of release 0.4.0.
 #![expect(clippy::print_stdout, reason = "a program talks to the one that started it")]
 #![expect(unreachable_pub, reason = "the modules of the jobs example are also part of a library")]
 

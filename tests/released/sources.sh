@@ -1,12 +1,13 @@
 # shellcheck shell=bash
 # Puts the sources of a released commit into the target folder. The scripts beside this file source it.
 
-# The commits of releases 0.1.0, 0.2.0, 0.3.0 and 0.4.0.
+# The commits of releases 0.1.0 to 0.5.0.
 releases=(
   d4fb9b8b72524dc2f096ef4ac6947dddb8c292eb
   41bd29eab9866710cd12550c57563f9f809c7c2c
   806c929ffaad26c6cb86928ec76f85aeade956c2
   2abe80a0ae12c16c2318237c90304c5e4953c6e8
+  b74ac40b6ec09783a977791cd0d6fb298cc3e7c9
 )
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
@@ -77,4 +78,11 @@ describe() {
 # Adds a test or an example to the manifest in a directory: add_target KIND NAME FILE DIRECTORY
 add_target() {
   printf '\n[[%s]]\nname = "%s"\npath = "%s"\n' "$1" "$2" "$3" >>"$4/Cargo.toml"
+}
+
+# Prints an archive of the files below a directory. Its bytes depend only on their names and contents.
+pack() {
+  find "$1" -type f -printf '%P\n' | LC_ALL=C sort |
+    tar -c -C "$1" --format=gnu --hard-dereference --mtime=@0 --mode=644 --owner=0 --group=0 --numeric-owner -T - |
+    gzip -9n
 }

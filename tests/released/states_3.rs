@@ -4,8 +4,9 @@
 //! The files `rows-*` hold what the release answered after the first 40 commands.
 
 use std::fs::{self, File};
+use std::io;
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use raftline::{Config, Raft};
@@ -59,29 +60,37 @@ fn lead_first(state: &str, root: &Path) -> raftline::Result<(Task, Box<dyn Book>
     Ok((Task(raft.mailbox(), tokio::spawn(raft.lead(1))), Box::new(handle)))
 }
 
+/// Reads the files of a closed database. The result puts them back, so that the database lacks its
+/// later commits, as after a power loss.
+pub(crate) fn save(database: PathBuf) -> io::Result<impl FnOnce() -> io::Result<()>> {
+    let mut synced = Vec::new();
+    for file in database.read_dir().into_iter().flatten() {
+        let path = file?.path();
+        synced.push((fs::read(&path)?, path));
+    }
+    Ok(move || {
+        if database.exists() {
+            fs::remove_dir_all(&database)?;
+            fs::create_dir(&database)?;
+        }
+        synced.into_iter().try_for_each(|(bytes, path)| fs::write(path, bytes))
+    })
+}
+
 async fn alone(state: &str, root: &Path) -> Result<(), Failure> {
     let (Task(mailbox, task), book) = lead_first(state, root)?;
     write(&[book], 0..BACKED_UP).await?;
     mailbox.backup(File::create(root.join(format!("backup-{state}")))?).await?;
     mailbox.shutdown().await?;
     task.await??;
-    let (database, mut synced) = (root.join("1").join(state), Vec::new());
-    for file in database.read_dir().into_iter().flatten() {
-        let path = file?.path();
-        synced.push((fs::read(&path)?, path));
-    }
+    let lose_commits = save(root.join("1").join(state))?;
 
     let (task, book) = books::lead(state, root, config())?;
     let books = [book];
     write(&books, BACKED_UP..COMMANDS).await?;
     finish(&*books[0], &root.join(format!("rows-{state}"))).await?;
     task.crash().await?;
-    // As after a power loss, the database lacks the commits that it had not synced.
-    if database.exists() {
-        fs::remove_dir_all(&database)?;
-        fs::create_dir(&database)?;
-    }
-    Ok(synced.into_iter().try_for_each(|(bytes, path)| fs::write(path, bytes))?)
+    Ok(lose_commits()?)
 }
 
 /// The commands of the catalogue that follow its snapshot.

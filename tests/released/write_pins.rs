@@ -29,7 +29,7 @@ pub(crate) async fn write_pins(root: &Path) -> Result<(), Failure> {
     fs::create_dir_all(&to)?;
     fs::create_dir_all(&archive)?;
     let many_groups = async |dir: &Path| {
-        let pins = raftctl::many_groups(&program, dir).await;
+        let pins = raftctl::many_groups(&program, dir, &["all"]).await;
         for file in dir.join("all").read_dir().expect("a backup").flatten() {
             fs::copy(file.path(), archive.join(file.file_name())).expect("a copy");
         }

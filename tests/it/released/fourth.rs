@@ -7,10 +7,10 @@ use std::path::Path;
 use raftline::archive::{History, Point};
 use raftline::transport::PROTOCOL;
 
-use super::Released;
 use super::archives::{self, Books, POINTS, STATES, Seen, archive};
 use super::books::Task;
 use super::third::small_segments;
+use super::{Released, each};
 use crate::support::Calls;
 
 /// The releases before 0.4.0.
@@ -48,7 +48,7 @@ async fn assert_restores(history: History, books: &Books, seen: &Seen) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_cluster_restores_each_point_that_a_release_archived() {
     for state in STATES {
-        for released in Released::without(EARLIER, state) {
+        each(Released::without(EARLIER, state), async |released| {
             released.assert_archive_is_whole().await;
             let empty = tempfile::tempdir().unwrap();
             let (node, books) = released.start_archived(state, empty.path()).await;
@@ -56,14 +56,15 @@ async fn a_new_cluster_restores_each_point_that_a_release_archived() {
                 assert_restores(node.0.history().foreign(), &books, &seen).await;
             }
             node.crash().await.unwrap();
-        }
+        })
+        .await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upgraded_node_continues_the_state_and_the_archive_of_a_release() {
     for state in STATES {
-        for released in Released::without(EARLIER, state) {
+        each(Released::without(EARLIER, state), async |released| {
             let (node, books) = released.start_archived(state, released.copy.path()).await;
             let (points, names) = (released.points(), books.names());
             assert_eq!(books.rows(&names).await.unwrap(), points.last().unwrap().rows, "{state}");
@@ -79,6 +80,7 @@ async fn an_upgraded_node_continues_the_state_and_the_archive_of_a_release() {
             }
             node.crash().await.unwrap();
             released.assert_archive_is_whole().await;
-        }
+        })
+        .await;
     }
 }

@@ -1,8 +1,8 @@
 //! Compares what today's crate computes with what each release since 0.3.0 has computed.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
+use super::Release;
 use super::pins::{self, Pins, raftctl};
 use crate::support::within_limit;
 
@@ -11,7 +11,7 @@ use crate::support::within_limit;
 const CHANGED_SINCE_0_3_0: [&str; 2] =
     ["flatten: digest of the state", "flatten, address: digest of the state"];
 
-fn releases() -> Vec<PathBuf> {
+fn releases() -> Vec<&'static Release> {
     super::releases(&["0.1.0", "0.2.0"])
 }
 
@@ -20,12 +20,11 @@ fn name(line: &str) -> &str {
 }
 
 /// Asserts that today's lines include those of a release. Further lines are no break.
-fn assert_kept_from(release: &Path, file: &str, today: &Pins) {
-    let path = release.join("pins").join(file);
-    let pinned = fs::read_to_string(&path).unwrap();
-    assert!(!pinned.is_empty(), "{path:?}");
+fn assert_kept_from(release: &Release, file: &str, today: &Pins) {
+    let pinned = release.text(&format!("pins/{file}"));
+    assert!(!pinned.is_empty(), "{file} of {}", release.name);
     let mut broken = String::new();
-    let is_changed = |line| release.ends_with("0.3.0") && CHANGED_SINCE_0_3_0.contains(&name(line));
+    let is_changed = |line| release.name == "0.3.0" && CHANGED_SINCE_0_3_0.contains(&name(line));
     for line in pinned.lines() {
         let found: Vec<_> = today.0.iter().filter(|own| name(own) == name(line)).collect();
         let is_kept = found.iter().any(|own| *own == line || name(line) == line);
@@ -33,7 +32,7 @@ fn assert_kept_from(release: &Path, file: &str, today: &Pins) {
             broken += &format!("\n  released: {line}\n  today:    {found:?}");
         }
     }
-    assert!(broken.is_empty(), "{path:?}:{broken}");
+    assert!(broken.is_empty(), "{file} of {}:{broken}", release.name);
 }
 
 fn assert_kept(file: &str, today: &Pins) {
@@ -52,11 +51,12 @@ async fn tokens_seeds_and_databases_are_those_of_a_release() {
     };
     for release in releases() {
         let dir = tempfile::tempdir().unwrap();
-        let today = match release.ends_with("0.3.0") {
-            true => pins::stores::pins(dir.path(), |c| c.with_protocol(3), downgrade).await,
-            false => pins::stores::pins(dir.path(), |c| c.with_protocol(4), |_| ()).await,
+        let today = match &*release.name {
+            "0.3.0" => pins::stores::pins(dir.path(), |c| c.with_protocol(3), downgrade).await,
+            "0.4.0" => pins::stores::pins(dir.path(), |c| c.with_protocol(4), |_| ()).await,
+            _ => pins::stores::pins(dir.path(), |c| c.with_protocol(5), |_| ()).await,
         };
-        assert_kept_from(&release, "stores", &today);
+        assert_kept_from(release, "stores", &today);
     }
 }
 
@@ -64,7 +64,7 @@ async fn tokens_seeds_and_databases_are_those_of_a_release() {
 async fn tokens_of_groups_packed_bytes_and_generated_columns_are_those_of_a_release() {
     let today = super::pins_4::pins(tempfile::tempdir().unwrap().path()).await;
     for release in super::releases(super::fourth::EARLIER) {
-        assert_kept_from(&release, "version-4", &today);
+        assert_kept_from(release, "version-4", &today);
     }
 }
 
@@ -81,14 +81,13 @@ async fn raftctl_prints_what_that_of_a_release_did() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn raftctl_prints_the_same_about_groups_and_restores_the_archive_of_a_release() {
+    let program = PathBuf::from(::support::raftctl!());
+    let dir = tempfile::tempdir().unwrap();
+    let mut backups = Vec::new();
     for release in releases() {
-        let (program, dir) = (PathBuf::from(::support::raftctl!()), tempfile::tempdir().unwrap());
-        let earlier = dir.path().join("earlier");
-        fs::create_dir(&earlier).unwrap();
-        for file in fs::read_dir(release.join("archive")).unwrap().map(Result::unwrap) {
-            fs::copy(file.path(), earlier.join(file.file_name())).unwrap();
-        }
-        let today = within_limit(raftctl::many_groups(&program, dir.path())).await;
-        assert_kept_from(&release, "raftctl-groups", &today);
+        release.unpack("archive", &dir.path().join(&release.name));
+        backups.push(&*release.name);
     }
+    let today = within_limit(raftctl::many_groups(&program, dir.path(), &backups)).await;
+    assert_kept("raftctl-groups", &today);
 }

@@ -6,11 +6,11 @@ use std::path::PathBuf;
 use ::support::jobs::store::Jobs;
 use raftline::transport::PROTOCOL;
 use raftline::typed::{Handle, Machine};
-use raftline::{Config, Context, StateMachine, offline};
+use raftline::{Config, Context, StateMachine};
 use serde_json::Value;
 
 use super::generator::{COMMANDS, addr};
-use super::{Released, assert_lines, lines, numbers};
+use super::{Released, assert_lines, each, lines, numbers};
 use crate::support::{Calls, Running, config, crash_all};
 use stores::{BACKED_UP, Host, PROGRAM, Registry, Synced, key};
 
@@ -24,14 +24,6 @@ fn all(state: &str) -> Vec<Released> {
 impl Released {
     fn backup(&self) -> PathBuf {
         self.copy.path().join("backup")
-    }
-
-    /// Replaces the directory of node 1 by that of a new cluster, which begins with the backup.
-    fn bootstrap_from_backup(&self) {
-        let (backup, dir) = (self.backup(), &self.dirs[&1]);
-        offline::inspect_backup(&backup).unwrap();
-        std::fs::remove_dir_all(dir).unwrap();
-        offline::restore_backup(backup, dir, 1, &addr(1)).unwrap();
     }
 
     fn start_typed(&self) -> (Running, Handle<Registry>) {
@@ -54,28 +46,30 @@ async fn rises(node: &Running) {
 /// The log repeats a short and a long idempotency key whose first use is only in the snapshot.
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_that_a_release_got_twice_under_a_key_count_once() {
-    for released in all("keys") {
+    each(all("keys"), async |released| {
         assert!(released.report(1).log.snapshot.is_some());
         assert!(released.needs(1) >= 2);
         released.goes_on(released.start_all(addr), addr).await;
-    }
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_that_a_release_restored_or_began_to_restore_is_the_state() {
     for state in ["restored", "restoring", "reborn"] {
-        for released in all(state) {
+        each(all(state), async |released| {
             released.report(1);
             let nodes = released.start_all(addr);
             assert_lines(&nodes, &numbers(released.acknowledged)).await;
             released.goes_on(nodes, addr).await;
-        }
+        })
+        .await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_of_a_release_is_restored_online_and_offline() {
-    for released in ["keys", "restored"].into_iter().flat_map(all) {
+    each(["keys", "restored"].into_iter().flat_map(all), async |released| {
         let nodes = released.start_all(addr);
         for node in &nodes {
             rises(node).await;
@@ -83,11 +77,12 @@ async fn a_backup_of_a_release_is_restored_online_and_offline() {
         nodes[0].restore(released.backup()).await.unwrap();
         assert_lines(&nodes, &numbers(BACKED_UP)).await;
         crash_all(nodes).await;
-        released.bootstrap_from_backup();
+        released.bootstrap_from(released.backup()).await;
         let node = released.start(1, addr);
         assert_eq!(lines(&node).await, numbers(BACKED_UP));
         node.stop().await;
-    }
+    })
+    .await;
 }
 
 /// Asserts that the state is the result of the first `count` commands.
@@ -101,7 +96,7 @@ async fn assert_hosts(handle: &Handle<Registry>, count: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_typed_state_of_a_release_is_read_from_snapshot_log_and_backup() {
-    for released in all("typed") {
+    each(all("typed"), async |released| {
         assert!(released.report(1).log.snapshot.is_some());
         let (node, handle) = released.start_typed();
         assert_hosts(&handle, COMMANDS).await;
@@ -123,16 +118,17 @@ async fn a_typed_state_of_a_release_is_read_from_snapshot_log_and_backup() {
         assert_hosts(&handle, BACKED_UP).await;
         node.stop().await;
 
-        released.bootstrap_from_backup();
+        released.bootstrap_from(released.backup()).await;
         let (node, handle) = released.start_typed();
         assert_hosts(&handle, BACKED_UP).await;
         node.stop().await;
-    }
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_that_a_release_synced_goes_on_without_a_snapshot_file() {
-    for released in all("synced") {
+    each(all("synced"), async |released| {
         assert!(released.report(1).log.compacted.index > 1);
         let dir = &released.dirs[&1];
         let start = || released.start_with(1, addr, Synced::open(dir).unwrap(), config());
@@ -144,7 +140,8 @@ async fn a_store_that_a_release_synced_goes_on_without_a_snapshot_file() {
         let node = start();
         assert_eq!(lines(&node).await, numbers(COMMANDS + 1));
         node.stop().await;
-    }
+    })
+    .await;
 }
 
 /// All jobs, which must be those of the first `count` commands.
@@ -159,7 +156,7 @@ async fn jobs(node: &Running, count: usize) -> Vec<Value> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_jobs_example_reads_the_database_and_the_backup_of_a_release() {
-    for released in all("jobs") {
+    each(all("jobs"), async |released| {
         let node = released.start_jobs();
         let first = jobs(&node, COMMANDS).await.remove(0);
         assert_eq!(first["lease"], 1);
@@ -175,9 +172,10 @@ async fn the_jobs_example_reads_the_database_and_the_backup_of_a_release() {
         jobs(&node, BACKED_UP).await;
         node.stop().await;
 
-        released.bootstrap_from_backup();
+        released.bootstrap_from(released.backup()).await;
         let node = released.start_jobs();
         jobs(&node, BACKED_UP).await;
         node.stop().await;
-    }
+    })
+    .await;
 }

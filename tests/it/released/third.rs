@@ -4,12 +4,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use raftline::groups::cluster::Selection;
-use raftline::{Config, Mailbox, offline};
+use raftline::{Config, Mailbox};
 
-use super::Released;
 use super::books::{Book, WAKE, lead, sets_timer};
-use super::generator::addr;
 use super::shelves::{self, Node};
+use super::{Released, each};
 use crate::support::{config, within_limit};
 
 /// The last command in a backup.
@@ -25,12 +24,12 @@ pub(super) fn small_segments() -> Config {
 }
 
 impl Released {
-    fn backup_of(&self, kind: &str) -> PathBuf {
+    pub(super) fn backup_of(&self, kind: &str) -> PathBuf {
         self.copy.path().join(format!("backup-{kind}"))
     }
 
     /// The rows as the release has computed them.
-    fn rows(&self, kind: &str) -> Vec<String> {
+    pub(super) fn rows(&self, kind: &str) -> Vec<String> {
         let text = fs::read_to_string(self.copy.path().join(format!("rows-{kind}"))).unwrap();
         text.lines().map(str::to_owned).collect()
     }
@@ -65,7 +64,7 @@ impl Released {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_typed_state_of_a_release_replays_the_same_tokens_seeds_timers_and_keys() {
     for state in ["format-2", "sqlite", "redb"] {
-        for released in all(state) {
+        each(all(state), async |released| {
             assert!(released.report(1).log.compacted.index > 1, "{state}");
             let start = || lead(state, released.copy.path(), small_segments()).unwrap();
             let (node, book) = start();
@@ -74,7 +73,8 @@ async fn a_typed_state_of_a_release_replays_the_same_tokens_seeds_timers_and_key
             let (node, book) = start();
             assert_eq!(book.rows().await.unwrap(), rows, "{state}");
             node.crash().await.unwrap();
-        }
+        })
+        .await;
     }
 }
 
@@ -89,8 +89,8 @@ async fn restore(node: &Mailbox, backup: &Path) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_typed_backup_of_a_release_is_restored_online_and_offline() {
     for state in ["format-2", "sqlite", "redb"] {
-        for released in all(state) {
-            let (backup, dir) = (released.backup_of(state), &released.dirs[&1]);
+        each(all(state), async |released| {
+            let backup = released.backup_of(state);
             let start = || lead(state, released.copy.path(), small_segments()).unwrap();
             let (node, book) = start();
             book.rows().await.unwrap();
@@ -98,12 +98,12 @@ async fn a_typed_backup_of_a_release_is_restored_online_and_offline() {
             assert_eq!(book.rows().await.unwrap(), released.rows_in_backup(state), "{state}");
             node.crash().await.unwrap();
 
-            fs::remove_dir_all(dir).unwrap();
-            offline::restore_backup(backup, dir, 1, &addr(1)).unwrap();
+            released.bootstrap_from(backup).await;
             let (node, book) = start();
             assert_eq!(book.rows().await.unwrap(), released.rows_in_backup(state), "{state}");
             node.crash().await.unwrap();
-        }
+        })
+        .await;
     }
 }
 
@@ -158,7 +158,7 @@ async fn assert_replicas_agree(nodes: &[Node], kind: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn groups_go_on_where_a_release_was_killed() {
     for (state, count, kinds) in shelves::STATES {
-        for released in all(state) {
+        each(all(state), async |released| {
             let (nodes, mut written) = (start(&released, count).await, Vec::new());
             assert_catalogue(&released, &nodes[0], kinds).await;
             for kind in kinds {
@@ -177,14 +177,15 @@ async fn groups_go_on_where_a_release_was_killed() {
                 }
             }
             crash(nodes).await;
-        }
+        })
+        .await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_group_that_a_release_deleted_begins_empty_and_its_backups_become_groups() {
     for (state, count, kinds) in shelves::STATES {
-        for released in all(state) {
+        each(all(state), async |released| {
             let nodes = start(&released, count).await;
             for kind in kinds {
                 let shelf = &nodes[0].kinds[kind];
@@ -196,6 +197,7 @@ async fn a_group_that_a_release_deleted_begins_empty_and_its_backups_become_grou
                 assert_eq!(book.rows().await.unwrap(), released.rows_in_backup(kind), "{kind}");
             }
             crash(nodes).await;
-        }
+        })
+        .await;
     }
 }

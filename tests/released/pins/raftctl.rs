@@ -210,8 +210,8 @@ pub(crate) async fn one_group(program: &Path, dir: &Path) -> Pins {
 }
 
 /// Runs the commands for many groups. It leaves a backup of all groups in `dir/all`, and restores
-/// the one in `dir/earlier` if there is one.
-pub(crate) async fn many_groups(program: &Path, dir: &Path) -> Pins {
+/// each of `backups`, which are folders in `dir`.
+pub(crate) async fn many_groups(program: &Path, dir: &Path, backups: &[&str]) -> Pins {
     let bind = |id| Groups::new("127.0.0.1:0", logger(), config(dir, id)).unwrap();
     let mut all = [1, 2, 3].map(|id| bind(id).replicas(2).zone(&format!("zone-{id}")));
     let kinds = all.each_mut().map(|node| node.typed("ledger", |_| Ledger::default()));
@@ -227,8 +227,11 @@ pub(crate) async fn many_groups(program: &Path, dir: &Path) -> Pins {
     let one = "status --group ledger/a";
     let is_led = |code, group: &Value| code == 0 && group["leader"].is_number();
     let group = ctl.until(one, one, is_led).await;
-    let has_zones = |code, all: &Value| code == 0 && all.to_string().matches("zone-").count() >= 3;
-    ctl.until("status", "status", has_zones).await;
+    let is_complete = |code, all: &Value| {
+        let is_measured = all["leader"]["status"]["disk_free"].is_number();
+        code == 0 && is_measured && all.to_string().matches("zone-").count() >= 3
+    };
+    ctl.until("status", "status", is_complete).await;
     ctl.run(&[("members", 0), ("groups", 0), ("groups --unhealthy", 0), ("plan", 0)]).await;
     for line in ["members", "compare", "snapshot", "backup file", "retry"] {
         ctl.run(&[(&format!("{line} --group ledger/a"), 0)]).await;
@@ -242,10 +245,11 @@ pub(crate) async fn many_groups(program: &Path, dir: &Path) -> Pins {
     ctl.run_as("transfer", &format!("transfer {stays} --group ledger/a"), 0).await;
     ctl.run_as("move", &format!("move {from} {} --group ledger/a", 6 - from - stays), 0).await;
     ctl.run(&[("unpin --group ledger/a", 0), ("replicas ledger 2", 0)]).await;
-    ctl.run(&[("delete --group ledger/a", 3), ("delete --group ledger/a --yes", 0)]).await;
-    let archive = if dir.join("earlier").exists() { "earlier" } else { "all" };
-    ctl.run_as("restore", &format!("restore {archive}"), 0).await;
-    assert_eq!(kinds[0].open("a").await.unwrap().rows().await.unwrap().len(), 1);
+    for backup in backups {
+        ctl.run(&[("delete --group ledger/a", 3), ("delete --group ledger/a --yes", 0)]).await;
+        ctl.run_as("restore", &format!("restore {backup}"), 0).await;
+        assert_eq!(kinds[0].open("a").await.unwrap().rows().await.unwrap().len(), 1, "{backup}");
+    }
     ctl.run(&[("restore file --group ledger/b", 0), ("drain 3", 0)]).await;
     ctl.orders("groups 30 ", "left 3", true).await;
     ctl.run(&[("undrain 3", 0)]).await;

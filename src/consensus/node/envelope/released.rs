@@ -1,4 +1,4 @@
-//! The payloads of entries as release 0.3.0 writes them.
+//! The payloads of entries as release 0.3.0 writes them, and the decisions of 0.5.0.
 
 use super::*;
 use crate::base::protocol::released::{BIG, assert_bytes};
@@ -47,4 +47,11 @@ fn the_other_entries_have_the_released_bytes() {
         0001000003060000000000010000";
     assert_bytes(&payloads.concat(), released);
     assert_eq!(payloads.iter().map(open).collect::<Result<Vec<_>, _>>(), Ok(meanings));
+}
+
+#[test]
+fn a_decision_has_the_released_bytes() {
+    let decision = Decision { index: BIG, round: 2, refused: Some(3) };
+    assert_bytes(&decision.encode(), "050700000000000100000200000003000000");
+    assert_eq!(open(&decision.encode()), Ok(Envelope::Decision(decision)));
 }
