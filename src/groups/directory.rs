@@ -91,6 +91,7 @@ impl Directory<'_> {
                 objection = self.shared.objection_to_kind(self.kind);
             }
             if is_free && objection.is_none() {
+                self.shared.await_first_version(retry.remaining() / 2).await;
                 self.await_zones(retry.remaining() / 2).await;
                 clock::timeout(retry.remaining() / 2, self.shared.await_floor()).await;
                 let create = Create { draft: draft.clone(), ..self.creation(name, shards)? };

@@ -5,6 +5,7 @@
 //! nodes. The catalogue adds the kinds and their migrations.
 
 use std::convert::Infallible;
+use std::time::Duration;
 
 use slog::debug;
 use tokio::time::sleep;
@@ -25,6 +26,10 @@ use crate::{
 
 /// The most replicas that get new versions in one heartbeat. Each leader among them wakes.
 const RAISED_AT_ONCE: usize = 250;
+
+/// A node offers its version only once it has loaded its replicas. In a new cluster, the leader
+/// learns of that about this many heartbeats after the catalogue lists the node.
+const LOADING_HEARTBEATS: u32 = 4;
 
 impl Settings {
     pub(super) fn program(&self) -> Program {
@@ -103,6 +108,19 @@ impl GroupsState {
             "the first group of the kind {kind:?} is created once every node runs a program with \
              that kind: upgrade, start or remove the nodes {nodes:?}"
         ))
+    }
+
+    /// Gives a new cluster an election timeout to agree on the version of the program, so that its
+    /// first group begins with that.
+    pub(super) async fn await_first_version(&self, longest: Duration) {
+        let config = &self.config;
+        if config.program_version == 0 || self.catalogue.read().last_group() > 0 {
+            return;
+        }
+        let patience = config.election_timeout() + config.heartbeat * LOADING_HEARTBEATS;
+        let root = self.root.with_timeout(patience.min(longest));
+        // With a node that is silent or has no version, the group begins at 0.
+        _ = root.wait_for(|status| status.program_version > 0).await;
     }
 
     /// The versions of the protocol and the program that all nodes have reached, whatever the kind.

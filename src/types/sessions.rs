@@ -134,6 +134,11 @@ impl Sessions {
         self.last_command.is_some_and(|last| held >= last)
     }
 
+    /// Whether no command is known since the bootstrap or the last restore.
+    pub(crate) fn awaits_first_command(&self) -> bool {
+        self.last_command.is_none_or(|last| last <= self.restored_at)
+    }
+
     pub(crate) fn is_keyed(&self) -> bool {
         self.keyed
     }

@@ -2,7 +2,7 @@
 
 mod changes;
 mod files;
-mod identity;
+pub(crate) mod identity;
 mod leading;
 mod nodes;
 mod operators;

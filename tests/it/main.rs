@@ -15,6 +15,7 @@ mod durable;
 mod election;
 mod ends;
 mod failover;
+mod first_commands;
 mod full_disk;
 mod groups;
 mod groups_backup;

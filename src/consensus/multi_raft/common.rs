@@ -24,6 +24,8 @@ pub(super) struct Common {
     pub(super) measured: Measured,
     /// The newest protocol version that any replica has written.
     pub(super) protocol: u32,
+    /// The version of the program in group 0.
+    pub(super) program: u32,
     /// Whether the current turn leaves calls for later ones.
     pub(super) is_overloaded: bool,
     pub(super) waiting: Waiting,
@@ -60,6 +62,7 @@ impl Common {
             writes: Writes::default(),
             measured: Measured::default(),
             protocol: 0,
+            program: 0,
             is_overloaded: false,
             waiting: Waiting::default(),
             log_bytes: 0,

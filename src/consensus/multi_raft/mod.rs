@@ -194,6 +194,11 @@ impl MultiRaft {
         self.queue.push(slot);
     }
 
+    /// Sets the program version of group 0, which each replica takes with its next step (R51).
+    pub(crate) fn set_program(&mut self, version: u32) {
+        self.common.program = version;
+    }
+
     /// As `Node::set_agreed`.
     pub(crate) fn set_agreed(&mut self, group: GroupId, (protocol, program): (u32, u32)) {
         if let Some(slot) = self.slots.get_mut(&group)

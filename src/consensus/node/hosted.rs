@@ -44,6 +44,17 @@ impl Node {
         self.leads_below_agreed() || (self.is_leader() && versions::is_behind(&self.core))
     }
 
+    /// Group 0 has reached this version of the program. A leader follows before its next command.
+    pub(crate) fn set_agreed_program(&mut self, program: u32) {
+        let agreed = &mut self.core.hosting.agreed;
+        agreed.program = agreed.program.max(program);
+    }
+
+    /// The version of the program at the last committed entry.
+    pub(crate) fn program_version(&self) -> u32 {
+        self.core.sessions.current.program()
+    }
+
     /// Whether this leader has not reached the agreed versions. It ignores the disks, because a
     /// replica that sleeps has no current measurements.
     pub(crate) fn leads_below_agreed(&self) -> bool {

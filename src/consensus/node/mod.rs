@@ -345,6 +345,7 @@ impl Node {
         self.snapshots.tick(core);
         self.eviction.tick(core);
         self.changes.tick(core, leadership, self.proposals.replay.is_done());
+        let is_held = self.changes.poll_versions(core, leadership, self.proposals.replay.is_done());
         failure_detector::track_acknowledgements(core);
         self.apply_progress.tick(core);
         leadership.step_down_if_unhealthy(core, &self.apply_progress, vitals);
@@ -354,7 +355,7 @@ impl Node {
         vitals.tick(core);
         self.comparer.tick(core);
         core.schedule_replies(self.snapshots.newest());
-        self.timers.tick(core);
+        self.timers.tick(core, is_held);
         self.published.tick(core, self.inbound.refused);
     }
 
@@ -415,7 +416,10 @@ impl Node {
     }
 
     fn append_proposals(&mut self) {
-        if !versions::may_be_outdated(&self.core) && self.proposals.admit(&self.core) {
+        let Self { core, proposals, changes, leadership, .. } = self;
+        let may_append = proposals.has_queued()
+            && !changes.poll_versions(core, leadership, proposals.replay.is_done());
+        if may_append && proposals.admit(core) {
             while self.proposals.has_queued() && self.proposals.append_next(&mut self.core) {
                 self.drain_if_batch_full();
             }

@@ -9,7 +9,7 @@
 //! - A deadline that stays overdue raises an alarm, whatever the cause.
 
 use super::core::Core;
-use super::{backpressure, clocks, envelope, versions};
+use super::{backpressure, clocks, envelope};
 use crate::base::protocol::WAKES;
 use crate::base::zoo::{self, Bug};
 use crate::status::alarm::{Alarm, Kind};
@@ -92,7 +92,8 @@ impl Timers {
         self.due = None;
     }
 
-    pub(super) fn tick(&mut self, core: &mut Core) {
+    /// `is_held`: a version must rise before the next wake.
+    pub(super) fn tick(&mut self, core: &mut Core, is_held: bool) {
         let Some(deadline) = self.deadline.filter(|_| core.is_leader() && !core.stopping) else {
             return self.track(core, None);
         };
@@ -103,7 +104,7 @@ impl Timers {
             return self.track(core, None);
         }
         let is_unmoved = deadline <= self.last_no_op;
-        let delay = self.serve(core, timestamp);
+        let delay = self.serve(core, timestamp.filter(|_| !is_held));
         let is_late = now.saturating_sub(deadline) > core.limits.millis(core.limits.election_tick);
         self.track(core, (is_late || is_unmoved).then_some(delay));
     }
@@ -118,9 +119,7 @@ impl Timers {
         }
         let barrier = core.last_index();
         let due = self.due.get_or_insert(Due { barrier, attempts: 0, not_before: 0 });
-        let is_current = core.is_established_leader()
-            && core.store.applied >= due.barrier
-            && !versions::may_be_outdated(core);
+        let is_current = core.is_established_leader() && core.store.applied >= due.barrier;
         let Some(timestamp) = timestamp.filter(|_| is_current) else { return Delay::Waiting };
         if core.tick >= due.not_before {
             // It fails during a transfer of leadership. The next tick or leader tries again.

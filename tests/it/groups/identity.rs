@@ -16,12 +16,13 @@ use crate::support::{Calls, assert_err, assert_times_out, config, within_limit};
 
 /// Counts its commands. Each is the version of the program that it needs.
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct Stamps(u64);
+pub(crate) struct Stamps(u64);
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Stamp {
-    pub(super) count: u64,
+pub(crate) struct Stamp {
+    pub(crate) count: u64,
     pub(super) token: Token,
+    pub(crate) version: u32,
     seed: u64,
     group: u64,
 }
@@ -35,6 +36,7 @@ impl StateMachine for Stamps {
         Stamp {
             count: self.0,
             token: context.token(),
+            version: context.program_version(),
             seed: context.seed(),
             group: context.group(),
         }
@@ -54,9 +56,9 @@ impl Queries for Stamps {
     }
 }
 
-pub(super) type Nodes = Cluster<Groups, (Kind<Stamps>, raftline::groups::Cluster)>;
+pub(crate) type Nodes = Cluster<Groups, (Kind<Stamps>, raftline::groups::Cluster)>;
 
-pub(super) async fn start(count: u64, replicas: usize, config: Config) -> Nodes {
+pub(crate) async fn start(count: u64, replicas: usize, config: Config) -> Nodes {
     let mut nodes = Cluster::groups(1, config, move |_, mut node| {
         node.mailbox().keep_changes();
         let handles = (node.typed("k", |_| Stamps(0)), node.cluster());
@@ -66,7 +68,7 @@ pub(super) async fn start(count: u64, replicas: usize, config: Config) -> Nodes 
     nodes
 }
 
-pub(super) fn kind(nodes: &Nodes, id: NodeId) -> Kind<Stamps> {
+pub(crate) fn kind(nodes: &Nodes, id: NodeId) -> Kind<Stamps> {
     nodes.handle(id).unwrap().0
 }
 

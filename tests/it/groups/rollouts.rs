@@ -28,7 +28,9 @@ async fn r51_a_new_group_has_the_version_of_the_cluster_with_a_node_down() {
     let mut nodes = start(3, 3, Config { program_version: 2, ..config() }).await;
     kind(&nodes, 1).open("old").await.unwrap().propose_once("1", 2).await.unwrap();
     nodes.stop(3).await.unwrap();
-    kind(&nodes, 1).open("new").await.unwrap().propose_once("1", 2).await.unwrap();
+    let new = kind(&nodes, 1).open("new").await.unwrap();
+    assert_eq!(stamp(&new, "1").await.version, 2);
+    new.propose_once("2", 2).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -18,6 +18,7 @@ pub(super) mod catch_up;
 mod describe;
 pub(super) mod placement;
 mod plan;
+mod program;
 pub(super) mod replacement;
 mod target;
 pub(crate) mod versions;
@@ -57,8 +58,7 @@ pub(super) struct Changes {
     pub(super) answers: answers::Answers,
     /// The leadership transfers that were tried before leaving a joint configuration.
     transfers: u32,
-    /// The version of the user's program that this leader has proposed.
-    proposed_program: u32,
+    program: program::Raise,
 }
 
 #[derive(Debug)]
@@ -115,7 +115,8 @@ impl Changes {
     /// The term, the role or the leader has changed. Requests whose answers were not confirmed are
     /// queued again, for the next leader.
     pub(super) fn on_role_change(&mut self, tick: u64) {
-        (self.transfers, self.proposed_program) = (0, 0);
+        self.transfers = 0;
+        self.program = program::Raise::default();
         let unconfirmed = self.answers.take_unconfirmed().into_iter();
         self.queue.extend(unconfirmed.map(|q| Queued::new(q.change, q.reply, tick)));
     }
@@ -301,7 +302,7 @@ impl Changes {
     }
 
     /// On a leader, makes the changes that need no request: promotes a learner, removes a dead
-    /// voter, or raises a version. `replayed`: the Store has replayed the log (R31).
+    /// voter, or raises the protocol. `replayed`: the Store has replayed the log (R31).
     pub(super) fn tick(&mut self, core: &mut Core, leadership: &mut Leadership, replayed: bool) {
         if !core.is_leader() {
             return;
@@ -318,9 +319,26 @@ impl Changes {
                 || replayed && versions::raise_protocol(core));
         if proposed {
             self.current = Some(Current::last(core));
-        } else if replayed {
-            versions::raise_program(core, &mut self.proposed_program);
         }
+    }
+
+    /// On a leader, raises the version of the program if it may. Returns whether commands and wakes
+    /// must still wait for a raise of either version.
+    #[inline]
+    pub(super) fn poll_versions(
+        &mut self,
+        core: &mut Core,
+        leadership: &Leadership,
+        replayed: bool,
+    ) -> bool {
+        if core.limits.program > core.sessions.current.program() && core.is_leader() {
+            let is_settled =
+                self.may_change(core, leadership) && self.queue.iter().all(|q| q.waits);
+            if self.program.poll(core, replayed, is_settled) {
+                return true;
+            }
+        }
+        versions::may_be_outdated(core)
     }
 
     /// Appends the entry that replaces the state of every Store by a backup (R27). The caller is

@@ -9,15 +9,14 @@
 //!   that names the release it needs.
 //! - A leader uses a version only after it has applied the entry that raised it. So every entry of
 //!   that version comes after that entry in the log.
-//! - The version of the program is raised in the same way, by an entry without commands.
+//! - The version of the program is raised in the same way, by an entry without commands (`program`).
 //! - One of many groups takes both versions from the catalogue, whatever its members report (R51).
 
-use crate::base::pb;
 use crate::base::protocol::{GROUP_IDENTITY, OLDEST, TOKEN_FLOOR, may_follow_a_group};
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::database;
-use crate::consensus::node::envelope::{self, Packer, V2};
+use crate::consensus::node::envelope::{self, V2};
 use crate::consensus::node::peers::Versions;
 use crate::error::Error;
 use crate::types::{Index, Member, RaftId};
@@ -95,17 +94,21 @@ fn next_protocol(core: &Core) -> Option<u32> {
     common.filter(|version| *version > core.protocol())
 }
 
-fn next_program(core: &Core) -> Option<u32> {
+/// Whether the version of the program follows the reports of the members, not only the catalogue.
+pub(super) fn follows_members(core: &Core) -> bool {
+    // An older catalogue does not know the migrations of the kinds.
+    let is_older = |protocol| (OLDEST..GROUP_IDENTITY).contains(&protocol);
+    !core.hosting.is_hosted()
+        || (is_older(core.hosting.agreed.protocol) && is_older(core.protocol()))
+        || zoo::has(Bug::GroupRunsAhead)
+}
+
+pub(super) fn next_program(core: &Core) -> Option<u32> {
     let (known, agreed) = (core.sessions.current.program(), core.hosting.agreed);
     if core.limits.program <= known || core.protocol() < V2 || core.disk.refuses_commands() {
         return None;
     }
-    // An older catalogue does not know the migrations of the kinds.
-    let is_older = |protocol| (OLDEST..GROUP_IDENTITY).contains(&protocol);
-    let is_own_choice = !core.hosting.is_hosted()
-        || (is_older(agreed.protocol) && is_older(core.protocol()))
-        || zoo::has(Bug::GroupRunsAhead);
-    let of_members = if is_own_choice { lowest(core, |v| v.program) } else { None };
+    let of_members = if follows_members(core) { lowest(core, |v| v.program) } else { None };
     let common = of_members.unwrap_or(0).max(agreed.program.min(core.limits.program));
     Some(database::limit_program(core, common)).filter(|v| *v > known)
 }
@@ -122,18 +125,8 @@ pub(super) fn raise_protocol(core: &mut Core) -> bool {
     proposed.is_ok()
 }
 
-/// Raises the version of the user's program if all members run a newer one than `proposed`. No
-/// membership change may be pending, because a joining node may run an older program.
-pub(super) fn raise_program(core: &mut Core, proposed: &mut u32) {
-    let Some(program) = next_program(core).filter(|v| *v > *proposed) else { return };
-    let notes = pb::Notes { program, ..pb::Notes::default() };
-    if core.propose_data(Packer::new(core.protocol(), 0).finish(&notes)).is_ok() {
-        *proposed = program;
-    }
-}
-
 /// The lowest version among the members that have joined. None if one is unknown or silent.
-fn lowest(core: &Core, version: impl Fn(Versions) -> u32) -> Option<u32> {
+pub(super) fn lowest(core: &Core, version: impl Fn(Versions) -> u32) -> Option<u32> {
     let joined = core.members().iter().filter(|m| m.has_joined()).map(|m| m.raft_id);
     // None sorts before every version.
     joined.map(|id| of(core, id).filter(|_| core.is_active(id)).map(&version)).min()?

@@ -46,6 +46,7 @@ mod stragglers;
 mod successor;
 mod text;
 mod turns;
+mod versions;
 mod walk;
 mod weights;
 

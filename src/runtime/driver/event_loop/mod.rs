@@ -176,7 +176,7 @@ impl EventLoop {
         self.carry_out_effects()?;
         #[cfg(feature = "groups")]
         if let Some(hosted) = &mut self.hosted {
-            self.sent |= hosted.step(now);
+            self.sent |= hosted.step(now, self.replica.node());
         }
         Ok(())
     }

@@ -204,7 +204,8 @@ impl HostedReplicas {
     }
 
     /// Steps the replicas, and carries out the result. Returns whether it has sent anything.
-    pub(in crate::runtime::driver) fn step(&mut self, now: Now) -> bool {
+    pub(in crate::runtime::driver) fn step(&mut self, now: Now, root: &Node) -> bool {
+        self.multi.set_program(root.program_version());
         if now.uptime >= self.multi.next_tick() {
             self.on_tick();
         }

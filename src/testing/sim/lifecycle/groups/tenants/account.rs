@@ -80,8 +80,8 @@ impl Release {
     }
 }
 
-/// Has a line for each command and each wake: what it was, and its group, token and seed. Every
-/// reply and answer is the whole text.
+/// Has a line for each command and each wake: what it was, and its group, token, seed and
+/// program version. Every reply and answer is the whole text.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(in super::super) struct Account {
     rows: String,
@@ -97,7 +97,8 @@ impl Account {
     }
 
     fn add(&mut self, what: &str, at: &Context) {
-        self.rows += &format!("{what} {} {} {}\n", at.group(), at.token(), at.seed());
+        let version = at.program_version();
+        self.rows += &format!("{what} {} {} {} {version}\n", at.group(), at.token(), at.seed());
     }
 }
 

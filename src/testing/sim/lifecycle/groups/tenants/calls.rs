@@ -72,8 +72,12 @@ impl Client {
         match (result, number) {
             (Ok(rows), Some(number)) => {
                 let own = format!("{number} {} ", group.id());
-                let is_own = rows.lines().next_back().is_some_and(|row| row.starts_with(&own));
+                let last = rows.lines().next_back();
+                let is_own = last.is_some_and(|row| row.starts_with(&own));
                 self.require(is_own, "T2: a write gets the reply of another write or group");
+                // The history of a cluster that replaces a lost one is not judged as a whole.
+                let is_outdated = last.is_some_and(|row| lock(&self.history).is_outdated(row));
+                self.require(!is_outdated, "T11: a group begins below the catalogue");
                 self.answered(began, "acknowledged writes", Call::Write, group.id(), rows);
             }
             (Ok(rows), None) => self.answered(began, "reads", Call::Read, group.id(), rows),

@@ -98,6 +98,7 @@ impl Tenants {
         self.world.note("rests", 0);
         let mut history = lock(&self.history);
         history.close();
+        history.versions.insert(self.catalogue(Catalogue::last_group) + 1, self.release.version);
         if self.release.protocol == protocol::NEWEST {
             let (group, write) =
                 (self.catalogue(Catalogue::last_group), self.world.counts.of("writes"));

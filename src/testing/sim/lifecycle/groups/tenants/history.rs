@@ -1,4 +1,4 @@
-//! What the clients have seen under each name, and the checks T1 to T5.
+//! What the clients have seen under each name, and the checks T1 to T5 and T11.
 //!
 //! No search is needed: each answer names its group and has all of its rows, so two calls can be
 //! compared directly.
@@ -73,6 +73,8 @@ pub(super) struct History {
     pub(super) refused: BTreeSet<u64>,
     pub(super) keyed: BTreeSet<u64>,
     pub(super) changeover: Option<Changeover>,
+    /// The program version that the catalogue had before it created the groups from this id on.
+    pub(super) versions: BTreeMap<GroupId, u32>,
 }
 
 struct Row<'a> {
@@ -80,14 +82,23 @@ struct Row<'a> {
     group: GroupId,
     token: Token,
     seed: &'a str,
+    version: u32,
 }
 
 impl<'a> Row<'a> {
     fn of(line: &'a str) -> Self {
         let mut words = line.split(' ');
-        let mut next = || words.next().expect("invariant: a row has four words");
+        let mut next = || words.next().expect("invariant: a row has five words");
         let (what, group) = (next(), next().parse().expect("invariant: it is a number"));
-        Self { what, group, token: next().parse().expect("a token reads its text"), seed: next() }
+        let token = next().parse().expect("a token reads its text");
+        let seed = next();
+        Self {
+            what,
+            group,
+            token,
+            seed,
+            version: next().parse().expect("invariant: it is a number"),
+        }
     }
 }
 
@@ -112,6 +123,7 @@ impl History {
 
     /// Panics if a promise is broken. Every call must have returned.
     pub(super) fn check(&self) {
+        self.check_versions();
         for (name, calls) in &self.names {
             calls.check_lives(name);
             calls.check_states(name);
@@ -120,13 +132,31 @@ impl History {
         self.check_rows();
     }
 
+    /// T11. Each answer has the rows as one replica has computed them, perhaps in a replay.
+    fn check_versions(&self) {
+        let mut seen = BTreeMap::new();
+        let answers = self.names.values().flat_map(|calls| &calls.answers);
+        for line in BTreeSet::from_iter(answers.flat_map(|answer| answer.rows.lines())) {
+            let Row { group, token, version, .. } = Row::of(line);
+            let other = *seen.entry((group, token)).or_insert(version);
+            assert!(other == version, "T11: another replica sees version {other} at {line}");
+            assert!(!self.is_outdated(line), "T11: a group begins below the catalogue: {line}");
+        }
+    }
+
+    /// Whether a row has a lower version than the catalogue had before it created the group.
+    pub(super) fn is_outdated(&self, line: &str) -> bool {
+        let Row { group, version, .. } = Row::of(line);
+        self.versions.range(..=group).any(|(_, least)| version < *least)
+    }
+
     /// What is applied once or never, and what is unique in the cluster.
     fn check_rows(&self) {
         let (mut events, mut tokens, mut seeds) =
             <(BTreeSet<_>, BTreeSet<_>, BTreeSet<_>)>::default();
         for (name, calls) in &self.names {
             let lines: BTreeSet<&str> = calls.answers.iter().flat_map(|a| a.rows.lines()).collect();
-            for Row { what, group, token, seed } in lines.into_iter().map(Row::of) {
+            for Row { what, group, token, seed, .. } in lines.into_iter().map(Row::of) {
                 assert!(what != OVERDUE, "T5: a command of {name} finds a timer overdue");
                 assert!(what != WAKE, "T5: {name} is woken while no timer is due");
                 // A restore brings timers back, and forgets the later keys.
@@ -232,9 +262,10 @@ mod tests {
     use super::*;
     use crate::testing::contain::contained;
 
-    /// Judges calls that follow each other. A row is written as `what/group/index`.
+    /// Judges calls that follow each other. A row is written as `what/group/index[/version]`.
     fn verdict(script: &str) -> String {
         let mut history = History { changeover: Some(Changeover::default()), ..History::default() };
+        history.versions.insert(2, 1);
         let mut name = "a";
         for step in script.split("; ") {
             let (span, words) =
@@ -243,7 +274,8 @@ mod tests {
                 let parts = Vec::from_iter(word.split('/'));
                 let token =
                     Token { index: parts[2].parse().expect("a number"), ..Token::default() };
-                format!("{} {} {token} {}\n", parts[0], parts[1], parts[2])
+                let version = parts.get(3).unwrap_or(&"1");
+                format!("{} {} {token} {} {version}\n", parts[0], parts[1], parts[2])
             };
             let (rows, calls) =
                 (String::from_iter(words.iter().skip(2).map(row)), history.of(name));
@@ -283,6 +315,8 @@ mod tests {
             ("read 1 wake-1/1/1 wake-1/1/2", "T5: wake-1"),
             ("read 1 wake/1/1", "no timer is due"),
             ("read 1 overdue/1/1", "overdue"),
+            ("write 1 1/1/1/0; read 1 1/1/1/1", "T11: another replica"),
+            ("write 2 1/2/1/0", "T11: a group begins"),
         ] {
             assert!(verdict(script).contains(expected), "{script}: {}", verdict(script));
         }

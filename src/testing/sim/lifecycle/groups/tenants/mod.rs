@@ -16,6 +16,7 @@
 //! | T8 | a full disk stops no node, no delete and no group with a majority elsewhere, and gets no new group |
 //! | T9 | with one broken link among three nodes, calls through both of its ends work |
 //! | T10 | at rest, a node runs one task for each group that it leads, in its term, and no other |
+//! | T11 | all replicas see one program version at an entry, and a new group begins at that of the catalogue, also in a new cluster |
 
 pub(super) mod account;
 #[cfg(feature = "archive")]
@@ -102,6 +103,7 @@ impl Scenario for Tenants {
         let run = async {
             let is_newest = self.release.protocol == protocol::NEWEST;
             lock(&self.history).changeover = is_newest.then(Changeover::default);
+            lock(&self.history).versions.insert(0, self.release.version);
             self.heal();
             for name in self.names() {
                 let id = self.world.any();

@@ -61,6 +61,7 @@ impl Tenants {
             *self.world.at(id) = Machine { release: Some(self.release), ..Machine::default() };
         }
         self.history = Default::default();
+        lock(&self.history).versions.insert(0, self.release.version);
         self.world.ledger = Default::default();
         let ahead = seconds_ahead(highest);
         assert!(ahead < MAX_AHEAD, "T4: {highest} is {ahead} s ahead of the clock");
