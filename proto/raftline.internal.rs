@@ -245,6 +245,13 @@ pub struct Answer {
     pub changed_replay: ::core::option::Option<ChangedReplay>,
     #[prost(message, repeated, tag = "11")]
     pub witnesses: ::prost::alloc::vec::Vec<Witness>,
+    /// The `run` of each changed replay for which the member is no witness.
+    #[prost(fixed64, repeated, tag = "12")]
+    pub abstentions: ::prost::alloc::vec::Vec<u64>,
+    /// In the catalogue: whether the node has a replica whose changed replay is opposed. Absent while
+    /// that is unknown.
+    #[prost(bool, optional, tag = "13")]
+    pub has_opposed_replica: ::core::option::Option<bool>,
 }
 /// A former leader of release 0.5 has compared only its followers, and waits for a `TurnEnd` (R41).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -277,6 +284,12 @@ pub struct ChangedReplay {
     /// The leader has found the state of the member to be right.
     #[prost(bool, tag = "8")]
     pub is_cleared: bool,
+    /// The same executable and program version gave all the replies that have changed.
+    #[prost(bool, tag = "9")]
+    pub is_same_build: bool,
+    /// The raft ids of the members that have last answered that they are no witness.
+    #[prost(uint64, repeated, tag = "10")]
+    pub abstainers: ::prost::alloc::vec::Vec<u64>,
 }
 /// The state of a member does not result from the changed replay that has this `run`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -308,14 +321,6 @@ pub struct ReplySpan {
     /// Identifies the executable.
     #[prost(fixed32, tag = "7")]
     pub build: u32,
-}
-/// The digest of the replies that a member gave to one entry.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct EntryDigest {
-    #[prost(uint64, tag = "1")]
-    pub index: u64,
-    #[prost(fixed64, tag = "2")]
-    pub digest: u64,
 }
 /// One comparison of states. Later ones compare greater, by the fields in this order.
 #[derive(PartialOrd, Ord)]
@@ -412,6 +417,9 @@ pub struct Verdict {
     pub agreed_at: u64,
     #[prost(message, repeated, tag = "14")]
     pub changed_replays: ::prost::alloc::vec::Vec<ChangedReplay>,
+    /// In the catalogue: the raft ids of the nodes that have last answered `has_opposed_replica`.
+    #[prost(uint64, repeated, tag = "15")]
+    pub opposed_nodes: ::prost::alloc::vec::Vec<u64>,
 }
 /// The fields of the log's membership record that raft.proto lacks. Its bytes follow those of the
 /// record, which protobuf reads as one message. Older releases ignore them.
@@ -435,9 +443,6 @@ pub struct RecordExtension {
     pub program_version: u32,
     #[prost(uint64, tag = "106")]
     pub inherited_through: u64,
-    /// The parts of `replies` that the file of digests lacks.
-    #[prost(message, repeated, tag = "107")]
-    pub unsaved: ::prost::alloc::vec::Vec<EntryDigest>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Class {

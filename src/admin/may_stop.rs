@@ -70,7 +70,8 @@ impl Mailbox {
     /// Answers [`Command::Fitness`].
     pub(super) fn own_fitness(&self, term: Term) -> Bytes {
         let status = self.replica.status.borrow().clone();
-        let is_current = status.term == term && !lock(&self.replica.replicas).is_catching_up;
+        let Replicas { is_catching_up, replay_hold, .. } = *lock(&self.replica.replicas);
+        let is_current = status.term == term && !is_catching_up && replay_hold.is_none();
         Bytes::from_static(match status.store {
             StoreState::Hanging => HANGING,
             StoreState::Current if is_current => match self.ready() {

@@ -57,6 +57,7 @@ pub(super) fn inspect_locked(
     // `inspect_snapshots` has reported a directory that cannot be listed.
     let kept = snapshots.kept_contents().unwrap_or_default();
     report.kept_contents = kept.into_iter().map(|(path, _)| path).collect();
+    report.undo_copy = snapshots.undo_copy().unwrap_or_default().map(|copy| copy.to_string());
     let empty = report.log.segments.is_empty() && report.snapshots.is_empty();
     if report.identity.is_none() && empty {
         // The error about unrelated files advises how to start a node there.

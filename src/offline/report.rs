@@ -51,6 +51,8 @@ pub struct Report {
     pub damage: Vec<StorageError>,
     /// The program version whose replies a replay has changed.
     pub(super) changed_replay: Option<u32>,
+    /// The advice about an undo copy that release 0.5 has left.
+    pub(super) undo_copy: Option<String>,
     /// Whether the identity and the log are intact.
     pub(super) has_log: bool,
     /// Whether a node would start from this directory, even if some snapshots are damaged: identity
@@ -172,6 +174,7 @@ impl Report {
             groups: Vec::new(),
             damage: Vec::new(),
             changed_replay: None,
+            undo_copy: None,
             has_log: false,
             starts: false,
         }
@@ -355,6 +358,9 @@ impl fmt::Display for Report {
                 f,
                 "  ITS STATE DIFFERS from that of a quorum: prefer another directory for a recovery"
             )?;
+        }
+        if let Some(advice) = &self.undo_copy {
+            writeln!(f, "  {advice}.")?;
         }
         for path in &self.kept_contents {
             writeln!(

@@ -11,9 +11,8 @@ use crate::consensus::node::Boot;
 use crate::error::Result;
 use crate::runtime::driver::applier::notes::Notes;
 use crate::runtime::driver::applier::thread::lend;
-use crate::runtime::driver::applier::undo::Undo;
 use crate::runtime::driver::applier::{Origin, reentry};
-use crate::runtime::driver::data_dir::{Opened, Storage};
+use crate::runtime::driver::data_dir::{BOOTSTRAP, Opened, Storage};
 use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::host::Scope;
 use crate::storage::vfs::Vfs;
@@ -23,10 +22,18 @@ use crate::types::Index;
 
 /// Checks the log against the snapshots and the Store. It blocks.
 pub(crate) fn check(opened: &mut Opened, applied: Option<Index>, scope: &Scope) -> Result<()> {
-    // An interrupted restore of the undo copy may have emptied the Store, and is repeated (R57).
-    let last = opened.recovered.entries.last().map_or(0, |entry| entry.index);
-    let undo = applied.and_then(|_| opened.storage.snapshots.undo_index().ok()?);
-    let applied = applied.max(undo.filter(|index| *index <= last));
+    // Release 0.5 restored its undo copy at each start, and a kill may have left the Store empty.
+    if applied == Some(0)
+        && opened.recovered.compacted.index > BOOTSTRAP.index
+        && let Ok(Some(copy)) = opened.storage.snapshots.undo_copy()
+        && let Err(error) = opened.check(applied)
+    {
+        return Err(opened.storage.refuse(format!(
+            "its database is empty, and {} holds the state: start this node once with raftline \
+             0.5, which restores that file and loses nothing. Otherwise: {error}",
+            copy.path.display()
+        )));
+    }
     if let Some((damage, instead)) = opened.check(applied)? {
         warn!(scope.logger, "a snapshot is damaged or missing: the node starts from what is \
             intact, loses nothing, and takes a new snapshot now. If this happens again, check the \
@@ -43,11 +50,17 @@ pub(crate) fn read(
     vfs: Arc<dyn Vfs>,
     scope: &Scope,
 ) -> Result<(Boot, Storage, Origin)> {
-    let (mut boot, storage) = opened.into_boot(applied)?;
+    let (boot, storage) = opened.into_boot(applied)?;
     storage.snapshots.prepare()?;
     let notes = Notes::new(vfs, storage.dir.clone());
-    let undo = Undo::find(&mut boot, &storage.snapshots, scope.config.program_version)?;
-    let origin = Origin::read(&boot, notes, undo, &scope.config.skip_apply)?;
+    // Only a database can have one, and thousands of groups in memory need not list a folder.
+    let undo_copy = if applied.is_some() { storage.snapshots.undo_copy()? } else { None };
+    let undo_copy = undo_copy.map(|copy| copy.to_string());
+    if let Some(advice) = &undo_copy {
+        warn!(scope.logger, "the data directory holds an undo copy that this release does not use";
+            "advice" => advice);
+    }
+    let origin = Origin::read(&boot, notes, undo_copy, &scope.config.skip_apply)?;
     Ok((boot, storage, origin))
 }
 

@@ -136,10 +136,33 @@ fn nodes(ids: &[NodeId]) -> String {
     format!("node{} {}", if ids.len() == 1 { "" } else { "s" }, list.join(", "))
 }
 
+/// Why the replay of its log keeps a node from being ready (R57).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ReplayHold {
+    Checking,
+    /// The replay has changed a reply, and a quorum can witness against that.
+    Opposed,
+}
+
+impl ReplayHold {
+    pub(crate) fn reason(self) -> &'static str {
+        match self {
+            Self::Checking => "this node is checking the replay of its log",
+            Self::Opposed => {
+                "this program has replayed the log to other replies than callers got. If that \
+                 does not clear by itself, stop the rollout: see replay-differs in docs/changing.md"
+            }
+        }
+    }
+}
+
 /// What a node knows about the replicas, and `Status` has no fields for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Replicas {
     pub(crate) difference: Option<Difference>,
+    /// Whether nothing but a changed replay shows that difference, so the states may be equal.
+    pub(crate) is_only_in_replay: bool,
+    pub(crate) replay_hold: Option<ReplayHold>,
     /// The index of the last comparison in which two or more members took part; 0 if this node
     /// knows of none.
     pub(crate) compared_at: Index,
@@ -170,6 +193,11 @@ pub(crate) struct Replicas {
 }
 
 impl Replicas {
+    /// The difference for the metrics. Their alert is critical, so a reworded reply must not raise it.
+    pub(crate) fn alerting_difference(&self) -> Option<&Difference> {
+        self.difference.as_ref().filter(|_| !self.is_only_in_replay)
+    }
+
     /// How many voters of this leader may fail, if only links count that are known to work (R62).
     pub(crate) fn spare(&self, status: &Status) -> usize {
         let differs = |id| self.difference.iter().any(|known| known.is_in_minority(id));

@@ -1,6 +1,7 @@
 //! What a replica that differs may still answer, and what becomes of its state (R49).
 
 mod partial;
+mod replays;
 mod stored;
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

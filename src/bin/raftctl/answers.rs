@@ -33,6 +33,7 @@ pub(crate) struct Health {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Problem {
+    pub(crate) node: NodeId,
     pub(crate) what: String,
     pub(crate) remedy: String,
     code: Option<String>,

@@ -68,6 +68,8 @@ pub(crate) fn status(overview: &Overview) -> String {
         vec![format!("cluster {cluster}, term {term}, commit {commit}, program version {program}")];
     // Each replica reports the problem of its group, so only one node's report is shown for a level.
     let (mut levels, mut others) = (Vec::new(), Vec::new());
+    // All members report a difference between replicas, and in the same words.
+    let mut shown = std::collections::BTreeSet::new();
     for View { status, health: Health { level, summary, problems, .. }, .. } in views(overview) {
         if levels.contains(level) && problems.iter().all(Problem::is_of_groups) {
             others.push(status.id);
@@ -76,7 +78,10 @@ pub(crate) fn status(overview: &Overview) -> String {
         levels.extend(problems.iter().any(Problem::is_of_groups).then_some(*level));
         let (level, summary) = (level.to_string().to_uppercase(), text(summary));
         lines.push(format!("node {} ({}) says {level}: {summary}", status.id, status.role));
-        for Problem { what, remedy, .. } in problems {
+        for Problem { node, what, remedy, .. } in problems {
+            if !shown.insert((node, what)) {
+                continue;
+            }
             lines.push(format!("  - {}", text(what)));
             lines.extend((!remedy.is_empty()).then(|| format!("    what to do: {}", text(remedy))));
         }

@@ -28,6 +28,8 @@ pub(super) struct Common {
     pub(super) program: u32,
     /// Whether the current turn leaves calls for later ones.
     pub(super) is_overloaded: bool,
+    /// As `Node::has_many_opposed_nodes` of group 0.
+    pub(super) has_many_opposed_nodes: bool,
     pub(super) waiting: Waiting,
     /// The size of the entries in all logs, in bytes.
     pub(super) log_bytes: u64,
@@ -64,6 +66,7 @@ impl Common {
             protocol: 0,
             program: 0,
             is_overloaded: false,
+            has_many_opposed_nodes: false,
             waiting: Waiting::default(),
             log_bytes: 0,
             max_cached_bytes: config.log_segment_size,

@@ -22,6 +22,7 @@ pub(crate) mod planner;
 pub(crate) mod pulses;
 pub(crate) mod queue;
 mod repeats;
+mod replays;
 mod sleep;
 pub(crate) mod slot;
 #[cfg(test)]
@@ -38,6 +39,7 @@ use crate::config::Config;
 use crate::consensus::node::Placement;
 use crate::consensus::node::disk_space::Resources;
 use crate::consensus::replica::{Now, Replica, Uptime};
+use crate::status::comparison::ReplayHold;
 use crate::storage::log::FreeSpace;
 use crate::storage::log::shared::{GroupId, ReplicaId};
 use crate::types::{Index, Message, RaftId};
@@ -99,8 +101,7 @@ pub(crate) struct MultiRaft {
     awake: BTreeSet<GroupId>,
     /// Those of them that knew no leader after their last step.
     leaderless: BTreeSet<GroupId>,
-    /// The replicas whose replay has changed a reply, or still may.
-    doubtful: BTreeSet<GroupId>,
+    replays: replays::Replays,
     queue: Queue,
     /// The replicas that have not had the current tick yet. The next one waits for them, so an
     /// overloaded node ticks less often.
@@ -128,7 +129,7 @@ impl MultiRaft {
             common: Common::new(config, node, boot),
             awake: BTreeSet::new(),
             leaderless: BTreeSet::new(),
-            doubtful: BTreeSet::new(),
+            replays: replays::Replays::default(),
             queue: Queue::new(calls_per_turn),
             ticking: Vec::new(),
             ticked: 0,
@@ -161,7 +162,7 @@ impl MultiRaft {
         self.queue.push(&mut slot);
         self.slots.insert(id.group, slot);
         self.awake.insert(id.group);
-        self.doubtful.insert(id.group);
+        self.replays.set(id.group, Some(ReplayHold::Checking));
     }
 
     /// Stops a replica, if it runs. It writes nothing after the current turn.
@@ -169,7 +170,7 @@ impl MultiRaft {
         let Some(mut slot) = self.slots.remove(&group) else { return };
         self.awake.remove(&group);
         self.leaderless.remove(&group);
-        self.doubtful.remove(&group);
+        self.replays.set(group, None);
         self.common.handing.remove(&group);
         self.common.waiting.drain(&mut slot.messages, drop);
         self.common.log_bytes -= slot.log_bytes;
@@ -177,10 +178,6 @@ impl MultiRaft {
         self.common.trimming -= usize::from(matches!(slot.trim, Trim::Runs { .. }));
         self.wakes.on_removed(&slot);
         self.comparisons.forget(&slot);
-    }
-
-    pub(crate) fn has_doubtful_replays(&self) -> bool {
-        !self.doubtful.is_empty()
     }
 
     /// Sets what the catalogue wants of a group.
@@ -462,9 +459,7 @@ impl MultiRaft {
             return self.remove(group);
         }
         self.wakes.on_stepped(slot);
-        if !self.doubtful.is_empty() && !slot.replica.node().has_doubtful_replay() {
-            self.doubtful.remove(&group);
-        }
+        self.replays.set(group, slot.replica.node().replay_hold());
         if due.any() || slot.sleep.since.is_some() {
             self.comparisons.schedule(slot, self.common.pulses.tick, self.common.election_tick);
         }

@@ -217,6 +217,7 @@ impl Slot {
         node.set_lag_of_all(common.lag);
         node.set_straggler_bytes(common.straggler_bytes);
         node.set_saves_heartbeats(common.is_overloaded && ticks);
+        node.set_many_opposed_nodes(common.has_many_opposed_nodes);
         node.set_disk_stalled(common.is_disk_stalled());
         if let Some(since) = &mut self.sleep.since {
             let slept = common.pulses.tick - std::mem::replace(since, common.pulses.tick);

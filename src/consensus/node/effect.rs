@@ -5,7 +5,6 @@ use smallvec::SmallVec;
 
 use super::envelope::Decision;
 use super::event::{Applied, Change, Changed, Proposal, Read};
-use crate::base::internal::EntryDigest;
 use crate::call::reply::Reply;
 use crate::error::Leader;
 use crate::status::Condition;
@@ -121,10 +120,6 @@ pub(crate) enum Job {
     Keep { position: Position, membership: Box<Membership> },
     /// Delete the backup files whose `BackupId::membership` is below this index.
     DropBackups { below: Index },
-    /// Keep these digests for the next start. Those up to `snapshot` are obsolete (R57).
-    SaveReplies { digests: Vec<EntryDigest>, snapshot: Index },
-    /// Delete the copy of the database from before its replay (R57).
-    DropUndo,
 }
 
 /// A committed entry that holds commands.

@@ -12,6 +12,7 @@ use super::successor::{is_good_choice, unfit};
 use super::{messages, snapshots};
 use crate::base::sort::Sort;
 use crate::base::zoo::{self, Bug};
+use crate::status::comparison::ReplayHold;
 use crate::status::{Level, Role};
 use crate::storage::log::LogBatch;
 use crate::types::digest::mix;
@@ -69,14 +70,30 @@ impl Node {
         self.core.hosting.is_catalogue = true;
     }
 
-    /// Whether its replay has changed a reply, or still may (R57).
-    pub(crate) fn has_doubtful_replay(&self) -> bool {
-        self.core.soundness.replies.is_in_doubt()
+    /// What the replay of this replica asks of its node (R57).
+    pub(crate) fn replay_hold(&self) -> Option<ReplayHold> {
+        self.core.own_hold()
     }
 
-    /// Sets on group 0 whether that holds for any other replica of the node.
-    pub(crate) fn set_doubtful_replays(&mut self, exist: bool) {
-        self.core.hosting.has_doubtful_replays = exist;
+    /// Sets on group 0 the gravest hold among the other replicas of the node.
+    pub(crate) fn set_replay_hold(&mut self, hold: Option<ReplayHold>) {
+        self.core.status_changed |= std::mem::replace(&mut self.core.hosting.replays, hold) != hold;
+    }
+
+    /// On group 0, whether the nodes that have a replica with an opposed replay are no minority.
+    pub(crate) fn has_many_opposed_nodes(&self) -> bool {
+        self.core.has_many_opposed_nodes()
+    }
+
+    /// Passes that on to another replica.
+    pub(crate) fn set_many_opposed_nodes(&mut self, are_many: bool) {
+        let before = std::mem::replace(&mut self.core.hosting.has_many_opposed_nodes, are_many);
+        self.core.status_changed |= before != are_many;
+    }
+
+    /// Whether replicas of this group are known to differ.
+    pub(crate) fn is_divided(&self) -> bool {
+        self.core.is_divided()
     }
 
     /// The preferred leader, unless it is about to be removed; 0: none.
@@ -197,7 +214,9 @@ impl Node {
     pub(crate) fn is_catching_up(&self) -> bool {
         let core = &self.core;
         let is_current = self.vitals.leader_health(core) == Some(Level::Healthy);
-        !(core.is_leader() || (self.is_voter() && is_current))
+        // Otherwise its node could be ready for a moment before a changed replay counts (R57).
+        let is_checked = !core.soundness.replies.is_checking() && core.is_replay_judged();
+        !(is_checked && (core.is_leader() || (self.is_voter() && is_current)))
     }
 
     /// Whether a message of this member has arrived within the last election timeout.
@@ -216,7 +235,7 @@ impl Node {
     pub(crate) fn rewrite(&mut self) {
         self.trim();
         let core = &mut self.core;
-        let newest = snapshots::readable(core).filter(|_| !core.soundness.replies.keeps_history());
+        let newest = snapshots::readable(core).filter(|_| !core.keeps_history());
         if let Some(position) = newest.map(|meta| meta.position) {
             snapshots::on_unreadable(core, position);
         }
@@ -307,7 +326,7 @@ impl Node {
     /// Whether the applied entries in the log are larger than `least` bytes, and than the state.
     pub(crate) fn is_worth_trimming(&self, least: u64) -> bool {
         let applied = self.core.cache().bytes_between(0, self.core.store.applied);
-        let may_trim = !self.is_trimming() && !self.core.soundness.replies.keeps_history();
+        let may_trim = !self.is_trimming() && !self.core.keeps_history();
         may_trim && applied > least.max(self.snapshots.newest_size())
     }
 

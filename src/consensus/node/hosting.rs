@@ -1,6 +1,7 @@
 //! The settings of a replica among many groups, which its node and the catalogue change while it runs.
 
 use super::peers::Versions;
+use crate::status::comparison::ReplayHold;
 use crate::types::{Index, Member, Membership, RaftId};
 
 /// What a node with many groups decides for this replica (R42). Group 0 learns only of the disk.
@@ -31,8 +32,10 @@ pub(super) struct Hosting {
     pub(super) slept_until: u64,
     /// This is the group 0 of a node with many groups.
     pub(super) is_catalogue: bool,
-    /// Of group 0: the replay of another replica of this node has changed a reply, or still may.
-    pub(super) has_doubtful_replays: bool,
+    /// Of group 0: the gravest hold among the other replicas of this node (R57).
+    pub(super) replays: Option<ReplayHold>,
+    /// Too many nodes have a replica with an opposed replay, so none of those stops a rollout.
+    pub(super) has_many_opposed_nodes: bool,
 }
 
 impl Hosting {

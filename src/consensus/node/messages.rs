@@ -266,7 +266,7 @@ impl Node {
     pub(crate) fn may_get_snapshot(&self) -> bool {
         let core = &self.core;
         // A state that differs must be kept as a backup first.
-        if core.is_leader() || core.is_sole_voter() || core.soundness.has_difference() {
+        if core.is_leader() || core.is_sole_voter() || core.is_divided() {
             return false;
         }
         let (caught_up, wait) = match core.raw.raft.leader_id {

@@ -100,6 +100,8 @@ impl Node {
         let mesh = self.leadership.bridge.mesh.as_ref();
         Replicas {
             uncompared,
+            is_only_in_replay: core.soundness.verdict.is_only_in_replay(),
+            replay_hold: core.replay_hold(),
             // A member of an earlier release may have passed on an outdated one.
             restored_at: match core.protocol() >= RESTORE_RECORDS {
                 true => core.sessions.current.restored_at,

@@ -101,6 +101,7 @@ impl Soundness {
     /// Replaces the verdict by a newer one.
     pub(super) fn adopt(&mut self, verdict: Verdict) {
         self.is_changed |= verdict.agreed_at > self.verdict.agreed_at;
+        self.is_changed |= verdict.opposed_nodes != self.verdict.opposed_nodes;
         let differed = std::mem::replace(&mut self.verdict, verdict).has_findings();
         self.is_changed |= differed || self.has_difference();
         self.is_recorded |= self.is_changed;

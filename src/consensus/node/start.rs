@@ -15,7 +15,7 @@ use super::sessions::SessionLog;
 use super::snapshots::Snapshots;
 use super::soundness::Soundness;
 use super::versions;
-use crate::base::internal::{EntryDigest, RecordExtension};
+use crate::base::internal::RecordExtension;
 use crate::base::protocol;
 use crate::base::zoo::{self, Bug};
 use crate::config::{Checks, Config};
@@ -75,22 +75,6 @@ impl Boot {
             return None;
         }
         record.is_needed(held, self.compacted).then(|| meta.clone())
-    }
-
-    /// Lets the node begin at `index`, where the undo copy of its database is (R57). Returns false
-    /// if the copy is obsolete: no reply above it is recorded, or a snapshot has replaced the state.
-    pub(crate) fn rewind(&mut self, index: Index) -> bool {
-        let snapshot = self.snapshot.as_ref().map_or(0, |(record, _)| record.position.index);
-        let installs = self.snapshot.as_ref().is_some_and(|(record, _)| record.installing);
-        let replaced_at = self.soundness.replaced_at;
-        let is_replaced = installs || (index < replaced_at && replaced_at <= snapshot);
-        let is_answered = self.soundness.replies.last().is_some_and(|span| span.last > index);
-        if is_replaced || !is_answered || index < self.compacted.index {
-            return false;
-        }
-        let applied = self.store_applied.replace(index).unwrap_or(0);
-        self.hard_state.commit = self.hard_state.commit.max(applied);
-        true
     }
 
     /// The index up to which the Store holds everything after it has restored `install`.
@@ -270,10 +254,10 @@ impl Node {
     }
 
     /// Sets what the check of the replay needs beside the log (R57): the identity of the executable,
-    /// the digests of `Job::SaveReplies`, and whether the driver expects a `Job::DropUndo`. Call it
-    /// before [`Node::with_checks`].
-    pub(crate) fn set_past(&mut self, build: u32, saved: &[EntryDigest], has_undo: bool) {
-        self.core.soundness.replies.set_past(build, saved, has_undo);
+    /// and the advice about an undo copy of release 0.5. Call it before [`Node::with_checks`].
+    pub(crate) fn set_past(&mut self, build: u32, undo_copy: Option<&str>) {
+        self.core.soundness.replies.build = build;
+        self.core.soundness.replies.undo_copy = undo_copy.map(Box::from);
     }
 
     /// Sets how this node compares its replica with the others (R33).

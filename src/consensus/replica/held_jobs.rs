@@ -47,7 +47,7 @@ impl HeldJobs {
     pub(super) fn push(&mut self, job: Job, spare: &mut Spare<Committed>) {
         self.weight += match &job {
             Job::Apply(entries) => entries.iter().map(weight).sum(),
-            Job::DropBackups { .. } | Job::SaveReplies { .. } | Job::DropUndo => 0,
+            Job::DropBackups { .. } => 0,
             Job::Query(_)
             | Job::Capture { .. }
             | Job::Install { .. }

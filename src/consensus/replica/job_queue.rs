@@ -42,8 +42,7 @@ impl JobQueue {
                 continue;
             };
             self.covered = meta.position.index;
-            let stays =
-                |job: &Job| matches!(job, Job::Query(_) | Job::DropBackups { .. } | Job::DropUndo);
+            let stays = |job: &Job| matches!(job, Job::Query(_) | Job::DropBackups { .. });
             let (kept, dropped): (VecDeque<_>, VecDeque<_>) =
                 mem::take(&mut self.jobs).into_iter().partition(stays);
             superseded.extend(dropped);
@@ -111,11 +110,7 @@ impl Superseded {
                 }
                 Job::Keep { .. } => report(Event::Kept(false)),
                 Job::Install { .. } => keep_from = Some(self.by),
-                Job::Query(_)
-                | Job::Replace { .. }
-                | Job::DropBackups { .. }
-                | Job::SaveReplies { .. }
-                | Job::DropUndo => {}
+                Job::Query(_) | Job::Replace { .. } | Job::DropBackups { .. } => {}
             }
         }
         keep_from

@@ -6,7 +6,6 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use super::applier::undo::{self, Undo};
 use super::applier::{Applier, Origin, notes};
 use super::data_dir::{Storage, random_number};
 use super::log_writer::LogQueue;
@@ -17,6 +16,7 @@ use super::resources::StoreDisk;
 use super::scrub::Scrubber;
 use super::snapshot_transfer::{Snapshotter, Turns};
 use crate::base::lock::lock;
+use crate::base::system;
 use crate::config::Config;
 use crate::consensus::node::effect::{Effect, Obsolete};
 use crate::consensus::node::{Boot, Node};
@@ -57,9 +57,10 @@ pub(super) fn node(
     if replica.is_catalogue() {
         node.set_catalogue();
     }
-    let mut program = digest::program(config.program_version, store);
-    program.resumes &= !matches!(origin.undo, Undo::Kept(_));
-    node.set_past(undo::build(), &origin.replies, !matches!(origin.undo, Undo::None));
+    let program = digest::program(config.program_version, store);
+    // A program may change without a new version. A simulation must not depend on its build.
+    let build = if system::is_simulated() { 0 } else { digest::executable::identity() as u32 };
+    node.set_past(build, origin.undo_copy.as_deref());
     Ok(node.with_window(window).with_link_probes().with_checks(*lock(&replica.checks), program))
 }
 

@@ -369,11 +369,11 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "replay-differs",
         level: Level::AtRisk,
         summary: "a replay of the log has changed what callers were told",
-        remedy: "stop the rollout; that node keeps its snapshot and log. Start the old program \
-            there. Then put the change behind a gate, or take a \
-            snapshot with the old program on every node before the upgrade. If only the form of \
-            replies has changed, raise Checks::reply_format. To consent to the new results, set \
-            Checks::accept_changed_replay: docs/changing.md",
+        remedy: "if that node stays unready, stop the rollout: start the old program there, resync \
+            the node if it has a database, and make the change depend on \
+            Context::program_version. If all nodes keep serving, going back would change newer \
+            results: check the data, and clear this report by restarting those nodes with \
+            Checks::accept_changed_replay. See replay-differs in docs/changing.md",
         command: None,
     },
 ];

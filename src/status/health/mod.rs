@@ -231,12 +231,18 @@ fn is_ruled_out(m: &MemberStatus, alarms: &[Alarm]) -> bool {
     })
 }
 
-/// While a snapshot is withheld, the usual remedy of a difference fails for lack of a source.
+/// The usual remedy of a difference is a resync. That lacks a source while a snapshot is withheld,
+/// and hides a changed replay of the same node.
 pub(super) fn defer_resync(health: &mut HealthReport) {
-    if health.problems.iter().any(|p| p.cause == Cause::Alarm(Kind::SnapshotWithheld)) {
-        let differs = |p: &&mut Finding| p.cause == Cause::Alarm(Kind::ReplicaDiffers);
-        for problem in health.problems.iter_mut().filter(differs) {
+    let find = |kind| health.problems.iter().find(|p| p.cause == Cause::Alarm(kind));
+    let is_withheld = find(Kind::SnapshotWithheld).is_some();
+    let replayed_on = find(Kind::ReplayDiffers).map(|problem| problem.node);
+    let differs = |p: &&mut Finding| p.cause == Cause::Alarm(Kind::ReplicaDiffers);
+    for problem in health.problems.iter_mut().filter(differs) {
+        if is_withheld {
             "solve snapshot-withheld first: docs/comparing.md".clone_into(&mut problem.remedy);
+        } else if replayed_on == Some(problem.node) {
+            "solve replay-differs first: docs/changing.md".clone_into(&mut problem.remedy);
         }
     }
 }

@@ -95,7 +95,7 @@ impl World {
                 let _ = r.snapshots.drop_backups(below);
                 Ok(())
             }
-            Some(Job::SaveReplies { .. } | Job::DropUndo) | None => Ok(()),
+            None => Ok(()),
         };
         match ended {
             Ok(()) => self.start_store(id),

@@ -97,7 +97,7 @@ impl Machine {
         let mut node = Node::new(config, boot, seed, &logger)?.with_window(window);
         if let Some(checks) = self.store.checks {
             let id = config.program_version.into();
-            node.set_past(0, &self.store.saved, false);
+            node.set_past(self.store.build, None);
             node = node.with_checks(checks, Program { id, compares_replies: true, resumes: false });
         }
         let config = Config { heartbeat: PERIOD, ..config.clone() };

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use super::Machine;
 use super::disk::File;
-use crate::base::internal::EntryDigest;
 use crate::consensus::node::effect::{Committed, Job};
 use crate::consensus::node::envelope::{self, Envelope};
 use crate::consensus::node::event::{Applied, Digested, Event, Freshness, Read};
@@ -27,8 +26,8 @@ pub(crate) struct Store {
     pub(crate) hashed_as_leader: u32,
     /// If set, its replies are compared, with these settings.
     pub(crate) checks: Option<crate::config::Checks>,
-    /// The file of reply digests.
-    pub(crate) saved: Vec<EntryDigest>,
+    /// Identifies the executable.
+    pub(crate) build: u32,
     /// A command that it refuses, and one to which it replies in other words.
     pub(crate) refused: &'static str,
     pub(crate) reworded: &'static str,
@@ -103,8 +102,7 @@ impl Machine {
                 self.store.kept.push(self.store.state.clone());
                 Event::Kept(true)
             }
-            Job::SaveReplies { digests, .. } => return self.store.saved.extend(digests),
-            Job::DropBackups { .. } | Job::DropUndo => return,
+            Job::DropBackups { .. } => return,
         };
         self.push(event);
     }

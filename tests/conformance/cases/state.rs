@@ -59,7 +59,7 @@ pub(super) async fn nested_option(site: &mut Site) {
     assert!(matches!(again, Err(Error::Rejected(_))), "{again:?}");
 }
 
-/// A version that replays an entry to another reply is reported, and going back loses nothing.
+/// A version that replays an entry to another reply is not ready, and going back loses nothing.
 pub(super) async fn changed_replay(site: &mut Site) {
     let id = other_replica(site);
     // A database replays only the commits that it has lost, as after a power failure.
@@ -90,6 +90,8 @@ pub(super) async fn changed_replay(site: &mut Site) {
     let root = site.nodes.mailbox(site.home).wait_for(|s| s.has_leader()).await.unwrap().leader_id;
     let members = site.nodes.mailbox(root).status().await.unwrap().members;
     assert!(members.iter().all(|m| m.program_version < Some(2)), "it holds the version back");
+    let reason = || site.nodes.mailbox(id).ready().unwrap_err().to_string();
+    until(async || reason().contains("replay-differs").then_some(())).await;
     let refused = site.replica(id).await.snapshot_now().await;
     assert!(matches!(refused, Err(Error::NotReady { .. })), "{refused:?}");
 
@@ -99,13 +101,19 @@ pub(super) async fn changed_replay(site: &mut Site) {
     drop(rule);
     site.nodes.config_mut().program_version = 1;
     start(site, id).await;
+    // A database has committed the changed replay.
+    if matches!(site.state, State::Sqlite | State::Redb) {
+        assert_ne!(site.items_of(id).await, expected);
+        assert!(site.nodes.mailbox(id).ready().is_err());
+        home.resync(id).await.unwrap();
+    }
     await_agreement(site).await;
     for id in &site.replicas {
         let replica = site.replica(*id).await;
         replica.wait_for(|status| !status.health.contains("-differs")).await.unwrap();
         assert_eq!(site.items_of(*id).await, expected);
     }
-    until(async || files_in(&site.nodes.dir(id), "before-replay-").is_empty().then_some(())).await;
+    until(async || site.nodes.mailbox(id).ready().ok()).await;
 }
 
 fn other_replica(site: &Site) -> NodeId {
@@ -128,14 +136,10 @@ pub(super) async fn await_agreement(site: &Site) -> Index {
 }
 
 pub(super) fn database_files(dir: &Path) -> Vec<PathBuf> {
-    files_in(dir, "state.")
-}
-
-fn files_in(dir: &Path, prefix: &str) -> Vec<PathBuf> {
-    let below = |entry: fs::DirEntry| match entry.file_name().to_string_lossy().starts_with(prefix)
-    {
-        true => vec![entry.path()],
-        false => files_in(&entry.path(), prefix),
-    };
+    let below =
+        |entry: fs::DirEntry| match entry.file_name().to_string_lossy().starts_with("state.") {
+            true => vec![entry.path()],
+            false => database_files(&entry.path()),
+        };
     fs::read_dir(dir).into_iter().flatten().flatten().flat_map(below).collect()
 }

@@ -108,13 +108,16 @@ async fn a_replica_that_differs_is_named_and_repaired() {
     stores[2].0.store(77, Relaxed);
     let found = raftctl(dir, at, "compare", 3).await;
     assert_eq!([&found["groups"], &found["majority"]], [&json!([[1, 2], [3]]), &json!([1, 2])]);
-    nodes[0].reports("replica-differs").await;
+    for node in &nodes {
+        node.reports("replica-differs").await;
+    }
     // The chaos tests look for this line.
     log.until(slog::Level::Warning, "the replicas differ").await;
     let since = format!("THE REPLICAS DIFFER in the state at index {}", found["index"]);
     let versions = format!(" 4 {}\n", env!("CARGO_PKG_VERSION"));
     let status = printed(at, "status", 3).await;
     assert_contains(&status, &[&since, "agree: 1, 2\n differ: 3\n", "`raftctl resync 3`"]);
+    assert_eq!(status.matches("[replica-differs 3]").count(), 1, "{status}");
     assert_eq!(status.matches(&versions).count(), 3, "{status}");
 
     raftctl(dir, at, "resync 3", 3).await;

@@ -7,10 +7,10 @@ use std::path::PathBuf;
 use raftline::transport::PROTOCOL;
 
 use super::notes::{self, Notes};
-use super::seats::{self, Rule, SOLD};
-use super::third::small_segments;
+use super::seats::{self, COPIED, Rule, SOLD};
+use super::third::{restore, small_segments};
 use super::{Released, each, releases};
-use crate::support::Calls;
+use crate::support::{Calls, assert_contains, within_limit};
 
 /// The releases before 0.5.0.
 const EARLIER: &[&str] = &["0.1.0", "0.2.0", "0.3.0", "0.4.0"];
@@ -55,4 +55,21 @@ async fn a_database_with_an_undo_copy_opens_and_leaves_the_copy_as_it_is() {
     assert!(handle.propose(SOLD).await.unwrap());
     node.crash().await.unwrap();
     assert_eq!(fs::read(copy).unwrap(), bytes);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_report_of_a_changed_replay_names_the_undo_copy_and_a_restore_goes_back_to_it() {
+    let (released, copy) = with_undo_copy();
+    let advice = ["before-replay-23.snap", "`raftctl restore FILE`", "after entry 23"];
+    assert_contains(raftline::offline::inspect(&released.dirs[&1]).unwrap(), &advice);
+    let (node, handle) = seats::lead(Rule::Old, released.copy.path(), small_segments()).unwrap();
+    assert_eq!(handle.query(()).await.unwrap(), seats::after_replay());
+    let status = node.0.until(|status| status.protocol == PROTOCOL).await;
+    assert_contains(&status.health, &["[replay-differs 1]"]);
+    assert_contains(&status.health, &advice);
+
+    within_limit(restore(&node.0, &copy)).await;
+    assert_eq!(handle.query(()).await.unwrap(), Vec::from_iter(0..COPIED));
+    node.0.until(|status| !status.health.contains("replay-differs")).await;
+    node.crash().await.unwrap();
 }

@@ -80,7 +80,7 @@ async fn a_typed_state_of_a_release_replays_the_same_tokens_seeds_timers_and_key
 
 /// The node has a new port. The entry that announces it changes the membership, which ends a
 /// restore that began before it.
-async fn restore(node: &Mailbox, backup: &Path) {
+pub(super) async fn restore(node: &Mailbox, backup: &Path) {
     while let Err(error) = node.restore(backup).await {
         assert!(error.to_string().contains("restore it again"), "{error}");
     }

@@ -7,6 +7,7 @@
 //! - `leader`, `replies`, `rounds`: the leader's questions, about replies and about states.
 //! - `turns`: comparing a state that is slow to hash.
 //! - `replays`: members whose replay has changed a reply.
+//! - `rollout`: whether such a member stops a rollout.
 //! - `verdict`: which members are known to differ.
 //! - `soundness`: what such a member may still do.
 //! - `wire`: the messages.
@@ -15,6 +16,7 @@ mod history;
 mod leader;
 mod replays;
 mod replies;
+mod rollout;
 mod rounds;
 mod soundness;
 mod turns;
@@ -386,6 +388,8 @@ impl Comparer {
             is_replaying: core.soundness.replies.is_checking(),
             changed_replay: core.soundness.replies.report.as_deref().cloned(),
             witnesses: core.witnesses(history),
+            abstentions: core.abstentions(),
+            has_opposed_replica: core.has_opposed_replica(),
         }
     }
 

@@ -2,7 +2,8 @@
 //!
 //! The verdict lists such reports beside its classes, and [`Core::sides`] combines the two. So a
 //! report that ends leaves no trace in the classes. Invariants:
-//! - A member with a report differs from every member without one, and counts towards no majority.
+//! - A member with a report counts towards no majority.
+//! - A member whose report is opposed (`rollout`) differs from all other members.
 //! - Only witnesses clear a report: one by an equal state, or a quorum by equal replies.
 
 use std::borrow::Cow;
@@ -10,12 +11,11 @@ use std::time::Duration;
 
 use super::history::History;
 use crate::base::internal::{ChangedReplay, Class, Placed, Verdict, Witness};
+use crate::base::sort::Sort;
 use crate::config::Durability;
 use crate::consensus::node::core::Core;
-use crate::consensus::node::effect::Effect;
-use crate::consensus::node::replies::Start;
+use crate::consensus::node::replies::{Replies, Start};
 use crate::status::alarm::{Alarm, Kind};
-use crate::storage::log::LogBatch;
 use crate::types::{Index, RaftId};
 
 /// The digest of a reply waits this long for further ones, which leaves the rest of a second for
@@ -32,6 +32,11 @@ impl Verdict {
         self.changed_replays.iter().filter(|report| !report.is_cleared)
     }
 
+    /// Whether a replay is reported, and no comparison of states has confirmed a difference.
+    pub(in crate::consensus::node) fn is_only_in_replay(&self) -> bool {
+        !self.changed_replays.is_empty() && (self.is_unconfirmed || !self.has_difference())
+    }
+
     /// Records what a member reports now. Returns whether that is a new report.
     pub(super) fn set_replay(&mut self, id: RaftId, report: Option<&ChangedReplay>) -> bool {
         let run = report.map(|report| report.run);
@@ -43,14 +48,15 @@ impl Verdict {
 }
 
 impl Core {
-    /// The verdict, in which the members with a changed replay have classes of their own.
+    /// The verdict, in which the members with an opposed replay have classes of their own.
     pub(super) fn sides(&self) -> Cow<'_, Verdict> {
         let verdict = &self.soundness.verdict;
-        let Some(since) = verdict.open_replays().map(|report| report.first).min() else {
+        let Some(since) = self.opposed_replays().map(|report| report.first).min() else {
             return Cow::Borrowed(verdict);
         };
-        let has_report = |member: &Placed| verdict.replay_of(member.id).is_some();
-        let mut sides = verdict.clone();
+        let has_report = |member: &Placed| self.has_opposed_replay(member.id);
+        let changed_replays = self.opposed_replays().cloned().collect();
+        let mut sides = Verdict { changed_replays, ..verdict.clone() };
         sides.note_difference(since, true);
         let all = self.members().iter().map(|member| Placed { id: member.raft_id, seen_at: since });
         let unplaced = all.filter(|member| verdict.class_of(member.id).is_none());
@@ -70,7 +76,7 @@ impl Core {
         // The catalogue is no part of the program.
         let applies = self.config.durability != Durability::Volatile && !self.hosting.is_catalogue;
         let Some(floor) = floor.filter(|_| applies) else {
-            self.soundness.replies.disable();
+            self.soundness.replies = Replies::default();
             return;
         };
         let replayed_by = self.config.program_version;
@@ -86,6 +92,7 @@ impl Core {
 
     #[cold]
     pub(super) fn on_replay_checked(&mut self) {
+        self.status_changed = true;
         let Some(report) = &self.soundness.replies.report else { return };
         if self.checks.accept_changed_replay >= Some(self.config.program_version) {
             slog::warn!(self.logger, "the replay has changed replies, and the settings accept that";
@@ -110,7 +117,7 @@ impl Core {
 
     /// Whether the verdict has what this member reports, or no leader would take that.
     #[cfg(feature = "groups")]
-    pub(super) fn is_replay_judged(&self) -> bool {
+    pub(in crate::consensus::node) fn is_replay_judged(&self) -> bool {
         let own = self.soundness.replies.report.as_ref().map(|report| report.run);
         own == self.soundness.verdict.replay_of(self.raft_id()).map(|report| report.run)
             || self.raw.raft.leader_id == 0
@@ -121,6 +128,11 @@ impl Core {
     fn judged_replay(&self) -> Option<&ChangedReplay> {
         let own = self.soundness.replies.report.as_ref()?;
         self.soundness.verdict.changed_replays.iter().find(|report| report.run == own.run)
+    }
+
+    /// The own report, with what the leader has added to it.
+    pub(super) fn own_replay(&self) -> Option<&ChangedReplay> {
+        self.judged_replay().or(self.soundness.replies.report.as_deref())
     }
 
     /// Lets the next poll record the digests of the last replies, if that is due. `snapshot` is the
@@ -134,20 +146,6 @@ impl Core {
         if waited.is_some() && self.soundness.replies.flush(snapshot) {
             self.record_soon();
         }
-        if let Some(job) = self.soundness.replies.save(snapshot, self.stopping) {
-            self.queue_for_store(Effect::Store(job));
-        }
-    }
-
-    #[inline]
-    pub(in crate::consensus::node) fn release_undo(&mut self) {
-        if let Some(job) = self.soundness.replies.release_undo() {
-            // Without the copy, no start could refute a report that the record still holds.
-            let membership = self.record(&[self.compacted()]);
-            self.store.apply_barrier =
-                self.persist(LogBatch { membership, ..LogBatch::default() }, None);
-            self.queue_for_store(Effect::Store(job));
-        }
     }
 
     fn record_soon(&mut self) {
@@ -155,33 +153,49 @@ impl Core {
         self.status_changed = true;
     }
 
+    /// Whether the state of this member is independent of the replay that another one reports.
+    fn is_witness(&self, report: &ChangedReplay) -> bool {
+        let replies = &self.soundness.replies;
+        let is_settled = |own: &ChangedReplay| own.precedes(report) && !self.is_opposed(own);
+        let is_sound = !replies.is_checking() && self.own_replay().is_none_or(is_settled);
+        // An upgraded member may have applied the entry under the new rule without knowing.
+        let is_upgraded =
+            report.given_by < report.replayed_by && report.given_by < self.config.program_version;
+        is_sound && (!is_upgraded || report.last <= replies.inherited_through)
+    }
+
+    /// The reports for which this member is no witness.
+    pub(super) fn abstentions(&self) -> Vec<u64> {
+        let reports = self.soundness.verdict.open_replays();
+        reports.filter(|report| !self.is_witness(report)).map(|report| report.run).collect()
+    }
+
     /// The reports for which this member is a witness.
     pub(super) fn witnesses(&self, history: Option<&History>) -> Vec<Witness> {
-        let replies = &self.soundness.replies;
-        let is_sound = !replies.is_checking() && replies.report.is_none();
-        // An upgraded member may have applied the entry under the new rule without knowing.
-        let is_independent = |report: &&ChangedReplay| {
-            let is_upgraded = report.given_by < report.replayed_by
-                && report.given_by < self.config.program_version;
-            is_sound && (!is_upgraded || report.last <= replies.inherited_through)
-        };
         let witness = |report: &ChangedReplay| {
             let has_same_replies = history.zip(report.replayed.as_ref()).is_some_and(|(own, r)| {
                 own.sum(r.after, r.through).is_some_and(|sum| r.sums == [sum.to_bits()])
             });
             Witness { run: report.run, has_same_replies }
         };
-        self.soundness.verdict.open_replays().filter(is_independent).map(witness).collect()
+        let reports = self.soundness.verdict.open_replays();
+        reports.filter(|report| self.is_witness(report)).map(witness).collect()
     }
 
-    /// The own report, or else that of another member.
+    /// One alarm for all reports. Every member words it alike, so that it can be shown once.
     pub(super) fn replay_alarm(&self) -> Option<Alarm> {
-        let own = self.judged_replay().or(self.soundness.replies.report.as_deref());
-        let mut others = self.soundness.verdict.open_replays().filter(|r| r.id != self.raft_id());
-        let report = own.or_else(|| others.next())?;
+        let others = self.soundness.verdict.open_replays().filter(|r| r.id != self.raft_id());
+        let mut reports = Vec::from_iter(others.chain(self.own_replay()));
+        reports.order_by_key(|report| (!self.stops_rollout(report), report.id));
+        let (report, others) = reports.split_first()?;
         let node = self.node_of(report.id);
         let mut detail = format!("on node {node}, {}", describe(report));
-        detail.extend(others.map(|other| format!(", also on node {}", self.node_of(other.id))));
+        detail.extend(others.iter().map(|r| format!(", also on node {}", self.node_of(r.id))));
+        detail += &match self.stops_rollout(report) {
+            true => format!(". A quorum has the earlier results, so node {node} is not ready"),
+            false => ". All nodes keep serving".to_owned(),
+        };
+        detail.extend(self.soundness.replies.undo_copy.iter().map(|advice| format!(". {advice}")));
         Some(Alarm { kind: Kind::ReplayDiffers, node, detail })
     }
 }

@@ -26,6 +26,11 @@ const MAX_MISSES: u32 = 5;
 const LONGEST_PAUSE_TIMEOUTS: u64 = 600;
 
 impl Core {
+    /// Whether the members are on several sides. A replay that is only reported makes no side.
+    pub(in crate::consensus::node) fn is_divided(&self) -> bool {
+        self.soundness.verdict.has_difference() || self.opposed_replays().next().is_some()
+    }
+
     /// Whether a member is known to differ from the majority.
     #[inline]
     pub(in crate::consensus::node) fn is_in_minority(&self, id: RaftId) -> bool {
@@ -43,7 +48,7 @@ impl Core {
     pub(in crate::consensus::node) fn is_avoided(&self, id: RaftId) -> bool {
         let is_certain = self.checks.isolate_minority
             || !self.soundness.verdict.is_unconfirmed
-            || self.soundness.verdict.replay_of(id).is_some();
+            || self.has_opposed_replay(id);
         let differs = self.is_in_minority(id) || self.is_copy_of_minority(id);
         is_certain && differs && !zoo::has(Bug::MinorityIsSource)
     }
@@ -102,7 +107,7 @@ impl Core {
     pub(in crate::consensus::node) fn may_give_up(&self, id: RaftId) -> bool {
         let verdict = self.sides();
         let is_sound = |id| !self.is_in_minority(id);
-        !verdict.has_findings()
+        !verdict.has_difference()
             || (verdict.majority(self).is_some() && is_sound(id) && is_sound(self.raft_id()))
     }
 

@@ -94,7 +94,7 @@ fn may_end_move(core: &mut Core) -> bool {
 fn may_shrink(core: &Core, from: RaftId) -> bool {
     let works = |id: &RaftId| core.is_active(*id) && !core.store_lags(*id);
     let is_needed = works(&from) && !core.incoming_voters().iter().all(works);
-    !core.soundness.has_difference() && !is_needed
+    !core.is_divided() && !is_needed
 }
 
 fn end_move(core: &Core, target: &mut Target) {

@@ -28,12 +28,12 @@ pub(in crate::consensus::node) fn of(core: &Core, id: RaftId) -> Option<Versions
     versions.filter(|_| core.is_leader())
 }
 
-/// The program version that this member reports. While a replay may have changed a reply, that is the
+/// The program version that this member reports. While its replay may stop the rollout, that is the
 /// version of the cluster, so that the old program can still start (R57).
 pub(in crate::consensus::node) fn offered_program(core: &Core) -> u32 {
     // Below that version, each group raises its own, and would run ahead of the catalogue (R51).
-    let waits_for_groups = core.hosting.has_doubtful_replays && core.protocol() >= GROUP_IDENTITY;
-    match core.soundness.replies.is_in_doubt() || waits_for_groups {
+    let waits_for_groups = core.hold_of_groups().is_some() && core.protocol() >= GROUP_IDENTITY;
+    match core.soundness.replies.is_checking() || core.keeps_history() || waits_for_groups {
         true => core.limits.program.min(core.sessions.current.program()),
         false => core.limits.program,
     }

@@ -6,18 +6,15 @@
 //! Invariants:
 //! - The record keeps the digests of earlier runs until the replay has matched them, or its report
 //!   has ended. So every restart finds the difference again.
-//! - A report that no replay can find again, because a database without an undo copy holds the
-//!   result, stays in the record.
+//! - A report that no replay can find again, because a database or a snapshot holds the result,
+//!   stays in the record.
 
-mod entries;
 mod spans;
 
-use super::effect::Job;
-use crate::base::internal::{ChangedReplay, EntryDigest, Range, RecordExtension, ReplySpan};
+use crate::base::internal::{ChangedReplay, Range, RecordExtension, ReplySpan};
 use crate::base::zoo::{self, Bug};
 use crate::types::Index;
 use crate::types::digest::ReplyDigest;
-use entries::Entries;
 
 /// Spans are merged whenever there are this many, and before they are recorded.
 const MERGE_AT: usize = 256;
@@ -30,10 +27,9 @@ pub(super) struct Replies {
     /// From earlier runs. Empty once this run's replies have taken their place.
     given: Vec<ReplySpan>,
     own: Vec<ReplySpan>,
-    entries: Entries,
-    build: u32,
-    /// The driver has an undo copy of the database, or will write one.
-    pub(super) has_undo: bool,
+    /// These two are as in [`super::Node::set_past`].
+    pub(super) build: u32,
+    pub(super) undo_copy: Option<Box<str>>,
     check: Option<Box<Check>>,
     pub(super) report: Option<Box<ChangedReplay>>,
     /// Up to this index, the replies are recorded already, or will not be replayed.
@@ -58,8 +54,6 @@ struct Check {
     report: ChangedReplay,
     /// The digest of the new replies in that range.
     sum: ReplyDigest,
-    /// The report of the last run. It stays in the record, in case the undo copy is not restored.
-    undone: Option<Box<ChangedReplay>>,
 }
 
 /// What a run begins with.
@@ -76,7 +70,6 @@ impl Replies {
     pub(super) fn recorded(record: RecordExtension) -> Self {
         Self {
             given: record.replies,
-            entries: Entries::recorded(record.unsaved),
             report: record.changed_replay.map(Box::new),
             program_version: record.program_version,
             inherited_through: record.inherited_through,
@@ -84,25 +77,10 @@ impl Replies {
         }
     }
 
-    /// As [`super::Node::set_past`].
-    pub(super) fn set_past(&mut self, build: u32, saved: &[EntryDigest], has_undo: bool) {
-        self.build = build;
-        self.has_undo = has_undo;
-        self.entries.load(saved);
-    }
-
-    /// The replies of this run are not comparable.
-    pub(super) fn disable(&mut self) {
-        *self = Self { has_undo: self.has_undo, ..Self::default() };
-    }
-
     pub(super) fn start(&mut self, Start { floor, commit, format, report }: Start) {
         let version = report.replayed_by;
         let blank = ReplySpan { version, format, build: self.build, ..ReplySpan::default() };
-        // The last commit of a database may lie inside a span.
-        for span in self.given.iter_mut().filter(|span| span.first <= floor && floor < span.last) {
-            *span = self.entries.above(*span, floor).unwrap_or(*span);
-        }
+        // A span in which a database resumes has no sum to compare with, so it is dropped.
         let mut end = floor;
         self.given.retain(|span| {
             let is_replayed = end < span.first && span.first <= span.last && span.last <= commit;
@@ -116,11 +94,10 @@ impl Replies {
             self.inherited_through = end;
         }
         let is_found_again = |old: &ChangedReplay| self.given.iter().any(|s| s.first <= old.first);
-        let undone = self.report.take_if(|old| is_found_again(old)).filter(|_| self.has_undo);
+        self.report.take_if(|old| is_found_again(old));
         // A recovery may have given this directory another raft id.
         self.report.iter_mut().for_each(|old| old.id = report.id);
-        let check =
-            Check { position: 0, replayed: blank, report, sum: ReplyDigest::default(), undone };
+        let check = Check { position: 0, replayed: blank, report, sum: ReplyDigest::default() };
         self.check = (!self.given.is_empty()).then(|| Box::new(check));
     }
 
@@ -129,26 +106,9 @@ impl Replies {
         self.check.is_some()
     }
 
-    /// Whether the replay has changed a reply, or still may.
-    #[inline]
-    pub(super) fn is_in_doubt(&self) -> bool {
-        self.is_checking() || self.keeps_history()
-    }
-
-    /// Whether the snapshot and the log must stay as they are.
-    #[inline]
-    pub(super) fn keeps_history(&self) -> bool {
-        self.report.is_some()
-    }
-
     #[inline]
     pub(super) fn on_replied(&mut self, index: Index, digest: ReplyDigest) {
         let Some(span) = self.blank.map(|blank| blank.for_entry(index, digest)) else { return };
-        let entry = EntryDigest { index, digest: span.sum };
-        match index <= self.given_through() {
-            true => self.entries.replayed.push(entry),
-            false => self.entries.unsaved.push(entry),
-        }
         if self.is_checking() {
             self.add_replayed(span);
         }
@@ -168,20 +128,19 @@ impl Replies {
         let Check { mut report, sum, .. } = *check;
         if let Some(range) = &mut report.replayed {
             range.sums = vec![sum.to_bits()];
-            match &mut self.report {
-                // The replies to the earlier entries are gone, so only an equal state clears both.
-                Some(earlier) => earlier.replayed = None,
-                None => self.report = Some(Box::new(report)),
-            }
+            self.report = Some(Box::new(match self.report.take() {
+                Some(earlier) => combine(*earlier, report),
+                None => report,
+            }));
         } else {
-            self.forget_given();
+            self.given = Vec::new();
         }
         true
     }
 
     /// Ends the report. The replies of this run count as given from now on.
     pub(super) fn accept(&mut self) {
-        self.forget_given();
+        self.given = Vec::new();
         self.report = None;
         self.inherited_through = self.covered;
     }
@@ -199,29 +158,7 @@ impl Replies {
         }
         if self.given.is_empty() {
             self.check = None;
-            self.forget_given();
         }
-    }
-
-    fn forget_given(&mut self) {
-        self.given = Vec::new();
-        self.entries.accept();
-    }
-
-    /// The job that deletes the undo copy, once no start needs it.
-    #[inline]
-    pub(super) fn release_undo(&mut self) -> Option<Job> {
-        if !self.has_undo || self.is_in_doubt() {
-            return None;
-        }
-        self.has_undo = false;
-        Some(Job::DropUndo)
-    }
-
-    /// The job that moves the digests of single entries from the record to their file.
-    pub(super) fn save(&mut self, snapshot: Index, is_stopping: bool) -> Option<Job> {
-        let digests = self.entries.take_unsaved(is_stopping)?;
-        Some(Job::SaveReplies { digests, snapshot })
     }
 
     /// A snapshot or a checkpoint begins at this index, and so may the next replay.
@@ -239,8 +176,6 @@ impl Replies {
         self.own.retain(|span| span.last > snapshot);
         self.merge();
         self.own.shrink_to_fit();
-        self.entries.unsaved.retain(|entry| entry.index > snapshot);
-        self.entries.unsaved.shrink_to_fit();
         self.unrecorded_since = None;
         std::mem::take(&mut self.is_unrecorded)
     }
@@ -251,11 +186,9 @@ impl Replies {
         spans::merge(&mut later, &self.all_cuts());
         // A database may commit the changed entry long before the check ends.
         let early = self.check.as_ref().map(|check| &check.report).filter(|r| r.replayed.is_some());
-        let undone = self.check.as_ref().and_then(|check| check.undone.as_deref());
         RecordExtension {
             replies: [&self.given[..], &later].concat(),
-            changed_replay: self.report.as_deref().or(early).or(undone).cloned(),
-            unsaved: self.entries.for_record(),
+            changed_replay: self.report.as_deref().or(early).cloned(),
             program_version: self.program_version,
             inherited_through: self.inherited_through,
             ..RecordExtension::default()
@@ -292,14 +225,18 @@ impl Replies {
         while let Some(given) = self.given.get(check.position).filter(|span| span.last <= index) {
             let replayed = std::mem::replace(&mut check.replayed, blank);
             let report = &mut check.report;
-            if report.replayed.is_none() && !given.matches(replayed) {
-                let entry = self.entries.first_changed(*given, blank);
-                let entry = entry.or_else(|| given.locate(replayed));
+            let is_changed = !given.matches(replayed);
+            if is_changed && report.replayed.is_none() {
+                report.is_same_build = true;
+                let entry = given.locate(replayed);
                 report.first = entry.unwrap_or(given.first);
                 report.last = entry.unwrap_or(given.last);
                 report.given_by = given.version;
                 self.is_unrecorded = true;
                 report.replayed = Some(Range { after: given.first - 1, ..Range::default() });
+            }
+            if is_changed && (given.version, given.build) != (blank.version, blank.build) {
+                report.is_same_build = false;
             }
             if let Some(range) = &mut report.replayed {
                 range.through = given.last;
@@ -308,4 +245,13 @@ impl Replies {
             check.position += 1;
         }
     }
+}
+
+/// The one report of a state that results from two changed replays. A report that an earlier deploy
+/// has left gives way, so that the next rollout is judged by itself.
+fn combine(earlier: ChangedReplay, later: ChangedReplay) -> ChangedReplay {
+    let is_next_deploy =
+        !later.is_same_build && (earlier.is_same_build || earlier.replayed_by < later.replayed_by);
+    // The replies to the earlier entries are gone, so only an equal state clears both.
+    ChangedReplay { replayed: None, ..if is_next_deploy { later } else { earlier } }
 }

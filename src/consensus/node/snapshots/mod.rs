@@ -177,7 +177,7 @@ impl Snapshots {
             self.capturing = false;
             return;
         }
-        if core.soundness.replies.keeps_history() {
+        if core.keeps_history() {
             return self.serve_unrecorded(core, &meta);
         }
         if zoo::has(Bug::CompactUnrecorded) {

@@ -46,7 +46,6 @@ impl Snapshots {
     pub(in crate::consensus::node) fn maybe_capture(&mut self, core: &mut Core) {
         self.answer_requests(core);
         self.delete_unrecorded(core);
-        core.release_undo();
         let (tick, emitted) = (core.tick, core.store.emitted);
         let has_turn = std::mem::take(&mut self.schedule.has_turn);
         let requested = !self.requests.is_empty();
@@ -64,7 +63,7 @@ impl Snapshots {
         if core.soundness.replies.is_checking() {
             return;
         }
-        if core.soundness.replies.keeps_history() {
+        if core.keeps_history() {
             self.refuse_lasting();
             if self.requests.is_empty() {
                 return self.on_not_due(core);

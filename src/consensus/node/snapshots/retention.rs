@@ -21,8 +21,7 @@ use crate::types::Index;
 impl Snapshots {
     /// Compacts the log below the newest snapshot, if a compaction is due.
     pub(in crate::consensus::node) fn compact_log(&mut self, core: &mut Core) {
-        // An undo copy may be older than the newest snapshot, and needs the log above it (R57).
-        if !std::mem::take(&mut self.compaction_due) || core.soundness.replies.has_undo {
+        if !std::mem::take(&mut self.compaction_due) {
             return;
         }
         self.review_pins(core);

@@ -5,6 +5,7 @@ use crate::call::reply::reply;
 use crate::config::Checks;
 use crate::consensus::node::event::{Event, Purpose};
 use crate::error::Result;
+use crate::status::comparison::ReplayHold;
 use crate::types::{Index, NodeId, SnapshotMeta};
 
 /// A cluster of version 0 that has applied "delete" at the returned index.
@@ -29,15 +30,21 @@ fn delete(c: &mut Cluster) -> Index {
     c.core(1).last_index()
 }
 
-/// Kills a node, and starts a version that refuses this command.
+/// Kills a node, and starts another build, which refuses this command.
 fn run(c: &mut Cluster, id: NodeId, version: u32, refused: &'static str) {
     c.config.program_version = version;
     c.at(id).store.refused = refused;
+    c.at(id).store.build += 1;
     c.restart(id);
 }
 
 fn reports(c: &mut Cluster, id: NodeId) -> bool {
     c.node(id).status().health.contains("[replay-differs")
+}
+
+/// The running nodes that a replay keeps from being ready.
+fn unready(c: &mut Cluster) -> Vec<NodeId> {
+    c.up().into_iter().filter(|id| c.node(*id).replicas().replay_hold.is_some()).collect()
 }
 
 fn snapshot(c: &mut Cluster, id: NodeId) -> Result<()> {
@@ -66,6 +73,7 @@ fn r57_a_changed_replay_differs_until_the_old_program_is_back() {
             assert!(health.starts_with("at risk") && health.contains(&text), "{health}");
             assert!(c.core(id).is_avoided(3));
         }
+        assert_eq!(unready(&mut c), [3]);
         assert!(snapshot(&mut c, 3).is_err());
         assert_eq!(c.node(3).snapshots.newest(), 0);
     }
@@ -80,27 +88,119 @@ fn r57_a_changed_replay_differs_until_the_old_program_is_back() {
 }
 
 #[test]
-fn r57_a_report_names_the_first_of_many_changed_entries() {
-    // The digests are in the record, in the file, or in a damaged file.
-    for (later, is_damaged) in [(24, false), (200, false), (200, true)] {
-        for is_durable in [false, true] {
-            let (mut c, oldest) = with_history(1, is_durable);
-            let second = delete(&mut c);
-            delete(&mut c);
-            c.write(later);
-            c.tick_all(10);
-            let store = &mut c.at(1).store;
-            assert_eq!(store.saved.is_empty(), later == 24);
-            store.saved.iter_mut().for_each(|entry| entry.digest |= u64::from(is_damaged) * 0xff);
-            // A database resumes inside a span.
-            store.applied = oldest;
-            run(&mut c, 1, 1, "delete");
-            c.tick_all(10);
-            let health = c.node(1).status().health;
-            let first = if is_durable { second } else { oldest };
-            let is_named = health.contains(&format!("replayed entry {first} to"));
-            assert_eq!(is_named, !is_damaged, "{later} {is_durable}: {health}");
-            assert!(is_durable || reports(&mut c, 1));
+fn r57_a_node_is_not_ready_during_its_check() {
+    let (mut c, _) = with_history(1, false);
+    c.crash(1);
+    let config = c.config.clone();
+    c.at(1).start(&config, 7, None).expect("a start");
+    assert_eq!(c.node(1).replicas().replay_hold, Some(ReplayHold::Checking));
+    c.restart(1);
+    assert!(unready(&mut c).is_empty());
+}
+
+#[test]
+fn r57_nodes_that_were_replaced_together_only_report() {
+    for nodes in [1, 2, 3] {
+        let (mut c, _) = with_history(nodes, false);
+        (1..=nodes).for_each(|id| c.crash(id));
+        (1..=nodes).for_each(|id| run(&mut c, id, 1, "delete"));
+        c.tick_all(100);
+        assert!(unready(&mut c).is_empty());
+        for id in 1..=nodes {
+            assert!(c.node(id).status().health.contains(". All nodes keep serving"));
+            assert_eq!(c.node(id).status().program_version, 1);
+            assert_eq!(c.node(id).replicas().difference, None);
+            assert!(c.core(id).may_give_up(nodes));
+            snapshot(&mut c, id).expect("a snapshot");
+        }
+        (1..=nodes).for_each(|id| c.restart(id));
+        c.tick_all(100);
+        assert!(reports(&mut c, 1), "the report outlasts the replayed entries");
+    }
+}
+
+#[test]
+fn r57_the_last_node_of_a_rollout_only_reports_also_while_a_voter_is_down() {
+    let (mut c, _) = with_history(3, false);
+    (1..=3).for_each(|id| snapshot(&mut c, id).expect("a snapshot"));
+    // Node 2 answers the entry with the new program, so it is no witness.
+    c.at(2).store.reworded = "delete";
+    run(&mut c, 2, 1, "");
+    c.machines.values_mut().for_each(|machine| machine.store.digests_fail = true);
+    delete(&mut c);
+    snapshot(&mut c, 1).expect("a snapshot");
+    for id in [1, 3] {
+        c.at(id).store.reworded = "delete";
+        run(&mut c, id, 1, "");
+        c.tick_all(60);
+    }
+    assert!(reports(&mut c, 3) && unready(&mut c).is_empty());
+    c.crash(2);
+    c.restart(1);
+    c.tick_all(100);
+    assert!(reports(&mut c, 3) && unready(&mut c).is_empty());
+    assert_eq!(c.node(3).status().program_version, 1);
+}
+
+#[test]
+fn r57_a_witness_that_is_down_still_stops_the_rollout() {
+    let (mut c, _) = with_history(3, false);
+    c.crash(2);
+    run(&mut c, 3, 1, "delete");
+    c.tick_all(100);
+    assert_eq!(unready(&mut c), [3]);
+}
+
+#[test]
+fn r57_the_reports_of_an_earlier_deploy_do_not_let_the_next_one_pass() {
+    for has_snapshots in [false, true] {
+        let (mut c, _) = with_history(3, false);
+        c.machines.values_mut().for_each(|machine| machine.store.reworded = "delete");
+        (1..=3).for_each(|id| c.crash(id));
+        (1..=3).for_each(|id| run(&mut c, id, 1, ""));
+        c.elect(1);
+        c.tick_all(100);
+        assert!(reports(&mut c, 1) && unready(&mut c).is_empty());
+        for id in (1..=3).filter(|_| has_snapshots) {
+            snapshot(&mut c, id).expect("a snapshot");
+        }
+        c.append("sell");
+        c.tick_all(10);
+        run(&mut c, 3, 2, "sell");
+        c.tick_all(100);
+        assert_eq!(unready(&mut c), [3]);
+        assert!(c.core(1).is_avoided(3));
+    }
+}
+
+#[test]
+fn r57_the_same_build_stays_ready_unless_its_state_differs_too() {
+    for (refused, expected) in [("", &[][..]), ("delete", &[3])] {
+        let (mut c, _) = with_history(3, false);
+        c.at(3).store.reworded = "delete";
+        c.at(3).store.refused = refused;
+        c.restart(3);
+        assert!(reports(&mut c, 3) && unready(&mut c).is_empty());
+        c.tick_all(30);
+        assert_eq!(unready(&mut c), expected);
+    }
+}
+
+#[test]
+fn r57_a_reworded_reply_passes_a_rollout_without_a_critical_alert() {
+    for version in [0, 1] {
+        let (mut c, _) = with_history(3, false);
+        for id in [3, 2, 1] {
+            c.at(id).store.reworded = "delete";
+            run(&mut c, id, version, "");
+            assert_eq!(unready(&mut c), [id]);
+            for _ in 0..60 {
+                c.tick_all(1);
+                for id in 1..=3 {
+                    assert_eq!(c.node(id).replicas().alerting_difference(), None, "{version}");
+                }
+            }
+            assert!(!reports(&mut c, id) && unready(&mut c).is_empty());
         }
     }
 }
@@ -112,8 +212,8 @@ fn r57_upgraded_members_outvote_no_other_and_keep_serving_until_they_consent() {
         run(&mut c, id, 1, "delete");
         c.tick_all(100);
         assert_eq!([1, 2, 3].map(|other| c.core(1).is_avoided(other)), [false, false, id == 3]);
-        assert!(c.core(3).soundness.replies.keeps_history());
-        assert_eq!(c.node(1).status().program_version, 0, "the old program can still start");
+        assert_eq!(unready(&mut c), if id == 3 { &[3][..] } else { &[] });
+        assert_eq!(c.node(1).status().program_version, u32::from(id == 1));
     }
     for (version, is_reported) in [(0, true), (1, false)] {
         c.at(3).store.checks = Some(Checks::default().accept_changed_replay(version));
@@ -158,20 +258,22 @@ fn r57_a_member_that_has_lagged_does_not_clear_the_reports_of_all_others() {
 
 #[test]
 fn r57_a_backup_or_a_failed_resync_leaves_the_way_back_open() {
-    let (mut c, _) = with_history(1, false);
-    let old = file_for(&mut c, 1, Purpose::Rewrite).expect("a snapshot").position;
+    let (mut c, _) = with_history(3, false);
+    let old = file_for(&mut c, 3, Purpose::Rewrite).expect("a snapshot").position;
     let index = delete(&mut c);
-    let state = c.at(1).store.state.clone();
-    for (purpose, ticks) in [(Purpose::Backup, 11), (Purpose::Resync, 11), (Purpose::Resync, 0)] {
-        run(&mut c, 1, 1, "delete");
-        assert!(reports(&mut c, 1));
-        let new = file_for(&mut c, 1, purpose).expect("a file").position;
+    let state = c.at(3).store.state.clone();
+    for (purpose, ticks) in [(Purpose::Backup, 11), (Purpose::Resync, 31), (Purpose::Resync, 0)] {
+        run(&mut c, 3, 1, "delete");
+        c.tick_all(30);
+        assert!(reports(&mut c, 3));
+        let new = file_for(&mut c, 3, purpose).expect("a file").position;
         assert!(new.index >= index);
         c.tick_all(ticks);
-        assert_eq!([old, new].map(|at| c.at(1).disk.file(at).is_some()), [true, ticks == 0]);
-        run(&mut c, 1, 0, "");
-        assert!(!reports(&mut c, 1));
-        assert_eq!(c.at(1).store.state, state);
+        assert_eq!([old, new].map(|at| c.at(3).disk.file(at).is_some()), [true, ticks == 0]);
+        run(&mut c, 3, 0, "");
+        c.tick_all(30);
+        assert!(!reports(&mut c, 3));
+        assert_eq!(c.at(3).store.state, state);
     }
 }
 

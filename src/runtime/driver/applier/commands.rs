@@ -6,7 +6,6 @@ use std::time::Instant;
 
 use futures::FutureExt;
 
-use super::undo::Undo;
 use super::{Applier, Task, still_shared};
 use crate::consensus::node::disk_space::GROWTH;
 use crate::consensus::node::effect::Committed;
@@ -55,9 +54,6 @@ impl<S: Store> Task<S> {
         let mut done = 0;
         while let Some(first) = entries.get_mut(done) {
             let index = first.index;
-            if matches!(self.undo, Undo::Due { .. }) {
-                Box::pin(self.keep_undo(index)).await?;
-            }
             let has_lacked = self.skips.refusals.lack(index).is_some();
             if has_lacked {
                 Box::pin(self.await_decision(index, first.protocol)).await?;

@@ -36,16 +36,14 @@ pub(crate) mod queue;
 mod recording;
 pub(crate) mod reentry;
 mod refusing;
-mod reply_file;
 mod shortage;
 pub(crate) mod skipping;
 mod slow_calls;
 pub(crate) mod thread;
-pub(crate) mod undo;
 mod whole_state;
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -54,7 +52,6 @@ use tokio::task::{JoinHandle, JoinSet};
 
 use super::replica_handle::ReplicaHandle;
 use super::resources::StoreDisk;
-use crate::base::internal::EntryDigest;
 use crate::base::logger::Throttle;
 use crate::base::tasks;
 use crate::consensus::node::Boot;
@@ -70,7 +67,6 @@ use capture::SnapshotSlot;
 use notes::{Note, Notes};
 use queue::StoreQueue;
 use slow_calls::SlowCallMonitor;
-use undo::Undo;
 
 /// The task yields to its runtime after this many proposals and queries.
 const WORK_PER_TURN: usize = 4096;
@@ -86,9 +82,8 @@ pub(crate) struct Origin {
     /// The notes (skipped entries and Store failures) that earlier runs left in the data directory.
     pub(crate) found: Vec<Note>,
     pub(crate) held: Held,
-    pub(crate) undo: Undo,
-    /// The saved digests of replies, if the replay needs them.
-    pub(crate) replies: Vec<EntryDigest>,
+    /// The advice about an undo copy that release 0.5 has left.
+    pub(crate) undo_copy: Option<String>,
 }
 
 impl Origin {
@@ -99,26 +94,22 @@ impl Origin {
     pub(crate) fn read(
         boot: &Boot,
         notes: Notes,
-        undo: Undo,
+        undo_copy: Option<String>,
         skip_apply: &[Index],
     ) -> Result<Self> {
         let applied = boot.store_applied.unwrap_or(0);
         let found = notes.read()?;
         let last = boot.entries.last().map_or(boot.compacted.index, |entry| entry.index);
         let snapshot = boot.snapshot.as_ref().map_or(0, |(record, _)| record.position.index);
-        let is_current = boot.store_applied.is_some() && !matches!(undo, Undo::Kept(_));
         let held = Held {
             floor: applied.max(snapshot).max(boot.compacted.index),
-            seen: if is_current { 0 } else { boot.hard_state.commit },
+            seen: if boot.store_applied.is_some() { 0 } else { boot.hard_state.commit },
             last,
             protocol: boot.membership.as_ref().map_or(BY_COMMAND, |m| m.protocol),
         };
         let (add, remove) = Skips::new(skip_apply, &found, held).admit()?;
         notes.change(&add, &remove)?;
-        let floor = boot.install().map_or(applied, |meta| meta.position.index);
-        let has_sums = boot.soundness.replies.iter().any(|span| span.last > span.first.max(floor));
-        let replies = if has_sums { notes.saved_replies().unwrap_or_default() } else { Vec::new() };
-        Ok(Self { applied, last, notes, found, held, undo, replies })
+        Ok(Self { applied, last, notes, found, held, undo_copy })
     }
 }
 
@@ -131,8 +122,6 @@ pub(crate) struct Applier {
     queue: StoreQueue,
     slow_calls: SlowCallMonitor,
     slot: Arc<SnapshotSlot>,
-    /// The file of reply digests begins above this index. Its writer holds the lock.
-    replies_trimmed: Mutex<Index>,
     /// Whether the task shares its threads with those of other groups.
     is_pooled: AtomicBool,
     #[cfg(feature = "sqlite")]
@@ -155,7 +144,6 @@ impl Applier {
             queue: StoreQueue::default(),
             slow_calls,
             slot,
-            replies_trimmed: Mutex::new(0),
             is_pooled: AtomicBool::new(false),
             #[cfg(feature = "sqlite")]
             hangs: hangs::Hangs::default(),
@@ -184,7 +172,7 @@ impl Applier {
         origin: Origin,
         holds: mpsc::Sender<()>,
     ) -> BoxFuture<'static, Option<S>> {
-        let Origin { applied, last, notes, found, held, undo, .. } = origin;
+        let Origin { applied, last, notes, found, held, .. } = origin;
         let replica = &self.replica;
         // With many groups, the notes of a replay would cost each replica a directory and a sync.
         let suspects = match Suspects::new(&found, last) {
@@ -209,7 +197,6 @@ impl Applier {
             deadline: None,
             skips: Skips::new(&replica.config.skip_apply, &found, held),
             suspects,
-            undo,
             space: shortage::Space::default(),
             notes,
             note_warnings: Throttle::default(),
@@ -319,7 +306,6 @@ struct Task<S> {
     deadline: Option<u64>,
     skips: Skips,
     suspects: Suspects,
-    undo: Undo,
     space: shortage::Space,
     notes: Notes,
     /// Rate-limits the warning that a note (a marker file for later runs) cannot be written.
@@ -340,9 +326,6 @@ impl<S: Store> Task<S> {
     async fn run(&mut self) -> Result<()> {
         self.report_interrupted();
         self.publish_skips();
-        if let Undo::Kept(index) = self.undo {
-            Box::pin(self.rewind(index)).await?;
-        }
         self.report_deadline()?;
         while let Some(job) = self.shared.queue.next().await {
             match job {
@@ -350,7 +333,6 @@ impl<S: Store> Task<S> {
                 Job::Query(reads) => self.query(reads).await,
                 Job::Capture { position, membership, may_decline } => {
                     self.capture(position, *membership, may_decline).await;
-                    self.expire_undo().await?;
                 }
                 Job::Install { meta } => self.install(*meta).await?,
                 Job::Sync { position } => self.sync(position).await?,
@@ -358,8 +340,6 @@ impl<S: Store> Task<S> {
                 Job::Digest { round, may_decline } => self.digest(round, may_decline).await,
                 Job::Keep { position, membership } => self.keep(position, *membership).await,
                 Job::DropBackups { below } => self.drop_backups(below),
-                Job::SaveReplies { digests, snapshot } => self.save_replies(digests, snapshot),
-                Job::DropUndo => Box::pin(self.release_undo()).await?,
             }
             // A busy group must not keep a shared thread.
             let Applier { is_pooled, queue, .. } = &*self.shared;

@@ -19,8 +19,8 @@ use crate::storage::vfs::{self, OpenMode, Vfs};
 use crate::store::skipping::{SkippedKey, SkippedKeys};
 use crate::types::Index;
 
-/// The name of the file with the digests of replies (R57).
-pub(super) const REPLY_FILE: &str = "reply-digests";
+/// A file of release 0.5, which nothing reads any more.
+const REPLY_FILE: &str = "reply-digests";
 
 impl Note {
     fn name(self) -> String {

@@ -32,7 +32,7 @@ use crate::store::stream::Snapshot;
 use crate::types::{BackupId, Index, Membership, Position, SnapshotMeta};
 
 /// How a restore ended.
-pub(super) enum Restored {
+enum Restored {
     /// The Store has restored a snapshot of this many bytes.
     Whole(u64),
     /// The file is gone, because a newer snapshot is restored next.
@@ -116,10 +116,7 @@ impl<S: Store> Task<S> {
 
     pub(super) async fn sync(&mut self, position: Position) -> Result<()> {
         match self.sync_store(position.index).await? {
-            Ok(true) => {
-                self.expire_undo().await?;
-                self.report_sync(position);
-            }
+            Ok(true) => self.report_sync(position),
             Ok(false) => self.shared.replica.inbox.complete(Event::SyncDeclined),
             Err(reason) => self.shared.replica.inbox.complete(Event::SnapshotFailed { reason }),
         }
@@ -127,7 +124,7 @@ impl<S: Store> Task<S> {
     }
 
     /// Returns whether the Store has synced, or why it has no space for that.
-    pub(super) async fn sync_store(&mut self, index: Index) -> Result<Result<bool, String>> {
+    async fn sync_store(&mut self, index: Index) -> Result<Result<bool, String>> {
         self.drain_queries().await;
         // Fail instead of waiting for disk space, which would block the queries behind this job.
         if let Some(reason) = self.shared.disk.lack() {
@@ -238,7 +235,7 @@ impl<S: Store> Task<S> {
     }
 
     /// Restores the Store from a verified file, as its state at `index`.
-    pub(super) async fn restore(
+    async fn restore(
         &mut self,
         index: Index,
         open: impl Fn(&SnapshotDir) -> Result<SnapshotReader, StorageError> + Copy + Send + 'static,

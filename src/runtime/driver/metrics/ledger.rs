@@ -55,7 +55,8 @@ pub(super) struct Figures {
 impl Figures {
     /// Before the first comparison, its age counts from `started_millis`.
     pub(super) fn of(status: &Status, known: &Replicas, node: &Node, started_millis: u64) -> Self {
-        let (difference, hangs) = (known.difference.as_ref(), status.store == StoreState::Hanging);
+        let difference = known.alerting_difference();
+        let hangs = status.store == StoreState::Hanging;
         let led = if status.role == Role::Leader { &status.members[..] } else { &[] };
         let of_member = |member: &MemberStatus| {
             // A new leader may fall asleep before a member that has not answered is overdue.

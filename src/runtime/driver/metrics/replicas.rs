@@ -75,7 +75,7 @@ impl ReplicaGauges {
 
     /// `led` is empty unless this node leads.
     pub(super) fn show(&mut self, replicas: &Replicas, led: &[MemberStatus]) {
-        let difference = replicas.difference.as_ref();
+        let difference = replicas.alerting_difference();
         self.differ.set(difference.is_some());
         self.since.set(difference.map_or(0, |difference| difference.since));
         let millis = replicas.compared_millis;

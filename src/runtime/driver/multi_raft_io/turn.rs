@@ -116,7 +116,7 @@ impl HostedReplicas {
         let is_loading = self.hub.host.is_loading.load(Ordering::Acquire);
         // A replica that has started must not miss the bundles of this turn.
         self.take_posted();
-        root.set_doubtful_replays(is_loading || self.multi.has_doubtful_replays());
+        self.multi.report_replays(root, is_loading);
         root.set_disk_stalled(self.multi.is_disk_stalled());
         for (from, bundle) in input.messages.extract_if(.., |(_, message)| is_bundle(message)) {
             self.multi.receive(from, &bundle, &mut self.out);

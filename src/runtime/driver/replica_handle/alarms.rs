@@ -90,7 +90,10 @@ impl ReplicaHandle {
             Level::Unavailable => health.summary,
             _ if is_loading => "the replicas of this node are starting".to_owned(),
             _ if is_behind => "this node has not caught up since its start".to_owned(),
-            Level::Healthy | Level::Degraded | Level::AtRisk => return Ok(()),
+            Level::Healthy | Level::Degraded | Level::AtRisk => {
+                let Some(hold) = lock(&self.replicas).replay_hold else { return Ok(()) };
+                hold.reason().to_owned()
+            }
         };
         Err(Error::NotReady { reason })
     }

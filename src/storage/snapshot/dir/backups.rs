@@ -1,7 +1,7 @@
 //! Backups that are staged in the snapshot directory until the entry that restores them is applied
-//! (R27), and those that keep the state which a resync or a join has replaced (R34, R48), or
-//! which a replay may change (R57).
+//! (R27), and those that keep the state which a resync or a join has replaced (R34, R48).
 
+use std::fmt;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
@@ -23,36 +23,37 @@ const REMEDY: &str = "Copy the backup that was restored to this path, and start 
                       If other members run, the node can also join again with an empty data \
                       directory and an empty Store";
 
+/// A backup of a database, which release 0.5 wrote before another program replayed entries. It may
+/// be the only state with the earlier results, so only the operator deletes it.
+#[derive(Debug)]
+pub(crate) struct UndoCopy {
+    pub(crate) path: PathBuf,
+    index: Index,
+}
+
+impl fmt::Display for UndoCopy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "The file {} is a backup of the database from before a replay, left by raftline 0.5. \
+             If no member has the right state, `raftctl restore FILE` goes back to it, and undoes \
+             every write after entry {}. Otherwise delete the file",
+            self.path.display(),
+            self.index
+        )
+    }
+}
+
 impl SnapshotDir {
-    pub(crate) const UNDO_REMEDY: &str = "The file before-replay-<index>.snap holds the database \
-        as it was before its last replay. Fix the cause and restart. Or move the file away: the \
-        node then keeps the results of that replay, until you resync it";
-
-    fn undo_path(&self, index: Index) -> PathBuf {
-        self.shared.dir.join(format!("{UNDO_PREFIX}{index}{SUFFIX}"))
-    }
-
-    /// Makes the copy of a database durable, before it replays entries.
-    pub(crate) fn keep_undo(&self, writer: SnapshotWriter) -> Result<(), StorageError> {
-        let path = self.undo_path(writer.meta.position.index);
-        writer.finish_as(Some(path)).map(drop)
-    }
-
-    /// The index of that copy, if there is one.
-    pub(crate) fn undo_index(&self) -> Result<Option<Index>, StorageError> {
-        Ok(self.names()?.iter().find_map(|name| undo_index_of(name)))
-    }
-
-    /// Opens that copy, and checks all of it.
-    pub(crate) fn open_undo(&self, index: Index) -> Result<SnapshotReader, StorageError> {
-        let path = self.undo_path(index);
-        SnapshotReader::of_file(&*self.shared.vfs, &path, Self::UNDO_REMEDY)?.verified()
-    }
-
-    /// Removes that copy durably.
-    pub(crate) fn drop_undo(&self, index: Index) -> Result<(), StorageError> {
-        self.shared.remove(&self.undo_path(index))?;
-        self.shared.sync_dir()
+    /// The undo copy in this directory, if there is one.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(crate) fn undo_copy(&self) -> Result<Option<UndoCopy>, StorageError> {
+        let copy = |name: &String| {
+            Some(UndoCopy { index: undo_index_of(name)?, path: self.shared.dir.join(name) })
+        };
+        Ok(self.names()?.iter().find_map(copy))
     }
 
     pub(super) fn backup_path(&self, BackupId { membership, number }: BackupId) -> PathBuf {

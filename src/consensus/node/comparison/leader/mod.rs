@@ -36,10 +36,12 @@ struct Member {
     /// It runs release 0.5, and has transferred leadership during a comparison. Until it gets a
     /// `TurnEnd`, it keeps its callers waiting and reports that it cannot lead.
     awaits_turn: bool,
-    /// These three are as in its last answer (R57).
+    /// These five are as in its last answer (R57).
     is_replaying: bool,
     changed_replay: Option<Box<ChangedReplay>>,
     witnesses: Vec<Witness>,
+    abstentions: Vec<u64>,
+    has_opposed_replica: Option<bool>,
     /// The first entry of its changed replay whose replies differ from the leader's.
     changed_entry: Option<Index>,
 }
@@ -161,6 +163,12 @@ impl Leader {
         // The round for a report can end before its witness has learned of the report.
         self.recheck |= self.round.is_none() && answer.witnesses.len() > member.witnesses.len();
         member.witnesses.clone_from(&answer.witnesses);
+        member.has_opposed_replica = answer.has_opposed_replica;
+        if !answer.is_replaying && member.abstentions != answer.abstentions {
+            member.abstentions.clone_from(&answer.abstentions);
+            // A group must not fall asleep before the verdict has them.
+            self.judged = Some(core.tick);
+        }
         let is_new = member.origin.replace(origin) != Some(origin) || has_new_report;
         if is_new {
             // A restarted member applies old entries again, perhaps with another program.
@@ -170,9 +178,12 @@ impl Leader {
             self.recheck |= core.soundness.has_difference();
             core.status_changed = true;
         }
+        // Replies wait for the check of a replay, whose report may explain their difference.
+        let is_checked = !answer.is_replaying && !core.soundness.replies.is_checking();
         // The range of a first answer continues the former cursor.
         if let (Some(range), Some(history), Some(own)) = (&answer.range, history, own)
             && !is_new
+            && is_checked
             && let Some((index, digest)) =
                 member.find_difference(history, range, own.program == origin.program)
             && !self.poll.as_ref().is_some_and(|poll| poll.precedes(core, index))
@@ -264,6 +275,7 @@ impl Leader {
             verdict.is_unconfirmed |= !differed;
         }
         self.collect_replays(core, verdict);
+        self.count_opposition(core, verdict);
         let mut ended = self.finish_round(core, verdict);
         verdict.changed_replays.retain(|report| is_member(report.id));
         self.trace_copies(core, verdict);
@@ -292,6 +304,25 @@ impl Leader {
             }
             let agrees = |id| self.witness(id, report.run).is_some_and(|w| w.has_same_replies);
             report.is_cleared |= core.is_quorum(agrees);
+        }
+    }
+
+    /// Updates who can witness against each changed replay, and which nodes have an opposed one. A
+    /// member that gives no answer stays as it was last known.
+    fn count_opposition(&self, core: &Core, verdict: &mut Verdict) {
+        let update = |list: &mut Vec<RaftId>, answer: &dyn Fn(&Member) -> Option<bool>| {
+            let known = |id: &RaftId| answer(self.members.get(id).filter(|m| m.origin.is_some())?);
+            let ids = core.members().iter().map(|member| member.raft_id);
+            let listed = ids.filter(|id| known(id).unwrap_or_else(|| list.contains(id)));
+            *list = listed.take(MAX_LISTED).collect();
+        };
+        update(&mut verdict.opposed_nodes, &|member| member.has_opposed_replica);
+        for ChangedReplay { run, abstainers, .. } in &mut verdict.changed_replays {
+            update(abstainers, &|member| {
+                let abstains = member.abstentions.contains(run);
+                let witnesses = member.witnesses.iter().any(|witness| witness.run == *run);
+                (abstains || witnesses).then_some(abstains)
+            });
         }
     }
 

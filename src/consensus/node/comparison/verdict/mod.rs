@@ -74,7 +74,10 @@ impl Verdict {
     /// Whether it fits into a heartbeat.
     pub(super) fn is_within_limit(&self) -> bool {
         let placed = self.classes.iter().map(|class| class.members.len().max(1)).sum::<usize>();
-        placed.max(self.witnesses.len()).max(self.changed_replays.len()) <= MAX_LISTED
+        let lists =
+            [placed, self.witnesses.len(), self.changed_replays.len(), self.opposed_nodes.len()];
+        let abstainers = self.changed_replays.iter().map(|report| report.abstainers.len());
+        abstainers.chain(lists).all(|length| length <= MAX_LISTED)
     }
 
     pub(in crate::consensus::node) fn has_difference(&self) -> bool {
@@ -270,7 +273,7 @@ impl Verdict {
             majority,
             others,
             copies,
-            in_replay: self.open_replays().next().is_some(),
+            in_replay: core.opposed_replays().next().is_some(),
         })
     }
 

@@ -259,8 +259,7 @@ pub(crate) fn origin(applied: Index, notes: &Notes) -> Origin {
         notes: notes.clone(),
         found: notes.read().unwrap(),
         held,
-        undo: Default::default(),
-        replies: Vec::new(),
+        undo_copy: None,
     }
 }
 

@@ -87,39 +87,3 @@ async fn assert_reply_lost(waiters: impl IntoIterator<Item = Waiter<Applied>>) {
         assert!(matches!(answer, Err(Error::ReplyLost)), "{answer:?}");
     }
 }
-
-#[tokio::test(start_paused = true)]
-async fn r57_an_undo_copy_that_does_not_fit_waits_for_space() {
-    let store = Scripted { state: vec!["old".to_owned()], ..Scripted::default() };
-    let undo = Undo::Due { through: 2, membership: Box::new(membership(1, &[1])) };
-    let origin = Origin { undo, ..origin(1, &new_notes()) };
-    let rig = Rig::from(origin, store.clone(), replica(Config::default()));
-    rig.disk.set_capacity(Some(0));
-    let replayed = rig.apply(2, &["a"]);
-    let (reply, read) = reply(None);
-    let freshness = Freshness::Linearizable;
-    rig.applier.push([Job::Query(vec![Read { query: None, freshness, reply }])]);
-    let error = read.wait(LONG).await.unwrap_err().to_string();
-    assert!(error.contains("free some space") && error.contains("old program"), "{error}");
-    assert!(store.batches.lock().unwrap().is_empty());
-
-    rig.disk.set_capacity(None);
-    assert_eq!(answers(replayed).await, [(2, "a=2".to_owned())]);
-    assert_eq!(rig.applier.snapshots.undo_index().unwrap(), Some(1));
-}
-
-#[tokio::test]
-async fn r57_a_restored_undo_copy_stays_while_the_store_has_not_synced() {
-    let origin = Origin { undo: Undo::Kept(1), ..origin(1, &new_notes()) };
-    let rig = Rig::from(origin, Scripted::default(), replica(Config::default()));
-    let dir = rig.applier.snapshots.clone();
-    let mut writer = dir.create(at(1), membership(1, &[1])).unwrap();
-    writer.write(b"old").unwrap();
-    dir.keep_undo(writer).unwrap();
-    rig.applier.push([Job::DropUndo]);
-    assert_eq!(reply_of(rig.query(Some("all"))).await.1, "old");
-    assert_eq!(dir.undo_index().unwrap(), Some(1));
-    rig.capture(1);
-    rig.finish().await.unwrap();
-    assert_eq!(dir.undo_index().unwrap(), None);
-}

@@ -1,0 +1,47 @@
+//! Sums up the replay checks of all replicas for group 0, which decides for the node (R57).
+
+use std::collections::BTreeSet;
+
+use super::MultiRaft;
+use crate::consensus::node::Node;
+use crate::status::comparison::ReplayHold;
+use crate::storage::log::shared::GroupId;
+
+/// The replicas with each [`ReplayHold`].
+#[derive(Debug, Default)]
+pub(super) struct Replays {
+    checking: BTreeSet<GroupId>,
+    opposed: BTreeSet<GroupId>,
+}
+
+impl Replays {
+    pub(super) fn set(&mut self, group: GroupId, hold: Option<ReplayHold>) {
+        self.checking.remove(&group);
+        self.opposed.remove(&group);
+        match hold {
+            Some(ReplayHold::Checking) => _ = self.checking.insert(group),
+            Some(ReplayHold::Opposed) => _ = self.opposed.insert(group),
+            None => {}
+        }
+    }
+}
+
+impl MultiRaft {
+    /// Reports the replays to group 0, and takes its count of the nodes. `is_loading`: further
+    /// replicas are about to start.
+    pub(crate) fn report_replays(&mut self, root: &mut Node, is_loading: bool) {
+        let Replays { checking, opposed } = &self.replays;
+        root.set_replay_hold(match opposed.is_empty() {
+            true => (is_loading || !checking.is_empty()).then_some(ReplayHold::Checking),
+            false => Some(ReplayHold::Opposed),
+        });
+        let are_many = root.has_many_opposed_nodes();
+        if std::mem::replace(&mut self.common.has_many_opposed_nodes, are_many) == are_many {
+            return;
+        }
+        // The health of a sleeping replica would keep saying whether a node is ready.
+        for slot in self.slots.values_mut().filter(|slot| slot.replica.node().is_divided()) {
+            self.queue.push(slot);
+        }
+    }
+}

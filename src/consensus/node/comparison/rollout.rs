@@ -1,0 +1,99 @@
+//! Decides whether a changed replay stops a rollout, or is only reported (R57).
+//!
+//! A report is *opposed* while a quorum of the voters can witness against it. Every member computes
+//! that from the verdict, in which a voter that is down keeps its last answer. Invariants:
+//! - A witness has no opposed report, so only a minority of the voters has one.
+//! - With many groups, only a minority of the nodes turns unready.
+//! - A report that is not opposed changes nothing but the health. Its member acknowledges new
+//!   writes, so going back would lose data too.
+
+use crate::base::internal::ChangedReplay;
+use crate::consensus::node::core::Core;
+use crate::status::comparison::ReplayHold;
+use crate::types::RaftId;
+
+impl ChangedReplay {
+    /// Whether an earlier deploy than that of `other` has caused this report.
+    pub(super) fn precedes(&self, other: &Self) -> bool {
+        self.replayed_by < other.replayed_by
+    }
+}
+
+impl Core {
+    /// Whether a quorum of the voters can witness against a report.
+    #[cold]
+    pub(super) fn is_opposed(&self, report: &ChangedReplay) -> bool {
+        let verdict = &self.soundness.verdict;
+        // The same build gives other replies if they hold a duration or a local id. Only a state
+        // that differs too shows that a setting has changed a rule.
+        let is_deploy =
+            !report.is_same_build || (verdict.outvotes(report.id) && !verdict.is_unconfirmed);
+        let can_witness = |id| {
+            id != report.id
+                && !report.abstainers.contains(&id)
+                && verdict.replay_of(id).is_none_or(|own| own.precedes(report))
+        };
+        is_deploy && self.is_quorum(can_witness)
+    }
+
+    pub(super) fn opposed_replays(&self) -> impl Iterator<Item = &ChangedReplay> {
+        self.soundness.verdict.open_replays().filter(|report| self.is_opposed(report))
+    }
+
+    pub(super) fn has_opposed_replay(&self, id: RaftId) -> bool {
+        self.soundness.verdict.replay_of(id).is_some_and(|report| self.is_opposed(report))
+    }
+
+    /// Whether a report keeps the node of its member from being ready.
+    pub(super) fn stops_rollout(&self, report: &ChangedReplay) -> bool {
+        self.is_opposed(report) && !self.hosting.has_many_opposed_nodes
+    }
+
+    /// Whether the snapshot and the log must stay as they are, for the old program.
+    #[inline]
+    pub(in crate::consensus::node) fn keeps_history(&self) -> bool {
+        self.soundness.replies.report.is_some()
+            && self.own_replay().is_some_and(|report| self.stops_rollout(report))
+    }
+
+    /// What the replay of this replica asks of its node, whatever the other groups report.
+    pub(in crate::consensus::node) fn own_hold(&self) -> Option<ReplayHold> {
+        if self.soundness.replies.is_checking() {
+            return Some(ReplayHold::Checking);
+        }
+        self.own_replay().filter(|report| self.is_opposed(report)).map(|_| ReplayHold::Opposed)
+    }
+
+    /// Why a replay keeps this node from being ready, if one does.
+    pub(in crate::consensus::node) fn replay_hold(&self) -> Option<ReplayHold> {
+        if !self.hosting.is_catalogue {
+            return self.own_hold();
+        }
+        // The node waits for the checks of its replicas as it does for their logs, with a bound.
+        self.hold_of_groups().filter(|hold| *hold == ReplayHold::Opposed)
+    }
+
+    /// In the catalogue: what the replays of the other replicas ask of this node.
+    pub(in crate::consensus::node) fn hold_of_groups(&self) -> Option<ReplayHold> {
+        let applies = |hold: &_| *hold == ReplayHold::Checking || !self.has_many_opposed_nodes();
+        self.hosting.replays.filter(applies)
+    }
+
+    /// In the catalogue: whether the nodes with an opposed replica are no minority. Each group may
+    /// have that replica on another node.
+    pub(in crate::consensus::node) fn has_many_opposed_nodes(&self) -> bool {
+        let known = &self.soundness.verdict.opposed_nodes;
+        let is_new = self.has_opposed_replica() == Some(true) && !known.contains(&self.raft_id());
+        let opposed = known.len() + usize::from(is_new);
+        opposed > 0 && 2 * opposed >= self.members().iter().filter(|m| m.has_joined()).count()
+    }
+
+    /// As `Answer::has_opposed_replica`.
+    pub(super) fn has_opposed_replica(&self) -> Option<bool> {
+        match self.hosting.replays {
+            Some(ReplayHold::Checking) => None,
+            Some(ReplayHold::Opposed) => Some(true),
+            None => self.hosting.is_catalogue.then_some(false),
+        }
+    }
+}
