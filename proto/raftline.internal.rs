@@ -290,6 +290,12 @@ pub struct ChangedReplay {
     /// The raft ids of the members that have last answered that they are no witness.
     #[prost(uint64, repeated, tag = "10")]
     pub abstainers: ::prost::alloc::vec::Vec<u64>,
+    /// Identifies the executable of the replay.
+    #[prost(fixed32, tag = "11")]
+    pub build: u32,
+    /// All members have had the same state since the report, so it explains no later difference.
+    #[prost(bool, tag = "12")]
+    pub is_settled: bool,
 }
 /// The state of a member does not result from the changed replay that has this `run`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -2,7 +2,7 @@
 //!
 //! The verdict lists such reports beside its classes, and [`Core::sides`] combines the two. So a
 //! report that ends leaves no trace in the classes. Invariants:
-//! - A member with a report counts towards no majority.
+//! - A member with a report counts towards no majority, until all members are found equal.
 //! - A member whose report is opposed (`rollout`) differs from all other members.
 //! - Only witnesses clear a report: one by an equal state, or a quorum by equal replies.
 
@@ -156,8 +156,8 @@ impl Core {
     /// Whether the state of this member is independent of the replay that another one reports.
     fn is_witness(&self, report: &ChangedReplay) -> bool {
         let replies = &self.soundness.replies;
-        let is_settled = |own: &ChangedReplay| own.precedes(report) && !self.is_opposed(own);
-        let is_sound = !replies.is_checking() && self.own_replay().is_none_or(is_settled);
+        let is_sound =
+            !replies.is_checking() && self.own_replay().is_none_or(|own| own.precedes(report));
         // An upgraded member may have applied the entry under the new rule without knowing.
         let is_upgraded =
             report.given_by < report.replayed_by && report.given_by < self.config.program_version;
@@ -186,13 +186,16 @@ impl Core {
     pub(super) fn replay_alarm(&self) -> Option<Alarm> {
         let others = self.soundness.verdict.open_replays().filter(|r| r.id != self.raft_id());
         let mut reports = Vec::from_iter(others.chain(self.own_replay()));
-        reports.order_by_key(|report| (!self.stops_rollout(report), report.id));
+        reports.order_by_key(|report| (!self.is_opposed(report), report.id));
         let (report, others) = reports.split_first()?;
         let node = self.node_of(report.id);
         let mut detail = format!("on node {node}, {}", describe(report));
         detail.extend(others.iter().map(|r| format!(", also on node {}", self.node_of(r.id))));
         detail += &match self.stops_rollout(report) {
             true => format!(". A quorum has the earlier results, so node {node} is not ready"),
+            false if self.is_opposed(report) => {
+                ". A quorum of its group has the earlier results, so resync that replica".to_owned()
+            }
             false => ". All nodes keep serving".to_owned(),
         };
         detail.extend(self.soundness.replies.undo_copy.iter().map(|advice| format!(". {advice}")));

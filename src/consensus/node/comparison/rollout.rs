@@ -4,8 +4,8 @@
 //! that from the verdict, in which a voter that is down keeps its last answer. Invariants:
 //! - A witness has no opposed report, so only a minority of the voters has one.
 //! - With many groups, only a minority of the nodes turns unready.
-//! - A report that is not opposed changes nothing but the health. Its member acknowledges new
-//!   writes, so going back would lose data too.
+//! - A report that is not opposed stops nothing. Its member acknowledges new writes,
+//!   so going back would lose data too.
 
 use crate::base::internal::ChangedReplay;
 use crate::consensus::node::core::Core;
@@ -13,9 +13,11 @@ use crate::status::comparison::ReplayHold;
 use crate::types::RaftId;
 
 impl ChangedReplay {
-    /// Whether an earlier deploy than that of `other` has caused this report.
+    /// Whether this report is left from an earlier deploy than `other`, so that its member can
+    /// witness against that one.
     pub(super) fn precedes(&self, other: &Self) -> bool {
-        self.replayed_by < other.replayed_by
+        let is_other_program = (self.replayed_by, self.build) != (other.replayed_by, other.build);
+        self.is_settled && !other.is_settled && is_other_program
     }
 }
 
@@ -33,7 +35,7 @@ impl Core {
                 && !report.abstainers.contains(&id)
                 && verdict.replay_of(id).is_none_or(|own| own.precedes(report))
         };
-        is_deploy && self.is_quorum(can_witness)
+        is_deploy && !report.is_settled && self.is_quorum(can_witness)
     }
 
     pub(super) fn opposed_replays(&self) -> impl Iterator<Item = &ChangedReplay> {

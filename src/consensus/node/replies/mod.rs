@@ -78,6 +78,7 @@ impl Replies {
     }
 
     pub(super) fn start(&mut self, Start { floor, commit, format, report }: Start) {
+        let report = ChangedReplay { build: self.build, ..report };
         let version = report.replayed_by;
         let blank = ReplySpan { version, format, build: self.build, ..ReplySpan::default() };
         // A span in which a database resumes has no sum to compare with, so it is dropped.
@@ -251,7 +252,7 @@ impl Replies {
 /// has left gives way, so that the next rollout is judged by itself.
 fn combine(earlier: ChangedReplay, later: ChangedReplay) -> ChangedReplay {
     let is_next_deploy =
-        !later.is_same_build && (earlier.is_same_build || earlier.replayed_by < later.replayed_by);
+        !later.is_same_build && (earlier.is_same_build || earlier.replayed_by <= later.replayed_by);
     // The replies to the earlier entries are gone, so only an equal state clears both.
     ChangedReplay { replayed: None, ..if is_next_deploy { later } else { earlier } }
 }

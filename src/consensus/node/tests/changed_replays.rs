@@ -174,6 +174,30 @@ fn r57_the_reports_of_an_earlier_deploy_do_not_let_the_next_one_pass() {
 }
 
 #[test]
+fn r57_two_wrong_versions_do_not_clear_each_other() {
+    let (mut c, _) = with_history(3, false);
+    for (id, version) in [(3, 1), (2, 2)] {
+        run(&mut c, id, version, "delete");
+        c.tick_all(100);
+    }
+    assert!(c.core(2).soundness.replies.report.is_some());
+    assert!(c.core(3).soundness.replies.report.is_some());
+}
+
+#[test]
+fn r57_members_with_reports_and_equal_states_outvote_one_that_diverges_later() {
+    let (mut c, _) = with_history(3, false);
+    (1..=3).for_each(|id| c.crash(id));
+    (1..=3).for_each(|id| run(&mut c, id, 1, "delete"));
+    c.elect(1);
+    c.tick_all(100);
+    c.at(3).store.refused = "";
+    delete(&mut c);
+    c.tick_all(30);
+    assert!(reports(&mut c, 1) && c.core(1).is_avoided(3));
+}
+
+#[test]
 fn r57_the_same_build_stays_ready_unless_its_state_differs_too() {
     for (refused, expected) in [("", &[][..]), ("delete", &[3])] {
         let (mut c, _) = with_history(3, false);

@@ -2,6 +2,7 @@
 
 use super::{Ended, Leader};
 use crate::base::internal::Verdict;
+use crate::base::protocol::SETTLED_REPLAYS;
 use crate::consensus::node::comparison::rounds::Round;
 use crate::consensus::node::comparison::turns::{is_other_side_away, needs_leader};
 use crate::consensus::node::comparison::verdict::Groups;
@@ -48,6 +49,8 @@ impl Leader {
 
     /// Clears the changed replay of each member whose state equals that of a witness (R57).
     fn clear_replays(&self, core: &Core, verdict: &mut Verdict, round: &Round, groups: &Groups) {
+        let joined = core.members().iter().filter(|member| member.has_joined()).count();
+        let are_all_equal = groups.first().is_some_and(|group| group.len() == joined);
         let reports = verdict.changed_replays.iter_mut();
         for report in reports.filter(|report| round.replays.contains(&report.run)) {
             let mut equal = groups.iter().filter(|group| group.contains(&report.id)).flatten();
@@ -58,6 +61,7 @@ impl Leader {
                 && !core.members().iter().all(|member| agrees(member.raft_id));
             let confirms = |id| witness(id).is_some_and(|w| !(is_disputed && w.has_same_replies));
             report.is_cleared |= equal.any(confirms);
+            report.is_settled |= are_all_equal && core.protocol() >= SETTLED_REPLAYS;
         }
     }
 
@@ -77,7 +81,9 @@ impl Leader {
             groups.len() > 1 && groups.iter().any(|group| core.is_quorum(|id| group.contains(&id)));
         let is_missed =
             (lacks(LeftOut::Missed) && !is_proven) || (groups.len() < 2 && lacks(LeftOut::TooSlow));
-        if verdict.is_unconfirmed && (is_refuted || is_missed) {
+        // A node with an opposed replay is not ready until a round has compared it.
+        let is_awaited = verdict.open_replays().any(|report| core.is_opposed(report));
+        if (verdict.is_unconfirmed && (is_refuted || is_missed)) || (is_awaited && is_missed) {
             let longest = LONGEST_PAUSE_TIMEOUTS * core.limits.election_tick;
             self.recheck_after = core.tick + longest.min(PAUSE_FACTOR * took.max(1));
             self.recheck |= is_missed;

@@ -278,7 +278,8 @@ impl Verdict {
     }
 
     pub(super) fn majority(&self, core: &Core) -> Option<&Class> {
-        let counts = |id| self.counts(id) && self.replay_of(id).is_none();
+        let counts =
+            |id| self.counts(id) && self.replay_of(id).is_none_or(|report| report.is_settled);
         let has_quorum = |class: &&Class| core.is_quorum(|id| class.has(id) && counts(id));
         let marked = self.classes.iter().find(|class| class.is_majority);
         marked.or_else(|| self.classes.iter().find(has_quorum))
