@@ -80,7 +80,7 @@ pub struct Piece {
     pub gap_from: u64,
     #[prost(uint32, tag = "10")]
     pub program_version: u32,
-    /// Programs with the same id give replies with the same content.
+    /// Releases before 0.6 compare the content of replies only if they have the same id.
     #[prost(fixed64, tag = "11")]
     pub program_id: u64,
     #[prost(uint64, tag = "12")]

@@ -81,7 +81,10 @@ commands! {
     /// A command about the archive.
     enum OnArchive {
         /// Answers with the id of the task. The source is `own`, `other`, or the id of a cluster.
-        Begin(source: String, force: bool, task: ArchiveTask, group: Name) = "begin",
+        Begin(
+            source: String, force: bool, accept_changed_replies: bool, task: ArchiveTask,
+            group: Name
+        ) = "begin",
         /// Answers with [`PROGRESS`] and a text, or with [`RESULT`] and a chunk of that. The last
         /// answer is empty.
         Next(task: u64) = "next",

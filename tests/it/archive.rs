@@ -5,6 +5,7 @@ mod damage;
 mod places;
 mod rehearsal;
 mod replicas;
+mod rules;
 mod undo;
 mod unfinished;
 

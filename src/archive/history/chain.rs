@@ -165,10 +165,7 @@ impl<'a> Chain<'a> {
     }
 
     /// The entries after the base, piece by piece. The last ones may be after the point.
-    pub(super) fn entries(
-        &'a self,
-        reading: &'a Reading,
-    ) -> BoxStream<'a, Result<(Piece, Vec<Entry>)>> {
+    pub(super) fn entries(&'a self, reading: &'a Reading) -> BoxStream<'a, Result<Vec<Entry>>> {
         let read = move |number: usize| async move {
             let (chapter, place) = self.places[number];
             let copy = self.copies.read(self.copies.pieces.get(number), place.piece.crc32).await;
@@ -177,7 +174,7 @@ impl<'a> Chain<'a> {
                 None => reading.entries(chapter, place).await?,
             };
             entries.retain(|entry| entry.mark.index > self.base.mark.index);
-            Ok((place.piece, entries))
+            Ok(entries)
         };
         stream::iter(0..self.places.len()).map(read).buffered(CONCURRENCY).boxed()
     }

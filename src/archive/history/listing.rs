@@ -84,7 +84,7 @@ impl Reading {
         let earlier: Vec<_> = chain.places.drain(..split).collect();
         let (mut pieces, mut after) = (chain.entries(self), 0);
         while after < count
-            && let Some((_, entries)) = pieces.try_next().await?
+            && let Some(entries) = pieces.try_next().await?
         {
             all.extend(entries.iter().flat_map(|entry| commands_of(&chain, entry)));
             after = all.len() - all.partition_point(|command| !command.is_after);

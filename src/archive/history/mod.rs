@@ -49,8 +49,14 @@ impl Mailbox {
     /// The archived history of this cluster. On the Mailbox of one of many groups, that of the group.
     pub fn history(&self) -> History {
         let group = self.replica.is_hosted().then(|| self.replica.name.to_string());
-        let (source, is_forced, progress) = Default::default();
-        History { mailbox: self.clone(), group, source, is_forced, progress }
+        History {
+            mailbox: self.clone(),
+            group,
+            source: Source::default(),
+            is_forced: false,
+            accepts_changed_replies: false,
+            progress: Arc::default(),
+        }
     }
 }
 
@@ -65,6 +71,7 @@ pub struct History {
     group: Option<String>,
     source: Source,
     is_forced: bool,
+    accepts_changed_replies: bool,
     progress: Arc<Mutex<String>>,
 }
 
@@ -96,7 +103,18 @@ impl History {
         Self { source: Source::Cluster(id.into()), ..self }
     }
 
-    /// Accepts a replay in which commands get other replies than they did, as after a fix of `apply`;
+    /// Accepts a replay in which commands get other replies than they did, and waives no other check.
+    /// That is harmless if the replies were only reworded. **If a rule of `apply` has changed, the
+    /// state may contradict what callers were told.**
+    ///
+    /// It holds for every call of this value that rebuilds a state. [`History::resume`] and
+    /// [`History::undo`] do not inherit it from the restore that has stopped.
+    #[must_use]
+    pub fn accept_changed_replies(self) -> Self {
+        Self { accepts_changed_replies: true, ..self }
+    }
+
+    /// Accepts changed replies, as [`History::accept_changed_replies`] does;
     /// a base from a replica that has differed since; and a restore that cannot be undone, because the
     /// archive is behind. A restore of all groups leaves out those with a damaged object, or with a
     /// replica that cannot take a backup, and accepts a time at which another cluster had restored only

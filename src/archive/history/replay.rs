@@ -1,8 +1,8 @@
 //! Rebuilds a past state in a Store of its own.
 //!
 //! Invariants (R55):
-//! - The Store gets each command as the live one did: with its time, token, key and skip. No clock
-//!   is read.
+//! - The Store gets each command as the live one did: with its time, token, key, skip and agreed
+//!   program version. No clock is read.
 //! - A failure or a panic of that Store ends only the call.
 
 use std::collections::BTreeSet;
@@ -63,8 +63,8 @@ impl Replayed {
 }
 
 impl Reading {
-    /// Returns the version of this program, unless it cannot replay the chain.
-    pub(super) fn check_fit(&self, chain: &Chain<'_>) -> Result<u32> {
+    /// Fails if this program cannot replay the chain.
+    pub(super) fn check_fit(&self, chain: &Chain<'_>) -> Result<()> {
         chain.check_whole()?;
         if !self.options.is_forced {
             chain.check_base()?;
@@ -77,7 +77,7 @@ impl Reading {
                 "this history needs version {needed} of the program, and this node runs version {own}: upgrade it"
             )));
         }
-        Ok(own)
+        Ok(())
     }
 
     pub(super) async fn replay(&self, chain: &Chain<'_>) -> Result<Replayed> {
@@ -92,12 +92,13 @@ impl Reading {
     }
 
     async fn rebuild(&self, chain: &Chain<'_>) -> Result<Replayed> {
-        let version = self.check_fit(chain)?;
+        self.check_fit(chain)?;
         let chain = &chain.with_places().await?;
         let mut state = self.restore_base(chain).await?;
-        let program = digest::program(version, &state.store).id;
+        let group = chain.id;
+        let compares = !(self.options.accepts_changed_replies || self.options.is_forced);
         let (mut pieces, mut done) = (chain.entries(self), 0);
-        while let Some((piece, mut entries)) = pieces.try_next().await? {
+        while let Some(mut entries) = pieces.try_next().await? {
             done += 1;
             self.report(format_args!(
                 "replaying {}: piece {done} of {}",
@@ -115,11 +116,8 @@ impl Reading {
             }
             (state.index, state.time, state.membership.protocol) =
                 (last.mark.index, last.time, protocol);
-            // The content of replies may change with the program, and their outcomes may not.
-            let compared = if piece.program_id == program { u64::MAX } else { u64::MAX << 32 };
-            let (group, compared) = (chain.id, if self.options.is_forced { 0 } else { compared });
             (state, ()) =
-                state.call(move |store| apply(store, group, entries, compared).boxed()).await?;
+                state.call(move |store| apply(store, group, entries, compares).boxed()).await?;
         }
         Ok(state)
     }
@@ -196,8 +194,9 @@ impl Reading {
     }
 }
 
-/// `compared` has the bits of the digests of replies that must be as they were.
-async fn apply(store: &mut Wrapped, group: u64, entries: Vec<Entry>, compared: u64) -> Result<()> {
+/// With `compares`, each reply must be as it was, whichever program has given it. That also holds
+/// across a new `Checks::reply_format`: a history spans many releases, and any may change a rule.
+async fn apply(store: &mut Wrapped, group: u64, entries: Vec<Entry>, compares: bool) -> Result<()> {
     let is_plain = |entry: &Entry| entry.skipped.is_empty() && entry.refused.is_empty();
     for run in entries.chunk_by(|a, b| is_plain(a) && is_plain(b)) {
         let (committed, mut done) = (Vec::from_iter(run.iter().map(committed)), 0);
@@ -213,11 +212,12 @@ async fn apply(store: &mut Wrapped, group: u64, entries: Vec<Entry>, compared: u
                 &run[done..done + batch.counts.len()]
             {
                 let now = Entry::replies_at(*index, digest::of_last_batch(store));
-                if replies.zip(now).is_some_and(|(then, now)| (then ^ now) & compared != 0) {
+                if compares && replies.zip(now).is_some_and(|(then, now)| then != now) {
                     return Err(Error::Invalid(format!(
                         "the commands at index {index} get other replies than they did, so `apply` has \
-                         changed or is not deterministic. Use the program of that time, or accept the \
-                         result with --force, or History::force"
+                         changed or is not deterministic. Use the program of that time. If only the \
+                         form of the replies has changed, or you want the new results, use \
+                         --accept-changed-replies, or History::accept_changed_replies"
                     )));
                 }
             }

@@ -187,7 +187,8 @@ impl Reading {
             Some(_) if self.options.is_forced => Ok(chains),
             Some((name, why)) => Err(Error::Invalid(format!(
                 "{} of {count} groups cannot be restored, such as {name:?}: {why}. Nothing was \
-                 replaced. To restore the others, use --force, or History::force",
+                 replaced. To restore the others, use --force, or History::force, which also \
+                 accepts changed replies",
                 failed.len()
             ))),
         }

@@ -92,6 +92,8 @@ impl Tail {
             (piece.last, piece.replaced_at) = (entry.mark, *replaced_at);
             if !entry.data.is_empty() {
                 (piece.changed, piece.last_time) = (entry.mark.index, entry.time);
+                // The status may lag, and the replica may have ended.
+                piece.program_version = piece.program_version.max(entry.program);
                 entries.push(entry.clone());
             }
         }

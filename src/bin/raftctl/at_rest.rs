@@ -56,6 +56,9 @@ pub(crate) enum Command {
         #[arg(num_args = 0..=1, default_missing_value = "latest")]
         // Not a `Point`, because `examples/admin` builds without the feature `archive`.
         rehearse: Option<String>,
+        /// Accept a replay in which commands get other replies than they did.
+        #[arg(long, requires = "rehearse", conflicts_with = "backup")]
+        accept_changed_replies: bool,
         /// Use the history of the other cluster in the archive.
         #[arg(long, conflicts_with = "backup")]
         foreign: bool,

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use raftline::BoxError;
 use raftline::admin_wire::{
-    ArchiveTask, Command, LastRestore, OnArchive, OnGroups, OnRestore, PROGRESS, RESULT,
+    ArchiveTask, Command, LastRestore, NOT_UNDERSTOOD, OnArchive, OnGroups, OnRestore, PROGRESS,
+    RESULT,
 };
 use raftline::archive::{Archive, Point};
 use serde_json::{Value, json};
@@ -57,6 +58,7 @@ pub(crate) struct Scope<'a> {
     pub(crate) source: Source,
     pub(crate) group: Option<&'a str>,
     pub(crate) force: bool,
+    pub(crate) accept_changed_replies: bool,
 }
 
 pub(crate) async fn show(
@@ -68,7 +70,7 @@ pub(crate) async fn show(
         Some(around) => (ArchiveTask::Commands(around.to_string(), args.count), "commands"),
         None => (ArchiveTask::Ranges, "ranges"),
     };
-    let scope = Scope { source: args.source, group, force: false };
+    let scope = Scope { source: args.source, group, force: false, accept_changed_replies: false };
     let node = target.connect().await?;
     // Release 0.4 refuses an outline, and has only the ranges.
     let Output { code, text, facts } = if args.around.is_none()
@@ -198,7 +200,7 @@ async fn run(node: &Connection, scope: Scope<'_>, task: ArchiveTask) -> Result<O
 
 /// Returns the id of the task.
 async fn begin(node: &Connection, scope: Scope<'_>, task: ArchiveTask) -> Result<u64, BoxError> {
-    let Scope { source: Source { foreign, cluster }, group, force } = scope;
+    let Scope { source: Source { foreign, cluster }, group, force, accept_changed_replies } = scope;
     if group == Some("")
         || cluster.iter().any(|id| id.is_empty() || !id.chars().all(|c| c.is_ascii_hexdigit()))
     {
@@ -207,8 +209,16 @@ async fn begin(node: &Connection, scope: Scope<'_>, task: ArchiveTask) -> Result
         );
     }
     let source = cluster.unwrap_or_else(|| if foreign { "other" } else { "own" }.to_owned());
-    let begin = OnArchive::Begin(source, force, task, group.unwrap_or_default().into());
-    node.ask(&Command::Archive(begin)).await
+    let group = group.unwrap_or_default().into();
+    let begin = OnArchive::Begin(source, force, accept_changed_replies, task, group);
+    match node.ask(&Command::Archive(begin)).await {
+        Err(error) if accept_changed_replies && error.to_string().ends_with(NOT_UNDERSTOOD) => {
+            let reason = "--accept-changed-replies needs a node with raftline 0.6 or later: name \
+                one with --at. Nothing was changed";
+            Err(reason.into())
+        }
+        answer => answer,
+    }
 }
 
 async fn follow(node: &Connection, task: u64) -> Result<Output, BoxError> {

@@ -121,6 +121,10 @@ struct Restore {
     /// With --to: use the history of this cluster, if the archive has several others.
     #[arg(long, value_name = "ID", conflicts_with = "backup")]
     cluster: Option<String>,
+    /// With --to, --resume or --undo: accept a replay in which commands get other replies than they
+    /// did, as after a rewording. If a rule has changed, acknowledged writes may lose their effect.
+    #[arg(long, conflicts_with_all = ["backup", "abandon"])]
+    accept_changed_replies: bool,
     /// With --to: accept other replies in the replay, a base from a replica that has differed since,
     /// or that the restore cannot be undone; and leave out groups with a damaged object. With the
     /// backup of all groups: leave out those that fail their checks.
@@ -210,11 +214,15 @@ async fn run(cli: Cli, out: &mut impl Write) -> Result<u8, BoxError> {
             };
             report(found.and_then(at_rest::inspected), json, out)
         }
-        Command::AtRest(at_rest::Command::Verify { backup: None, rehearse, foreign, cluster })
-            if group.is_none() || rehearse.is_some() =>
-        {
+        Command::AtRest(at_rest::Command::Verify {
+            backup: None,
+            rehearse,
+            accept_changed_replies,
+            foreign,
+            cluster,
+        }) if group.is_none() || rehearse.is_some() => {
             let source = history::Source { foreign, cluster };
-            let scope = history::Scope { source, group, force: false };
+            let scope = history::Scope { source, group, force: false, accept_changed_replies };
             report(history::verify(&target, scope, rehearse).await, json, out)
         }
         Command::AtRest(_) | Command::Restore(Restore { dir: Some(_), .. }) if group.is_some() => {
@@ -267,7 +275,8 @@ async fn restore(
             None => ArchiveTask::Undo,
         };
         let source = history::Source { foreign, cluster: args.cluster };
-        let scope = history::Scope { source, group, force };
+        let accept_changed_replies = args.accept_changed_replies;
+        let scope = history::Scope { source, group, force, accept_changed_replies };
         return report(history::restore(target, scope, task, yes).await, json, out);
     };
     if let (Some(dir), Some(node), Some(addr)) = (args.dir, args.node, args.addr) {

@@ -71,6 +71,8 @@ async fn an_unreadable_base_costs_only_its_group() {
     let history = new.history().foreign();
     let found = history.rehearse(Point::Latest).await.unwrap();
     assert!(found.rebuilt == 1 && found.problems[0].contains("stays unreadable"), "{found}");
+    let consenting = history.clone().accept_changed_replies();
+    assert_fails(consenting.restore(Point::Latest).await, "--force");
     assert_eq!(history.force().restore(Point::Latest).await.unwrap().left_out, ["words/cold"]);
     assert_eq!(kind.open("warm").await.unwrap().query(()).await.unwrap(), "word");
 }
