@@ -160,7 +160,8 @@ impl History {
     /// run.
     ///
     /// With many groups it restores the selected one, or else all that existed then. It creates
-    /// those that have been deleted, and leaves newer groups as they are.
+    /// those that have been deleted, and leaves newer groups as they are. From the first to the last
+    /// of all groups, [`Mailbox::ready`] fails on every node.
     ///
     /// # Errors
     /// As every call of a [`History`], and as [`Mailbox::restore`]. Only after `Unknown` may a state

@@ -31,7 +31,6 @@ use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::runtime::driver::replica_handle::{ReplicaHandle, wrong_receiver};
 use crate::runtime::host::Phase;
-use crate::status::alarm;
 use crate::storage::vfs::Vfs;
 use crate::store::panic_text;
 
@@ -146,8 +145,7 @@ impl Member {
         Ok(Answer {
             run: identity.boot,
             clock: now(),
-            is_reading: Arc::strong_count(&self.readers) > 1
-                || root.replica.alarm(alarm::Kind::RestoreUnfinished).is_some(),
+            is_reading: Arc::strong_count(&self.readers) > 1 || self.program.restoring().is_some(),
             ..answer
         })
     }

@@ -11,9 +11,10 @@ pub(super) mod uploads;
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Duration;
 
 use slog::{debug, warn};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::catalogue::propose;
 use super::kind::not_ready;
@@ -32,6 +33,8 @@ use crate::status::alarm::Kind;
 
 /// A longer cause is cut to this many characters.
 const MAX_CAUSE: usize = 1000;
+/// A starting node that has no leader after this many election timeouts reports the record that it has.
+const LEADERLESS_TIMEOUTS: u32 = 3;
 
 /// The record, as this node reads and changes it.
 #[derive(Clone)]
@@ -194,15 +197,6 @@ impl Drop for Run {
 pub(super) async fn watch(shared: &Arc<GroupsState>) -> Infallible {
     let record = Record { shared: shared.clone(), root: shared.root.clone() };
     let pause = shared.config.heartbeat * 2;
-    let report = async {
-        let mut versions = shared.catalogue.watch();
-        loop {
-            let detail = shared.catalogue.read().unfinished_restore().map(|r| record.describe(r));
-            shared.root.replica.set_alarm(Kind::RestoreUnfinished, detail);
-            // The text also depends on which nodes are heard.
-            _ = timeout(pause, versions.changed()).await;
-        }
-    };
     let work = async {
         if let Err(error) = shared.staging_folder().await {
             warn!(shared.root.replica.logger, "cannot remove the files of an earlier restore";
@@ -216,8 +210,39 @@ pub(super) async fn watch(shared: &Arc<GroupsState>) -> Infallible {
     };
     tokio::select! {
         biased;
-        never = report => never,
+        never = report(&record, pause) => never,
         never = work => never,
+    }
+}
+
+/// After a start, the catalogue may lack a restore, or replay one that has finished. So the alarm and
+/// readiness wait for a linearizable read. Without a leader the alarm is raised anyway, because a
+/// backup of the survivors warns of it.
+async fn report(record: &Record, pause: Duration) -> Infallible {
+    let Record { shared, root } = record;
+    let update = || {
+        let detail = shared.catalogue.read().unfinished_restore().map(|r| record.describe(r));
+        root.replica.set_alarm(Kind::RestoreUnfinished, detail);
+    };
+    let began = Instant::now();
+    let patience = shared.config.election_timeout() * LEADERLESS_TIMEOUTS;
+    loop {
+        let has_leader = root.replica.leader().is_some();
+        if has_leader && root.with_timeout(patience).read_index().await.is_ok() {
+            break;
+        }
+        if !has_leader && began.elapsed() >= patience {
+            update();
+        }
+        sleep(shared.config.heartbeat).await;
+    }
+    let mut versions = shared.catalogue.watch();
+    update();
+    root.replica.set_knows_restores();
+    loop {
+        // The text also depends on which nodes are heard.
+        _ = timeout(pause, versions.changed()).await;
+        update();
     }
 }
 

@@ -121,6 +121,7 @@ impl Scene {
         assert_contains(stopped, &["1 of 2 groups", "the gate fails", "--resume", "--undo"]);
         assert_eq!(scene.read("early").await, "old");
         scene.node.reports("has stopped").await;
+        until(|| scene.node.ready().unwrap_err().to_string().contains("--resume")).await;
         scene
     }
 
@@ -140,6 +141,7 @@ impl Scene {
     async fn until_finished(&self) {
         self.node.until(|status| !status.health.contains("restore-unfinished")).await;
         assert_eq!(self.node.history().unfinished().await.unwrap(), None);
+        until(|| self.node.ready().is_ok()).await;
         until(|| files(&self.site.path("1").join("raftline-staged")).is_empty()).await;
     }
 }
@@ -168,6 +170,7 @@ async fn r60_a_restore_that_a_crash_has_stopped_is_reported_and_resumed() {
         scene.node.mailbox.shutdown().await.unwrap();
 
         let scene = Scene::start(scene.site);
+        until(|| scene.node.ready().unwrap_err().to_string().contains("--resume")).await;
         let status = scene.node.reports("node 1 has restarted").await;
         assert_contains(&status.health, &["at least 1 of 2 groups", "--resume", "--undo"]);
         assert!(status.health().level >= Level::Degraded);

@@ -25,6 +25,8 @@ pub(super) struct Alarms {
     groups_spare: Mutex<Option<usize>>,
     /// With many groups: replicas with which the node has started have not caught up yet.
     groups_behind: AtomicBool,
+    /// With many groups: `RestoreUnfinished` comes from a catalogue that has caught up.
+    knows_restores: AtomicBool,
 }
 
 impl ReplicaHandle {
@@ -64,6 +66,20 @@ impl ReplicaHandle {
         self.alarms.groups_behind.store(are_behind, Ordering::Relaxed);
     }
 
+    #[cfg(feature = "groups")]
+    pub(crate) fn set_knows_restores(&self) {
+        self.alarms.knows_restores.store(true, Ordering::Release);
+    }
+
+    /// Fails if a restore of many groups may be unfinished. It would replace what clients write (R60).
+    fn check_no_restore(&self) -> Result<()> {
+        if self.is_catalogue() && !self.alarms.knows_restores.load(Ordering::Acquire) {
+            let reason = "the catalogue of this node has not caught up since its start".to_owned();
+            return Err(Error::NotReady { reason });
+        }
+        self.alarm(Kind::RestoreUnfinished).map_or(Ok(()), |reason| Err(Error::NotReady { reason }))
+    }
+
     /// As `Mailbox::ready`.
     pub(crate) fn ready(&self) -> Result<()> {
         if self.host.phase() >= Phase::Stopping {
@@ -91,6 +107,7 @@ impl ReplicaHandle {
             _ if is_loading => "the replicas of this node are starting".to_owned(),
             _ if is_behind => "this node has not caught up since its start".to_owned(),
             Level::Healthy | Level::Degraded | Level::AtRisk => {
+                self.check_no_restore()?;
                 let Some(hold) = lock(&self.replicas).replay_hold else { return Ok(()) };
                 hold.reason().to_owned()
             }
@@ -173,4 +190,15 @@ impl ReplicaHandle {
     pub(crate) fn alarm(&self, kind: Kind) -> Option<String> {
         lock(&self.alarms.raised).get(&kind).cloned()
     }
+}
+
+#[cfg(feature = "groups")]
+#[test]
+fn r60_a_catalogue_that_has_not_caught_up_does_not_rule_out_a_restore() {
+    let replica = ReplicaHandle::for_tests(crate::config::Config::default());
+    assert!(replica.check_no_restore().is_ok());
+    replica.host.has_groups.store(true, Ordering::Relaxed);
+    assert!(replica.check_no_restore().is_err());
+    replica.set_knows_restores();
+    assert!(replica.check_no_restore().is_ok());
 }

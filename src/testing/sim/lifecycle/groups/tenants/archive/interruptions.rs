@@ -89,6 +89,7 @@ impl Run {
                 return false;
             }
             if has_killed && self.alarms(Kind::RestoreUnfinished).iter().all(Option::is_some) {
+                assert!(self.roots().all(|root| root.ready().is_err()), "A11: a node is ready");
                 return true;
             }
             sleep(Duration::from_secs(1)).await;
