@@ -19,6 +19,10 @@ const MAX_LINE: usize = 4096;
 pub const NOT_UNDERSTOOD: &str =
     "this node does not understand the command: check it, or use the raftctl of its release";
 
+/// The end of the refusal of a transfer or a task that the node has forgotten. Releases up to 0.5.0
+/// give no other sign of that, so this text never changes.
+pub const FORGOTTEN: &str = "the transfer timed out, or a newer one replaced it";
+
 /// The first byte of an answer to [`OnArchive::Next`].
 pub const PROGRESS: &[u8] = b".";
 pub const RESULT: &[u8] = b"=";

@@ -21,6 +21,7 @@ use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::runtime::driver::data_dir::random_number;
 use crate::storage::snapshot::SnapshotReader;
+use crate::types::commands::FORGOTTEN;
 
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -66,7 +67,7 @@ impl Transfers {
 
     /// Passes one request to the transfer with this id, and returns its reply.
     pub(crate) async fn exchange(&self, id: u64, chunk: Bytes) -> Result<Bytes> {
-        let ended = || Error::Invalid("the transfer timed out, or a newer one replaced it".into());
+        let ended = || Error::Invalid(FORGOTTEN.into());
         let running = lock(&self.running).iter().find(|(running, _)| *running == id).cloned();
         let (reply, replied) = oneshot::channel();
         running.ok_or_else(ended)?.1.send((chunk, reply)).await.map_err(|_| ended())?;

@@ -11,8 +11,8 @@ mod tests;
 
 pub use super::facts::{GroupStatus, NodeStatus, ReplicaState, ReplicaStatus, Selection};
 pub use crate::types::commands::{
-    Action, ArchiveTask, Command, NOT_UNDERSTOOD, Name, OnArchive, OnGroups, OnRestore, OnState,
-    PROGRESS, RESULT,
+    Action, ArchiveTask, Command, FORGOTTEN, NOT_UNDERSTOOD, Name, OnArchive, OnGroups, OnRestore,
+    OnState, PROGRESS, RESULT,
 };
 pub use answers::{Absent, Compared, LastRestore, Overview, Page, Replicas, Summary, View};
 

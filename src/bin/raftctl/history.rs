@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use raftline::BoxError;
 use raftline::admin_wire::{
-    ArchiveTask, Command, LastRestore, NOT_UNDERSTOOD, OnArchive, OnGroups, OnRestore, PROGRESS,
-    RESULT,
+    ArchiveTask, Command, FORGOTTEN, LastRestore, NOT_UNDERSTOOD, OnArchive, OnGroups, OnRestore,
+    PROGRESS, RESULT,
 };
 use raftline::archive::{Archive, Point};
+use raftline::transport::TransportError;
 use serde_json::{Value, json};
 
 use super::at_rest::{NEEDS_ATTENTION, Output};
@@ -132,6 +133,9 @@ pub(crate) async fn restore(
     };
     let output = match unless_interrupted(work).await {
         Some(Ok(output)) => output,
+        Some(Err(error)) if id != 0 && is_lost_contact(&error) => {
+            return Err(unknown(&format!("raftctl has lost contact: {error}"), &advice));
+        }
         // A node that answers has reported the outcome itself.
         Some(Err(error)) if node.send(&Command::Trouble).await.is_ok() => return Err(error),
         Some(Err(error)) => return Err(unknown(&error.to_string(), &advice)),
@@ -159,6 +163,11 @@ async fn check_unfinished(node: &Connection) -> Result<(), BoxError> {
         return Err(format!("no restore of many groups is unfinished. {advice}").into());
     }
     Ok(())
+}
+
+/// Whether a poll has not reached its task, and so says nothing about the restore.
+fn is_lost_contact(error: &BoxError) -> bool {
+    error.is::<TransportError>() || error.to_string().ends_with(FORGOTTEN)
 }
 
 fn unknown(cause: &str, advice: &str) -> BoxError {

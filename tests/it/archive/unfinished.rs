@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use raftline::groups::{Raw, Replica, StoreFactory};
-use raftline::{Error, Level, Store, async_trait};
+use raftline::transport::Transport;
+use raftline::transport::grpc::{GrpcOptions, GrpcTransport};
+use raftline::{Error, Level, Store, async_trait, pb};
 use tokio::sync::watch;
 
 use super::*;
@@ -320,4 +322,28 @@ async fn r60_a_forced_restore_leaves_out_a_group_with_a_failed_replica() {
     }
     assert_eq!(scene.read("early").await, "old");
     scene.until_finished().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r60_raftctl_calls_the_outcome_unknown_if_the_node_has_forgotten_its_task() {
+    let (scene, source) = Scene::new(false).await;
+    scene.gate.set(Gate::Closed);
+    // Newer tasks displace it, with the same effect as a pause of raftctl.
+    let displace = async {
+        scene.gate.until(Gate::Reached).await;
+        let transport = GrpcTransport::mounted(GrpcOptions::from(&config()));
+        loop {
+            let order = "archive begin own ranges\n".into();
+            let request = pb::Request { order, ..pb::Request::default() };
+            transport.call(&scene.node.addr, request, DEADLINE).await.unwrap();
+        }
+    };
+    let line = format!("restore {source} --yes");
+    tokio::select! {
+        said = scene.ctl(&line, 4) => assert_contains(said, &["lost contact", "raftctl status"]),
+        () = displace => {}
+    }
+    scene.gate.set(Gate::Open);
+    scene.until_finished().await;
+    assert_eq!(scene.read("late").await, "old");
 }
