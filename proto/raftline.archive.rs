@@ -155,6 +155,9 @@ pub struct Segment {
     pub created_at: ::prost::alloc::collections::BTreeMap<u64, u64>,
     #[prost(btree_map = "uint64, uint64", tag = "10")]
     pub deleted_at: ::prost::alloc::collections::BTreeMap<u64, u64>,
+    /// The last entry of group 0 that the archiver has applied. A catalogue has no pieces to show that.
+    #[prost(message, optional, tag = "11")]
+    pub applied: ::core::option::Option<Mark>,
     /// If a restore of many groups is unfinished: the arguments of `raftctl restore` that repeat it.
     /// Empty if none do.
     #[prost(string, optional, tag = "20")]
@@ -279,6 +282,9 @@ pub struct Ledger {
     /// When the objects of the newest state were last reread.
     #[prost(uint64, tag = "9")]
     pub reread_at: u64,
+    /// As in a segment.
+    #[prost(message, optional, tag = "10")]
+    pub applied: ::core::option::Option<Mark>,
     /// A random number of the process that has written it. Copies of a cluster can lead in the same term.
     #[prost(fixed64, tag = "15")]
     pub writer: u64,

@@ -50,6 +50,7 @@ impl Ledger {
 
     pub(super) fn finish(&mut self, segment: &Segment) {
         self.note_restoring(segment);
+        self.applied = segment.applied;
         (self.time, self.lagging) = (segment.time, segment.lagging.clone());
     }
 

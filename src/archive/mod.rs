@@ -70,7 +70,7 @@ impl Archive {
     /// pauses and for at most three minutes. A refusal, such as a denied access, fails at once.
     ///
     /// A cluster writes only below `cluster-ID/`, so other programs can use the destination too. A
-    /// copy of a cluster that cannot reach its original takes over the history. The original
+    /// copy of a cluster that cannot reach its original may take over the history. The original
     /// reports that within seconds of its next write, or else within 15 minutes.
     ///
     /// # Errors

@@ -1,11 +1,14 @@
 //! Tells an archiver from that of a copy of its cluster, which has the same folder.
 //!
 //! A copy that reaches its original stops (R56). Any other one elects a leader in the same or a
-//! higher term. Readers follow the latest ledger, and the other archiver stops.
+//! higher term. That leader is refused if its log is visibly behind the archive. Otherwise readers
+//! follow the latest ledger, and the other archiver stops.
 
 use tokio::time::Instant;
 
 use super::{Archiver, pause_after};
+use crate::archive::format::{Group, Mark};
+use crate::base::lock::lock;
 use crate::error::{Error, Result};
 use crate::runtime::driver::data_dir::random_number;
 use crate::types::Term;
@@ -24,6 +27,12 @@ impl Archiver {
         let random = random_number()?;
         let writer = *self.member.writer.get_or_init(|| random);
         check_succession(self.ledger.id.term, self.ledger.writer == writer, self.term, begun)?;
+        if self.ledger.id.term < self.term {
+            // Other groups prove nothing, because their recovery reuses indices. That of group 0
+            // makes a new cluster, with a folder of its own.
+            let archived = self.ledger.groups.get(&0).map(Group::last).max(self.ledger.applied);
+            check_log(archived.unwrap_or_default(), lock(&self.member.tails).term_start)?;
+        }
         self.ledger.writer = writer;
         Ok(())
     }
@@ -62,8 +71,8 @@ impl Archiver {
 pub(super) fn taken_over(term: Term) -> Error {
     let reason = format!(
         "a copy of this cluster has started with the same archive, and has taken over its history \
-         in term {term}. Give this cluster another destination; or stop the copy, and restart this \
-         leader until its term is higher"
+         in term {term}. Give this cluster another destination; or stop the copy, and move the \
+         folder of this cluster out of the archive, so that a new history begins"
     );
     Error::NotReady { reason }
 }
@@ -82,6 +91,30 @@ fn check_succession(written: Term, is_own: bool, term: Term, begun: Term) -> Res
          copies, or a copy of them has written there: give it another destination"
     );
     Err(Error::NotReady { reason })
+}
+
+/// Fails if the term that begins at `start` reuses an index that was committed in an earlier one.
+/// Raft elects no such leader, so its log has forked from the archived one (R59).
+fn check_log(archived: Mark, start: Mark) -> Result<()> {
+    if archived.term >= start.term || archived.index < start.index {
+        return Ok(());
+    }
+    let reason = format!(
+        "the archive is ahead of this cluster: it has index {} of term {}, and term {} begins here \
+         at index {}. The data directories are older copies, or a copy of them has written there: \
+         give this cluster another destination",
+        archived.index, archived.term, start.term, start.index
+    );
+    Err(Error::NotReady { reason })
+}
+
+#[test]
+fn r59_a_term_must_begin_above_what_earlier_terms_have_archived() {
+    let start = Mark { term: 3, index: 10 };
+    assert!(check_log(Mark { term: 2, index: 9 }, start).is_ok());
+    assert!(check_log(Mark { term: 2, index: 10 }, start).is_err());
+    // A deposed archiver may have fetched entries of its successor.
+    assert!(check_log(Mark { term: 3, index: 11 }, start).is_ok());
 }
 
 #[test]

@@ -151,6 +151,10 @@ impl Archiver {
         begun: &AtomicU64,
         tenure: &Arc<Tenure>,
     ) -> Result<Self> {
+        if begun.load(SeqCst) != term {
+            // The check for copies needs the first entry of this term.
+            member.root()?.read_index().await?;
+        }
         let objects = member.objects()?;
         // This shows the cause of an outage at once. Only a read with all retries may find damage.
         objects.brief().ledgers().await?;
@@ -261,6 +265,7 @@ impl Archiver {
     /// Archives what a poll after `time` has found. Returns the time until the next round.
     async fn round(&mut self, time: u64) -> Result<Duration> {
         let mut segment = Segment { previous: self.ledger.time, time, ..Segment::default() };
+        segment.applied = Some(lock(&self.member.tails).applied);
         self.accept_created(&mut segment);
         let data = self.collect(&mut segment).await;
         self.accept_deleted(&mut segment);

@@ -111,6 +111,10 @@ pub(in crate::archive) struct Tails {
     unfit: BTreeSet<u64>,
     /// Whether a replica of this node has restored a backup in this run.
     pub(in crate::archive) has_replaced: bool,
+    /// The last entry that group 0 has applied, even if it is a catalogue and has no tail.
+    pub(in crate::archive) applied: Mark,
+    /// The first entry of the same term that it has applied in this run.
+    pub(in crate::archive) term_start: Mark,
     pub(super) bytes: usize,
     limit: usize,
 }
@@ -167,6 +171,12 @@ impl Tails {
     }
 
     pub(in crate::archive) fn push(&mut self, group: u64, entry: Entry) {
+        if group == 0 {
+            self.applied = entry.mark;
+            if entry.mark.term > self.term_start.term {
+                self.term_start = entry.mark;
+            }
+        }
         self.keep(group, Kept { entry, replaced_at: 0 });
     }
 

@@ -131,11 +131,7 @@ async fn an_original_says_that_a_copy_has_taken_over_its_history() {
     let first = site.counter(1, &Counter::default(), None);
     flush(&first).await;
     first.stop().await;
-    for file in files(&site.path("1")) {
-        let to = site.path("copy").join(file.strip_prefix(site.path("1")).unwrap());
-        fs::create_dir_all(to.parent().unwrap()).unwrap();
-        fs::copy(file, to).unwrap();
-    }
+    copy_disk(&site);
     // With this run the copy gets ahead in its term, and forgets the address of its original.
     let copy = || Raft::new(ANY_PORT, Counter::default(), logger(), site.config("copy")).unwrap();
     let early = copy().spawn_lead(1);
@@ -185,4 +181,47 @@ async fn r59_a_new_leader_waits_for_a_segment_that_it_cannot_read() {
     let node = start();
     let past = node.history().open::<Words>(point).await.unwrap();
     assert_eq!(past.query(()).await.unwrap(), "word");
+}
+
+fn copy_disk(site: &Site) {
+    for file in files(&site.path("1")) {
+        let to = site.path("copy").join(file.strip_prefix(site.path("1")).unwrap());
+        fs::create_dir_all(to.parent().unwrap()).unwrap();
+        fs::copy(file, to).unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r59_a_copy_that_is_behind_the_archive_is_refused_in_a_higher_term() {
+    for has_groups in [false, true] {
+        let site = Site::new();
+        // Starts a node, and adds to the log of its group 0.
+        let run = async |disk: &str, writes: u32| {
+            if has_groups {
+                let (node, kind) = site.groups(disk);
+                for number in 0..writes {
+                    kind.open(&number.to_string()).await.unwrap();
+                }
+                node.read_index().await.unwrap();
+                return node;
+            }
+            let raft = Raft::new(ANY_PORT, Counter::default(), logger(), site.config(disk));
+            let raft = raft.unwrap().with_archive(site.archive(DAY), |_| Ok(Counter::default()));
+            let node = raft.spawn_lead(1).mailbox;
+            for _ in 0..writes {
+                node.propose("").await.unwrap();
+            }
+            node
+        };
+        run("1", 1).await.shutdown().await.unwrap();
+        copy_disk(&site);
+        let original = run("1", 12).await;
+        flush(&original).await;
+        original.shutdown().await.unwrap();
+        // The first run only reaches the term of the original.
+        run("copy", 1).await.shutdown().await.unwrap();
+        let copy = run("copy", 1).await;
+        copy.reports("begins here at index").await;
+        flush(&run("1", 1).await).await;
+    }
 }

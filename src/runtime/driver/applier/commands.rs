@@ -159,7 +159,7 @@ impl<S: Store> Task<S> {
     #[cfg(feature = "archive")]
     fn archive_applied(&self, entries: &[Committed], has_digests: bool, marks: &Marks) {
         let replica = &self.shared.replica;
-        let Some(archive) = replica.archiving() else { return };
+        let Some(archive) = replica.archive.get() else { return };
         // The digests of a split entry may cover only a part of it.
         let digests =
             if has_digests && !marks.is_split { of_last_batch(&*self.store) } else { &[] };

@@ -24,7 +24,7 @@ pub(crate) trait Archiving: Any + Send + Sync {
     /// An earlier run may have applied the entries up to `replayed`.
     fn started(&self, replica: &Arc<ReplicaHandle>, replayed: Index, program_id: u64);
 
-    /// Called before the proposers are answered.
+    /// Called before the proposers are answered. Of a catalogue, it notes only the positions.
     fn applied(
         &self,
         group: u64,
