@@ -65,7 +65,8 @@ impl Archive {
     /// Object Lock needs no setting. A bucket with it or with versioning keeps what retention
     /// deletes, so add a lifecycle rule that expires noncurrent versions and delete markers.
     ///
-    /// A request to either destination times out after 60 s. After a timeout, throttling, or an
+    /// A request to either destination times out after 60 s. One that sends up to 1 MiB to S3 does
+    /// so after 30 s, unless its answer has begun. After a timeout, throttling, or an
     /// error of the network or the server, a restore retries it up to ten times, over about 40 s of
     /// pauses and for at most three minutes. A refusal, such as a denied access, fails at once.
     ///

@@ -87,7 +87,10 @@ impl Member {
         if self.clock().saturating_sub(newest).min(millis(uptime)) <= millis(self.patience(root)) {
             return Some(notice.alarm).filter(|alarm| !alarm.is_empty());
         }
-        let unknown = "the leader does not archive, see its health";
+        let unknown = match root.leads() {
+            true => "this leader waits for an answer of the destination, or of a member",
+            false => "the leader does not archive, see its health",
+        };
         let cause = if notice.cause.is_empty() { unknown } else { &notice.cause };
         Some(match root.restorable_until.load(Relaxed) {
             0 => format!("no restorable time is known: {cause}"),
