@@ -9,7 +9,11 @@ PRELUDE = {
 # rustdoc tells where an item of another crate is defined, which is often a private module. Most are public in the
 # root of their crate, or in a top module of std. These are not. A wrong path does not compile with the release.
 MODULES = {
+    "axum_core::extract": "axum::extract",
+    "axum_core::response": "axum::response",
+    "clap_builder": "clap",
     "futures_core": "futures",
+    "futures_core::future": "futures::future",
     "futures_core::stream": "futures::stream",
     "http": "tonic::codegen::http",
     "http_body": "tonic::codegen",

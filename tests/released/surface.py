@@ -22,7 +22,7 @@ HIDDEN = (
     "proto/grpc.health.v1.rs", "proto/raftline.internal.rs", "proto/raftline.internal.groups.rs",
 )
 # It also lists these items and their members, which are hidden or have no public path.
-UNNAMED = {"Demands", "Internals", "Journal", "Kind", "ReplyDigests", "advance_wall_clock"}
+UNNAMED = {"CommandHasher", "Demands", "Internals", "Journal", "Kind", "ReplyDigests", "advance_wall_clock"}
 # Methods of the feature `internal`, which may change in any release.
 INTERNAL = {"<raftline::Context>::with_protocol"}
 # Futures that were not Send, and traits that rustdoc lists wrongly: the release itself fails these checks.
