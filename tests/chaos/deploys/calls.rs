@@ -74,7 +74,7 @@ impl Admin {
             Self::Flush => Ok(json!(history.flush().await?)),
             Self::Restore { to, accepts_changed_replies } => {
                 if accepts_changed_replies {
-                    history = history.force();
+                    history = history.accept_changed_replies();
                 }
                 history.restore(Point::Time(to)).await.map(|_| Value::Null)
             }
