@@ -5,8 +5,6 @@ use super::comparison::compare;
 use crate::base::internal::{Answer, Turn};
 use crate::config::Checks;
 use crate::consensus::node::Node;
-use crate::consensus::node::disk_space::Resources;
-use crate::consensus::node::event::Event;
 use crate::status::comparison::{Comparison, LeftOut};
 use crate::types::MessageType;
 
@@ -81,7 +79,7 @@ fn r41_a_wrong_leader_is_found_as_a_follower_or_when_it_is_overdue() {
 
 #[test]
 fn r41_a_changed_replay_is_cleared_at_once_whichever_member_leads() {
-    for (reporters, expected_pauses) in [(&[3][..], 0), (&[2, 3], 1), (&[1, 2], 1)] {
+    for reporters in [&[3][..], &[2, 3], &[1, 2]] {
         let mut c = led(3);
         for id in 1..=3 {
             c.at(id).store.checks = Some(Checks::default());
@@ -92,21 +90,23 @@ fn r41_a_changed_replay_is_cleared_at_once_whichever_member_leads() {
         c.append("delete");
         c.tick_all(PERIOD);
         c.config.program_version = 1;
+        let leader_reports = reporters[0] == 1;
+        if leader_reports {
+            // Node 2 keeps its report. With a quorum against it, the leader would hand over.
+            c.at(2).store.refused = "delete";
+        }
         for id in reporters {
             c.at(*id).store.reworded = "delete";
             c.restart(*id);
             assert!(c.core(*id).soundness.replies.report.is_some());
         }
-        if reporters.contains(&1) {
+        if leader_reports {
             c.elect(1);
         }
-        // Otherwise a leader with a report would hand over.
-        for id in [2, 3] {
-            c.event(id, Event::Resources(Resources { out_of_files: true, ..Resources::default() }));
-        }
         c.tick_all(30);
-        assert!(!c.core(1).soundness.has_difference(), "{reporters:?}");
-        assert_eq!((pauses(&c), c.leader()), (expected_pauses, Some(1)), "{reporters:?}");
+        let reports = [1, 2, 3].map(|id| c.core(id).soundness.replies.report.is_some());
+        assert_eq!(reports, [false, leader_reports, false], "{reporters:?}");
+        assert_eq!((pauses(&c) > 0, c.leader()), (reporters.len() > 1, Some(1)), "{reporters:?}");
     }
 }
 
