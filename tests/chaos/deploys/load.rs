@@ -18,11 +18,11 @@ use crate::cluster::TIMEOUT;
 
 const CALLERS: u32 = 3;
 /// Between two calls of a caller, and between two probes.
-pub(super) const PAUSE: Duration = Duration::from_millis(10);
+pub(super) const PAUSE: Duration = Duration::from_millis(40);
 /// How long the balancer holds a call while no node is ready, as during a change of the leader.
 const HOLD: Duration = Duration::from_secs(3);
 /// An audit repeats one in this many calls with its key.
-const REPEAT_EVERY: usize = 53;
+const REPEAT_EVERY: usize = 37;
 
 /// The cluster contradicts a receipt.
 #[derive(Debug, thiserror::Error)]

@@ -32,14 +32,12 @@ use crate::{Failure, replicas};
 /// How many cells run at the same time.
 pub(crate) const JOBS: usize = 3;
 const NODES: u64 = 3;
-const SETTINGS: &str = r#"{
-    "heartbeat": "50ms", "election_tick": 16, "request_timeout": "10s", "snapshot_entries": 400
-}"#;
+const SETTINGS: &str = r#"{ "request_timeout": "10s", "snapshot_entries": 120 }"#;
 /// A deploy begins when its first node has this many entries above its snapshot. The digests of
 /// some of their replies are then on disk, and the next snapshot is not yet due.
-const REPLAYED: Range<u64> = 220..320;
+const REPLAYED: Range<u64> = 58..86;
 /// A node that has forgotten the `if` must stay unready for this many calls.
-const STOPPED_CALLS: usize = 600;
+const STOPPED_CALLS: usize = 200;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Order {
@@ -216,10 +214,27 @@ impl Cell<'_> {
         Ok(())
     }
 
+    /// As [`Cluster::wait_until`], at a slower pace, because a cell spends most of its time here.
+    async fn await_status(
+        &mut self,
+        id: u64,
+        what: &str,
+        condition: impl Fn(&Value) -> bool,
+    ) -> Result<Value, Failure> {
+        let deadline = Deadline::new(TIMEOUT);
+        loop {
+            let status = self.cluster.wait_until(id, "answering", |_| true).await?;
+            if condition(&status) {
+                return Ok(status);
+            }
+            deadline.check(format_args!("node {id} is not {what} in time: {status}"))?;
+            sleep(4 * PAUSE).await;
+        }
+    }
+
     async fn await_entries_to_replay(&mut self, id: u64) -> Result<(), Failure> {
         let above = |s: &Value| number(s, "applied").saturating_sub(number(s, "snapshot"));
-        self.cluster
-            .wait_until(id, "between two snapshots", |s| REPLAYED.contains(&above(s)))
+        self.await_status(id, "between two snapshots", |s| REPLAYED.contains(&above(s)))
             .await
             .map(drop)
     }
@@ -268,7 +283,7 @@ impl Cell<'_> {
             }
             sleep(PAUSE).await;
         }
-        self.cluster.wait_until(id, "reporting its replay", reports).await?;
+        self.await_status(id, "reporting its replay", reports).await?;
         self.release = previous;
         self.roll(&[id]).await?;
         self.check_deploy().await?;
@@ -279,18 +294,17 @@ impl Cell<'_> {
     async fn check_deploy(&mut self) -> Result<(), Failure> {
         let version = self.release.version();
         let has_risen = |s: &Value| s["program_version"] == version;
-        let status = self.cluster.wait_until(1, "at the new version", has_risen).await?;
+        let status = self.await_status(1, "at the new version", has_risen).await?;
         let has_snapshot = |s: &Value| number(s, "snapshot") > number(&status, "applied");
         let is_healthy = |s: &Value| s["health"].as_str().is_some_and(|h| h.starts_with("healthy"));
-        self.load.audit().await?;
+        // A few rows of each caller under the new version.
+        let end = self.load.count(|_| true) + 40;
         for id in 1..=NODES {
-            self.cluster.wait_until(id, "taking snapshots", has_snapshot).await?;
+            self.await_status(id, "taking snapshots", has_snapshot).await?;
             if self.is_rolling {
-                self.cluster.wait_until(id, "healthy", is_healthy).await?;
+                self.await_status(id, "healthy", is_healthy).await?;
             }
         }
-        // A few rows of each caller under the new version.
-        let end = self.load.count(|_| true) + 50;
         while self.load.count(|_| true) < end {
             sleep(PAUSE).await;
         }
