@@ -77,19 +77,39 @@ fn r41_a_wrong_leader_is_found_as_a_follower_or_when_it_is_overdue() {
     }
 }
 
+/// A cluster that has applied "delete", and whose nodes restart with the next version.
+fn before_deploy() -> Cluster {
+    let mut c = led(3);
+    for id in 1..=3 {
+        c.at(id).store.checks = Some(Checks::default());
+        c.restart(id);
+    }
+    c.elect(1);
+    c.tick_all(5);
+    c.append("delete");
+    c.tick_all(PERIOD);
+    c.config.program_version = 1;
+    c
+}
+
+#[test]
+fn r41_the_changed_replays_of_all_members_are_settled_with_one_pause() {
+    let mut c = before_deploy();
+    for id in 1..=3 {
+        c.at(id).store.reworded = "delete";
+        c.restart(id);
+    }
+    c.elect(1);
+    c.tick_all(PERIOD);
+    let reports = c.core(1).soundness.verdict.changed_replays.iter();
+    assert_eq!(reports.filter(|report| report.is_settled).count(), 3);
+    assert_eq!(pauses(&c), 1);
+}
+
 #[test]
 fn r41_a_changed_replay_is_cleared_at_once_whichever_member_leads() {
     for reporters in [&[3][..], &[2, 3], &[1, 2]] {
-        let mut c = led(3);
-        for id in 1..=3 {
-            c.at(id).store.checks = Some(Checks::default());
-            c.restart(id);
-        }
-        c.elect(1);
-        c.tick_all(5);
-        c.append("delete");
-        c.tick_all(PERIOD);
-        c.config.program_version = 1;
+        let mut c = before_deploy();
         let leader_reports = reporters[0] == 1;
         if leader_reports {
             // Node 2 keeps its report. With a quorum against it, the leader would hand over.

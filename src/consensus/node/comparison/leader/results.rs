@@ -24,7 +24,8 @@ impl Leader {
         // A round with callers is never declined.
         self.takes_part = round.is_declined
             && (needs_leader(core, verdict, &groups, &comparison)
-                || self.may_clear_replay(core, verdict, &round));
+                || self.may_clear_replay(core, verdict, &round)
+                || may_settle_replay(core, verdict, &groups));
         if self.takes_part {
             return None;
         }
@@ -107,4 +108,13 @@ impl Leader {
             verdict.equal_at = if is_partial { verdict.equal_at } else { found.index };
         }
     }
+}
+
+/// Whether only the digest of the leader is missing to show that all members are equal. Until then, a
+/// member with a changed replay is no witness in the next rollout (R57).
+fn may_settle_replay(core: &Core, verdict: &Verdict, groups: &Groups) -> bool {
+    let joined = core.members().iter().filter(|member| member.has_joined()).count();
+    groups.first().is_some_and(|group| group.len() + 1 == joined)
+        && verdict.open_replays().any(|report| !report.is_settled)
+        && core.protocol() >= SETTLED_REPLAYS
 }
