@@ -11,12 +11,12 @@ use crate::status::Status;
 impl Mailbox {
     /// The version of the program that every member must run before a command with a key.
     pub(crate) fn program_for_keys(&self) -> u32 {
-        // Every program with a state in SQLite knows keys.
+        // Every program with a state in SQLite knows keys, also if another Store wraps it.
         #[cfg(feature = "sqlite")]
         if self.replica.database.calls().is_some() {
             return 0;
         }
-        let is_first = matches!(self.replica.key_tracking, KeyTracking::Store)
+        let is_first = matches!(self.replica.key_tracking, KeyTracking::Store { may_be_new: true })
             && !self.replica.status.borrow().uses_keys;
         if is_first { self.replica.config.program_version } else { 0 }
     }

@@ -106,7 +106,7 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
             return Ok(command.for_log(mailbox));
         }
         let command = match mailbox.replica.key_tracking {
-            KeyTracking::Store => command.for_log(mailbox),
+            KeyTracking::Store { .. } => command.for_log(mailbox),
             // A Store that wraps the `Machine` may compare a retry with the bytes of release 0.3.0.
             _ => command.unpacked(),
         };

@@ -237,6 +237,11 @@ pub trait Internals {
     /// Passes `Config::disk_reserve`, at the start.
     fn set_reserve(&self, _bytes: u64) {}
 
+    /// Whether every earlier program of this database has taken commands with keys, too.
+    fn always_took_keys(&self) -> bool {
+        false
+    }
+
     /// How to compare the commands of one idempotency key, if the state asks for that.
     fn command_hasher(&self) -> Option<CommandHasher> {
         None

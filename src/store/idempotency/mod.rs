@@ -418,6 +418,10 @@ impl<S: Store + ?Sized> Internals for IdempotentStore<S> {
         self.digests.as_ref().unwrap_or(ReplyDigests::NONE)
     }
 
+    fn always_took_keys(&self) -> bool {
+        self.store.internals().is_some_and(Internals::always_took_keys)
+    }
+
     fn dropped_fields(&self) -> Option<String> {
         self.store.internals()?.dropped_fields()
     }

@@ -69,7 +69,11 @@ pub(super) async fn replayed_versions(site: &mut Site) {
     let saved = Vec::from_iter(files.into_iter().map(|path| (fs::read(&path).unwrap(), path)));
     site.nodes.config_mut().program_version = old + 1;
     site.nodes.restart(id);
-    site.write(Version).await;
+    site.settle().await;
+    // The first key of this state does not wait for the rollout either.
+    let upgraded = site.nodes.node(id).calls().await.unwrap();
+    upgraded.propose_once("first", Version).await.unwrap();
+    drop(upgraded);
     site.settle().await;
     let dir = TempDir::new().unwrap();
     let (backup, _) = back_up(site, &dir).await;

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::error::{Error, Result};
 use crate::store::Store;
+use crate::store::digest::Internals;
 use crate::store::idempotency::IdempotentStore;
 
 /// Which component remembers the replies to commands with a key.
@@ -14,7 +15,10 @@ pub(crate) enum KeyTracking {
     /// the Store keeps its state in memory.
     Library(Arc<AtomicBool>),
     /// The Store remembers the replies: it is durable, and `Store::remembers_answers` is true.
-    Store,
+    Store {
+        /// An older program on another member may stop at a key.
+        may_be_new: bool,
+    },
     Unsupported,
 }
 
@@ -22,7 +26,7 @@ impl KeyTracking {
     pub(crate) fn of(store: &IdempotentStore<dyn Store>) -> Self {
         match (store.applied(), store.remembers_answers()) {
             (None, _) => Self::Library(store.in_memory.clone()),
-            (Some(_), true) => Self::Store,
+            (Some(_), true) => Self::Store { may_be_new: !store.always_took_keys() },
             (Some(_), false) => Self::Unsupported,
         }
     }
@@ -36,7 +40,7 @@ impl KeyTracking {
             a key: see Store::remembers_answers";
         match self {
             Self::Library(in_memory) if in_memory.load(Ordering::Relaxed) => Ok(()),
-            Self::Store => Ok(()),
+            Self::Store { .. } => Ok(()),
             Self::Library(_) | Self::Unsupported => Err(Error::Invalid(reason.to_owned())),
         }
     }

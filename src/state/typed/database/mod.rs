@@ -327,6 +327,11 @@ impl<T: Backend, C: Codec> Internals for Database<T, C> {
         &self.progress.replies
     }
 
+    fn always_took_keys(&self) -> bool {
+        // Only the successor of a hand-written Store has fixed bytes.
+        !T::HAS_FIXED_BYTES
+    }
+
     fn dropped_fields(&self) -> Option<String> {
         None
     }
