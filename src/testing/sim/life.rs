@@ -3,7 +3,7 @@
 use super::clocks::Clock;
 use super::comparison;
 use super::disk_model::Contents;
-use super::machine::{Life, LogJob, Machine, Running, addr, config_of, incarnation};
+use super::machine::{Life, LogJob, Machine, Running, addr, incarnation};
 use super::marks::Mark;
 use super::plan::Knob;
 use super::schedule::{MS, SECOND, Time};
@@ -243,9 +243,7 @@ impl World {
         self.marks.hit_if(Mark::StartsWithout, boot.snapshot_lost);
         let other = boot.snapshot.as_ref().filter(|_| boot.snapshot_lost);
         let starts_from = other.map(|(record, _)| record.position);
-        let mut config = config_of(&self.plan, id);
-        config.program_version = self.deployed_version();
-        let node = Node::new(&config, boot, seed, &self.trace.logger(id))?;
+        let node = Node::new(&self.deployed_config(id), boot, seed, &self.trace.logger(id))?;
         // Most nodes whose Store syncs keep only a few entries in memory (R28).
         let unloads = self.plan.get(Knob::Syncs) > 0 && storage.log.reads_back();
         let node =

@@ -7,10 +7,12 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use super::machine::config_of;
 use super::marks::{Mark, Marks};
 use super::schedule::{SECOND, Time};
 use super::world::World;
 use crate::base::protocol::NEWEST;
+use crate::config::Config;
 use crate::consensus::node::envelope::{self, Envelope};
 use crate::store::Context;
 use crate::types::{EntryKind, Index, NodeId};
@@ -19,8 +21,12 @@ use crate::types::{EntryKind, Index, NodeId};
 const DEPLOY_INTERVAL: Time = 4 * SECOND;
 
 impl World {
-    /// The program version of a node that starts now.
-    pub(super) fn deployed_version(&self) -> u32 {
+    /// The configuration of a node that starts now.
+    pub(super) fn deployed_config(&self, id: NodeId) -> Config {
+        Config { program_version: self.deployed_version(), ..config_of(&self.plan, id) }
+    }
+
+    fn deployed_version(&self) -> u32 {
         // The numbers in a user's Store are unknown, and only the highest one reaches all its rules.
         if !self.subject.mixed && self.plan.seed.is_multiple_of(2) {
             return u32::MAX;
