@@ -96,6 +96,8 @@ fn r22_the_first_command_does_not_shut_out_a_node_that_has_asked_to_join() {
 fn r22_the_first_wake_waits_like_a_command() {
     let mut c = running(&[2, 2, 2]);
     c.elect(1);
+    // The Stores of this harness cannot apply a wake.
+    (1..=3).for_each(|id| c.at(id).store_held = true);
     c.event(1, Event::Deadline(Some(0)));
     c.tick_all(4);
     assert_eq!(seen(&mut c).first(), Some(&2));
