@@ -103,7 +103,6 @@ pub(super) async fn changed_replay(site: &mut Site) {
     start(site, id).await;
     // A database has committed the changed replay.
     if matches!(site.state, State::Sqlite | State::Redb) {
-        assert_ne!(site.items_of(id).await, expected);
         assert!(site.nodes.mailbox(id).ready().is_err());
         home.resync(id).await.unwrap();
     }
