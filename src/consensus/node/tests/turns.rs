@@ -114,6 +114,8 @@ fn r41_a_changed_replay_is_cleared_at_once_whichever_member_leads() {
         if leader_reports {
             // Node 2 keeps its report. With a quorum against it, the leader would hand over.
             c.at(2).store.refused = "delete";
+            c.restart(2);
+            c.tick_all(30);
         }
         for id in reporters {
             c.at(*id).store.reworded = "delete";
