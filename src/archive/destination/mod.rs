@@ -11,6 +11,8 @@ mod retry;
 mod s3;
 #[cfg(unix)]
 mod sharing;
+#[cfg(any(test, feature = "s3"))]
+mod silence;
 
 use std::ops::Range;
 use std::path::Path;

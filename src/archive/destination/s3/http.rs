@@ -1,6 +1,5 @@
 //! The HTTP client under object_store: which certificates it trusts, and which answers it passes on.
 
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,18 +9,14 @@ use object_store::client::{
 };
 use object_store::{ClientConfigKey, ClientOptions};
 use rustls_platform_verifier::BuilderVerifierExt;
-use tokio::time::timeout;
 use tokio_rustls::rustls::pki_types::{CertificateDer, pem::PemObject};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto::ring};
 
 use super::answers::{Refusal, without_foreign_keys};
+use crate::archive::destination::silence;
 use crate::store::stream::BoxError;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// A small request fails if its answer does not begin within this time, and is then retried.
-const MAX_SILENCE: Duration = Duration::from_secs(30);
-/// A larger body may still be on its way, so only the timeout of the whole attempt limits it.
-const SMALL_BODY: usize = 1 << 20;
 
 pub(super) fn is_true(value: Option<String>) -> bool {
     value.is_some_and(|value| ["true", "1", "yes", "y", "on"].contains(&&*value.to_lowercase()))
@@ -76,24 +71,14 @@ impl HttpConnector for Connector {
 #[derive(Debug)]
 struct Filter(HttpClient);
 
-impl Filter {
-    async fn send(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        if request.body().content_length() > SMALL_BODY {
-            return self.0.execute(request).await;
-        }
-        timeout(MAX_SILENCE, self.0.execute(request)).await.map_err(|_| {
-            let silence = io::Error::other(format!("no answer within {MAX_SILENCE:?}"));
-            HttpError::new(HttpErrorKind::Timeout, silence)
-        })?
-    }
-}
-
 #[async_trait]
 impl HttpService for Filter {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let is_list = request.uri().query().is_some_and(|query| query.contains("list-type="));
         let credentials = credentials_in(&request);
-        let response = self.send(request).await?;
+        let sent = request.body().content_length();
+        let answer = silence::limit(sent, self.0.execute(request)).await;
+        let response = answer.map_err(|error| HttpError::new(HttpErrorKind::Timeout, error))??;
         let status = response.status();
         // A request for credentials is not signed, and its provider handles a refusal.
         let is_read = if status.is_success() { is_list } else { !credentials.is_empty() };
@@ -116,28 +101,4 @@ fn credentials_in(request: &HttpRequest) -> Vec<String> {
     let scope = header("authorization").and_then(|value| value.split_once("Credential="));
     let key = scope.and_then(|(_, scope)| scope.split('/').next());
     header("x-amz-security-token").into_iter().chain(key).map(str::to_owned).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[derive(Debug)]
-    struct Silent;
-
-    #[async_trait]
-    impl HttpService for Silent {
-        async fn call(&self, _: HttpRequest) -> Result<HttpResponse, HttpError> {
-            std::future::pending().await
-        }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn only_a_small_request_fails_after_30_silent_seconds() {
-        let filter = Filter(HttpClient::new(Silent));
-        for (size, has_ended) in [(SMALL_BODY, true), (SMALL_BODY + 1, false)] {
-            let call = filter.call(HttpRequest::new(vec![0u8; size].into()));
-            assert_eq!(timeout(Duration::from_secs(31), call).await.is_ok(), has_ended);
-        }
-    }
 }
