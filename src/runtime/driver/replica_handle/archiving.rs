@@ -66,7 +66,7 @@ impl ReplicaHandle {
     pub(crate) fn report_wrong_state(&self, new: &Replicas) {
         let Some(archive) = self.archiving() else { return };
         let old = lock(&self.replicas);
-        // A changed replay casts no doubt on the bases that the earlier program has taken (R57).
+        // A changed replay alone casts no doubt on the bases of the earlier program (R57).
         let is_wrong = new.is_avoided && !new.is_only_in_replay;
         if is_wrong || (old.difference.is_some() && new.discarded_at != old.discarded_at) {
             archive.differed(self.group_id);

@@ -82,9 +82,7 @@ impl Leader {
             groups.len() > 1 && groups.iter().any(|group| core.is_quorum(|id| group.contains(&id)));
         let is_missed =
             (lacks(LeftOut::Missed) && !is_proven) || (groups.len() < 2 && lacks(LeftOut::TooSlow));
-        // A node with an opposed replay is not ready until a round has compared it.
-        let is_awaited = verdict.open_replays().any(|report| core.is_opposed(report));
-        if (verdict.is_unconfirmed && (is_refuted || is_missed)) || (is_awaited && is_missed) {
+        if verdict.is_unconfirmed && (is_refuted || is_missed) {
             let longest = LONGEST_PAUSE_TIMEOUTS * core.limits.election_tick;
             self.recheck_after = core.tick + longest.min(PAUSE_FACTOR * took.max(1));
             self.recheck |= is_missed;
