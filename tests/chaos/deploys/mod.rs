@@ -335,10 +335,15 @@ impl Cell<'_> {
         self.flush().await?;
         // After an outage, the archive may have a base just before that time.
         let replays_old_words = self.is_rolling && release < Release::RewordedReply;
-        if replays_old_words && restore(false).send::<()>(self.http(1)).await.is_ok() {
-            return Err("a restore across reworded replies has needed no consent".into());
+        match restore(false).send::<()>(self.http(1)).await {
+            Ok(()) if replays_old_words => {
+                return Err("a restore across reworded replies has needed no consent".into());
+            }
+            Err(e) if e.to_string().contains("get other replies") => {
+                restore(true).send::<()>(self.http(1)).await?;
+            }
+            restored => restored?,
         }
-        restore(true).send::<()>(self.http(1)).await?;
         self.load.check_sales(Some(to)).await
     }
 
