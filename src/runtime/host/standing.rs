@@ -75,8 +75,6 @@ pub(crate) struct Standing {
     pub(crate) listed: usize,
     /// Whether the address of the node that has asked is on its list.
     pub(crate) lists_sender: bool,
-    /// Whether it refuses calls, because another cluster has it as a member.
-    pub(crate) has_forked: bool,
 }
 
 impl Standing {
@@ -95,7 +93,6 @@ impl Standing {
             is_learner: is_set("learner"),
             listed: value("listed").and_then(|count| count.parse().ok()).unwrap_or(0),
             lists_sender: is_set("lists-sender"),
-            has_forked: is_set("forked"),
         })
     }
 }
@@ -108,7 +105,6 @@ impl fmt::Display for Standing {
             ("durable", self.is_durable),
             ("learner", self.is_learner),
             ("lists-sender", self.lists_sender),
-            ("forked", self.has_forked),
         ];
         let Self { own, initial, listed, .. } = self;
         write!(f, "{PREFIX} listed={listed}")?;

@@ -12,9 +12,9 @@ use crate::types::{ClusterId, Member, Membership};
 pub(in crate::runtime::cluster) enum Origin {
     /// By a restore or a recovery.
     Restored,
-    /// One node has bootstrapped it alone: this one, or one that has found a conflict.
+    /// This node has bootstrapped it alone.
     Alone,
-    /// With other initial members, or before this node joined.
+    /// With other members, or they have joined before this start.
     Shared,
 }
 
@@ -49,8 +49,12 @@ pub(super) fn find(view: &View, origin: Origin, addr: &str, info: &InfoAnswer) -
         let is_fork = decides && is_recorded && view.is_twin(raft_id, &view.addr, info);
         return conflict(Kind::CopyRuns, detail).filter(|_| is_fork);
     }
+    // The answer may come from a forgotten machine, whose cluster is long gone.
+    if !is_alone(view) {
+        return None;
+    }
     match origin {
-        Origin::Restored if is_alone(view) && !zoo::has(Bug::RecoveredServes) => conflict(
+        Origin::Restored if !zoo::has(Bug::RecoveredServes) => conflict(
             Kind::RestoredAlone,
             format!(
                 "this node was restored as the only member of cluster {own}, and {addr}, which is \

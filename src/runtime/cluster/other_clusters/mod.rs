@@ -1,11 +1,12 @@
 //! Reports a configured address that belongs to another cluster than this node (split brain), and
-//! keeps this node out of service if it is the one that has forked (R56).
+//! keeps this node out of service if it has forked alone (R56).
 //!
 //! An address is asked until it turns out to be a member's. From then on, the handshake of the
 //! transport reports another cluster there. Invariants:
 //! - The request introduces this node, so both sides report it, even if only one reaches the other.
 //! - A node answers `Info` before it asks, so of two that start together, one finds the other.
 //! - A node that resumes alone starts its event loop only after a round without a conflict.
+//! - No answer stops a cluster of several voters.
 //! - A silent address does not block the start: the old members may be permanently gone.
 
 pub(super) mod conflict;
@@ -26,7 +27,6 @@ use crate::base::tasks::{self, join_all};
 use crate::base::zoo::{self, Bug};
 use crate::runtime::host::Phase;
 use crate::runtime::host::introduction::Introduction;
-use crate::runtime::host::standing::Standing;
 use crate::status::Role;
 use crate::status::alarm::Kind;
 use crate::types::ClusterId;
@@ -150,26 +150,13 @@ impl Watch {
                 Some(_) | None => {}
             }
         }
-        let origin =
-            if has_other && self.has_founder_forked().await { Origin::Alone } else { self.origin };
         let is_listed = self.listed.iter().any(|listed| listed == addr);
         let has_conflict =
-            is_listed && self.record(origin, addr, &answers, answers.is_empty() && own.is_empty());
+            is_listed && self.record(addr, &answers, answers.is_empty() && own.is_empty());
         let members = view.membership.as_ref().map_or(&[][..], |m| &m.members);
         let is_member = members.len() > 1 && members.iter().any(|member| member.addr == addr);
         let interval = if places.is_empty() && !has_conflict { RESOLVE_INTERVAL } else { INTERVAL };
         (has_other || has_conflict || !is_member).then_some(interval)
-    }
-
-    /// Whether another member has bootstrapped this cluster, and refuses calls for that reason.
-    async fn has_founder_forked(&self) -> bool {
-        let view = self.cx.host().view();
-        let Some(membership) = view.membership.as_ref() else { return false };
-        let founder = self.cx.others(membership.by_raft(1).map(|member| &member.addr));
-        self.cx.caller.infos(&founder, INTERVAL).await.iter().any(|(_, info)| {
-            info.cluster_id[..] == membership.cluster_id.to_bytes()
-                && Standing::of(info).is_some_and(|standing| standing.has_forked)
-        })
     }
 
     fn report(&self, addr: &str, own: ClusterId, theirs: ClusterId) {
@@ -180,23 +167,18 @@ impl Watch {
         );
         if host.reports().other_cluster(addr, true, text) {
             warn!(host.logger, "a configured peer belongs to another cluster than the data \
-                directory; this node stays in its own. To join the other, start with an empty data \
-                directory";
+                directory; this node stays in its own. Stop the nodes of the cluster that is \
+                obsolete, or correct the list of peers: docs/bootstrap.md";
                 "addr" => addr, "own" => %own, "other" => %theirs);
         }
         self.cx.replica.refresh_status();
     }
 
     /// Records the answers of a listed address. Returns whether it has a conflict.
-    fn record(
-        &self,
-        origin: Origin,
-        addr: &str,
-        answers: &[(String, InfoAnswer)],
-        is_silent: bool,
-    ) -> bool {
+    fn record(&self, addr: &str, answers: &[(String, InfoAnswer)], is_silent: bool) -> bool {
         let view = self.cx.host().view();
-        let seen = answers.iter().find_map(|(at, info)| conflict::find(&view, origin, at, info));
+        let seen =
+            answers.iter().find_map(|(at, info)| conflict::find(&view, self.origin, at, info));
         // The cluster that has this node's data still has it while it is down, or after it has
         // removed the member.
         let stands = |old: &Conflict| {
@@ -204,6 +186,7 @@ impl Watch {
                 |(_, info): &(_, InfoAnswer)| info.cluster_id[..] == old.cluster.to_bytes();
             let is_unopened = |(_, info): &(_, InfoAnswer)| info.node_id == 0;
             old.kind == Kind::MemberElsewhere
+                && is_alone(&view)
                 && (is_silent || answers.iter().any(|a| is_there(a) || is_unopened(a)))
         };
         let mut findings = lock(&self.findings);

@@ -19,7 +19,7 @@ use crate::types::NodeId;
 /// A write that only a second cluster gets.
 const FORKED: [u8; 8] = (1u64 << 39).to_be_bytes();
 /// A lone node has started after this time.
-const SETTLED: Duration = Duration::from_secs(5);
+pub(super) const SETTLED: Duration = Duration::from_secs(5);
 
 impl World {
     /// L9: a new node gets no information from the members, but they are not silent, or its settings
@@ -155,31 +155,38 @@ impl World {
         if has_write {
             mailbox.propose(FORKED.to_vec()).await.expect("L3: a lone node takes no write");
         }
-        let mut forked = vec![lost];
-        // A second node without a disk joins it, and must stop serving, too.
         let second = self.any();
         if self.machines.len() > 4 && second != lost {
-            self.wipe(second).await;
-            self.start_now(second);
-            sleep(SETTLED).await;
-            forked.push(second);
+            return self.join_second_cluster(lost, second).await;
         }
-        self.ids().into_iter().filter(|id| !forked.contains(id)).for_each(|id| self.start_now(id));
+        self.ids().into_iter().filter(|id| *id != lost).for_each(|id| self.start_now(id));
         let reports = |status: &Status| status.health.contains("member-elsewhere");
-        self.await_all(&forked, 4, "L10: a second cluster serves beside the first", reports).await;
+        self.await_all(&[lost], 4, "L10: a second cluster serves beside the first", reports).await;
         for result in [mailbox.propose(FORKED.to_vec()).await, mailbox.query(Vec::new()).await] {
             assert!(matches!(result, Err(Error::NotReady { .. })), "L10: it answers {result:?}");
         }
         self.at(lost).kill().await;
-        if forked.len() > 1 {
-            for id in forked {
-                self.wipe(id).await;
-            }
-        } else if has_write {
+        if has_write {
             self.start_now(lost);
             sleep(SETTLED).await;
             self.await_all(&[lost], 0, "L10: a restart discards a write", reports).await;
             self.wipe(lost).await;
+        }
+    }
+
+    /// L7: a second node has lost its disk, and joins the first before the others are up. The
+    /// operator empties both.
+    async fn join_second_cluster(&mut self, first: NodeId, second: NodeId) {
+        self.wipe(second).await;
+        self.start_now(second);
+        sleep(SETTLED).await;
+        let forked = [first, second];
+        self.ids().into_iter().filter(|id| !forked.contains(id)).for_each(|id| self.start_now(id));
+        let reports = |status: &Status| !status.elsewhere.is_empty();
+        self.await_all(&self.ids(), 8, "L7: a second cluster is not reported", reports).await;
+        for id in forked {
+            self.at(id).kill().await;
+            self.wipe(id).await;
         }
     }
 

@@ -6,7 +6,6 @@ use super::PeerHandler;
 use crate::base::pb;
 use crate::runtime::host::introduction::Introduction;
 use crate::runtime::host::standing::Standing;
-use crate::status::alarm::Kind;
 use crate::types::Membership;
 
 impl PeerHandler {
@@ -35,9 +34,7 @@ impl PeerHandler {
         let boot = view.identity.map_or(entering.may_hold_data.into(), |i| i.boot);
         let listed = view.seeds.len() + entering.joins.len();
         let is_learner = !self.replica.config.auto_promote;
-        let has_forked = self.replica.alarm(Kind::MemberElsewhere).is_some();
-        let reason =
-            Standing { is_learner, has_forked, listed, lists_sender, ..view.standing }.to_string();
+        let reason = Standing { is_learner, listed, lists_sender, ..view.standing }.to_string();
         let info =
             pb::InfoAnswer { node_id, boot, reason, addr: view.addr.clone(), ..Default::default() };
         let Some((cluster, raft_id)) = view.cluster() else {
