@@ -19,7 +19,8 @@
 //! | L7 | two clusters both report each other, as soon as one can reach the other |
 //! | L8 | the largest contents of nodes that start together win, and replaced ones are in a backup |
 //! | L9 | a node bootstraps only among silent peers, and only if its settings allow it |
-//! | L10 | no other deployment and no copy gets into a cluster, and a member that has forked stops serving |
+//! | L10 | no other deployment and no copy gets into a cluster, and a member that has forked alone stops serving |
+//! | L11 | a cluster of several voters reports a stale node of another cluster, and keeps serving |
 //! | R17 | a node whose Store has not restored gets no vote, and the cluster takes writes without it |
 //! | R36 | a node replaces a damaged file while it runs, and reports no intact one |
 //! | R62 | if health says that a node may fail, or `may_stop` agrees, writes go on without that node |
@@ -36,6 +37,7 @@ pub mod plain;
 mod promises;
 mod resync;
 mod rot;
+mod stale;
 mod world;
 
 use std::ops::Range;

@@ -100,6 +100,8 @@ impl World {
                 _ => (Call::Start(addrs.clone()), None),
             };
         }
+        let has_trial = size > 1 && self.rng.one_in(if kind == 2 { 2 } else { 6 });
+        let stale = if has_trial { Some(self.run_trial_cluster().await) } else { None };
         self.begin("bootstraps", 1, 2 * FAULT_SECONDS);
         // R48: the contents with which one Store begins reach all.
         let has_contents = self.rng.one_in(4);
@@ -119,6 +121,9 @@ impl World {
                 self.wipe(id).await;
                 may_lose_disk = false;
             }
+        }
+        if let Some(stale) = stale {
+            self.serve_beside(stale).await;
         }
     }
 

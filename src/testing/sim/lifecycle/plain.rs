@@ -2,7 +2,7 @@
 //!
 //! Nodes start with gaps of up to 3 s, and pause for up to 3 s between their calls. They restart
 //! together, at new addresses or with a lost disk, and new ones are slow to restore, or fail to.
-//! Their Stores may hold data, and they meet refusals, copies and a second deployment.
+//! Their Stores may hold data. They meet refusals, copies, stale nodes and a second deployment.
 //! The rules are those of [`super`].
 //!
 //! An empty node of this program leads alone if all its peers are silent. So while a node is empty,
@@ -90,6 +90,7 @@ impl World {
                 self.start_with_contents().await;
             }
             4 if !is_volatile => self.interrupt_first_start(1).await,
+            5 | 6 if !is_volatile => self.start_after_trial().await,
             _ => self.start_empty(),
         }
         for _ in 0..OPERATIONS {
@@ -165,6 +166,19 @@ impl World {
         }
         self.begin_calm("first starts", order[0], 8);
         self.delay_messages();
+    }
+
+    /// L11: the machines have belonged to a trial cluster, of which one node comes back.
+    async fn start_after_trial(&mut self) {
+        let mut stale = self.run_trial_cluster().await;
+        if self.rng.one_in(3) {
+            self.join_refusing_node(&mut stale).await;
+        } else {
+            let order = self.shuffled_ids();
+            self.schedule(&order, Lists::All);
+            self.begin_calm("first starts", order[0], 4);
+        }
+        self.serve_beside(stale).await;
     }
 
     /// L7: one node reaches no other at the first start, and leads alone. Then one link heals. The
