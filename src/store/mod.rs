@@ -23,6 +23,7 @@ pub(crate) mod digest;
 pub(crate) mod durable;
 pub(crate) mod feed;
 pub(crate) mod idempotency;
+pub(crate) mod progress;
 pub(crate) mod skipping;
 pub(crate) mod space;
 pub(crate) mod stream;
@@ -272,6 +273,7 @@ pub trait Store: Send + Sync + 'static {
     async fn apply_batch(&mut self, batch: &[Committed<'_>]) -> Vec<Result<Vec<u8>>> {
         let mut replies = Vec::with_capacity(batch.len());
         for proposal in batch {
+            progress::begin_command();
             let reply = AssertUnwindSafe(self.apply(proposal.data)).catch_unwind().await;
             let reply = reply.unwrap_or_else(|panic| Err(Panicked::error(&*panic)));
             let stop = !matches!(reply, Ok(_) | Err(Error::Rejected(_)));

@@ -50,6 +50,11 @@ impl ApplyProgress {
         }
     }
 
+    /// Progress within a batch. The Store still counts as behind.
+    pub(super) fn on_busy(&mut self, core: &Core) {
+        self.moved.0 = core.tick;
+    }
+
     pub(super) fn tick(&mut self, core: &mut Core) {
         let (tick, commit, applied) = (core.tick, core.commit(), core.store.applied);
         if tick.is_multiple_of(core.limits.election_tick) {

@@ -65,6 +65,8 @@ pub(crate) enum Event {
     Deadline(Option<u64>),
     /// A query holds the state, and its caller still waits for the answer.
     StoreLent,
+    /// The Store does not hang, although it has not finished its batch.
+    StoreBusy,
     /// Asks whether it is certain that no entry above `after` and up to `through` has a command.
     HasNoCommands { after: Index, through: Index, reply: Reply<bool> },
     /// The result of a `Job::Digest`.

@@ -161,6 +161,7 @@ impl Node {
             E::CaptureReplaced => snapshots.on_capture_replaced(),
             E::CaptureDeclined => snapshots.on_capture_declined(core),
             E::StoreLent => self.apply_progress.on_lent(core),
+            E::StoreBusy => self.apply_progress.on_busy(core),
             E::CaptureTurn => snapshots.on_capture_turn(),
             E::Synced { position } => snapshots.on_checkpoint(core, position),
             E::SyncDeclined => snapshots.on_checkpoint_declined(core),

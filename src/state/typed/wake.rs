@@ -16,7 +16,7 @@ use crate::base::protocol::{REFUSALS, WAKES};
 use crate::error::{Error, Result};
 use crate::store::skipping::Handling;
 use crate::store::wake::{Journal, WakePanicked, fingerprint};
-use crate::store::{Command, Context, Panicked, SKIP_REMEDY, panic_text};
+use crate::store::{Command, Context, Panicked, SKIP_REMEDY, panic_text, progress};
 use crate::types::Index;
 
 const WAKE_REMEDY: &str = "Fix `wake` and restart; nothing is lost. Do not skip the entry, because \
@@ -115,6 +115,7 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
                 state.deadline = machine.next_wake().into();
             }
             for (command, count) in entry.iter().zip(1..) {
+                progress::begin_command();
                 step = Step::Apply;
                 // One at a time, so that each reuses the memory that the last one has freed.
                 let decoded = if count == 1 { Ok(ahead.take()) } else { decode(command) };

@@ -19,7 +19,7 @@ use super::digest::{DigestView, Internals};
 use super::skipping::{is_fatal, only_reply};
 use super::space::OutOfSpace;
 use super::stream::{BoxError, Capture, Snapshot};
-use super::{Command, Context, Store};
+use super::{Command, Context, Store, progress};
 use crate::base::zoo::{self, Bug};
 use crate::error::{Error, Result};
 use crate::types::{Incarnation, Index};
@@ -278,6 +278,7 @@ impl<D: DurableStore> Durable<D> {
     fn commit_each(&mut self, batch: &[Command<'_>], end: Mark) -> Vec<Result<Vec<u8>>> {
         let mut replies = Vec::with_capacity(batch.len());
         for (at, command) in batch.iter().enumerate() {
+            progress::begin_command();
             let next = batch.get(at + 1);
             let mark = next.map_or(end, |next| end.between(&command.context, &next.context));
             // The earlier commands are committed, so a panic must not discard their replies.

@@ -3,6 +3,7 @@
 use super::cluster::Cluster;
 use crate::call::reply::reply;
 use crate::consensus::node::event::{Event, Links};
+use crate::status::StoreState;
 use crate::storage::log::FreeSpace;
 use crate::types::{NodeId, RaftId};
 
@@ -166,4 +167,19 @@ fn r39_a_leader_keeps_leading_while_its_store_waits_for_a_query() {
     assert_eq!(c.leader(), Some(1));
     c.tick_all(50);
     assert_ne!(c.leader(), Some(1));
+}
+
+#[test]
+fn a_busy_store_is_behind_and_hangs_only_once_it_stops() {
+    let mut c = led_by_one(3);
+    c.at(1).store_held = true;
+    c.propose(1, "a");
+    for _ in 0..150 {
+        c.event(1, Event::StoreBusy);
+        c.tick_all(1);
+    }
+    assert_eq!(c.node(1).status().store, StoreState::Behind);
+    assert_ne!(c.leader(), Some(1), "a voter that keeps up takes over");
+    c.tick_all(30);
+    assert_eq!(c.node(1).status().store, StoreState::Hanging);
 }

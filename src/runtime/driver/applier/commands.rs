@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use futures::FutureExt;
 
+use super::slow_calls::APPLY;
 use super::{Applier, Task, still_shared};
 use crate::consensus::node::disk_space::GROWTH;
 use crate::consensus::node::effect::Committed;
@@ -222,7 +223,7 @@ impl<S: Store> Task<S> {
         let call = AssertUnwindSafe(async { store.apply_commands(batch).await }).catch_unwind();
         let Applier { replica, slow_calls, .. } = &*self.shared;
         let begin = Instant::now();
-        let mut answers = slow_calls.watch("apply", first, batch.len(), call).await;
+        let mut answers = slow_calls.watch(APPLY, first, batch.len(), call).await;
         replica.metrics().apply.record(begin.elapsed());
         replica.metrics().history.applied(batch.len());
         #[cfg(feature = "sqlite")]

@@ -207,7 +207,8 @@ impl Applier {
             shared: self.clone(),
             _holds: holds,
         };
-        reentry::scope(self.replica.inbox.clone(), supervise(task, exit)).boxed()
+        let counted = self.slow_calls.begun.clone().scope(supervise(task, exit));
+        reentry::scope(self.replica.inbox.clone(), counted).boxed()
     }
 
     /// Queues jobs. After the task has ended they are dropped, which fails their callers. If a job
@@ -228,9 +229,13 @@ impl Applier {
         self.queue.take_spare()
     }
 
-    /// Warns if the Store or its runtime has been busy for too long, and cancels a stalled
-    /// snapshot. Call it periodically, from a thread that the Store cannot block.
+    /// Reports progress within a batch, warns if the Store or its runtime has been busy for too
+    /// long, and cancels a stalled snapshot. Call it on each tick, from a thread that the Store
+    /// cannot block.
     pub(crate) fn check_progress(self: &Arc<Self>) {
+        if self.slow_calls.sample_batch() {
+            self.replica.inbox.complete(Event::StoreBusy);
+        }
         // A wait for a thread of the pool is caused by other Stores, and not by the runtime.
         let waits_since =
             self.queue.waits_since().filter(|_| !self.is_pooled.load(Ordering::Relaxed));

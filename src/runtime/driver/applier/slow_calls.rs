@@ -1,4 +1,4 @@
-//! Logs rate-limited warnings about slow calls of the Store.
+//! Logs rate-limited warnings about slow calls of the Store, and detects progress within a batch.
 //!
 //! It never cancels a call. The event loop checks the call in progress, because a Store that blocks
 //! its thread, or the user's whole runtime, cannot report that itself.
@@ -11,9 +11,16 @@ use tokio::time::Instant;
 
 use crate::base::lock::lock;
 use crate::base::logger::Throttle;
+use crate::store::progress::Begun;
 
 /// The lowest threshold for slow-call warnings. Below it, nearly every call would cause one.
 const MIN_THRESHOLD: Duration = Duration::from_millis(1);
+/// A program that takes a batch in one call shows no progress before it returns. It counts as busy
+/// for this long per command after the first.
+const ALLOWANCE: Duration = Duration::from_millis(10);
+
+/// The name of the call that applies a batch.
+pub(super) const APPLY: &str = "apply";
 
 /// A call of the Store.
 #[derive(Clone, Copy, Debug)]
@@ -22,6 +29,9 @@ struct Call {
     /// The index of the call's first entry, or of its snapshot.
     index: u64,
     proposals: usize,
+    /// The number of the command that was running at the last check, from 1.
+    command: usize,
+    /// When the call began, or a check last found it at a new command.
     started: Instant,
     /// The elapsed time at which the next warning is due. Doubles after each warning.
     warn_after: Duration,
@@ -32,6 +42,7 @@ struct Call {
 pub(crate) struct SlowCallMonitor {
     slow: Duration,
     logger: Logger,
+    pub(super) begun: Begun,
     state: Mutex<State>,
 }
 
@@ -47,7 +58,12 @@ struct State {
 
 impl SlowCallMonitor {
     pub(crate) fn new(slow: Duration, logger: Logger) -> Self {
-        Self { slow: slow.max(MIN_THRESHOLD), logger, state: Mutex::default() }
+        Self {
+            slow: slow.max(MIN_THRESHOLD),
+            logger,
+            begun: Begun::default(),
+            state: Mutex::default(),
+        }
     }
 
     /// Runs a call of the Store to completion, and warns afterwards if it was slow.
@@ -58,16 +74,43 @@ impl SlowCallMonitor {
         proposals: usize,
         future: F,
     ) -> F::Output {
-        let call = Call { name, index, proposals, started: Instant::now(), warn_after: self.slow };
+        let call = Call {
+            name,
+            index,
+            proposals,
+            command: 1,
+            started: Instant::now(),
+            warn_after: self.slow,
+        };
+        self.begun.reset();
         lock(&self.state).call = Some(call);
         let output = future.await;
-        lock(&self.state).call = None;
-        if call.started.elapsed() > self.slow {
+        let ended = lock(&self.state).call.take();
+        if let Some(call) = ended
+            && call.started.elapsed() > self.slow
+        {
             let what = "a call of the Store was slow, and nothing else was applied meanwhile";
             let suppressed = lock(&self.state).slow.admit();
             self.warn(what, call, suppressed);
         }
         output
+    }
+
+    /// Whether a batch has reached another command since the last check, or is within its
+    /// [`ALLOWANCE`]. A new command restarts the time of the call.
+    pub(crate) fn sample_batch(&self) -> bool {
+        let mut state = lock(&self.state);
+        let Some(call) = state.call.as_mut().filter(|call| call.name == APPLY) else {
+            return false;
+        };
+        let begun = self.begun.count();
+        if begun > call.command {
+            *call =
+                Call { command: begun, started: Instant::now(), warn_after: self.slow, ..*call };
+            return true;
+        }
+        let further = u32::try_from(call.proposals.saturating_sub(1)).unwrap_or(u32::MAX);
+        begun == 0 && call.started.elapsed() < ALLOWANCE * further
     }
 
     /// Warns if the current call is taking too long, or if jobs have been queued since

@@ -16,6 +16,7 @@ use crate::state::typed::codec::encode_reply;
 use crate::state::typed::{Codec, decode_command, lost_reply, wake};
 use crate::store::digest::ReplyDigests;
 use crate::store::durable::Mark;
+use crate::store::progress::begin_command;
 use crate::store::skipping::{FITS_NOWHERE, UNDER_KEY, WAKE};
 use crate::store::space::{OutOfSpace, Room};
 use crate::store::wake::Journal;
@@ -178,6 +179,7 @@ impl<X> Attempt<'_, X> {
                 }
             }
             for (count, command) in (1..).zip(entry) {
+                begin_command();
                 *self.position = Some(position_to_refuse(command));
                 let Some(outcome) = self.apply_once::<T, C>(command)? else { return Ok(false) };
                 self.check_space::<T>(command)?;

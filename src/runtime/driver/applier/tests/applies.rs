@@ -87,13 +87,16 @@ async fn a_panic_or_fatal_error_ends_the_node_and_names_the_index() {
     }
 }
 
-/// A Store without `apply_batch`.
-struct Plain;
+/// A Store without `apply_batch`. A number takes that many milliseconds of the paused clock.
+pub(super) struct Plain;
 
 #[async_trait]
 impl Store for Plain {
     async fn apply(&mut self, message: &[u8]) -> Result<Vec<u8>> {
         assert_ne!(message, b"panic", "poison");
+        if let Ok(millis) = String::from_utf8_lossy(message).parse() {
+            tokio::time::sleep(Duration::from_millis(millis)).await;
+        }
         Ok(vec![])
     }
 

@@ -39,7 +39,7 @@ fn the_end_of_the_users_runtime_is_told() {
 
 /// Counts warnings by message.
 #[derive(Clone, Debug, Default)]
-struct Warnings(Arc<Mutex<Vec<String>>>);
+pub(super) struct Warnings(pub(super) Arc<Mutex<Vec<String>>>);
 
 impl Drain for Warnings {
     type Ok = ();
@@ -51,7 +51,7 @@ impl Drain for Warnings {
     }
 }
 
-fn logged_replica(config: Config) -> (Arc<ReplicaHandle>, Warnings) {
+pub(super) fn logged_replica(config: Config) -> (Arc<ReplicaHandle>, Warnings) {
     let warnings = Warnings::default();
     let host = crate::runtime::host::Host::new(config, Logger::root(warnings.clone(), o!()));
     (Arc::new(ReplicaHandle::new(host, |_| Ok(()))), warnings)

@@ -5,6 +5,7 @@
 mod applies;
 mod ends;
 mod failures;
+mod progress;
 mod reads;
 mod replaced;
 mod views;

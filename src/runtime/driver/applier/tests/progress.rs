@@ -1,0 +1,38 @@
+//! What the task reports while a batch or a replay takes long.
+
+use super::applies::Plain;
+use super::ends::logged_replica;
+use super::*;
+
+/// Lets ticks of 100 ms pass, and returns at how many the Store was reported as busy.
+async fn busy_ticks(applier: &Arc<Applier>, ticks: usize) -> usize {
+    for _ in 0..ticks {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        applier.check_progress();
+    }
+    let posted = applier.replica.posted().completions;
+    posted.iter().filter(|event| matches!(event, Event::StoreBusy)).count()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_batch_is_busy_for_as_long_as_its_commands_return() {
+    let (replica, lines) = logged_replica(Config::default());
+    let rig = Rig::from(origin(1, &new_notes()), Plain, replica);
+    let waiters = rig.apply(2, &["30"; 101]);
+    assert_eq!(busy_ticks(&rig.applier, 30).await, 30);
+    answers(waiters).await;
+    assert!(lines.0.lock().unwrap().is_empty());
+
+    let _waiters = rig.apply(3, &["60000"; 101]);
+    assert_eq!(busy_ticks(&rig.applier, 30).await, 0);
+    assert!(lines.0.lock().unwrap().concat().contains("still busy with one call"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_store_that_takes_whole_batches_is_allowed_time_for_each_command() {
+    for (commands, ticks) in [(1, 0), (206, 20)] {
+        let (rig, _) = scripted();
+        let _waiters = rig.apply(2, &vec!["gated"; commands]);
+        assert_eq!(busy_ticks(&rig.applier, 30).await, ticks);
+    }
+}
