@@ -84,7 +84,7 @@ impl ApplyProgress {
             StoreState::Restoring
         } else if late && core.tick - self.moved.0 > core.limits.election_tick {
             StoreState::Hanging
-        } else if !self.replayed && self.replay_target.is_some() {
+        } else if !self.replayed && (late || self.replay_target.is_some()) {
             StoreState::Replaying
         } else if late {
             StoreState::Behind

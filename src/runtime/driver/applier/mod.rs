@@ -36,6 +36,7 @@ pub(crate) mod queue;
 mod recording;
 pub(crate) mod reentry;
 mod refusing;
+mod replay;
 mod shortage;
 pub(crate) mod skipping;
 mod slow_calls;
@@ -197,6 +198,7 @@ impl Applier {
             deadline: None,
             skips: Skips::new(&replica.config.skip_apply, &found, held),
             suspects,
+            replay: replay::Replay::new(held.floor, last),
             space: shortage::Space::default(),
             notes,
             note_warnings: Throttle::default(),
@@ -311,6 +313,7 @@ struct Task<S> {
     deadline: Option<u64>,
     skips: Skips,
     suspects: Suspects,
+    replay: replay::Replay,
     space: shortage::Space,
     notes: Notes,
     /// Rate-limits the warning that a note (a marker file for later runs) cannot be written.

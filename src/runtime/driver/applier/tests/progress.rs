@@ -36,3 +36,14 @@ async fn a_store_that_takes_whole_batches_is_allowed_time_for_each_command() {
         assert_eq!(busy_ticks(&rig.applier, 30).await, ticks);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_long_replay_reports_each_percent_and_logs_at_intervals() {
+    let (replica, lines) = logged_replica(Config { slow_apply: LONG, ..Config::default() });
+    let rig = Rig::from(Origin { last: 10_001, ..origin(1, &new_notes()) }, Plain, replica);
+    let waiters = (2..402).flat_map(|index| rig.apply(index, &["30"])).collect();
+    answers(waiters).await;
+    let posted = rig.applier.replica.posted().completions;
+    assert_eq!(Vec::from_iter(posted.into_iter().map(applied)), [101, 201, 301, 401]);
+    assert_eq!(*lines.0.lock().unwrap(), ["replaying the log"]);
+}
