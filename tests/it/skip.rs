@@ -430,6 +430,7 @@ async fn a_fixed_node_that_has_failed_waits_for_a_member_that_is_down() {
         assert_eq!(within_limit(read(node)).await, "0aboomc");
     }
     assert!(lines.has(slog::Level::Warning, "waiting for the other members"));
+    assert!(!lines.has(slog::Level::Warning, "skip_apply"));
     crash_all(nodes).await;
 }
 

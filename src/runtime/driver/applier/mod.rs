@@ -125,6 +125,9 @@ pub(crate) struct Applier {
     slot: Arc<SnapshotSlot>,
     /// Whether the task shares its threads with those of other groups.
     is_pooled: AtomicBool,
+    /// Whether the task asks the members about an entry that is not listed for a skip. That ends by
+    /// itself, so it is no hang.
+    is_asking: AtomicBool,
     #[cfg(feature = "sqlite")]
     hangs: hangs::Hangs,
 }
@@ -146,6 +149,7 @@ impl Applier {
             slow_calls,
             slot,
             is_pooled: AtomicBool::new(false),
+            is_asking: AtomicBool::new(false),
             #[cfg(feature = "sqlite")]
             hangs: hangs::Hangs::default(),
         })
@@ -235,12 +239,12 @@ impl Applier {
     /// long, and cancels a stalled snapshot. Call it on each tick, from a thread that the Store
     /// cannot block.
     pub(crate) fn check_progress(self: &Arc<Self>) {
-        if self.slow_calls.sample_batch() {
+        if self.slow_calls.sample_batch() || self.is_asking.load(Ordering::Relaxed) {
             self.replica.inbox.complete(Event::StoreBusy);
         }
         // A wait for a thread of the pool is caused by other Stores, and not by the runtime.
         let waits_since =
-            self.queue.waits_since().filter(|_| !self.is_pooled.load(Ordering::Relaxed));
+            self.queue.unattended_since().filter(|_| !self.is_pooled.load(Ordering::Relaxed));
         self.slow_calls.check_progress(waits_since);
         self.slot.check_progress();
         if self.replica.loans.is_in_time(|| self.slow_calls.elapsed().unwrap_or(Duration::MAX)) {

@@ -29,6 +29,8 @@ struct State {
     jobs: JobQueue,
     /// When the queue last made progress. None if it is empty.
     since: Option<Instant>,
+    /// Whether the task is working on a job.
+    is_working: bool,
     closed: bool,
     /// Wakes the task, while it waits.
     waker: Option<Waker>,
@@ -103,6 +105,7 @@ impl StoreQueue {
     pub(crate) fn next(&self) -> impl Future<Output = Option<Job>> {
         poll_fn(|context| {
             let mut state = lock(&self.state);
+            state.is_working = !state.jobs.is_empty();
             if state.jobs.is_empty() && !state.closed {
                 state.waker = Some(context.waker().clone());
                 return Poll::Pending;
@@ -145,6 +148,13 @@ impl StoreQueue {
     /// When the queue last made progress. None if it is empty.
     pub(crate) fn waits_since(&self) -> Option<Instant> {
         lock(&self.state).since
+    }
+
+    /// As [`StoreQueue::waits_since`], but None during a job, which may wait for the disk or for
+    /// other members.
+    pub(super) fn unattended_since(&self) -> Option<Instant> {
+        let state = lock(&self.state);
+        state.since.filter(|_| !state.is_working)
     }
 
     /// Accepts no more jobs. Those in the queue are still taken.

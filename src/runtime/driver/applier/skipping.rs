@@ -4,11 +4,12 @@
 //! The questions are requests, not heartbeats: they need no leader, and every member hears every
 //! other.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message as _;
-use slog::warn;
+use slog::{info, warn};
 use tokio::time::Instant;
 
 use super::notes::Note;
@@ -126,7 +127,9 @@ impl<S: Store> Task<S> {
     /// `Config` if the setting is refused; `Storage` if a skip cannot be made durable, and nothing
     /// is skipped then; `ShuttingDown` if the node stops before the verdict.
     pub(super) async fn settle(&mut self, index: Index, is_whole: bool) -> Result<bool> {
+        self.shared.is_asking.store(!self.skips.is_listed(index), Ordering::Relaxed);
         let verdict = self.verdict(index, is_whole).await;
+        self.shared.is_asking.store(false, Ordering::Relaxed);
         self.shared.replica.set_alarm(Kind::CommandHangs, None);
         let Some(positions) = verdict? else { return Ok(false) };
         let new = &positions - &self.skips.recorded(index);
@@ -171,16 +174,31 @@ impl<S: Store> Task<S> {
                 Verdict::Wait(reason) => reason,
             };
             if logged.as_ref() != Some(&reason) {
-                warn!(replica.logger, "waiting for the other members before an entry in Config::skip_apply is skipped. Start \
-                    every member with the setting"; "index" => index, "reason" => &reason);
-                let has_hung = self.skips.standing(index, 0).has_hung;
-                let detail = has_hung.then(|| format!("the skip of entry {index} waits: {reason}"));
-                replica.set_alarm(Kind::CommandHangs, detail);
+                self.report_verdict_wait(index, &reason);
                 logged = Some(reason);
             }
             sleep(config.heartbeat).await;
         }
         Ok(None)
+    }
+
+    /// Mentions the setting only if it lists the entry. Any other may be an acknowledged write, at
+    /// which a kill or a power cut has interrupted the last run.
+    fn report_verdict_wait(&self, index: Index, reason: &str) {
+        let replica = &self.shared.replica;
+        if self.skips.is_listed(index) {
+            warn!(replica.logger, "waiting for the other members before an entry in Config::skip_apply is skipped. Start \
+                every member with the setting"; "index" => index, "reason" => reason);
+            let has_hung = self.skips.standing(index, 0).has_hung;
+            let detail = has_hung.then(|| format!("the skip of entry {index} waits: {reason}"));
+            replica.set_alarm(Kind::CommandHangs, detail);
+        } else if self.suspects.notes.iter().any(|note| matches!(note, Note::Failed { .. })) {
+            warn!(replica.logger, "waiting for the other members before the Store retries an entry at which it has \
+                failed. The node continues by itself"; "index" => index, "reason" => reason);
+        } else {
+            info!(replica.logger, "waiting for the other members before an interrupted entry is applied again. The \
+                node continues by itself"; "index" => index, "reason" => reason);
+        }
     }
 
     pub(super) async fn write_notes(&self, add: Vec<Note>, remove: Vec<Note>) -> Result<()> {

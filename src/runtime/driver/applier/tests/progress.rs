@@ -47,3 +47,21 @@ async fn a_long_replay_reports_each_percent_and_logs_at_intervals() {
     assert_eq!(Vec::from_iter(posted.into_iter().map(applied)), [101, 201, 301, 401]);
     assert_eq!(*lines.0.lock().unwrap(), ["replaying the log"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_wait_after_an_interrupted_replay_is_no_hang_and_advises_no_skip() {
+    let (replica, lines) = logged_replica(Config::default());
+    let replica = Arc::into_inner(replica).unwrap().joined(membership(1, &[1, 2, 3]));
+    let notes = new_notes();
+    notes.add(Note::Applying { first: 2, last: 2 }).unwrap();
+    let rig = Rig::from(Origin { last: 3, ..origin(1, &notes) }, Plain, replica);
+    let _interrupted = rig.apply(2, &["a"]);
+    rig.begun().await;
+    let queued = rig.apply(3, &["b"]);
+    assert_eq!(busy_ticks(&rig.applier, 20).await, 20);
+    answers(queued).await;
+    assert_eq!(busy_ticks(&rig.applier, 1).await, 0);
+    let said = lines.0.lock().unwrap().concat();
+    assert!(said.contains("continues by itself"), "{said}");
+    assert!(!said.contains("skip") && !said.contains("is blocked"), "{said}");
+}
