@@ -309,7 +309,10 @@ impl Reading {
                     "`raftctl history` lists each KIND/NAME, and with --foreign those of an \
                      earlier cluster"
                 }
-                (None, super::Source::Own) => "For that of an earlier cluster, add --foreign",
+                (None, super::Source::Own) => {
+                    "That is normal until the first base backup, and while there is no group. \
+                     For the history of an earlier cluster, add --foreign"
+                }
                 (None, _) => "`raftctl verify URL` looks for missing objects",
             };
             let none = format!("the archive has no {what} of cluster {}. {advice}", self.cluster);
