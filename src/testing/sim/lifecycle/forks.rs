@@ -100,9 +100,15 @@ impl World {
         let addr = self.at(id).addr.clone();
         let call = Call::Plain(self.addrs(), Duration::ZERO);
         let mut new = self.start_stray(100 + id, addr, call, FaultyVfs::new());
-        observe(|| assert!(new.status().cluster_id.is_empty(), "L10: one machine counts twice"))
-            .await;
+        observe(|| {
+            let voters = new.status().members.iter().filter(|member| member.voter).count();
+            assert!(voters / 2 <= self.machines.len() / 2, "L10: one machine counts twice");
+        })
+        .await;
+        let Status { cluster_id, health, .. } = new.status();
+        assert!(Some(cluster_id) == self.cluster, "L3: a new id does not join: {health}");
         new.kill().await;
+        self.retry(|mailbox| async move { mailbox.remove(100 + id).await }).await;
     }
 
     /// L10: the disks of running members are copied, and start at other addresses. A copy may be
