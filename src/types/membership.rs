@@ -125,6 +125,20 @@ impl Membership {
         self.members.iter().find(|m| m.raft_id == id)
     }
 
+    /// The voter that must leave the address of this learner before the leader promotes it unasked
+    /// (R17). One machine would count twice, and enlarge the quorum. Nor may that voter be removed on
+    /// a guess, because it may return elsewhere with its data.
+    pub(crate) fn voter_blocking(&self, learner: &Member) -> Option<&Member> {
+        let voters = &self.conf_state.voters;
+        let awaits_vote = !learner.learner_only && !voters.contains(&learner.raft_id);
+        let keeps_quorum_size = voters.len().is_multiple_of(2);
+        if !awaits_vote || keeps_quorum_size {
+            return None;
+        }
+        let mut voters = voters.iter().filter_map(|id| self.by_raft(*id));
+        voters.find(|voter| voter.addr == learner.addr && voter.node_id != learner.node_id)
+    }
+
     /// Whether this raft id belonged to a member that was removed.
     pub fn was_removed(&self, id: RaftId) -> bool {
         id < self.next_raft_id && self.by_raft(id).is_none()

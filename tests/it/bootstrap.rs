@@ -14,7 +14,7 @@ use raftline::{Config, Error, Raft, Status};
 
 use crate::support::{
     Calls, Journal, Lines, Running, Spawn, addrs, assert_contains, assert_err, assert_fails,
-    config, crash_all, listen, logger, number, one_cluster, stop_all, volatile,
+    config, crash_all, listen, logger, number, one_cluster, stop_all, volatile, within_limit,
 };
 
 /// Machines with disks, and the network between them.
@@ -353,4 +353,31 @@ async fn a_node_that_cannot_join_reports_why_until_it_can() {
     first.voters(2).await;
     joining.voters(2).await;
     assert_eq!(joining.watch().borrow().waiting, "");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r17_a_new_id_at_the_address_of_a_dead_voter_is_ready_once_that_is_removed() {
+    let mut rack = Rack::new();
+    let mut nodes = rack.start_all(3);
+    one_cluster(&nodes, 3).await;
+    nodes.pop().unwrap().crash().await;
+    rack.disks.remove(&3);
+    let new = rack.start_as(13, 3, &addrs(3));
+    let is_blocked = |error: Error| error.to_string().contains("remove node 3 if its data is lost");
+    eventually(&new, || new.ready().is_err_and(is_blocked)).await;
+    // On a starved machine, the leader may briefly count the other voter as behind.
+    within_limit(async { while nodes[0].remove(3).await.is_err() {} }).await;
+    new.until(|s| s.members.iter().any(|m| m.id == 13 && m.voter)).await;
+    eventually(&new, || new.ready().is_ok()).await;
+}
+
+/// Checks a condition after each change of the node's status, until it holds.
+async fn eventually(node: &Running, holds: impl Fn() -> bool) {
+    let mut status = node.watch();
+    within_limit(async {
+        while !holds() {
+            status.changed().await.unwrap();
+        }
+    })
+    .await;
 }

@@ -46,8 +46,11 @@ pub(super) fn advance_rounds(core: &mut Core) {
 
 /// Promotes one learner that has caught up (R17). Returns whether a change was proposed.
 pub(super) fn promote_learner(core: &mut Core) -> bool {
-    let mut learners = core.members().iter().filter(|m| core.is_learner(m.raft_id));
-    let ready = learners.find(|m| !m.learner_only && may_promote(core, m));
+    let Some(membership) = &core.membership else { return false };
+    let mut learners = membership.members.iter().filter(|m| core.is_learner(m.raft_id));
+    let ready = learners.find(|m| {
+        !m.learner_only && may_promote(core, m) && membership.voter_blocking(m).is_none()
+    });
     let Some(id) = ready.map(|m| m.raft_id) else { return false };
     let Some(plan) = plan_now(core, |target| target.make_voter(id)) else { return false };
     core.peers.entry(id).round = None;

@@ -9,7 +9,6 @@
 //! - A lost data directory is replaced in one change: its raft id is removed, and a new one is
 //!   added as a learner. A directory that is still active is never replaced, so that a mistyped
 //!   node id cannot remove a healthy member. Nor does a node join at the address of an active one.
-//! - A new node is refused at the address of a silent member, unless it was added as a learner.
 
 use std::collections::BTreeSet;
 
@@ -121,11 +120,6 @@ impl<'a> Planner<'a> {
             ));
             if let Some(verdict) = self.while_active(holder.raft_id, since, taken) {
                 return verdict;
-            }
-            // Beside the holder, one machine would count twice in the quorum. Nor may the holder be
-            // removed on a guess: it may return elsewhere with its data.
-            if !m.by_node(joiner.node_id).is_some_and(|k| k.has_joined() || k.learner_only) {
-                return Err(address_is_held(holder, joiner.node_id));
             }
         }
         let Some(known) = m.by_node(joiner.node_id) else {
@@ -448,15 +442,6 @@ fn not_caught_up(node_id: NodeId, progress: Progress) -> Error {
         ),
         Progress::Done => format!("node {node_id} votes already"),
     })
-}
-
-fn address_is_held(Member { node_id: old, addr, .. }: &Member, new: NodeId) -> Error {
-    let reason = format!(
-        "{addr} is the address of node {old}, a member that does not answer. If its data is lost, \
-         remove node {old}, or start node {new} empty under the id {old}, or add node {new} as a \
-         learner and then replace node {old} by it. Otherwise start node {old} at another address"
-    );
-    Error::Membership(reason)
 }
 
 fn joiner(node_id: NodeId, incarnation: Incarnation, addr: &str, learner_only: bool) -> Member {
