@@ -66,7 +66,7 @@ pub struct Config {
     #[doc(alias = "seeds")]
     pub peers: Vec<String>,
     /// How many nodes bootstrap the cluster together, in [`Raft::start`](crate::Raft::start) or in
-    /// [`Raft::lead`](crate::Raft::lead).
+    /// a [`Raft::lead`](crate::Raft::lead) that knows the address of a peer.
     /// Default: one for each address given to `start`, and all of those are initial members. If it is
     /// set, the addresses are seeds, and some may be down: any group of this size that includes
     /// most of the seeds can bootstrap. If the only seed is a name that resolves to all nodes, the

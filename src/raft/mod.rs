@@ -305,8 +305,8 @@ impl<S: Store> Raft<S> {
     /// this node also joins a cluster that has appeared since. It waits while a peer refuses it. A
     /// silent address may belong to a cluster that is down or partitioned. Then there are two
     /// clusters, and the health of both reports that once one reaches the other. [`Raft::start`] waits
-    /// for such an address instead, and so does `lead` if `Config::bootstrap_expect` or
-    /// `Config::min_members` is above 1.
+    /// for such an address instead, and so does `lead` if it knows the address of a peer, and
+    /// `Config::bootstrap_expect` or `Config::min_members` is above 1.
     ///
     /// # Errors
     /// `ClusterExists` when the directory is empty, a cluster exists, and `find_leader_info` has not

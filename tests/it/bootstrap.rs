@@ -381,3 +381,12 @@ async fn eventually(node: &Running, holds: impl Fn() -> bool) {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r47_lead_without_a_list_begins_alone_despite_bootstrap_expect() {
+    let mut rack = Rack::new();
+    rack.config.bootstrap_expect = Some(3);
+    let first = rack.node(1, logger()).spawn_lead(1);
+    let second = rack.node(2, logger()).spawn_join(2, &addr(1));
+    one_cluster(&[first, second], 2).await;
+}

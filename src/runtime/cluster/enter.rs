@@ -114,7 +114,7 @@ fn has_partners(cx: &Context, opened: &Opened, purpose: Purpose, list: &[String]
         agreed.is_some_and(|record| is_required || record.members.iter().all(is_listed));
     let has_partners = match purpose {
         Purpose::Start => is_required || lists_others || has_agreed,
-        Purpose::NewCluster | Purpose::AnyCluster => is_required || continues,
+        Purpose::NewCluster | Purpose::AnyCluster => is_required && lists_others || continues,
         Purpose::Join => continues,
     };
     Ok(has_partners && opened.interrupted_bootstrap()?.is_none())

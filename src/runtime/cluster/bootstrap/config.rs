@@ -47,7 +47,8 @@ impl BootstrapConfig {
                 field: "bootstrap_expect",
                 reason: format!(
                     "with bootstrap_expect = {expect}, name {least} to {most} seed addresses, not \
-                     {seeds}: otherwise two groups of nodes could each bootstrap a cluster"
+                     {seeds}: otherwise two groups of nodes could each bootstrap a cluster. If one \
+                     node is to begin alone with lead, remove the setting"
                 ),
             });
         }
