@@ -116,6 +116,21 @@ fn is_probe(request: &pb::Request) -> bool {
     matches!(request.kind, Some(pb::request::Kind::Info(_) | pb::request::Kind::Found(_)))
 }
 
+/// What came back before a connection or a request failed. Of several, the greatest counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Heard {
+    Silence,
+    OtherService,
+    /// Any other answer. A node may be behind it.
+    Rejection,
+}
+
+impl Heard {
+    fn rejection_if(is_answer: bool) -> Self {
+        if is_answer { Self::Rejection } else { Self::Silence }
+    }
+}
+
 /// The body of a snapshot in transit.
 pub type SnapshotStream = BoxStream<'static, std::io::Result<Bytes>>;
 
@@ -169,9 +184,13 @@ pub enum Refusal {
     #[error("malformed: {0}")]
     Malformed(String),
     /// Something answered a probe at that address, but not with a node's response: TLS has failed,
-    /// a server has denied access, or another service listens there. See [`Transport::call`].
+    /// or a server has denied access. See [`Transport::call`].
     #[error("{0}")]
     Rejected(String),
+    /// A probe was answered by a service that is no node, such as a web server. Unlike `Rejected`,
+    /// it does not delay a bootstrap that has all its initial members.
+    #[error("another program answers there ({0})")]
+    OtherService(String),
 }
 
 impl Refusal {
@@ -216,13 +235,15 @@ impl TransportError {
         Self::Lost { addr: addr.to_owned(), reason: reason.into() }
     }
 
-    /// Turns this error into a refusal if `is_answered_probe`.
-    fn rejected_if(self, is_answered_probe: bool) -> Self {
-        match self {
-            Self::Unreachable { reason, .. } | Self::Lost { reason, .. } if is_answered_probe => {
-                Refusal::Rejected(reason).into()
-            }
-            Self::Unreachable { .. } | Self::Lost { .. } | Self::Refused(_) => self,
+    /// Turns the error of a probe into a refusal, if anything has answered.
+    fn of_probe(self, heard: Heard) -> Self {
+        let (Self::Unreachable { reason, .. } | Self::Lost { reason, .. }) = &self else {
+            return self;
+        };
+        match heard {
+            Heard::Silence => self,
+            Heard::OtherService => Refusal::OtherService(reason.clone()).into(),
+            Heard::Rejection => Refusal::Rejected(reason.clone()).into(),
         }
     }
 
@@ -340,7 +361,8 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
     /// may bootstrap a new cluster if its probes meet only silence, so their errors must tell
     /// silence from an answer, on every call:
     /// - `Refused` if anything has answered. Use [`Refusal::Rejected`] for a TLS alert, an invalid
-    ///   certificate, TLS on one side only, denied access, or another protocol.
+    ///   certificate, TLS on one side only, denied access, or in doubt. Use
+    ///   [`Refusal::OtherService`] for another protocol.
     /// - `Unreachable` or `Lost` for silence: a name that does not resolve, a closed port, a
     ///   timeout, a connection that ends without an answer, or a proxy that cannot reach the node.
     async fn call(

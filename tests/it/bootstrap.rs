@@ -11,10 +11,13 @@ use raftline::testing::cluster::addr;
 use raftline::transport::memory::MemoryNetwork;
 use raftline::vfs::MemVfs;
 use raftline::{Config, Error, Raft, Status};
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpListener;
 
 use crate::support::{
     Calls, Journal, Lines, Running, Spawn, addrs, assert_contains, assert_err, assert_fails,
-    config, crash_all, listen, logger, number, one_cluster, stop_all, volatile, within_limit,
+    config, crash_all, listen, listen_at, logger, number, one_cluster, stop_all, volatile,
+    within_limit,
 };
 
 /// Machines with disks, and the network between them.
@@ -389,4 +392,26 @@ async fn r47_lead_without_a_list_begins_alone_despite_bootstrap_expect() {
     let first = rack.node(1, logger()).spawn_lead(1);
     let second = rack.node(2, logger()).spawn_join(2, &addr(1));
     one_cluster(&[first, second], 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r47_another_service_among_the_peers_delays_lead_but_not_complete_initial_members() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let config = Config { peers: vec![listener.local_addr().unwrap().to_string()], ..volatile() };
+    tokio::spawn(async move {
+        while let Ok((mut io, _)) = listener.accept().await {
+            tokio::spawn(async move {
+                io.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await?;
+                tokio::io::copy(&mut io, &mut tokio::io::sink()).await
+            });
+        }
+    });
+    let node = || listen_at("127.0.0.1:0", config.clone());
+    let lone = node().spawn_lead(9);
+    assert_eq!(lone.reports("another program answers there").await.cluster_id, "");
+    let rafts = [node(), node()];
+    let list = rafts.each_ref().map(|raft| raft.listen_addr().unwrap().to_owned());
+    let nodes: Vec<_> =
+        rafts.into_iter().zip(1..).map(|(raft, id)| raft.spawn_start(id, &list)).collect();
+    one_cluster(&nodes, 2).await;
 }

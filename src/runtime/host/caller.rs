@@ -15,7 +15,7 @@ use crate::base::pb;
 use crate::base::pb::response::Kind as Answer;
 use crate::base::tasks::join_all;
 use crate::base::tasks::{self, Spawner};
-use crate::transport::{Peers, Transport, TransportError};
+use crate::transport::{Peers, Refusal, Transport, TransportError};
 use crate::types::ClusterId;
 
 /// Whether the sender of a request asks to bootstrap or to join a cluster.
@@ -23,12 +23,14 @@ pub(crate) fn enters(request: &pb::Request) -> bool {
     matches!(request.kind, Some(pb::request::Kind::Found(_) | pb::request::Kind::Join(_)))
 }
 
-/// The result of a question about the cluster of a node. Only silence allows a bootstrap (R47).
+/// The result of a question about the cluster of a node. A refusal forbids a bootstrap (R47).
 #[derive(Debug)]
 pub(crate) enum Reply {
     Info(Box<pb::InfoAnswer>),
     /// Something runs at the address, and has answered with this instead.
     Refused(String),
+    /// A program that is no node has answered. It may be a misrouted proxy in front of one.
+    OtherService(String),
     /// Nothing has answered, for this reason.
     Silent(String),
 }
@@ -39,6 +41,9 @@ impl From<Result<Option<Answer>, TransportError>> for Reply {
             Ok(Some(Answer::Info(info))) => Self::Info(Box::new(info)),
             Ok(Some(Answer::Refused(refused))) => Self::Refused(refused.message),
             Ok(_) => Self::Refused("it has sent an unexpected response".to_owned()),
+            Err(TransportError::Refused(other @ Refusal::OtherService(_))) => {
+                Self::OtherService(other.to_string())
+            }
             Err(TransportError::Refused(refusal)) => Self::Refused(refusal.to_string()),
             Err(
                 TransportError::Unreachable { reason, .. } | TransportError::Lost { reason, .. },

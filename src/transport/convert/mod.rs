@@ -201,7 +201,9 @@ pub(crate) fn refusal_to_wire(refusal: Refusal) -> pb::Refusal {
         }
         Refusal::Receiver(text) => Kind::Receiver(clip(text)),
         Refusal::Removed(node) => Kind::Removed(node),
-        Refusal::Sender(text) | Refusal::Rejected(text) => Kind::Sender(clip(text)),
+        Refusal::Sender(text) | Refusal::Rejected(text) | Refusal::OtherService(text) => {
+            Kind::Sender(clip(text))
+        }
         Refusal::Busy(text) => Kind::Busy(clip(text)),
         Refusal::Malformed(text) => Kind::Malformed(clip(text)),
     };

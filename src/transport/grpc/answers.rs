@@ -16,6 +16,7 @@ use tonic::codegen::http::{Request, Response, StatusCode};
 use tonic::transport::Channel;
 
 use super::headers::PeerHeaders;
+use crate::transport::Heard;
 
 /// An empty SETTINGS frame, with which an HTTP/2 server may begin (RFC 9113, section 3.4).
 pub(super) const SETTINGS: [u8; 9] = [0, 0, 0, 4, 0, 0, 0, 0, 0];
@@ -26,13 +27,12 @@ const MAX_GREETING: usize = "HTTP/1.1 503".len();
 #[derive(Clone, Debug)]
 pub(super) struct DialError {
     pub(super) reason: String,
-    /// Whether the other end has answered.
-    pub(super) is_answer: bool,
+    pub(super) heard: Heard,
 }
 
 impl DialError {
     pub(super) fn silent(reason: impl Into<String>) -> Self {
-        Self { reason: reason.into(), is_answer: false }
+        Self { reason: reason.into(), heard: Heard::Silence }
     }
 }
 
@@ -45,15 +45,17 @@ impl Greeting {
         self.0.extend(bytes.iter().take(MAX_GREETING - self.0.len()));
     }
 
-    /// Whether it is an answer in another protocol than HTTP/2.
-    pub(super) fn is_answer(&self) -> bool {
+    /// Only another protocol than HTTP/2 counts as an answer.
+    pub(super) fn heard(&self) -> Heard {
         match &self.0[..] {
             // SETTINGS come from a proxy without a backend, too.
-            [] | [0] | [0, _] | [0, _, _] | [0, _, _, 4, ..] => false,
+            [] | [0] | [0, _] | [0, _, _] | [0, _, _, 4, ..] => Heard::Silence,
+            // A TLS record: an alert, or a handshake.
+            [0x15 | 0x16, ..] => Heard::Rejection,
             [b'H', b'T', b'T', b'P', _, _, _, _, b' ', status @ ..] => {
-                !StatusCode::from_bytes(status).is_ok_and(lacks_backend)
+                StatusCode::from_bytes(status).map_or(Heard::Rejection, heard_in)
             }
-            _ => true,
+            _ => Heard::OtherService,
         }
     }
 }
@@ -64,17 +66,26 @@ impl Greeting {
 pub(super) struct HttpStatus(Arc<OnceLock<StatusCode>>);
 
 impl HttpStatus {
-    /// Whether the request, which has failed with this code, was answered.
-    pub(super) fn is_answer(&self, code: Code) -> bool {
-        self.0.get().is_some_and(|status| match status.is_success() {
-            true => !matches!(code, Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled),
-            false => !lacks_backend(*status),
-        })
+    /// What has answered the request, which has failed with this code.
+    pub(super) fn heard(&self, code: Code) -> Heard {
+        let Some(status) = self.0.get() else { return Heard::Silence };
+        match code {
+            _ if !status.is_success() => heard_in(*status),
+            Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled => Heard::Silence,
+            Code::Unimplemented => Heard::OtherService,
+            _ => Heard::Rejection,
+        }
     }
 }
 
-fn lacks_backend(status: StatusCode) -> bool {
-    matches!(status.as_u16(), 502..=504)
+fn heard_in(status: StatusCode) -> Heard {
+    match status.as_u16() {
+        // A proxy lacks its backend.
+        502..=504 => Heard::Silence,
+        // The server does not know the protocol, the method or the path.
+        200 | 400 | 404 | 405 | 415 | 501 | 505 => Heard::OtherService,
+        _ => Heard::Rejection,
+    }
 }
 
 /// A channel that sets the [`HttpStatus`] of its requests, and adds the program's headers.

@@ -103,7 +103,7 @@ impl Progress {
 
     fn record(&self, error: DialError) {
         let mut failure = lock(&self.failure);
-        if error.is_answer || failure.as_ref().is_none_or(|earlier| !earlier.is_answer) {
+        if failure.as_ref().is_none_or(|earlier| error.heard >= earlier.heard) {
             *failure = Some(error);
         }
     }
@@ -189,7 +189,7 @@ async fn connect_to(at: SocketAddr, to: Target<'_>, o: &GrpcOptions) -> Result<D
     let made = Channel::connect(Once(Some(io)), endpoint).await;
     let channel = made.map_err(|error| DialError {
         reason: state.failure().map_or_else(|| chain(&error), str::to_owned),
-        is_answer: state.is_rejected(),
+        heard: state.answer(),
     })?;
     let client =
         RaftClient::new(Recording { channel: channel.clone(), headers: o.headers.clone() })
@@ -273,6 +273,7 @@ impl Service<Uri> for Once {
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;
+    use crate::transport::Heard;
 
     /// Linux drops connections while the backlog of a listener is full.
     #[cfg(target_os = "linux")]
@@ -297,9 +298,9 @@ mod tests {
     #[test]
     fn a_silent_address_does_not_hide_the_answer_of_another() {
         let progress = Progress { resolved: true.into(), ..Progress::default() };
-        progress.record(DialError { reason: "an alert".to_owned(), is_answer: true });
+        progress.record(DialError { reason: "an alert".to_owned(), heard: Heard::Rejection });
         progress.record(DialError::silent("a closed port"));
-        assert!(progress.timed_out(Duration::ZERO).is_answer);
+        assert_eq!(progress.timed_out(Duration::ZERO).heard, Heard::Rejection);
     }
 
     #[tokio::test(start_paused = true)]

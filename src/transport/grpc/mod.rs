@@ -79,7 +79,7 @@ use crate::base::tasks;
 use crate::config::LONGEST_TIMEOUT;
 use crate::error::Error;
 use crate::transport::{
-    Handler, Held, Peer, Peers, SnapshotStream, Transport, TransportError, is_probe,
+    Handler, Heard, Held, Peer, Peers, SnapshotStream, Transport, TransportError, is_probe,
 };
 use crate::types::{Message, RaftId};
 
@@ -384,8 +384,9 @@ impl Transport for GrpcTransport {
     ) -> Result<pb::Response, TransportError> {
         let until = Instant::now() + limit.min(LONGEST_TIMEOUT);
         let is_probe = is_probe(&request);
-        let unconnected = |DialError { reason, is_answer }| {
-            TransportError::unreachable(addr, reason).rejected_if(is_probe && is_answer)
+        let unconnected = |DialError { reason, heard }| {
+            let error = TransportError::unreachable(addr, reason);
+            if is_probe { error.of_probe(heard) } else { error }
         };
         let mut attempts = 0;
         loop {
@@ -398,15 +399,15 @@ impl Transport for GrpcTransport {
             if let Some(http) = &http {
                 request.extensions_mut().insert(http.clone());
             }
-            let is_answered_probe = |code| {
-                http.as_ref().is_some_and(|http| http.is_answer(code) || state.is_rejected())
+            let heard = |code| {
+                http.as_ref().map_or(Heard::Silence, |http| http.heard(code).max(state.answer()))
             };
             let status = match self.closing().interrupt(timeout(left, client.call(request))).await {
                 Some(Ok(Ok(response))) => return Ok(response.into_inner()),
                 Some(Ok(Err(status))) => status,
                 Some(Err(_)) => {
                     let error = TransportError::unanswered(addr, limit);
-                    return Err(error.rejected_if(is_answered_probe(Code::DeadlineExceeded)));
+                    return Err(error.of_probe(heard(Code::DeadlineExceeded)));
                 }
                 None => return Err(closed(addr)),
             };
@@ -416,7 +417,7 @@ impl Transport for GrpcTransport {
             if !matches!(error, TransportError::Refused(_)) && !status::is_refused_stream(&status) {
                 self.channels.forget(addr, number);
             }
-            let error = error.rejected_if(is_answered_probe(status.code()));
+            let error = error.of_probe(heard(status.code()));
             attempts += 1;
             if !matches!(error, TransportError::Unreachable { .. }) || attempts >= MAX_ATTEMPTS {
                 return Err(error);

@@ -18,7 +18,7 @@ use super::answers::Greeting;
 use super::socket::{CertificateRefused, is_closed_by_peer};
 use super::tls::{self, Io};
 use crate::base::lock::lock;
-use crate::transport::TransportError;
+use crate::transport::{Heard, TransportError};
 
 /// A connection is replaced at least this long before a certificate of it expires.
 const RETIRE_MIN: Duration = Duration::from_secs(1);
@@ -86,8 +86,9 @@ impl State {
     }
 
     /// Whether the peer has answered with a TLS alert, or in another protocol.
-    pub(super) fn is_rejected(&self) -> bool {
-        self.tls_failed.load(Ordering::Relaxed) || lock(&self.greeting).is_answer()
+    pub(super) fn answer(&self) -> Heard {
+        let of_tls = Heard::rejection_if(self.tls_failed.load(Ordering::Relaxed));
+        of_tls.max(lock(&self.greeting).heard())
     }
 
     /// Replaces the reason of a request's error by the socket's error, if there is one. If the peer

@@ -21,7 +21,8 @@ pub(crate) fn refuse(refusal: Refusal) -> Status {
         Refusal::Cluster { .. }
         | Refusal::Removed(_)
         | Refusal::Sender(_)
-        | Refusal::Rejected(_) => Code::PermissionDenied,
+        | Refusal::Rejected(_)
+        | Refusal::OtherService(_) => Code::PermissionDenied,
         Refusal::Busy(_) => Code::ResourceExhausted,
         Refusal::Malformed(_) => Code::InvalidArgument,
     };

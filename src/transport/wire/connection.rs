@@ -25,7 +25,7 @@ use crate::base::internal::Opening;
 use crate::base::pb;
 use crate::transport::convert::malformed;
 use crate::transport::{
-    Handler, Held, Refusal, SnapshotStream, TransportError, check_welcome, is_probe, shape,
+    Handler, Heard, Held, Refusal, SnapshotStream, TransportError, check_welcome, is_probe, shape,
 };
 use crate::types::Message;
 
@@ -82,7 +82,7 @@ impl Connection {
             Ok(_) => self.unexpected(),
             Err(error) => error,
         };
-        Err(error.rejected_if(is_probe && self.has_answered))
+        Err(error.of_probe(Heard::rejection_if(is_probe && self.has_answered)))
     }
 
     /// Identifies this node with a hello from [`Handler::hello`], and verifies the peer's identity.

@@ -46,7 +46,8 @@ impl Round {
                 (Peer::of(place, &info, own), Ok(from_pb(*info)))
             }
             Reply::Refused(cause) => (Peer::refusing(place, cause.clone()), Err(cause)),
-            Reply::Silent(cause) => return Err(cause),
+            // The rules for the initial members allow for a cluster behind a silent address.
+            Reply::Silent(cause) | Reply::OtherService(cause) => return Err(cause),
         };
         self.obstacle = self.obstacle.take().max(peer.obstacle());
         self.contents.push((place.to_owned(), peer.contents));

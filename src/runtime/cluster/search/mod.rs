@@ -242,7 +242,7 @@ impl Search<'_> {
                 }
                 Peer::of(&place, &info, &self.me.addr)
             }
-            Reply::Refused(reason) => Peer::refusing(&place, reason),
+            Reply::Refused(reason) | Reply::OtherService(reason) => Peer::refusing(&place, reason),
             Reply::Silent(reason) => return drop(self.failures.insert(asked.to_owned(), reason)),
         };
         asked.clone_into(&mut peer.asked);

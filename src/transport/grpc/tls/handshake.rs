@@ -25,6 +25,7 @@ use super::x509::Names;
 use super::{Io, PeerCertificate, Security, messages};
 use crate::base::lock::lock;
 use crate::config::Tls;
+use crate::transport::Heard;
 use crate::transport::grpc::answers::DialError;
 use crate::transport::grpc::names::host;
 use crate::transport::grpc::socket;
@@ -165,14 +166,15 @@ impl Security {
                     }
                     shown => messages::dialled(&error, &names.join(" or "), shown),
                 };
-                return Err(DialError { reason, is_answer: messages::is_answer(&error) });
+                let heard = Heard::rejection_if(messages::is_answer(&error));
+                return Err(DialError { reason, heard });
             }
         };
         let peer = stream.get_ref().1.peer_certificates().unwrap_or_default();
         // An operator that has taken over a member's address must not receive the log.
         if node.is_some() && peer.first().is_some_and(|c| Names::of(c).is_operator(tls)) {
             let reason = "the peer's certificate is an operator's, not a member's (Config::tls)";
-            return Err(DialError { reason: reason.to_owned(), is_answer: true });
+            return Err(DialError { reason: reason.to_owned(), heard: Heard::Rejection });
         }
         lock(&self.with_tls).extend(node);
         let shared = peer.first().and_then(|leaf| keyring.claimed_by(leaf));
