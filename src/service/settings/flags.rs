@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 
 use super::sources::Sources;
 use super::tree::Tree;
-use super::{Settings, SettingsError, check_peers};
+use super::{Settings, SettingsError};
 use crate::config::Secret;
 
 /// The flags of a node, which lead to its [`Settings`]. `--help` lists them.
@@ -163,8 +163,6 @@ impl Flags {
 
     pub(super) fn resolve(&self, sources: Sources) -> Result<Settings, SettingsError> {
         let mut settings = Settings::from_sources(sources)?;
-        check_peers(&self.peer)
-            .map_err(|reason| SettingsError::new(&format!("--peer: {reason}")))?;
         if !self.peer.is_empty() {
             // `Config::peers` stays, or an empty node might create a second cluster beside theirs.
             settings.peers.clone_from(&self.peer);

@@ -22,7 +22,7 @@ use slog::Level;
 use crate::archive::Archive;
 use crate::config::{Checks, Config, Secret, Tls, units};
 use crate::error::Error;
-use crate::types::{NodeId, check_addr};
+use crate::types::NodeId;
 pub use flags::{Flags, parse_args};
 use sources::{PREFIX, Sources};
 use tree::Tree;
@@ -226,7 +226,8 @@ impl Settings {
         }
     }
 
-    /// These mistakes would also fail later, when the source of a value is no longer known.
+    /// These mistakes would also fail later, when the source of a value is no longer known. The
+    /// node checks `peers` and `advertise_addr`, because a member resumes despite a malformed one.
     fn validate(&self) -> Result<(), Error> {
         #[cfg(feature = "archive")]
         self.open_archive()?;
@@ -244,10 +245,6 @@ impl Settings {
             taken.push(addr);
         }
         let invalid = |field| move |reason| Error::Config { field, reason };
-        check_peers(&self.peers).map_err(invalid("peers"))?;
-        if let Some(addr) = &self.config.advertise_addr {
-            check_addr(addr).map_err(invalid("advertise_addr"))?;
-        }
         self.config.validate()?;
         let tls = self.config.tls.as_ref();
         for (field, path) in [
@@ -270,11 +267,6 @@ impl Settings {
     pub(super) fn open_archive(&self) -> Result<Option<Archive>, Error> {
         self.archive.as_ref().map(|url| Archive::new(url, self.archive_keep)).transpose()
     }
-}
-
-/// The node ignores blank entries, which come from the empty variables of scripts.
-fn check_peers(peers: &[String]) -> Result<(), String> {
-    peers.iter().filter(|peer| !peer.trim().is_empty()).try_for_each(|peer| check_addr(peer))
 }
 
 fn check_exists(path: &Path) -> Result<(), String> {

@@ -49,9 +49,6 @@ fn a_wrong_setting_is_named_with_its_source() {
         ("", "SKIP_APPLY=1,x", "", "RAFTLINE_NODE_SKIP_APPLY: skip_apply[1]: invalid type"),
         ("", "TLS__SECRET=", "", "RAFTLINE_NODE_TLS__SECRET: the value is empty"),
         ("heartbeat = 50", "HEARTBEAT=0", "", "RAFTLINE_NODE_HEARTBEAT: heartbeat: must be"),
-        ("", "PEERS=a:1,b", "", "RAFTLINE_NODE_PEERS: peers: \"b\" is not"),
-        ("", "", "--peer b", "--peer: \"b\" is not"),
-        ("advertise_addr = 'a'", "", "", "conf: advertise_addr: \"a\" is not"),
         ("", "TLS__SECRET_FILE=none", "", "SECRET_FILE: tls.secret_file: cannot read \"none\""),
         ("https_key = '-----BEGIN A'", "", "", "conf: https_key: give the path"),
         ("", "ID=1", "--id 0", "--id: id: invalid value"),
@@ -79,8 +76,9 @@ fn peers_are_still_asked_if_flags_name_others() {
 }
 
 #[test]
-fn a_blank_peer_is_no_mistake() {
-    load(format!("{BASE}peers = [' ']").as_bytes(), "", "--peer=").unwrap();
+fn malformed_addresses_are_left_to_the_node() {
+    let file = format!("{BASE}peers = [' ', 'a']\nadvertise_addr = 'b'");
+    load(file.as_bytes(), "", "--peer= --peer c").unwrap();
 }
 
 #[test]
