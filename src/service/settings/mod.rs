@@ -191,7 +191,7 @@ impl Settings {
         let id = written.id(&sources);
         let mut config = sources.take(|_| true);
         if let Ok(id) = &id {
-            expand_all(&mut config, *id);
+            expand_config(&mut config, *id);
         }
         // A misspelt key is reported first, because it may be the reason for a missing one.
         let config: Config = sources.parse(config, &Written::KEYS)?;
@@ -292,6 +292,21 @@ fn id_of_host(host: &str) -> Result<NodeId, String> {
 
 fn expand(text: &str, id: NodeId) -> String {
     text.replace("{id}", &id.to_string()).replace("{ordinal}", &(id - 1).to_string())
+}
+
+fn expand_config(config: &mut Tree, id: NodeId) {
+    let Tree::Table(table) = config else { return };
+    for (key, value) in table {
+        if !matches!(&*value, Tree::Text(dir) if key == "data_dir" && is_literal_dir(dir, id)) {
+            expand_all(value, id);
+        }
+    }
+}
+
+/// Release 0.4 did not expand the values of a file, so a node may have its data in `data-{id}`.
+fn is_literal_dir(dir: &str, id: NodeId) -> bool {
+    let has_files = std::fs::read_dir(dir).is_ok_and(|mut files| files.next().is_some());
+    has_files && matches!(std::fs::exists(expand(dir, id)), Ok(false))
 }
 
 fn expand_all(tree: &mut Tree, id: NodeId) {

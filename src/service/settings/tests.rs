@@ -82,6 +82,21 @@ fn malformed_addresses_are_left_to_the_node() {
 }
 
 #[test]
+fn data_under_the_literal_name_is_used_unless_the_expanded_directory_exists() {
+    let root = tempfile::tempdir().unwrap();
+    let literal = root.path().join("data-{id}");
+    let expanded = root.path().join("data-3");
+    let file = format!("{BASE}data_dir = '{}'", literal.display());
+    let chosen = || load(file.as_bytes(), "", "").unwrap().config.data_dir.unwrap();
+    std::fs::create_dir(&literal).unwrap();
+    assert_eq!(chosen(), expanded);
+    std::fs::write(literal.join("identity"), "").unwrap();
+    assert_eq!(chosen(), literal);
+    std::fs::create_dir(&expanded).unwrap();
+    assert_eq!(chosen(), expanded);
+}
+
+#[test]
 fn no_error_shows_a_secret() {
     let secret = Secret::generate().unwrap().expose();
     for line in [format!("tls = '{secret}'"), format!("tls.secret = {secret}")] {
