@@ -41,6 +41,9 @@ impl Sources {
             let wrong = |reason: &str| SettingsError::new(&format!("{name}: {reason}"));
             // A file of variables with CRLF leaves a carriage return in each value.
             let text = value.to_str().ok_or_else(|| wrong("the value is not UTF-8"))?.trim();
+            if is_service_link(key, text) {
+                continue;
+            }
             if text.is_empty() {
                 // A failed substitution must not start a node without its peers or its secret.
                 return Err(wrong("the value is empty; set it, or remove the variable"));
@@ -137,4 +140,17 @@ impl Sources {
         parts.retain(|part| !part.is_empty());
         SettingsError::new(&parts.join(": "))
     }
+}
+
+/// Whether Kubernetes sets this variable, for a Service such as `raftline-node` or `raftline-node-1`.
+/// No setting of the top level has such a name.
+fn is_service_link(key: &str, value: &str) -> bool {
+    let words: Vec<&str> = key.split('_').collect();
+    let is_link = |pair: &[&str]| match pair {
+        ["SERVICE", "HOST" | "PORT"] => true,
+        ["PORT", number] => number.parse::<u16>().is_ok(),
+        _ => false,
+    };
+    let is_url = words.last() == Some(&"PORT") && value.contains("://");
+    !key.contains("__") && (is_url || words.windows(2).any(is_link))
 }

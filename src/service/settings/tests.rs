@@ -153,6 +153,16 @@ fn a_program_adds_its_own_flags_and_settings() {
 }
 
 #[test]
+fn only_the_variables_of_a_kubernetes_service_are_ignored() {
+    let links = "PORT=tcp://a:1 PORT_1_TCP_ADDR=a SERVICE_HOST=a 2_SERVICE_PORT_RAFT=1";
+    load(BASE.as_bytes(), links, "").unwrap();
+    for variable in ["HTTP_PORT=80", "APP__SERVICE_HOST=a"] {
+        let error = load(BASE.as_bytes(), variable, "").unwrap_err();
+        assert!(error.0.contains("unknown setting"), "{error}");
+    }
+}
+
+#[test]
 fn ordinals_count_from_0_and_ids_from_1() {
     for (host, id) in [("kv-0", 1), ("kv-12", 13), ("a-2-b-1.a.default.svc", 2)] {
         assert_eq!(id_of_host(host).unwrap(), id);
