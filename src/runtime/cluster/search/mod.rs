@@ -309,7 +309,8 @@ impl Search<'_> {
         let setting = match self.me.purpose == Purpose::Join {
             true => "",
             false => {
-                "; this node leaves the bootstrap to its peers, as Config::auto_promote is false"
+                "; this node leaves the bootstrap to its peers, as Config::auto_promote is false. \
+                 Set it to true on the node that is to create the cluster"
             }
         };
         format!("cannot join through {addr} yet: {cause}{setting}")
