@@ -276,7 +276,7 @@ async fn lead_warns_of_peers_that_did_not_answer() {
     let lines = Lines::default();
     let first = rack.node(1, lines.logger()).spawn_lead(1);
     one_cluster([&first, &second], 2).await;
-    assert!(lines.has(slog::Level::Warning, "although not every address answered"));
+    assert!(lines.has(slog::Level::Info, "although not every address answered"));
     assert!(lines.has(slog::Level::Warning, "although other nodes are starting"));
     assert!(lines.has(slog::Level::Warning, "Raft::start"));
     // In the opposite order, when the cluster already exists, `lead` is refused.
