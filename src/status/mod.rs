@@ -16,10 +16,11 @@ use crate::types::{Index, NodeId, Term};
 use alarm::Alarm;
 pub use alarm::Kind as AlarmKind;
 pub(crate) use caveats::{Caveats, Uncompared};
-pub use health::{Health, Level, Problem};
 pub(crate) use health::{
-    NO_FIRST_SNAPSHOT, has_caught_up, is_fit, lacks_quorum, quorum_of, time as span,
+    BRIEF_OUTAGE, NO_FIRST_SNAPSHOT, has_caught_up, is_fit, lacks_quorum, may_have_lost_quorum,
+    quorum_of, time as span,
 };
+pub use health::{Health, Level, Problem};
 pub(crate) use remedy::Audience;
 pub(crate) use report::Condition;
 pub use report::{Cause, Finding, HealthReport};

@@ -51,12 +51,12 @@ async fn a_crashed_member_is_named_until_it_is_back() {
     let problems = status.health().problems;
     assert_eq!(problems.iter().map(|p| p.node).collect::<Vec<_>>(), [down]);
     assert!(problems[0].what.contains(&format!("not heard from node {down}")), "{problems:?}");
-    assert!(problems[0].remedy.contains(&format!("Mailbox::remove({down})")), "{problems:?}");
+    assert!(problems[0].remedy.contains("start it"), "{problems:?}");
     let m = about(&status, down);
     assert!(m.reachable == Some(false) && m.last_contact_ms >= Some(1000), "{m:?}");
     cluster.restart(down).unwrap();
     mailbox.until(|s| s.health().level == Level::Healthy).await;
-    // Following the suggested remedy must resolve the problem.
+    // The remedy for a lasting outage must resolve the problem.
     cluster.crash(down).await.unwrap();
     mailbox.until(|s| s.health().level == Level::AtRisk).await;
     insist(|| mailbox.remove(down)).await;
@@ -95,7 +95,7 @@ async fn a_node_that_is_cut_off_reports_the_unreachable_voters() {
     let named: Vec<u64> =
         status.health().problems.iter().map(|p| p.node).filter(|n| *n != 0).collect();
     assert_eq!(named, others);
-    assert!(status.health.contains("offline::recover"), "{}", status.health);
+    assert!(status.health.contains("start the missing voters"), "{}", status.health);
     cluster.heal();
     cut.until(|s| s.health().level == Level::Healthy).await;
 }

@@ -77,7 +77,10 @@ impl Core {
         let meaningful = id == leader
             || self.peers[id].heard >= Some(until)
             || self.is_reachable(id) != Some(false);
-        self.silent_ticks(id).filter(|_| meaningful)
+        // The first contact of a new node is its request to join.
+        let joined =
+            self.peers[id].admitted.filter(|_| self.is_leader() && !self.hosting.is_hosted());
+        self.silent_ticks(id).filter(|_| meaningful).or(joined.map(|at| self.tick - at))
     }
 
     /// Whether a member is reachable. None if this node cannot know. A leader hears from all

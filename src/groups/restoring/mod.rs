@@ -29,11 +29,13 @@ use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::consensus::multi_raft::catalogue::records::{Command, Entry};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
+use crate::status::BRIEF_OUTAGE;
 use crate::status::alarm::Kind;
 
 /// A longer cause is cut to this many characters.
 const MAX_CAUSE: usize = 1000;
-/// A starting node that has no leader after this many election timeouts reports the record that it has.
+/// A starting node that has no leader after this many election timeouts, and after a
+/// [`BRIEF_OUTAGE`], reports the record that it has.
 const LEADERLESS_TIMEOUTS: u32 = 3;
 
 /// The record, as this node reads and changes it.
@@ -231,7 +233,7 @@ async fn report(record: &Record, pause: Duration) -> Infallible {
         if has_leader && root.with_timeout(patience).read_index().await.is_ok() {
             break;
         }
-        if !has_leader && began.elapsed() >= patience {
+        if !has_leader && began.elapsed() >= patience.max(BRIEF_OUTAGE) {
             update();
         }
         sleep(shared.config.heartbeat).await;

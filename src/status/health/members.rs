@@ -1,6 +1,8 @@
 //! The problems of single members, and their remedies.
 
-use super::{Cause, Finding, time};
+use std::time::Duration;
+
+use super::{BRIEF_OUTAGE, Cause, Finding, time};
 use crate::status::alarm::{Alarm, Kind};
 use crate::status::remedy::Action;
 use crate::status::{Audience, MemberStatus, Replication, Role, Status, VotingRole};
@@ -24,7 +26,7 @@ pub(super) fn member_problem(
         let remedy = "the new data directory takes its place automatically once it has caught up";
         (Cause::MemberJoining, (what, remedy))
     } else if m.reachable == Some(false) {
-        return Some(silent_member(s, m, remedy_for_silence(to, m, spare)));
+        return Some(silent_member(s, m, remedy_for_silence(s, to, m, spare)));
     } else if refuses(s, m) {
         return Some(silent_member(s, m, String::new()));
     } else if m.voter && m.replication == Some(Replication::Snapshot) {
@@ -52,14 +54,21 @@ pub(super) fn member_problem(
     Some(Finding::new(cause, id, what, remedy))
 }
 
+/// Whether a member is known to have been silent for more than a [`BRIEF_OUTAGE`].
+pub(super) fn may_be_lost(s: &Status, m: &MemberStatus) -> bool {
+    let silence = Duration::from_millis(m.last_contact_ms.unwrap_or(s.leader_ms));
+    m.reachable == Some(false) && silence > BRIEF_OUTAGE
+}
+
 /// What to do about an unreachable member. Without a quorum, a voter cannot be removed or replaced.
-fn remedy_for_silence(to: Audience, m: &MemberStatus, spare: i64) -> String {
+fn remedy_for_silence(s: &Status, to: Audience, m: &MemberStatus, spare: i64) -> String {
     let (remove, replace) = (to.name(Action::Remove(m.id)), to.name(Action::Replace(m.id)));
     match m.voter {
         true if spare < 0 => String::new(),
         true if m.role == VotingRole::Outgoing => {
             "the membership change in progress removes it".to_owned()
         }
+        _ if !may_be_lost(s, m) => "start it if it does not run".to_owned(),
         true => format!(
             "start it if it does not run, with an empty data directory only if its disk is lost; \
              if the machine does not come back, {replace} or {remove}"

@@ -8,6 +8,7 @@ mod members;
 mod own;
 
 use std::fmt;
+use std::time::Duration;
 
 use serde::Serialize;
 
@@ -18,7 +19,11 @@ use super::{
     Audience, Cause, Finding, HealthReport, MemberStatus, Replication, Role, Status, VotingRole,
 };
 use crate::types::{NodeId, node_name};
-use members::{member_problem, refusals, refuses, silent_member, starved_member};
+use members::{may_be_lost, member_problem, refusals, refuses, silent_member, starved_member};
+
+/// A peer may be away for this long in an ordinary start or restart. Until then, its absence is not
+/// logged as a warning, and health advises nothing that gives the peer or its data up.
+pub(crate) const BRIEF_OUTAGE: Duration = Duration::from_secs(10);
 
 /// What to do if a node has joined and no snapshot arrives.
 pub(crate) const NO_FIRST_SNAPSHOT: &str = "check that the leader can connect to the address of \
@@ -191,6 +196,11 @@ pub(crate) fn lacks_quorum(s: &Status) -> bool {
         }
 }
 
+/// Whether every quorum needs a voter that has been silent for more than a [`BRIEF_OUTAGE`].
+pub(crate) fn may_have_lost_quorum(s: &Status) -> bool {
+    surplus(s, |m| !may_be_lost(s, m)) < 0
+}
+
 /// Whether the leader can send entries to this member.
 fn takes_entries(m: &MemberStatus) -> bool {
     m.reachable != Some(false) && m.replication != Some(Replication::Snapshot)
@@ -287,7 +297,7 @@ fn leading(s: &Status, to: Audience, instead: Option<Kind>, alarms: &[Alarm]) ->
         summary += ": the replicas differ, so a voter that is behind gets no snapshot";
     } else if spare < 0 {
         let what = format!("no quorum of the voters is reachable: {} more needed", -spare);
-        problems.insert(0, Finding::new(Cause::NoQuorum, 0, what, restore_quorum(to, instead)));
+        problems.insert(0, Finding::new(Cause::NoQuorum, 0, what, restore_quorum(s, to, instead)));
     }
     HealthReport {
         level,
@@ -313,7 +323,7 @@ fn shrunk_cluster(s: &Status, to: Audience) -> Option<Finding> {
 
 /// Too few voters answer the vote requests of this node. That does not prove that they are down: a
 /// voter that hears a leader ignores them.
-fn unanswered(lacking: i64, to: Audience, instead: Option<Kind>) -> Finding {
+fn unanswered(s: &Status, lacking: i64, to: Audience, instead: Option<Kind>) -> Finding {
     let what = format!(
         "too few voters answer this node, {lacking} more needed: they are down, unreachable, or \
          follow a leader that this node cannot hear"
@@ -321,12 +331,12 @@ fn unanswered(lacking: i64, to: Audience, instead: Option<Kind>) -> Finding {
     let remedy = format!(
         "check the status of another node. If it has a leader, fix the network to this node; \
          otherwise, {}",
-        restore_quorum(to, instead)
+        restore_quorum(s, to, instead)
     );
     Finding::new(Cause::NoQuorum, 0, what, remedy)
 }
 
-fn restore_quorum(to: Audience, instead: Option<Kind>) -> String {
+fn restore_quorum(s: &Status, to: Audience, instead: Option<Kind>) -> String {
     if instead == Some(Kind::VolatileNoQuorum) {
         return "if the missing voters are running, fix the network".to_owned();
     }
@@ -335,7 +345,7 @@ fn restore_quorum(to: Audience, instead: Option<Kind>) -> String {
          new ones: {}",
         to.name(Action::SetAddresses)
     );
-    if instead.is_none() {
+    if instead.is_none() && may_have_lost_quorum(s) {
         remedy += &format!(
             "; only if a quorum is permanently lost, stop all nodes and recover from the most \
              up-to-date data directory: {}, docs/recovery.md",
@@ -384,7 +394,7 @@ fn leaderless(s: &Status, to: Audience, instead: Option<Kind>) -> HealthReport {
     }
     let lacking = -surplus(s, |m| m.reachable != Some(false));
     health.problems.push(if lacking > 0 {
-        unanswered(lacking, to, instead)
+        unanswered(s, lacking, to, instead)
     } else if s.role == Role::Learner {
         let what = "a learner takes no part in elections, so it does not know the reason";
         Finding::new(Cause::NoLeader, 0, what, "ask a voter for its status")

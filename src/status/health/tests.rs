@@ -98,10 +98,10 @@ fn a_silent_voter_is_named_with_what_to_do() {
 
 #[test]
 fn without_a_quorum_no_removal_is_advised() {
-    let lost = leads([member(1), silent(2, 1500), silent(3, 7_300_000)]);
+    let lost = leads([member(1), silent(2, 15_000), silent(3, 7_300_000)]);
     let text =
         check(lost, Unavailable, Some(0), "no quorum of the voters is reachable: 1 more needed");
-    assert!(text.contains("for 1.5 s") && text.contains("for 2 h"), "{text}");
+    assert!(text.contains("for 15 s") && text.contains("for 2 h"), "{text}");
     assert!(text.contains("offline::recover") && !text.contains("Mailbox::"), "{text}");
 }
 
@@ -253,7 +253,9 @@ fn a_node_that_is_rejected_reports_the_reason() {
     assert_eq!(check(follows(with(member(2))), Unavailable, None, why), text);
     let status = Status { leader_id: 3, ..follows(with(member(2))) };
     assert!(check(status, Degraded, None, why).ends_with(why));
-    assert!(check(leads(with(silent(2, 90))), AtRisk, Some(0), why).contains("Mailbox::remove(2)"));
+    assert!(
+        check(leads(with(silent(2, 20_000))), AtRisk, Some(0), why).contains("Mailbox::remove(2)")
+    );
     assert!(check(leads(with(member(2))), Degraded, Some(1), why).ends_with(why));
     assert!(check(knows_none(with(member(2))), Unavailable, None, why).ends_with(why));
 }
@@ -306,12 +308,9 @@ fn a_node_whose_store_cannot_answer_reports_that_in_any_role() {
 
 #[test]
 fn an_alarm_replaces_the_advice_to_recover_wherever_that_is_given() {
-    let stalled = |id| MemberStatus { acknowledges: Some(false), ..member(id) };
-    let receiving = |id| MemberStatus { replication: Some(Replication::Snapshot), ..member(id) };
     let lacking = [
-        leads([member(1), silent(2, 2000), silent(3, 2000)]),
-        leads([member(1), stalled(2), receiving(3)]),
-        knows_none([member(1), silent(2, 2000), silent(3, 2000)]),
+        leads([member(1), silent(2, 20_000), silent(3, 20_000)]),
+        knows_none([member(1), silent(2, 20_000), silent(3, 20_000)]),
     ];
     for kind in [Kind::VolatileNoQuorum, Kind::CatalogueNoQuorum, Kind::GroupNoQuorum] {
         for mut status in lacking.clone() {
@@ -343,4 +342,21 @@ fn r62_a_voter_that_awaits_its_backup_is_the_cause_and_no_recovery_is_advised() 
     status.describe(&[Alarm { kind: Kind::SnapshotRefused, node: 2, detail: "a detail".into() }]);
     let text = check(status, Unavailable, Some(0), "takes none without a backup");
     assert!(!text.contains("offline::recover") && !text.contains("check its disk"), "{text}");
+}
+
+#[test]
+fn a_voter_that_runs_or_may_be_restarting_is_not_given_up() {
+    check(leads_with(silent(3, 9000)), AtRisk, Some(0), "(start it if it does not run)");
+    let unheard = |id| MemberStatus { last_contact_ms: None, ..silent(id, 0) };
+    let stalled = MemberStatus { acknowledges: Some(false), ..member(2) };
+    let started = knows_none([member(1), unheard(2), unheard(3)]);
+    for status in [
+        started.clone(),
+        knows_none([member(1), silent(2, 9000), silent(3, 60_000)]),
+        leads([member(1), stalled, silent(3, 60_000)]),
+    ] {
+        let text = status.health().to_string();
+        assert!(text.contains("start the missing voters") && !text.contains("recover"), "{text}");
+    }
+    check(Status { leader_ms: 11_000, ..started }, Unavailable, None, "offline::recover");
 }

@@ -12,7 +12,7 @@ use crate::config::Durability;
 use crate::error::{Error, Result};
 use crate::runtime::host::Phase;
 use crate::status::alarm::{Alarm, Kind};
-use crate::status::{Audience, Caveats, HealthReport, Level, Role, Status, lacks_quorum};
+use crate::status::{Audience, Caveats, HealthReport, Level, Role, Status, lacks_quorum, may_have_lost_quorum};
 use crate::storage::log::FreeSpace;
 
 #[derive(Debug, Default)]
@@ -136,13 +136,13 @@ impl ReplicaHandle {
         all.retain(|alarm| !raised.contains_key(&alarm.kind));
         all.extend(raised.iter().map(|(kind, detail)| alarm(*kind, detail)));
         let is_starved = all.iter().any(|alarm| alarm.kind == Kind::SnapshotWithheld);
-        let no_quorum = self.instead_of_recovery().filter(|_| !is_starved && lacks_quorum(status));
+        let no_quorum = self.instead_of_recovery(status).filter(|_| !is_starved && lacks_quorum(status));
         all.extend(no_quorum.map(|(kind, detail)| alarm(kind, detail)));
         all
     }
 
     /// The alarm for a lost quorum and its detail, if `offline::recover` is not for this group.
-    fn instead_of_recovery(&self) -> Option<(Kind, &'static str)> {
+    fn instead_of_recovery(&self, status: &Status) -> Option<(Kind, &'static str)> {
         if self.config.durability == Durability::Volatile {
             let detail = "with Durability::Volatile, a voter that restarts loses its state, and \
                 cannot rejoin without a quorum of the others";
@@ -153,7 +153,8 @@ impl ReplicaHandle {
         } else {
             let detail =
                 "without a quorum of the catalogue, no group is created, moved or repaired";
-            self.is_catalogue().then_some((Kind::CatalogueNoQuorum, detail))
+            let is_due = self.is_catalogue() && may_have_lost_quorum(status);
+            is_due.then_some((Kind::CatalogueNoQuorum, detail))
         }
     }
 
