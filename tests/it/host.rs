@@ -145,7 +145,7 @@ async fn a_peer_that_is_lost_is_in_the_users_log() {
     let (first, second) = (one.spawn_start(1, &addrs), two.spawn_start(2, &addrs));
     first.propose("a").await.unwrap();
     second.crash().await;
-    lines.until(Level::Warning, "unreachable").await;
+    lines.until(Level::Info, "unreachable").await;
     first.crash().await;
 }
 

@@ -17,6 +17,10 @@ pub(crate) use rate::Throttle;
 /// Lines per period that one call site may log. Further ones are counted and dropped.
 const LINES_PER_SITE: u64 = 30;
 
+/// A warning of raft-rs that is passed on as information, because the last node logs it when a whole
+/// cluster is stopped.
+const STEPPED_DOWN: &str = "stepped down to follower since quorum is not active";
+
 /// The tag of a line that is never throttled.
 pub(crate) const ALWAYS: &str = "always";
 
@@ -91,8 +95,11 @@ impl Drain for Quieter {
 
     fn log(&self, record: &Record<'_>, _: &OwnedKVList) -> Result<(), Never> {
         if record.level().is_at_least(Level::Warning) {
+            let is_routine = record.msg().as_str() == Some(STEPPED_DOWN);
+            let level = if is_routine { Level::Info } else { record.level() };
+            let site = slog::RecordStatic { location: record.location(), tag: record.tag(), level };
             // Omits the raft id that raft-rs attaches: a reader would mistake it for a node id.
-            Logger::log(&self.0, record);
+            Logger::log(&self.0, &Record::new(&site, record.msg(), record.kv()));
         }
         Ok(())
     }

@@ -47,7 +47,7 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, SystemTime};
 
 use futures::FutureExt;
-use slog::warn;
+use slog::{info, warn};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, timeout};
 
@@ -281,6 +281,7 @@ impl Driver {
                 reported = hangs;
                 replica.set_status(|status| status.disk_stalled = hangs);
             }
+            replica.warn_of_lasting_alarms();
             // Copy the status, so that its lock is not held while the metrics recorder runs, which
             // could block the event loop.
             let status = replica.status.borrow().clone();
@@ -310,7 +311,8 @@ async fn drain(replica: &Arc<ReplicaHandle>) {
         let (reply, waiter) = reply(None);
         replica.inbox.complete(Event::HandOver { reply });
         if let Err(e) = waiter.wait(replica.config.election_timeout() * 2).await {
-            warn!(replica.logger, "leadership could not be handed over"; "reason" => %e);
+            // That is usual when all nodes stop together, and otherwise costs one election.
+            info!(replica.logger, "leadership could not be handed over"; "reason" => %e);
         }
     }
     replica.inbox.stop(Stop::Drain);

@@ -4,6 +4,7 @@
 //! - `unreachable` is reported once per outage, across both lanes.
 //! - A lasting outage and its end are each logged once. A quick restart of the peer is not logged,
 //!   and at most one outage of a flapping peer is logged in ten seconds.
+//! - One warning follows if the outage is no longer brief.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -14,6 +15,7 @@ use tokio::time::Instant;
 
 use crate::base::lock::lock;
 use crate::base::logger::Throttle;
+use crate::status::BRIEF_OUTAGE;
 use crate::transport::{Handler, Peer, Refusal};
 use crate::types::RaftId;
 
@@ -48,6 +50,7 @@ struct Outage {
     throttle: Throttle,
     /// Whether the current outage was logged.
     logged: bool,
+    warned: bool,
 }
 
 impl PeerStatus {
@@ -60,6 +63,7 @@ impl PeerStatus {
         self.handler.connected(self.peer, None);
         let mut outage = lock(&self.outage);
         (outage.reported, outage.refusal, outage.since) = (false, None, None);
+        outage.warned = false;
         let logged = std::mem::take(&mut outage.logged);
         drop(outage);
         if logged {
@@ -101,14 +105,19 @@ impl PeerStatus {
     fn log_outage(&self, reason: &str) {
         let now = Instant::now();
         let mut outage = lock(&self.outage);
-        let lasts = now - *outage.since.get_or_insert(now) >= MIN_LOGGED_OUTAGE;
-        if outage.logged || !lasts || outage.throttle.admit().is_none() {
-            return;
+        let lasted = now - *outage.since.get_or_insert(now);
+        if lasted > BRIEF_OUTAGE && !outage.warned {
+            outage.logged = true;
+            outage.warned = true;
+            drop(outage);
+            warn!(self.log, "peer is still unreachable; retrying. Check that it is running, and \
+                that its address is reachable from this machine"; "reason" => reason);
+        } else if lasted >= MIN_LOGGED_OUTAGE && !outage.logged && outage.throttle.admit().is_some()
+        {
+            outage.logged = true;
+            drop(outage);
+            info!(self.log, "peer is unreachable; retrying"; "reason" => reason);
         }
-        outage.logged = true;
-        drop(outage);
-        warn!(self.log, "peer is unreachable; retrying. Check that it is running, and that its \
-            address is reachable from this machine"; "reason" => reason);
     }
 }
 
@@ -155,6 +164,8 @@ mod tests {
         fail_for(&peer_status, MIN_LOGGED_OUTAGE / 2).await;
         peer_status.up();
         assert!(lines.0.lock().unwrap().is_empty(), "it was only started again");
+        fail_for(&peer_status, BRIEF_OUTAGE).await;
+        assert_eq!(std::mem::take(&mut *lines.0.lock().unwrap()), [Level::Info]);
         fail_for(&peer_status, Duration::from_secs(3600)).await;
         assert_eq!(*lines.0.lock().unwrap(), [Level::Warning]);
         peer_status.up();

@@ -25,6 +25,7 @@ use crate::call::retry::Retry;
 use crate::consensus::replica::outcomes;
 use crate::error::{Error, Result};
 use crate::runtime::host::standing::Standing;
+use crate::status::BRIEF_OUTAGE;
 use crate::transport::{Refusal, TransportError};
 use crate::types::{ClusterId, Identity, Membership, NodeId, RaftId};
 pub(super) use advice::CHECK_PEER;
@@ -279,6 +280,9 @@ async fn follow(cx: &Context, first: String, request: Request) -> Finished {
 struct Attempts {
     /// The addresses whose attempt has not finished.
     open: BTreeSet<String>,
+    /// When the first attempt failed.
+    failing_since: Option<Instant>,
+    has_warned: bool,
     /// When the cluster first refused this node.
     refused_since: Option<Instant>,
     /// Why the last attempt failed, by the address that was asked first; and whether that is
@@ -315,8 +319,13 @@ impl Attempts {
             Err(e) => return Err(e),
         };
         let current = (no_leader, format!("cannot join through {target} yet: {reason}"));
-        if self.reasons.insert(first, current.clone()).as_ref() != Some(&current) {
+        let is_news = self.reasons.insert(first, current.clone()).as_ref() != Some(&current);
+        let lasts = self.failing_since.get_or_insert_with(Instant::now).elapsed() > BRIEF_OUTAGE;
+        if lasts && (is_news || !self.has_warned) {
+            self.has_warned = true;
             warn!(replica.logger, "cannot join yet"; "peer" => &target, "reason" => &reason);
+        } else if is_news {
+            info!(replica.logger, "cannot join yet"; "peer" => &target, "reason" => &reason);
         }
         // Prefer to report "no leader": it explains more than an address that is down or has no
         // cluster.

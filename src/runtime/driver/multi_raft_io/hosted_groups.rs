@@ -36,7 +36,7 @@ impl HostedGroups for Hub {
         let (done, handed) = tokio::sync::oneshot::channel();
         self.order(Order::HandOver(done));
         if timeout(self.host.config.election_timeout() * HANDOVER_TIMEOUTS, handed).await.is_err() {
-            slog::warn!(self.host.logger, "the leadership of some groups could not be handed over");
+            slog::info!(self.host.logger, "the leadership of some groups could not be handed over");
         }
     }
 

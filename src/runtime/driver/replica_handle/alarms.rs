@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use litemap::LiteMap;
 use slog::{info, warn};
+use tokio::time::Instant;
 
 use super::ReplicaHandle;
 use crate::base::lock::lock;
@@ -12,8 +13,12 @@ use crate::config::Durability;
 use crate::error::{Error, Result};
 use crate::runtime::host::Phase;
 use crate::status::alarm::{Alarm, Kind};
-use crate::status::{Audience, Caveats, HealthReport, Level, Role, Status, lacks_quorum, may_have_lost_quorum};
+use crate::status::{Audience, BRIEF_OUTAGE, Caveats, HealthReport, Level, Role, Status, lacks_quorum, may_have_lost_quorum};
 use crate::storage::log::FreeSpace;
+
+/// The alarms that an ordinary start or restart of a peer raises. They are warnings only if they last.
+const OFTEN_BRIEF: [Kind; 4] =
+    [Kind::PeersSilent, Kind::GroupsDegraded, Kind::GroupsAtRisk, Kind::GroupsUnavailable];
 
 #[derive(Debug, Default)]
 pub(super) struct Alarms {
@@ -21,6 +26,8 @@ pub(super) struct Alarms {
     pub(super) of_node: Mutex<Vec<Alarm>>,
     /// The detail of each alarm that the driver has raised.
     raised: Mutex<LiteMap<Kind, String>>,
+    /// When each of [`OFTEN_BRIEF`] was last raised, until its warning is due.
+    unwarned: Mutex<LiteMap<Kind, Instant>>,
     /// With many groups: how many failures the weakest one tolerates.
     groups_spare: Mutex<Option<usize>>,
     /// With many groups: replicas with which the node has started have not caught up yet.
@@ -166,19 +173,46 @@ impl ReplicaHandle {
         };
         match (&before, &detail) {
             _ if before == detail => return,
-            (None, Some(reason)) if kind.level() != Level::Unavailable => {
-                warn!(self.logger, "this node has a health problem: {}", kind.summary();
-                    "reason" => reason)
+            (None, Some(reason)) if OFTEN_BRIEF.contains(&kind) => {
+                lock(&self.alarms.unwarned).insert(kind, Instant::now());
+                info!(self.logger, "{}", kind.summary(); "reason" => reason)
             }
-            (None, Some(reason)) => {
-                warn!(self.logger, "this node is unavailable"; "reason" => reason)
+            (None, Some(reason)) if kind == Kind::ContentsKept => {
+                info!(self.logger, "{}", kind.summary(); "reason" => reason)
             }
+            (None, Some(reason)) => self.warn_of(kind, reason),
             (Some(reason), None) => {
                 info!(self.logger, "a health alarm has cleared"; "problem" => reason)
             }
             _ => {}
         }
         self.set_status(|_| ());
+    }
+
+    /// Logs the warnings that [`Self::set_alarm`] has put off. Called periodically.
+    pub(crate) fn warn_of_lasting_alarms(&self) {
+        for (kind, reason) in self.take_lasting_alarms() {
+            self.warn_of(kind, &reason);
+        }
+    }
+
+    fn take_lasting_alarms(&self) -> Vec<(Kind, String)> {
+        let mut lasting = Vec::new();
+        lock(&self.alarms.unwarned).retain(|kind, since| {
+            let is_due = since.elapsed() > BRIEF_OUTAGE;
+            lasting.extend(is_due.then_some(*kind));
+            !is_due
+        });
+        lasting.into_iter().filter_map(|kind| Some((kind, self.alarm(kind)?))).collect()
+    }
+
+    fn warn_of(&self, kind: Kind, reason: &str) {
+        if kind.level() == Level::Unavailable {
+            warn!(self.logger, "this node is unavailable"; "reason" => reason);
+        } else {
+            warn!(self.logger, "this node has a health problem: {}", kind.summary();
+                "reason" => reason);
+        }
     }
 
     /// Raises an alarm that every start goes through, so it is not logged.
@@ -202,4 +236,17 @@ fn r60_a_catalogue_that_has_not_caught_up_does_not_rule_out_a_restore() {
     assert!(replica.check_no_restore().is_err());
     replica.set_knows_restores();
     assert!(replica.check_no_restore().is_ok());
+}
+
+#[cfg(test)]
+#[tokio::test(start_paused = true)]
+async fn an_alarm_that_a_restart_raises_is_one_warning_if_it_lasts() {
+    let replica = ReplicaHandle::for_tests(crate::config::Config::default());
+    replica.set_alarm(Kind::PeersSilent, Some("lasts".to_owned()));
+    replica.set_alarm(Kind::GroupsAtRisk, Some("passes".to_owned()));
+    assert!(replica.take_lasting_alarms().is_empty());
+    replica.set_alarm(Kind::GroupsAtRisk, None);
+    tokio::time::advance(BRIEF_OUTAGE * 2).await;
+    assert_eq!(replica.take_lasting_alarms(), [(Kind::PeersSilent, "lasts".to_owned())]);
+    assert!(replica.take_lasting_alarms().is_empty());
 }
