@@ -97,11 +97,12 @@ impl Mesh {
 }
 
 impl Probed {
-    /// Until its probes have decided, a new leader goes by the reports of the two ends.
+    /// The reports of the two ends count only where there are no probes, because they also name a
+    /// voter that has just stopped or restarted. A link is [`Mesh::unproven`] in the meantime.
     fn is_broken(&self, core: &Core) -> bool {
         let (a, b) = self.ends;
         let is_reported = core.peers[a].cannot_reach(b) || core.peers[b].cannot_reach(a);
-        self.unanswered > MAX_UNANSWERED || (is_reported && !self.has_answered)
+        self.unanswered > MAX_UNANSWERED || (is_reported && core.protocol() < LINK_PROBES)
     }
 }
 
