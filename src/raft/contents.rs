@@ -206,8 +206,10 @@ impl Arrival {
         if usual.iter().flatten().any(|u| u.equals(&contents)) || zoo::has(Bug::ContentsUnkept) {
             return Ok(false);
         }
-        let margin =
-            |u: &Contents| if u.program == contents.program { 0 } else { Contents::MARGIN };
+        // A few more bytes in a database may be the only copy of a row. A state in memory comes
+        // from its program, which may put a host name into it.
+        let is_exact = |u: &Contents| store.applied().is_some() && u.program == contents.program;
+        let margin = |u: &Contents| if is_exact(u) { 0 } else { Contents::MARGIN };
         let limit = usual.iter().flatten().map(|u| u.size.saturating_add(margin(u))).max();
         let is_larger = contents.size > limit.unwrap_or(MAX_EMPTY);
         if replica.config.durability == Durability::Volatile {
@@ -284,7 +286,12 @@ async fn raise_alarms(replica: &ReplicaHandle, snapshots: &SnapshotDir) -> Resul
     for (kind, is_larger) in [(Kind::ContentsKept, false), (Kind::ContentsReplaced, true)] {
         let path =
             kept.iter().find(|(_, larger)| *larger == is_larger).map(|(path, _)| path.display());
-        let detail = path.map(|path| format!("what the Store held before it joined is in {path}"));
+        let detail = path.map(|path| {
+            format!(
+                "what the Store held before it joined is in {path} (if it was empty, delete that \
+                 file, and implement holds_no_data)"
+            )
+        });
         replica.set_alarm(kind, detail);
     }
     Ok(!kept.is_empty())

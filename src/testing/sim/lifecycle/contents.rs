@@ -92,7 +92,9 @@ impl World {
         assert_eq!(bytes, expected, "L8: the backup of node {id}");
         let health = machine.status().health;
         assert!(health.contains(&*path.to_string_lossy()), "L8: no backup is named: {health}");
-        let is_right = health.contains("contents-replaced") == (contents.len() > initial.len());
+        // In memory, all these contents are within the margin.
+        let is_larger = machine.database.is_some() && contents.len() > initial.len();
+        let is_right = health.contains("contents-replaced") == is_larger;
         assert!(is_right || !is_calm, "L8: {contents:?} beside {initial:?}: {health}");
         self.note("kept contents", id);
     }
