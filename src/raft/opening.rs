@@ -125,9 +125,24 @@ pub(super) fn open(
     given: Given,
     lifetime: Option<&Arc<Lifetime>>,
 ) -> Result<Opened> {
+    let default = || PathBuf::from(format!("{DEFAULT_DIR}{}", given.id));
+    let mut dir = host.config.data_dir.clone().unwrap_or_else(default);
+    // The program may change its working directory later. Other file layers have none.
+    if log.is_none() && host.config.durability == Durability::Fsync && !dir.has_root() {
+        dir = std::path::absolute(&dir).unwrap_or(dir);
+    }
+    open_in(dir, host, log, vfs, given, lifetime)
+}
+
+fn open_in(
+    dir: PathBuf,
+    host: &Host,
+    log: Option<Box<dyn LogStorage>>,
+    vfs: Arc<dyn Vfs>,
+    given: Given,
+    lifetime: Option<&Arc<Lifetime>>,
+) -> Result<Opened> {
     let (config, id) = (&host.config, given.id);
-    let dir =
-        config.data_dir.clone().unwrap_or_else(|| PathBuf::from(format!("{DEFAULT_DIR}{id}")));
     if config.rejoin && log.is_some() {
         let reason = "rejoining works only with the default log: turn off Config::rejoin, or do \
             not call Raft::with_log";
@@ -193,7 +208,7 @@ pub(super) fn reopen(replica: Arc<ReplicaHandle>, vfs: Arc<dyn Vfs>, given: Give
         // Releases the lock of the directory.
         drop(opened);
         rejoin::begin(&*vfs, &dir, &old, new)?;
-        open(&replica.host, None, vfs, Given { others: true, ..given }, lifetime.as_ref())
+        open_in(dir, &replica.host, None, vfs, Given { others: true, ..given }, lifetime.as_ref())
     })
 }
 

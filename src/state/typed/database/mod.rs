@@ -142,7 +142,9 @@ pub(crate) fn node<T: Backend>(
     let Some(directory) = &config.data_dir else {
         return Err(invalid("data_dir", "set it, because the database is opened inside it"));
     };
-    let store = open(&directory.join(name))?;
+    let path = directory.join(name);
+    // The program may change its working directory later.
+    let store = open(&std::path::absolute(&path).unwrap_or(path))?;
     let reader = store.reader();
     let raft = Raft::new(listen, store, logger, config)?;
     let handle = reader.handle(raft.mailbox());
