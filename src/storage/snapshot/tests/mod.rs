@@ -358,3 +358,14 @@ fn on_windows_a_removed_snapshot_that_is_still_open_does_not_keep_older_ones() {
     assert_eq!(reader.read_all().unwrap(), b"state");
     assert_eq!(dir.positions().unwrap(), [at(20)]);
 }
+
+#[test]
+fn a_retry_finds_a_deleted_directory_again_unless_all_data_is_gone() {
+    let data = tempfile::tempdir().unwrap();
+    let vfs = std::sync::Arc::new(crate::storage::vfs::RealVfs);
+    let dir = SnapshotDir::peek(vfs, data.path().join(SnapshotDir::NAME));
+    let works = || dir.create(at(9), membership(5)).is_ok();
+    assert_eq!([works(), works()], [false, false]);
+    std::fs::write(data.path().join("identity"), "").unwrap();
+    assert_eq!([works(), works()], [false, true]);
+}
