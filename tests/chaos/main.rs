@@ -9,6 +9,7 @@
 //! cargo test --release --test chaos -- run --nodes 3 --ops 50000 --faults 40 --seed 7
 //! cargo test --release --test chaos -- found --times 10        # kills during bootstrap
 //! cargo test --release --test chaos -- plain --times 200       # hash_store, started with gaps
+//! cargo test --release --test chaos -- life                    # ordinary life raises no alarm
 //! cargo test --release --test chaos -- namespaces              # as root: network namespaces
 //! cargo test --release --test chaos -- disk-full               # as root: a small tmpfs
 //! cargo test --release --test chaos -- full-disks              # as root: all disks, 40 clusters
@@ -45,6 +46,7 @@ mod linux {
     pub(crate) mod groups;
     pub(crate) mod growth;
     pub(crate) mod history;
+    pub(crate) mod life;
     pub(crate) mod link;
     pub(crate) mod locks;
     pub(crate) mod machine;

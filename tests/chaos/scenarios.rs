@@ -14,8 +14,8 @@ use crate::places::Program;
 use crate::run::{Plan, describe};
 use crate::suite::{GATE, SHORT, Suite};
 use crate::{
-    Failure, bootstrap, deploys, disk, flaps, full_disks, groups, growth, locks, namespaces, node,
-    once, places, plain, process, receipts, run, secrets, slow, storage, tenants, upgrade,
+    Failure, bootstrap, deploys, disk, flaps, full_disks, groups, growth, life, locks, namespaces,
+    node, once, places, plain, process, receipts, run, secrets, slow, storage, tenants, upgrade,
 };
 
 #[derive(Parser)]
@@ -85,6 +85,9 @@ enum What {
         #[arg(long, default_value_t = 10)]
         times: usize,
     },
+    /// Takes hash_store, kv and tenants through starts, restarts, kills and a restore, and fails on
+    /// needless warnings and destructive advice.
+    Life,
     /// Fills the disk of one node. SKIPPED unless root.
     DiskFull,
     /// Fills the disks of all nodes, by their own writes and by another program. Without `--state`,
@@ -142,7 +145,8 @@ enum What {
     /// Deploys five releases of a program under load, node by node and all at once. Without
     /// `--state`, it runs in memory and on both databases.
     Deploys(deploys::Cells),
-    /// Runs all scenarios except `found`, `plain`, `full-disks`, `growth`, `deploys` and `upgrade`.
+    /// Runs all scenarios except `found`, `plain`, `life`, `full-disks`, `growth`, `deploys` and
+    /// `upgrade`.
     /// Without `--state`, `storage` runs on both databases, and the others on the kv example. With
     /// it, `groups` is left out.
     Gate,
@@ -163,7 +167,7 @@ pub(crate) async fn main() -> ExitCode {
     let done = match (&what, args.state) {
         (What::Node(flags), database) => node::run(flags, database).await,
         (What::Storage { .. }, None) => Err("give --state sqlite or --state redb".into()),
-        (What::Upgrade { .. } | What::Plain { .. }, Some(_)) => {
+        (What::Upgrade { .. } | What::Plain { .. } | What::Life, Some(_)) => {
             Err("this scenario runs an example: omit --state".into())
         }
         (What::Groups { .. } | What::Growth { .. } | What::Secrets { groups: true }, Some(_)) => {
@@ -287,6 +291,11 @@ fn program(args: &Args, what: &What) -> Result<Program, Failure> {
         }
         What::Upgrade { example: Example::Receipts, .. } => example(args, "receipts")?,
         What::Plain { .. } => example(args, "hash_store")?,
+        What::Life => {
+            example(args, "hash_store")?;
+            example(args, "tenants")?;
+            example(args, "kv")?
+        }
         _ => example(args, "kv")?,
     }))
 }
@@ -336,6 +345,7 @@ fn name(scenario: &What, database: Option<Database>) -> String {
         What::Namespaces { nodes, .. } => format!("{nodes} nodes in namespaces"),
         What::Found { .. } => "bootstrap".to_owned(),
         What::Plain { .. } => "plain program".to_owned(),
+        What::Life => "ordinary life".to_owned(),
         What::DiskFull => "full disk".to_owned(),
         What::FullDisks(cell) => format!("full disks of {} MiB {}", cell.mib[0], cell.layout[0]),
         What::SlowLink => "slow link".to_owned(),
@@ -387,6 +397,7 @@ async fn perform(
         }
         What::Found { times } => bootstrap::run(times, program, dir, seed).await,
         What::Plain { times } => plain::run(times, &program.path, dir, seed).await,
+        What::Life => life::run(&program.path, dir, seed).await,
         What::DiskFull => {
             let small = match disk::Small::mount(&dir.join("small"), disk::SIZE_MIB) {
                 Ok(small) => small,
