@@ -151,7 +151,12 @@ impl Arrival {
         let is_at_stake = store.applied().is_some()
             && matches!(self.fate, Fate::Joins(_) | Fate::Restores { .. });
         match fingerprint::measure(store, self.replica.config.program_version).await {
-            Err(error) if is_at_stake && !Missing::is_in(&error) => Err(self.cannot_keep(error)),
+            Err(error) if is_at_stake && !Missing::is_in(&error) => {
+                Err(self.cannot_keep(format_args!(
+                    "{error}. If the Store is empty, return true from its holds_no_data, or let its \
+                     capture work before the first write"
+                )))
+            }
             measured => Ok(measured.unwrap_or_default()),
         }
     }

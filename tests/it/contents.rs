@@ -212,6 +212,7 @@ async fn r48_rows_that_cannot_be_kept_are_not_replaced() {
         let rows = Rows::new(text);
         let raft = in_memory(&site.network, id, Durable::new(rows.clone()).unwrap(), config);
         let error = raft.spawn_join(id, &addr(1)).error().await;
+        assert_eq!(error.to_string().contains("holds_no_data"), text == UNREADABLE, "{error}");
         assert_contains(error, &["cannot be kept as a backup"]);
         assert_eq!(rows.text(), text);
     }
