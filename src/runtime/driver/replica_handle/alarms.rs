@@ -13,7 +13,10 @@ use crate::config::Durability;
 use crate::error::{Error, Result};
 use crate::runtime::host::Phase;
 use crate::status::alarm::{Alarm, Kind};
-use crate::status::{Audience, BRIEF_OUTAGE, Caveats, HealthReport, Level, Role, Status, lacks_quorum, may_have_lost_quorum};
+use crate::status::{
+    Audience, BRIEF_OUTAGE, Caveats, HealthReport, Level, Role, Status, lacks_quorum,
+    may_have_lost_quorum,
+};
 use crate::storage::log::FreeSpace;
 
 /// The alarms that an ordinary start or restart of a peer raises. They are warnings only if they last.
@@ -87,6 +90,19 @@ impl ReplicaHandle {
         self.alarm(Kind::RestoreUnfinished).map_or(Ok(()), |reason| Err(Error::NotReady { reason }))
     }
 
+    /// Fails while this node lacks the vote of the member whose machine it has taken over. A rollout
+    /// that went on to the next machine could lose the quorum (R17).
+    fn check_no_blocking_voter(&self, id: crate::types::NodeId) -> Result<()> {
+        let view = self.view();
+        let voter = view.membership.as_ref().and_then(|m| m.voter_blocking(m.by_node(id)?));
+        let Some(old) = voter.map(|voter| voter.node_id) else { return Ok(()) };
+        let reason = format!(
+            "this node does not vote while node {old} is a voter at the same address: remove node \
+             {old} if its data is lost, or start it at another address"
+        );
+        Err(Error::NotReady { reason })
+    }
+
     /// As `Mailbox::ready`.
     pub(crate) fn ready(&self) -> Result<()> {
         if self.host.phase() >= Phase::Stopping {
@@ -115,6 +131,7 @@ impl ReplicaHandle {
             _ if is_behind => "this node has not caught up since its start".to_owned(),
             Level::Healthy | Level::Degraded | Level::AtRisk => {
                 self.check_no_restore()?;
+                self.check_no_blocking_voter(status.id)?;
                 let Some(hold) = lock(&self.replicas).replay_hold else { return Ok(()) };
                 hold.reason().to_owned()
             }
@@ -143,7 +160,8 @@ impl ReplicaHandle {
         all.retain(|alarm| !raised.contains_key(&alarm.kind));
         all.extend(raised.iter().map(|(kind, detail)| alarm(*kind, detail)));
         let is_starved = all.iter().any(|alarm| alarm.kind == Kind::SnapshotWithheld);
-        let no_quorum = self.instead_of_recovery(status).filter(|_| !is_starved && lacks_quorum(status));
+        let no_quorum =
+            self.instead_of_recovery(status).filter(|_| !is_starved && lacks_quorum(status));
         all.extend(no_quorum.map(|(kind, detail)| alarm(kind, detail)));
         all
     }
