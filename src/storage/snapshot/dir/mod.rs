@@ -170,8 +170,7 @@ impl SnapshotDir {
         let number = self.shared.temps.fetch_add(1, Ordering::Relaxed);
         let name = format!("{}.{number}{TEMP_SUFFIX}", file_name(meta.position));
         let temp = self.shared.dir.join(name);
-        let file = self.shared.open(&temp, OpenMode::Create, "create");
-        let file = file.inspect_err(|_| self.shared.replace_if_deleted())?;
+        let file = self.shared.create(&temp)?;
         let mut writer = SnapshotWriter {
             shared: self.shared.clone(),
             file: Some(file),
@@ -259,20 +258,6 @@ impl SnapshotDir {
 }
 
 impl Folder {
-    /// Creates the directory again if it was deleted under a running node, so that a retry works.
-    /// That of a deleted group stays away, and so does a whole data directory.
-    fn replace_if_deleted(&self) {
-        let Self { vfs, dir, .. } = self;
-        let has_files = |dir: &Path| vfs.list(dir).is_ok_and(|names| !names.is_empty());
-        if dir.ends_with(SnapshotDir::NAME)
-            && vfs.list(dir).is_err_and(|error| error.kind() == ErrorKind::NotFound)
-            && dir.parent().is_some_and(has_files)
-            && vfs.create_dir_all(dir).is_ok()
-        {
-            self.is_marked.store(false, Ordering::Release);
-        }
-    }
-
     fn open(
         &self,
         path: &Path,

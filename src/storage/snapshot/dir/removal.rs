@@ -1,13 +1,17 @@
-//! Removes old snapshots.
+//! Removes old snapshots, and replaces a directory that another program has removed.
 //!
 //! Invariant: a new snapshot begins only after the removals that were scheduled before it, because
 //! it may need their disk space.
 
+use std::io::ErrorKind;
+use std::path::Path;
+use std::sync::atomic::Ordering;
 use std::sync::{Condvar, Mutex, PoisonError};
 
-use super::{SnapshotDir, file_name};
+use super::{Folder, SnapshotDir, file_name};
 use crate::base::lock::lock;
 use crate::error::StorageError;
+use crate::storage::vfs::{OpenMode, VfsFile};
 use crate::types::Index;
 
 /// Counts the removals that are scheduled or running.
@@ -82,5 +86,26 @@ impl SnapshotDir {
             self.shared.sync_dir()?;
         }
         Ok(removed)
+    }
+}
+
+impl Folder {
+    /// Creates the file of a new snapshot.
+    pub(super) fn create(&self, path: &Path) -> Result<Box<dyn VfsFile>, StorageError> {
+        self.open(path, OpenMode::Create, "create").inspect_err(|_| self.replace_if_deleted())
+    }
+
+    /// Creates the directory again if it was deleted under a running node, so that a retry works.
+    /// That of a deleted group stays away, and so does a whole data directory.
+    fn replace_if_deleted(&self) {
+        let Self { vfs, dir, .. } = self;
+        let has_files = |dir: &Path| vfs.list(dir).is_ok_and(|names| !names.is_empty());
+        if dir.ends_with(SnapshotDir::NAME)
+            && vfs.list(dir).is_err_and(|error| error.kind() == ErrorKind::NotFound)
+            && dir.parent().is_some_and(has_files)
+            && vfs.create_dir_all(dir).is_ok()
+        {
+            self.is_marked.store(false, Ordering::Release);
+        }
     }
 }
