@@ -5,7 +5,7 @@
 declare -A lanes=(
   [quick]='format scripts build kv-cluster tests clients lints'
   [faults]='optimised clusters found operations statefulset gate growth deploys full-disks released-builds upgrades simulations guard'
-  [matrix]='main-job dependencies alerts workflows released-programs generated features docs lowest oldest-sqlite dependent platforms s3 more-seeds short-simulations short-chaos'
+  [matrix]='main-job dependencies alerts workflows released-programs released-tests generated features docs lowest oldest-sqlite dependent platforms s3 more-seeds short-simulations short-chaos'
   [long]='shared-runtime all-sqlites fuzzers wine'
 )
 
@@ -25,7 +25,7 @@ schedule_full() {
   beside optimised platforms
   run format scripts dependencies alerts workflows main-job build kv-cluster clients short-chaos tests
   run short-simulations lints more-seeds released-programs generated features docs lowest oldest-sqlite
-  run dependent s3 released-builds
+  run released-tests dependent s3 released-builds
   await
   beside simulations
   run clusters found operations statefulset gate growth deploys upgrades
@@ -208,6 +208,8 @@ step_alerts() { .ci/alerts; }
 step_workflows() { .ci/workflows; }
 
 step_released_programs() { tests/released/programs; }
+
+step_released_tests() { tests/released/run-tests; }
 
 # The step `tests` runs a sample of each. Unlike `simulations`, these have debug assertions.
 step_more_seeds() {
