@@ -102,12 +102,10 @@ impl Arrival {
         };
         let mut is_kept = false;
         let founding = match self.fate {
-            Fate::Initial { is_alone } => {
-                Some(Founding { initial: recorded.initial.or(own), was_alone: is_alone })
-            }
+            Fate::Initial { .. } => Some(Founding { initial: recorded.initial.or(own) }),
             Fate::Joins(Standing { initial, own: supplied, .. }) => {
                 is_kept = self.keep(store, own, [initial, supplied]).await?;
-                Some(Founding { initial, was_alone: false })
+                Some(Founding { initial })
             }
             Fate::Restores { position, is_initial }
                 if is_initial || is_durable && own.is_some() =>
@@ -120,7 +118,7 @@ impl Arrival {
                 let at_stake = own.filter(|_| is_durable);
                 self.keep(store, at_stake, [recorded.initial, Some(restored)]).await?;
                 let initial = recorded.initial.or(Some(restored));
-                is_initial.then_some(Founding { initial, was_alone: false })
+                is_initial.then_some(Founding { initial })
             }
             Fate::Restores { .. } | Fate::Replays => None,
         };

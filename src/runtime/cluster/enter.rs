@@ -124,9 +124,7 @@ fn origin(cx: &Context, opened: &Opened) -> Origin {
     let view = cx.host().view();
     if numbering::is_raised(opened.recovered.hard_state.term) {
         Origin::Restored
-    } else if opened.founding.was_alone
-        || is_alone(&view) && view.cluster().is_some_and(|(_, id)| id == 1)
-    {
+    } else if is_alone(&view) && view.cluster().is_some_and(|(_, id)| id == 1) {
         Origin::Alone
     } else {
         Origin::Shared

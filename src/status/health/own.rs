@@ -20,7 +20,8 @@ pub(super) fn add(s: &Status, to: Audience, health: &mut HealthReport) {
     }
     if !s.elsewhere.is_empty() {
         let remedy = "if this node is in the wrong cluster, back it up and start it on the right \
-            directory, or on an empty one; otherwise correct the addresses";
+            directory, or on an empty one; otherwise stop the other cluster if it is obsolete, or \
+            correct the addresses";
         let summary = "this node has found a second cluster";
         health.worsen(Level::Degraded, summary);
         // Operators search for these words, so a worse problem must not hide them.

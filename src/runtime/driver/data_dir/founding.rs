@@ -1,6 +1,6 @@
-//! Records how the cluster of a data directory began, in the names of empty files (R48, R56).
+//! Records how the cluster of a data directory began, in the name of an empty file (R48).
 //!
-//! Earlier releases ignore these files, and their directories have none.
+//! Earlier releases ignore this file, and their directories have none.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -9,7 +9,6 @@ use crate::error::StorageError;
 use crate::runtime::host::standing::Contents;
 use crate::storage::vfs::{self, OpenMode, Vfs};
 
-const ALONE: &str = "bootstrapped-alone";
 const INITIAL: &str = "initial-contents-";
 
 /// How a cluster began, as far as one of its members knows.
@@ -17,8 +16,6 @@ const INITIAL: &str = "initial-contents-";
 pub(crate) struct Founding {
     /// The state to which the first command was applied.
     pub(crate) initial: Option<Contents>,
-    /// Whether this node has bootstrapped the cluster as its only initial member.
-    pub(crate) was_alone: bool,
 }
 
 impl Founding {
@@ -38,7 +35,6 @@ impl Founding {
         };
         Ok(Self {
             initial: names.iter().find_map(|name| Contents::parse(name.strip_prefix(INITIAL)?)),
-            was_alone: names.iter().any(|name| name == ALONE),
         })
     }
 
@@ -50,16 +46,15 @@ impl Founding {
         let found = Self::read(vfs, dir)?;
         if found != self {
             if found != Self::default() {
-                vfs::remove_all(vfs, dir, |name| name == ALONE || name.starts_with(INITIAL))
+                vfs::remove_all(vfs, dir, |name| name.starts_with(INITIAL))
                     .map_err(StorageError::io("remove files in", dir))?;
             }
-            let names =
-                [self.initial.map(Self::file_name), self.was_alone.then(|| ALONE.to_owned())];
-            for path in names.into_iter().flatten().map(|name| dir.join(name)) {
+            if let Some(initial) = self.initial {
+                let path = dir.join(Self::file_name(initial));
                 vfs.open(&path, OpenMode::Create).map_err(StorageError::io("create", &path))?;
             }
         }
-        // The process that has created the files may have died before this sync.
+        // The process that has created the file may have died before this sync.
         vfs.sync_dir(dir).map_err(StorageError::io("sync directory", dir))
     }
 }
