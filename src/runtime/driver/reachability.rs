@@ -116,5 +116,25 @@ async fn read(replica: &ReplicaHandle) -> Result<(), String> {
     let ((reply, waiter), freshness) = (reply(None), Freshness::Linearizable);
     replica.inbox.request(Event::Read(Read { query: None, freshness, reply }));
     let read = waiter.wait(failure_period(&replica.host)).await;
+    // The Store has fallen behind during the probe, which the status reports itself.
+    if replica.status.borrow().store != StoreState::Current {
+        return Ok(());
+    }
     read.map(drop).map_err(|error| format!("linearizable reads fail: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Config;
+    use crate::runtime::driver::tests::replica;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_probe_that_waits_for_a_slow_store_is_no_failure() {
+        let replica = replica(Config::default());
+        for (store, fails) in [(StoreState::Current, true), (StoreState::Behind, false)] {
+            replica.status.send_modify(|status| status.store = store);
+            assert_eq!(read(&replica).await.is_err(), fails);
+        }
+    }
 }
