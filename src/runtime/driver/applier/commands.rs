@@ -80,7 +80,8 @@ impl<S: Store> Task<S> {
             let is_alone = resumes(&*self.store) || index <= self.space.tight_through;
             let mut most = if is_alone { 1 } else { self.suspects.batch_len(rest).min(MAX_BATCH) };
             if self.replay.includes(index) {
-                most = most.min(self.replay.begin_step(self.applied, &self.shared.replica.logger));
+                let logger = &self.shared.replica.logger;
+                most = most.min(self.replay.begin_step(rest, self.applied, logger));
             }
             let count = self.skips.batch_len(rest.get(..most).unwrap_or_default());
             done += self.apply_batch(rest.get_mut(..count).unwrap_or_default()).await?;

@@ -7,11 +7,13 @@ use std::time::Duration;
 use slog::{Logger, info};
 use tokio::time::Instant;
 
+use crate::consensus::node::effect::Committed;
+use crate::consensus::node::envelope::keyed_commands;
 use crate::types::Index;
 
 const STEPS: u64 = 100;
-/// A step has at least this many entries, because each batch costs a database a commit.
-const MIN_STEP: u64 = 64;
+/// A step has at least this many commands, because each batch costs a database a commit.
+const MIN_STEP: usize = 64;
 const LOG_EVERY: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
@@ -33,8 +35,13 @@ impl Replay {
         index <= self.last
     }
 
-    /// Logs the progress if that is due, and returns how many entries the next batch may have.
-    pub(super) fn begin_step(&mut self, applied: Index, logger: &Logger) -> usize {
+    /// Logs the progress if that is due, and returns how many of these entries may be in one batch.
+    pub(super) fn begin_step(
+        &mut self,
+        entries: &[Committed],
+        applied: Index,
+        logger: &Logger,
+    ) -> usize {
         let total = self.last.saturating_sub(self.floor);
         let logged = self.logged.get_or_insert_with(Instant::now);
         if logged.elapsed() >= LOG_EVERY {
@@ -43,6 +50,12 @@ impl Replay {
             info!(logger, "replaying the log";
                 "applied" => applied, "last" => self.last, "percent" => percent);
         }
-        usize::try_from((total / STEPS).max(MIN_STEP)).unwrap_or(usize::MAX)
+        let mut commands = 0;
+        let enough = entries.iter().position(|entry| {
+            commands += keyed_commands(&entry.data).take(MIN_STEP).count();
+            commands >= MIN_STEP
+        });
+        let share = usize::try_from(total / STEPS).unwrap_or(usize::MAX);
+        enough.map_or(entries.len(), |at| share.max(at + 1))
     }
 }

@@ -65,3 +65,12 @@ async fn the_wait_after_an_interrupted_replay_is_no_hang_and_advises_no_skip() {
     assert!(said.contains("continues by itself"), "{said}");
     assert!(!said.contains("skip") && !said.contains("is blocked"), "{said}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_short_replay_is_divided_by_its_commands() {
+    let origin = Origin { last: 100, ..origin(1, &new_notes()) };
+    let rig = Rig::from(origin, Plain, replica(Config::default()));
+    answers((2..7).flat_map(|index| rig.apply(index, &["a"; 40])).collect()).await;
+    let posted = rig.applier.replica.posted().completions;
+    assert_eq!(Vec::from_iter(posted.into_iter().map(applied)), [3, 5, 6]);
+}
