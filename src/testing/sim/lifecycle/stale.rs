@@ -41,7 +41,7 @@ impl World {
     }
 
     /// The stale node runs for a moment while the first node is alone, which then refuses calls
-    /// until the others have joined it.
+    /// and joins until its restart.
     pub(super) async fn join_refusing_node(&mut self, stale: &mut Machine) {
         self.begin("stale nodes beside a lone one", STALE, 0);
         let first = self.any();
@@ -53,7 +53,16 @@ impl World {
         stale.start(&self.network, self.trace.logger(100 + STALE));
         let refuses = |status: &Status| status.health.contains("member-elsewhere");
         self.await_all(&[first], 4, "L10: a lone node serves beside its cluster", refuses).await;
+        let addr = self.new_addr();
+        let mut joiner = self.start_stray(STALE - 1, addr, call, FaultyVfs::new());
+        sleep(SETTLED).await;
+        assert_eq!(self.at(first).status().members.len(), 1, "L10: a forked node admits another");
+        joiner.kill().await;
         stale.kill().await;
+        self.at(first).kill().await;
+        // No request of the joiner may be left on its way.
+        sleep(SETTLED).await;
+        self.start_now(first);
     }
 
     /// The stale node boots once the cluster has formed. One member or all restart beside it.

@@ -37,6 +37,7 @@ use crate::runtime::driver::applier::skipping;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::driver::snapshot_transfer::Snapshotter;
 use crate::runtime::host::{MANY_GROUPS, View, caller};
+use crate::status::alarm;
 use crate::transport::{Handler, Held, Peer, Peers, Refusal, SnapshotStream, newest};
 use crate::types::{ClusterId, Incarnation, Membership, Message, RaftId};
 
@@ -88,6 +89,10 @@ impl PeerHandler {
         let program = self.replica.status.borrow().program_version;
         if join.program < program {
             return Err(Error::Membership(versions::too_old(join.program, program).to_string()));
+        }
+        // A second member would end the refusal of calls, and serve the forked state (R56).
+        if let Some(reason) = self.replica.alarm(alarm::Kind::MemberElsewhere) {
+            return Err(Error::NotReady { reason });
         }
         let change = self.replica.host.normalize_addr(changes::from_join(join)?)?;
         let Change::Join { node_id, incarnation, addr, .. } = change.clone() else {
