@@ -289,12 +289,10 @@ async fn raise_alarms(replica: &ReplicaHandle, snapshots: &SnapshotDir) -> Resul
     for (kind, is_larger) in [(Kind::ContentsKept, false), (Kind::ContentsReplaced, true)] {
         let path =
             kept.iter().find(|(_, larger)| *larger == is_larger).map(|(path, _)| path.display());
-        let detail = path.map(|path| {
-            format!(
-                "what the Store held before it joined is in {path} (if it was empty, delete that \
-                 file, and implement holds_no_data)"
-            )
-        });
+        // Larger contents may be the only copy of some data.
+        let hint = if is_larger { "" } else { " (if it was empty, implement holds_no_data)" };
+        let detail =
+            path.map(|path| format!("what the Store held before it joined is in {path}{hint}"));
         replica.set_alarm(kind, detail);
     }
     Ok(!kept.is_empty())
