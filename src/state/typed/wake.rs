@@ -82,6 +82,10 @@ pub(crate) fn withheld(first: &Command<'_>, deadline: Option<SystemTime>) -> Opt
 }
 
 impl<M: StateMachine, C: Codec> Machine<M, C> {
+    fn decode_unless_no_op(command: &Command<'_>) -> Result<Option<M::Command>> {
+        (!command.is_no_op).then(|| decode_command::<M::Command, C>(command)).transpose()
+    }
+
     /// Applies the commands of one entry, and appends their replies. The caller appends an error in
     /// place of the reply to the command that has caused it.
     pub(super) fn apply_entry(
@@ -95,10 +99,7 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
         // Hold the lock for a whole entry, so that an index identifies exactly what a reader saw. A
         // panic poisons it, so no reader sees a half-applied command.
         let applied = catch_unwind(AssertUnwindSafe(|| {
-            let decode = |command: &Command<'_>| {
-                (!command.is_no_op).then(|| decode_command::<M::Command, C>(command)).transpose()
-            };
-            let mut ahead = decode(first)?;
+            let mut ahead = Self::decode_unless_no_op(first)?;
             let mut state = state;
             step = Step::Wake;
             let (deadline, state) = (state.deadline(), &mut *state);
@@ -118,7 +119,8 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
                 progress::begin_command();
                 step = Step::Apply;
                 // One at a time, so that each reuses the memory that the last one has freed.
-                let decoded = if count == 1 { Ok(ahead.take()) } else { decode(command) };
+                let decoded =
+                    if count == 1 { Ok(ahead.take()) } else { Self::decode_unless_no_op(command) };
                 let decoded = decoded.inspect_err(|_| state.is_torn = true)?;
                 let (encoded, digest) = decoded.map_or((Ok(Vec::new()), 0), |decoded| {
                     let reply = machine.apply(decoded, &command.context);
