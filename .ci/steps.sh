@@ -4,7 +4,7 @@
 # shellcheck disable=SC2034 # .ci/run reads it.
 declare -A lanes=(
   [quick]='format scripts build kv-cluster tests clients lints'
-  [faults]='optimised clusters found operations statefulset gate growth deploys full-disks released-builds upgrades simulations guard'
+  [faults]='optimised clusters found life operations statefulset gate growth deploys full-disks released-builds upgrades simulations guard'
   [matrix]='main-job dependencies alerts workflows released-programs released-tests generated features docs lowest oldest-sqlite dependent platforms s3 more-seeds short-simulations short-chaos'
   [long]='shared-runtime all-sqlites fuzzers wine'
 )
@@ -28,7 +28,7 @@ schedule_full() {
   run released-tests dependent s3 released-builds
   await
   beside simulations
-  run clusters found operations statefulset gate growth deploys upgrades
+  run clusters found life operations statefulset gate growth deploys upgrades
   await
   run full-disks
   # It needs idle cores.
@@ -101,7 +101,7 @@ step_lints() {
 # The lane `faults`: one optimised build serves all steps.
 
 step_optimised() {
-  .ci/optimised build --release --example={kv,jobs,tenants,locks,lockctl,admin} --test={prove,chaos} --bench=cluster
+  .ci/optimised build --release --example={kv,hash_store,jobs,tenants,locks,lockctl,admin} --test={prove,chaos} --bench=cluster
 }
 
 chaos() {
@@ -115,6 +115,11 @@ step_clusters() {
 }
 
 step_found() { chaos found --times 5; }
+
+step_life() {
+  .ci/optimised build --release --example={hash_store,tenants}
+  chaos life
+}
 
 step_operations() {
   install curl curl
