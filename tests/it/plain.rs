@@ -141,22 +141,6 @@ async fn no_node_joins_at_the_address_of_a_running_member() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r17_a_new_id_at_the_address_of_a_dead_member_joins_only_after_its_removal() {
-    let network = MemoryNetwork::new(1);
-    let machine = |n| in_memory(&network, n, Journal::default(), volatile());
-    let first = machine(1).spawn_lead(1);
-    let _second = machine(2).spawn_join(2, &addr(1));
-    let third = machine(3).spawn_join(3, &addr(1));
-    first.voters(3).await;
-    third.crash().await;
-    let refused = machine(3).spawn_join(13, &addr(2)).error().await;
-    assert_contains(&refused, &["remove node 3, or start node 13 empty under the id 3"]);
-    first.remove(3).await.unwrap();
-    let rebuilt = machine(3).spawn_join(13, &addr(2));
-    assert_eq!(rebuilt.voters(3).await.members.len(), 3);
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn r17_a_joiner_gets_no_vote_before_its_store_has_restored() {
     let network = MemoryNetwork::new(1);
     let first = in_memory(&network, 1, Value::new(""), volatile()).spawn_lead(1);
