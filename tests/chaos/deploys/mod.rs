@@ -2,7 +2,7 @@
 //! rule and a new command.
 //!
 //! A cell is one sort of state, and one order in which the nodes are replaced. In each of them:
-//! - A rolling deploy waits for `ready` alone, fails no call, and ends healthy.
+//! - A rolling deploy waits for `ready` alone, fails no call, and ends [well](is_well).
 //! - After each deploy the cluster reaches the version of the release, and snapshots go on.
 //! - Every replica has the sales that callers were told of, and a retry gets the first result.
 //! - Times from before and after the changed rule restore to what callers saw.
@@ -124,6 +124,19 @@ pub(crate) async fn run(
 
 fn number(status: &Value, field: &str) -> u64 {
     status[field].as_u64().unwrap_or(0)
+}
+
+/// Whether a node is healthy, or only reports a changed replay that stops nothing. The last node of a
+/// rollout has no witness if the others have answered its entries with the new program.
+fn is_well(status: &Value) -> bool {
+    let health = status["health"].as_str().unwrap_or_default();
+    match health.split("; ").collect::<Vec<_>>()[..] {
+        _ if health.starts_with("healthy") => true,
+        [_, only] => {
+            only.starts_with("[replay-differs") && only.contains(". All nodes keep serving")
+        }
+        _ => false,
+    }
 }
 
 impl Cell<'_> {
@@ -296,13 +309,12 @@ impl Cell<'_> {
         let has_risen = |s: &Value| s["program_version"] == version;
         let status = self.await_status(1, "at the new version", has_risen).await?;
         let has_snapshot = |s: &Value| number(s, "snapshot") > number(&status, "applied");
-        let is_healthy = |s: &Value| s["health"].as_str().is_some_and(|h| h.starts_with("healthy"));
         // A few rows of each caller under the new version.
         let end = self.load.count(|_| true) + 40;
         for id in 1..=NODES {
             self.await_status(id, "taking snapshots", has_snapshot).await?;
             if self.is_rolling {
-                self.await_status(id, "healthy", is_healthy).await?;
+                self.await_status(id, "well", is_well).await?;
             }
         }
         while self.load.count(|_| true) < end {
