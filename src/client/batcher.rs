@@ -45,7 +45,7 @@ const FRAMING: usize = 16;
 const LINGER: Duration = Duration::from_secs(1);
 
 /// None if the request was not sent, and must go alone.
-type Outcome = Option<Result<Answer, Status>>;
+pub(super) type Outcome = Option<Result<Answer, Status>>;
 
 /// A method that takes many requests. All of them have the same messages on the wire.
 #[derive(Clone, Copy, Debug)]

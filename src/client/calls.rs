@@ -195,7 +195,7 @@ impl Calls {
             let sent = node.queries.call(Request::Query(request)).await;
             sent.map_err(|status| node.failure(&status))
         };
-        let answer = self.call(Effect::Queries, send).await?;
+        let answer = self.call(Effect::Reads, send).await?;
         match consistency {
             Consistency::Linearizable => self.learn(answer.index),
             Consistency::AtLeast(_) | Consistency::Stale => self.saw(answer.index),

@@ -12,17 +12,19 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::FutureExt;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::Calls;
-use super::batcher::{Batch, MAX_CHAIN_BYTES, Request, outcome};
+use super::batcher::{self, Batch, MAX_CHAIN_BYTES, Request, outcome};
 use super::failure::Failure;
 use super::nodes::Node;
 use super::retries::{self, Attempt, Doubt, Effect};
-use crate::error::{Error, Result};
+use super::supervision::supervise;
+use crate::error::{Error, Outcome, Result};
 use crate::mailbox::Answer;
 use crate::state::typed::remote::{Encoded, Replies};
 use crate::store::idempotency::generated::new_key;
@@ -140,7 +142,7 @@ impl Progress {
     async fn try_chain(&mut self, calls: &Calls, commands: &[Encoded]) -> Option<()> {
         let available = if self.links.is_empty() { commands.len() } else { self.links.len() };
         let commands = commands.get(..available.min(self.window))?;
-        let time = retries::first_patience(calls.timeout).min(calls.timeout);
+        let time = retries::patience(calls.timeout).min(calls.timeout);
         if commands.len() < SHORTEST || time.is_zero() {
             return None;
         }
@@ -166,25 +168,21 @@ impl Progress {
         self.links.iter().filter_map(|link| link.doubt.as_ref()).map(|(since, _)| *since).min()
     }
 
-    /// Sends as many commands as fit, and takes their outcomes. None if one must be retried.
-    async fn send_chain(
+    /// Sends as many commands as fit. Returns the receiver of each outcome, with its permit.
+    fn send_links<'a>(
         &mut self,
-        calls: &Calls,
-        node: &Arc<Node>,
+        calls: &'a Calls,
+        attempt: &Attempt,
         commands: &[Encoded],
-    ) -> Option<()> {
-        let deadline = Instant::now() + calls.timeout;
-        let patience = retries::first_patience(calls.timeout);
-        let time = retries::attempt_time(Effect::Writes, size(commands), patience, calls.timeout);
-        let since = self.since().unwrap_or_else(|| calls.committed());
-        let attempt = Attempt::new(node, time, since, self.since().is_some());
+    ) -> Option<Vec<(oneshot::Receiver<batcher::Outcome>, impl Sized + use<'a>)>> {
+        let node = &attempt.node;
         let first = new_key().ok()?;
         let mut batch = Batch::default();
         let mut sent = Vec::new();
         for (position, command) in (0..u16::MAX).zip(commands) {
             let known = self.links.get(sent.len());
             let key = known.map_or_else(|| chained(&first, position), |link| link.key.clone());
-            let request = Request::Command(calls.command_request(&attempt, &key, command));
+            let request = Request::Command(calls.command_request(attempt, &key, command));
             if !node.chains.fits(&batch, &request) {
                 break;
             }
@@ -200,8 +198,22 @@ impl Progress {
             return None;
         }
         node.chains.send(batch, None);
+        Some(sent)
+    }
 
-        let abandoned = retries::supervise(calls, node, Effect::Writes, patience, time, deadline);
+    /// Sends a chain, and takes the outcomes of its commands. None if one must be retried.
+    async fn send_chain(
+        &mut self,
+        calls: &Calls,
+        node: &Arc<Node>,
+        commands: &[Encoded],
+    ) -> Option<()> {
+        let deadline = Instant::now() + calls.timeout;
+        let time = retries::for_node(calls.timeout, calls.timeout);
+        let since = self.since().unwrap_or_else(|| calls.committed());
+        let attempt = Attempt::new(node, time, since, self.since().is_some());
+        let sent = self.send_links(calls, &attempt, commands)?;
+        let abandoned = supervise(calls, node, size(commands), deadline);
         let abandoned = abandoned.map(retries::reason_of).boxed().shared();
         // How many commands of this attempt remain without an outcome.
         let mut open = 0;
@@ -227,6 +239,14 @@ impl Progress {
                     self.finish(Err(failure.into()));
                     return Some(());
                 }
+                Err(Failure::Error(error))
+                    if open == 0 && link.has_run_out(&error, calls.timeout, deadline) =>
+                {
+                    self.links.clear();
+                    self.finish(Err(error));
+                    sleep_until(deadline).await;
+                    return Some(());
+                }
                 result => {
                     link.note(calls, node, since, result);
                     open += 1;
@@ -246,6 +266,14 @@ impl Link {
     fn is_refused_for_good(&self, failure: &Failure) -> bool {
         retries::is_final(failure, self.doubt.is_some())
             && !matches!(failure, Failure::Error(Error::NoSuchGroup { .. }))
+    }
+
+    /// Whether the command was never applied, and a retry would only make its outcome unknown.
+    fn has_run_out(&self, error: &Error, timeout: Duration, deadline: Instant) -> bool {
+        let left = deadline.saturating_duration_since(Instant::now());
+        self.doubt.is_none()
+            && error.outcome() == Outcome::NotApplied
+            && retries::is_too_late(timeout, left)
     }
 
     /// Takes the result of an attempt after which the command is sent again.

@@ -391,7 +391,7 @@ impl KindCalls {
             let request = wire::ListGroupsRequest { kind, cluster_id, timeout_ms };
             node.service().list_groups(request).await.map_err(|status| node.failure(&status))
         };
-        Ok(self.calls.call(Effect::Queries, send).await?.into_inner().names)
+        Ok(self.calls.call(Effect::Reads, send).await?.into_inner().names)
     }
 
     async fn delete(&self, name: &str) -> Result<()> {

@@ -18,6 +18,7 @@ mod nodes;
 mod permits;
 mod retries;
 mod serve;
+mod supervision;
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -44,13 +45,6 @@ use indices::KnownIndex;
 use lookup::Lookup;
 use nodes::Nodes;
 pub use serve::{ClientCall, ClientOperation, ServeOptions};
-
-/// A request gets more time for its bytes, on both ends, down to this many in a second.
-const SLOWEST_UPLOAD: u64 = 32 << 10;
-
-fn upload_time(bytes: usize) -> Duration {
-    Duration::from_micros(bytes as u64 * 1_000_000 / SLOWEST_UPLOAD)
-}
 
 /// Calls a cluster from a program that is not a member. The nodes must call
 /// [`Handle::serve_clients`](crate::typed::Handle::serve_clients). See `docs/clients.md`.

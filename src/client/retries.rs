@@ -5,33 +5,31 @@
 //!   with the error that is recorded for its key, or with `Unknown`.
 //! - From then on `since` is fixed, so that the replicas refuse an attempt whose key they may have
 //!   forgotten.
-//! - A query is not sent again while its node responds and follows the cluster.
-//! - A node is not silent while its responses fill the link.
+//! - An attempt has all the time of its call, unless its node fails.
 
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
-use tonic::Status;
+use tokio::time::{Instant, sleep_until};
 
+use super::Calls;
 use super::deadline::ready_by;
 use super::failure::Failure;
 use super::nodes::Node;
 use super::permits::LARGE_COMMAND;
-use super::{Calls, upload_time, wire};
+use super::supervision::supervise;
 use crate::base::system;
 use crate::error::{Error, Result};
 use crate::types::Index;
 
-/// The time for the first attempt, or a third of the call's timeout if that is less. It doubles
-/// after each attempt that has used it up, so that a slow command still completes. A query has
-/// all the time of its call, and this only limits the silence of its node.
-const FIRST_ATTEMPT: Duration = Duration::from_secs(2);
+/// How long a node may be silent, without a leader, or behind; or a third of the call's timeout if
+/// that is less.
+const MAX_PATIENCE: Duration = Duration::from_secs(2);
 /// No retry begins with less time, because its outcome would probably stay unknown.
 const SHORTEST_ATTEMPT: Duration = Duration::from_millis(100);
-/// The node's timeout is a quarter shorter than an attempt, but at most this much, so that its
-/// error arrives in time.
+/// The node gives up a tenth of the call's timeout before the client, but at most this much, so that
+/// its error arrives in time.
 const MAX_GRACE: Duration = Duration::from_millis(500);
 /// The first pause between two attempts, and the longest one.
 const PAUSES: [Duration; 2] = [Duration::from_millis(5), Duration::from_millis(320)];
@@ -54,12 +52,7 @@ pub(super) struct Attempt {
 
 impl Attempt {
     pub(super) fn new(node: &Arc<Node>, time: Duration, since: Index, in_doubt: bool) -> Self {
-        Self {
-            node: node.clone(),
-            timeout_ms: for_node(time).as_millis().max(1) as u64,
-            since,
-            in_doubt,
-        }
+        Self { node: node.clone(), timeout_ms: time.as_millis().max(1) as u64, since, in_doubt }
     }
 }
 
@@ -67,8 +60,6 @@ impl Attempt {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Effect {
     Reads,
-    /// A read that may take long, or have a large answer.
-    Queries,
     Writes,
 }
 
@@ -86,7 +77,6 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
 ) -> Result<T, Failure> {
     let (nodes, timeout) = (&calls.nodes, calls.timeout);
     let deadline = Instant::now() + timeout;
-    let mut patience = first_patience(timeout);
     let (mut last, mut attempts, mut store_errors) = (None, 0, 0);
     while let Some(connected) = choose_in_time(calls, effect, bytes, deadline).await {
         attempts += 1;
@@ -96,12 +86,11 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
             }
             Err(error) => last = Some(error),
             Ok((node, _permit)) => {
-                let now = Instant::now();
-                let left = deadline.saturating_duration_since(now);
-                let time = attempt_time(effect, bytes, patience, left);
-                if time < SHORTEST_ATTEMPT && last.is_some() {
+                let left = deadline.saturating_duration_since(Instant::now());
+                if last.is_some() && is_too_late(timeout, left) {
                     break;
                 }
+                let time = for_node(timeout, left);
                 let since = doubt.as_ref().map_or_else(|| calls.committed(), |(since, _)| *since);
                 let failure = tokio::select! {
                     biased;
@@ -109,14 +98,14 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
                         Ok(value) => return Ok(value),
                         Err(failure) => failure,
                     },
-                    e = supervise(calls, &node, effect, patience, time, deadline) => e.into(),
+                    error = supervise(calls, &node, bytes, deadline) => match effect {
+                        Effect::Reads => error.into(),
+                        Effect::Writes => Error::unknown(reason_of(error)).into(),
+                    },
                 };
                 store_errors += usize::from(matches!(failure, Failure::Error(Error::Fatal(_))));
                 if is_final(&failure, doubt.is_some()) || is_bad_read(calls, effect, store_errors) {
                     return Err(failure);
-                }
-                if now.elapsed() >= for_node(patience) {
-                    patience = patience.saturating_mul(2).min(timeout);
                 }
                 if let Failure::KeyExpired(index) = failure {
                     calls.saw_committed(index);
@@ -147,25 +136,9 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
     Err(conclude(doubt.map(|(_, reason)| reason), last.unwrap_or_else(unanswered)).into())
 }
 
-/// The length of an attempt. An upload leaves a third of the time for a retry.
-pub(super) fn attempt_time(
-    effect: Effect,
-    bytes: usize,
-    patience: Duration,
-    left: Duration,
-) -> Duration {
-    match effect {
-        Effect::Queries => left,
-        Effect::Writes if bytes > LARGE_COMMAND => {
-            (patience + upload_time(bytes)).min(left - left / 3).max(patience).min(left)
-        }
-        Effect::Writes | Effect::Reads => patience.min(left),
-    }
-}
-
-/// The time for the first attempt of a call with this timeout.
-pub(super) fn first_patience(timeout: Duration) -> Duration {
-    FIRST_ATTEMPT.min(timeout / 3).max(SHORTEST_ATTEMPT)
+/// How long a call with this timeout bears a node that seems to have failed.
+pub(super) fn patience(timeout: Duration) -> Duration {
+    MAX_PATIENCE.min(timeout / 3).max(SHORTEST_ATTEMPT)
 }
 
 /// As [`choose`]. None if the deadline passes first.
@@ -187,8 +160,8 @@ pub(super) async fn choose(
 ) -> Result<(Arc<Node>, impl Sized)> {
     let nodes = &calls.nodes;
     let half = calls.group_id().or((effect != Effect::Writes).then_some(0));
-    // A later attempt would time out, and take its node for silent.
-    let latest = deadline - FIRST_ATTEMPT.min(calls.timeout / 3);
+    // A later attempt would probably time out, with an unknown outcome.
+    let latest = deadline - MAX_PATIENCE.min(calls.timeout / 3);
     let room = if bytes > LARGE_COMMAND {
         let limit = nodes.current().await?.max_request_bytes;
         nodes.permits.room(calls.group_id(), bytes, limit, latest).await?
@@ -203,94 +176,26 @@ pub(super) async fn choose(
     Ok((node, (room, permit)))
 }
 
-/// The node's timeout for an attempt of this length.
-fn for_node(time: Duration) -> Duration {
-    time - MAX_GRACE.min(time / 4)
+/// The node's timeout for an attempt of a call that has `left` of its `timeout`.
+pub(super) fn for_node(timeout: Duration, left: Duration) -> Duration {
+    left - grace(timeout).min(left / 2)
 }
 
-/// Returns when an attempt is to be abandoned: once its node has been silent, without a leader, or
-/// behind for `patience`, or after `time`. Responses that fill the link extend that to `deadline`.
-pub(super) async fn supervise(
-    calls: &Calls,
-    node: &Node,
-    effect: Effect,
-    patience: Duration,
-    time: Duration,
-    deadline: Instant,
-) -> Error {
-    // Most attempts end during the first sleep. The rest is boxed, so that it does not enlarge the
-    // future of every call.
-    if time <= patience || effect == Effect::Writes {
-        let before = node.received();
-        if time <= patience {
-            sleep(time).await;
-        } else if let Ok(error) = timeout(time, Box::pin(until_lost(calls, node, patience))).await {
-            return error;
-        }
-        if node.has_progressed(before) {
-            // The reply may be on its way. Whatever the probe returns, the reply comes before it.
-            let _ = timeout_at(deadline, Box::pin(probe(node, patience / 2))).await;
-        }
-        return silent(node, time);
-    }
-    let committed = calls.nodes.index();
-    sleep(patience / 2).await;
-    let checks = Box::pin(until_unfit(node, patience, committed));
-    timeout_at(deadline, checks).await.unwrap_or(Error::Timeout)
+fn grace(timeout: Duration) -> Duration {
+    MAX_GRACE.min(timeout / 10)
 }
 
-/// Supervises an upload. A probe may wait behind it, in buffers that show no progress, so a node is
-/// silent only if it ignores a new connection too. The outcome is unknown in any case.
-async fn until_lost(calls: &Calls, node: &Node, patience: Duration) -> Error {
-    let committed = calls.nodes.index();
-    loop {
-        sleep(patience / 2).await;
-        let error = until_unfit(node, patience, committed).await;
-        let is_silent = matches!(error, Error::Unknown { .. });
-        if !is_silent || !calls.nodes.is_reachable(node, patience).await {
-            return Error::unknown(reason_of(error));
-        }
-    }
-}
-
-async fn until_unfit(node: &Node, patience: Duration, committed: Index) -> Error {
-    let mut was_unfit = false;
-    loop {
-        let unfit = match probe(node, patience / 2).await {
-            None => return silent(node, patience),
-            Some(Ok(described)) if described.leader_id == 0 => Some(Error::NoLeader),
-            Some(Ok(described)) if described.index < committed => Some(Error::Timeout),
-            // A node that is full or shutting down still finishes its calls, and a broken
-            // connection ends them by itself.
-            Some(_) => None,
-        };
-        match unfit {
-            Some(error) if was_unfit => return error,
-            unfit => was_unfit = unfit.is_some(),
-        }
-        sleep(patience / 2).await;
-    }
-}
-
-/// Calls `Describe`. None if nothing arrives for `period`.
-///
-/// On a slow link the response waits behind earlier ones, and so does a ping of the node. Each
-/// period has a new request, which shows the node that the client is alive.
-async fn probe(node: &Node, period: Duration) -> Option<Result<wire::DescribeResponse, Status>> {
-    let mut service = node.service();
-    loop {
-        let before = node.received();
-        match timeout(period, service.describe(wire::DescribeRequest {})).await {
-            Ok(response) => return Some(response.map(tonic::Response::into_inner)),
-            Err(_) if node.has_progressed(before) => {}
-            Err(_) => return None,
-        }
-    }
+/// Whether a call with `left` of its `timeout` begins no further retry.
+pub(super) fn is_too_late(timeout: Duration, left: Duration) -> bool {
+    left < SHORTEST_ATTEMPT + grace(timeout)
 }
 
 pub(super) fn reason_of(error: Error) -> String {
     match error {
         Error::Unknown { reason } => reason,
+        // Their own texts say that the call had no effect.
+        Error::Timeout => "the node has not replied in time".to_owned(),
+        Error::NoLeader => "the node has lost its leader".to_owned(),
         other => other.to_string(),
     }
 }
@@ -369,4 +274,13 @@ pub(super) async fn pause(attempts: u32, deadline: Instant) -> bool {
     let jitter = (system::random().unwrap_or_default() % 500) as u32;
     sleep_until(deadline.min(Instant::now() + most - most * jitter / 1000)).await;
     Instant::now() < deadline
+}
+
+#[test]
+fn r39_the_node_gets_nine_tenths_of_a_timeout_and_no_retry_follows_them() {
+    for timeout in [50, 500, 1500, 30_000].map(Duration::from_millis) {
+        let time = for_node(timeout, timeout);
+        assert!(timeout * 9 / 10 <= time && time < timeout, "{time:?} of {timeout:?}");
+        assert!(is_too_late(timeout, timeout - time));
+    }
 }

@@ -1,6 +1,7 @@
 //! Clients outside the cluster, on loopback. The members use a network in memory.
 
 mod batches;
+mod deadlines;
 mod grpc;
 mod keys;
 pub(crate) mod limits;

@@ -9,6 +9,7 @@
 //! - The configured addresses are never forgotten, and are resolved again for each connection.
 
 mod leader;
+mod probe;
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
@@ -34,6 +35,8 @@ use crate::base::tasks::join_all;
 use crate::error::{Error, Result};
 use crate::transport::grpc::outside::{self, Dialer, Link};
 use crate::types::Index;
+pub(super) use probe::Probe;
+use probe::Probes;
 
 /// How long a node may take to describe the cluster.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -63,6 +66,7 @@ pub(super) struct Node {
     /// 0 if the node does not report it.
     pub(super) max_request_bytes: u64,
     pub(super) interval: Duration,
+    probes: Probes,
     /// The last result of [`Nodes::is_reachable`], and its time.
     reached: tokio::sync::Mutex<Option<(bool, Instant)>>,
 }
@@ -345,6 +349,7 @@ impl Nodes {
     async fn connect(&self, addr: &str) -> Result<Node> {
         let unreachable = |reason| Error::Unreachable { addr: addr.to_owned(), reason };
         let link = self.dialer.connect(addr).await.map_err(unreachable)?;
+        let began = Instant::now();
         let described = self.describe(&link).await?;
         let channel = Channel::new(link.channel.clone(), self.metadata.clone());
         let batcher = |method, pause| Batcher::new(method, channel.clone(), &described, pause);
@@ -354,6 +359,7 @@ impl Nodes {
             chains: batcher(Method::Chain, Pause::default()),
             queries: batcher(Method::Queries, self.query_pause.clone()),
             link,
+            probes: Probes::new(began.elapsed()),
             reached: tokio::sync::Mutex::default(),
             metadata: self.metadata.clone(),
             cluster_id: described.cluster_id,
@@ -380,7 +386,10 @@ impl Nodes {
 
     /// Updates the members from this node. Returns whether it knows a leader.
     pub(super) async fn refresh(&self, node: &Node) -> Result<bool> {
-        Ok(self.describe(&node.link).await?.leader_id != 0)
+        let began = Instant::now();
+        let described = self.describe(&node.link).await?;
+        node.probes.set_round_trip(began.elapsed());
+        Ok(described.leader_id != 0)
     }
 
     async fn describe(&self, link: &Link) -> Result<wire::DescribeResponse> {

@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::body::Frame;
@@ -19,7 +20,6 @@ use super::standard::Standard;
 use super::standard::wire::health_server::HealthServer;
 use super::standard::wire::server_reflection_server::ServerReflectionServer;
 use crate::client::failure::Failure;
-use crate::client::upload_time;
 use crate::client::wire::cluster_server::ClusterServer;
 use crate::error::Error;
 use crate::transport::grpc::outside::{ClientIdentity, InUse, Responder};
@@ -103,6 +103,13 @@ impl Responder for Routes {
 
 fn status(error: Error) -> Status {
     Failure::from(error).into()
+}
+
+/// A request gets more time for its bytes, down to this many in a second.
+const SLOWEST_UPLOAD: u64 = 32 << 10;
+
+fn upload_time(bytes: usize) -> Duration {
+    Duration::from_micros(bytes as u64 * 1_000_000 / SLOWEST_UPLOAD)
 }
 
 struct RequestBody {

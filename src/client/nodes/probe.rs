@@ -1,0 +1,98 @@
+//! Asks a node with `Describe` whether it still works, for the calls that wait for it.
+//!
+//! Invariant: concurrent calls share a probe, so that slow calls do not double the load of a node.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout};
+
+use super::Node;
+use crate::base::lock::lock;
+use crate::client::wire;
+use crate::types::Index;
+
+/// What a probe has found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::client) enum Probe {
+    /// The node has a leader, and has applied this index.
+    Applied(Index),
+    Leaderless,
+    /// The node or a proxy has returned an error.
+    Refused,
+    Silent,
+}
+
+/// What the probes of one connection have measured.
+#[derive(Debug)]
+pub(super) struct Probes {
+    /// Locked while a probe is in flight.
+    last: tokio::sync::Mutex<Option<Finished>>,
+    round_trip: Mutex<Duration>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Finished {
+    result: Probe,
+    at: Instant,
+    period: Duration,
+}
+
+impl Probes {
+    pub(super) fn new(round_trip: Duration) -> Self {
+        Self { last: tokio::sync::Mutex::default(), round_trip: Mutex::new(round_trip) }
+    }
+
+    pub(super) fn set_round_trip(&self, round_trip: Duration) {
+        *lock(&self.round_trip) = round_trip;
+    }
+}
+
+impl Node {
+    /// How long the last refresh of the members took.
+    pub(in crate::client) fn round_trip(&self) -> Duration {
+        *lock(&self.probes.round_trip)
+    }
+
+    /// Returns a result that is at most `period` old. `Silent` if nothing arrives for that long.
+    pub(in crate::client) async fn probe(&self, period: Duration) -> Probe {
+        let Some(mut last) = self.unless_silent(period, || self.probes.last.lock()).await else {
+            return Probe::Silent;
+        };
+        // A node that is too slow for an impatient call may be quick enough for this call.
+        if let Some(last) = *last
+            && last.at.elapsed() < period
+            && (last.result != Probe::Silent || last.period * 2 >= period)
+        {
+            return last.result;
+        }
+        let describe = || async { self.service().describe(wire::DescribeRequest {}).await };
+        let result = match self.unless_silent(period, describe).await {
+            Some(Ok(response)) if response.get_ref().leader_id == 0 => Probe::Leaderless,
+            Some(Ok(response)) => Probe::Applied(response.get_ref().index),
+            Some(Err(_)) => Probe::Refused,
+            None => Probe::Silent,
+        };
+        *last = Some(Finished { result, at: Instant::now(), period });
+        result
+    }
+
+    /// Repeats a request in each period. None if the connection receives nothing for a period.
+    ///
+    /// On a slow link a response waits behind earlier ones, and so does a ping of the node. Each new
+    /// request shows the node that the client is alive.
+    async fn unless_silent<F: Future>(
+        &self,
+        period: Duration,
+        request: impl Fn() -> F,
+    ) -> Option<F::Output> {
+        loop {
+            let before = self.received();
+            match timeout(period, request()).await {
+                Ok(response) => return Some(response),
+                Err(_) if self.has_progressed(before) => {}
+                Err(_) => return None,
+            }
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! An attempt lasts until the deadline of its call, unless its node fails.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use raftline::ClientOperation;
+use tokio::sync::watch;
+
+use super::*;
+
+/// Options that hold each command until the client has probed the node three times, and count it.
+fn slow_commands(attempts: Arc<AtomicUsize>) -> ServeOptions {
+    let probes = Arc::new(watch::Sender::new(0));
+    ServeOptions::default().authorize(move |call| {
+        let attempts = attempts.clone();
+        let probes = probes.clone();
+        async move {
+            if call.operation == ClientOperation::Describe {
+                probes.send_modify(|count| *count += 1);
+            } else {
+                attempts.fetch_add(1, Ordering::SeqCst);
+                let before = *probes.borrow();
+                probes.subscribe().wait_for(|count| *count >= before + 3).await.unwrap();
+            }
+            Ok(())
+        }
+    })
+}
+
+#[tokio::test]
+async fn r39_a_slow_command_is_sent_once_while_its_node_responds() {
+    let attempts = Arc::new(AtomicUsize::new(0));
+    // With a long election timeout, the client hardly calls `Describe` except to probe.
+    let config = Config { election_tick: 1000, ..volatile() };
+    let node = Node::alone(config, slow_commands(attempts.clone())).await;
+    let client = client_of(&node.addr);
+    // A busy machine can keep a node silent for a probe, and then a retry is right.
+    for _ in 0..3 {
+        let (alone, chain) = tokio::join!(client.propose(1), client.propose_many([2, 3]));
+        assert!(alone.is_ok() && chain.iter().all(Result::is_ok), "{alone:?} {chain:?}");
+        if attempts.swap(0, Ordering::SeqCst) == 3 {
+            return;
+        }
+    }
+    panic!("the client has repeated commands on a responsive node");
+}
+
+#[tokio::test]
+async fn r39_a_command_leaves_a_partitioned_leader_for_a_node_with_a_quorum() {
+    let network = MemoryNetwork::new(1);
+    let nodes = Node::trio(&network).await;
+    let client = client_of(&nodes[0].addr);
+    until_members(&client, &[1, 2, 3]).await;
+    network.cut(&addr(1), &addr(2));
+    network.cut(&addr(1), &addr(3));
+    assert_eq!(client.propose(7).await.unwrap(), 1);
+    network.heal();
+    assert_eq!(client.query(Query::All).await.unwrap(), [7]);
+}
+
+#[tokio::test]
+async fn r39_without_any_leader_a_command_ends_as_not_applied() {
+    let network = MemoryNetwork::new(1);
+    let nodes = [1, 2].map(|id| Node::member(&network, id, 1));
+    one_cluster(nodes.iter().map(|node| &node.running), 2).await;
+    let client = client_of(&nodes[0].addr);
+    until_members(&client, &[1, 2]).await;
+    network.cut(&addr(1), &addr(2));
+    for node in &nodes {
+        node.running.until(|status| !status.has_leader()).await;
+    }
+    let client = impatient(&client);
+    // On a busy machine, the error of the node can arrive after the deadline.
+    for _ in 0..10 {
+        let (alone, mut results) = tokio::join!(client.propose(1), client.propose_many([2, 3]));
+        results.push(alone);
+        if results.into_iter().all(|result| result.unwrap_err().outcome() == Outcome::NotApplied) {
+            return;
+        }
+    }
+    panic!("the client has abandoned commands that no other node could take");
+}
