@@ -78,3 +78,23 @@ async fn r51_a_group_has_the_version_of_the_catalogue_whatever_its_origin() {
         assert_eq!(group.unwrap().propose(0).await.unwrap().version, 2, "{origin}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r51_the_first_group_waits_for_the_version_of_a_late_node() {
+    let config = Config { program_version: 0, election_tick: 6000, ..config() };
+    let mut nodes = start(1, 1, config).await;
+    nodes.config_mut().program_version = 1;
+    nodes.add(2).unwrap().voters(2).await;
+    let (late, cluster) = nodes.handle(2).unwrap();
+    let first = tokio::spawn(async move { late.open("a").await });
+    // Without the wait, these round trips would be enough to create the group.
+    for _ in 0..50 {
+        nodes.mailbox(2).unwrap().read_index().await.unwrap();
+    }
+    assert!(cluster.group("k/a").await.is_err(), "the group began before the version");
+    nodes.mailbox(2).unwrap().transfer_leadership(2).await.unwrap();
+    nodes.stop(1).await.unwrap();
+    nodes.restart(1).unwrap();
+    let group = first.await.unwrap().unwrap();
+    assert_eq!(group.propose(0).await.unwrap().version, 1);
+}

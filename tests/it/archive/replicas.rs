@@ -27,7 +27,7 @@ async fn r55_the_base_of_an_idle_replica_that_differs_is_replaced() {
         }
         one_cluster(&nodes, nodes.len()).await;
         let sound = &nodes[1];
-        sound.transfer_leadership(Some(2)).await.unwrap();
+        within_limit(async { while sound.transfer_leadership(Some(2)).await.is_err() {} }).await;
         flush(sound).await;
         odd.spoil();
         within_limit(async { while !sound.compare().await.unwrap().left_out.is_empty() {} }).await;
@@ -77,7 +77,10 @@ fn r55_a_fast_and_a_slow_clock_move_no_command_across_a_point() {
     runtimes[0].block_on(async {
         one_cluster(&nodes, nodes.len()).await;
         for leader in &nodes {
-            leader.transfer_leadership(Some(leader.id)).await.unwrap();
+            within_limit(async {
+                while leader.transfer_leadership(Some(leader.id)).await.is_err() {}
+            })
+            .await;
             leader.propose("good").await.unwrap();
             let time = leader.history().flush().await.unwrap();
             assert!(time <= SystemTime::now() + HOUR + DEADLINE, "through node {}", leader.id);
