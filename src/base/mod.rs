@@ -4,6 +4,7 @@ pub(crate) mod buffers;
 #[cfg(any(feature = "client", feature = "groups"))]
 pub(crate) mod client_wire;
 pub(crate) mod internal;
+pub(crate) mod large_buffer;
 pub(crate) mod lock;
 pub(crate) mod logger;
 pub mod pb;

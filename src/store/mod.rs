@@ -35,6 +35,7 @@ use std::panic::AssertUnwindSafe;
 use async_trait::async_trait;
 use futures::FutureExt;
 
+use crate::base::large_buffer::LargeBuffer;
 use crate::error::{Error, Result};
 use crate::types::{Incarnation, Index};
 pub use context::Context;
@@ -193,8 +194,8 @@ pub trait Store: Send + Sync + 'static {
     /// # Errors
     /// An error stops this node. The next start restores the snapshot again.
     async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
-        let bytes = snapshot.read_all().await?;
-        self.restore(&bytes).await
+        let bytes = LargeBuffer(snapshot.read_all().await?);
+        self.restore(bytes.as_ref()).await
     }
 
     /// Returns a frozen view of the whole state for a comparison with the other replicas

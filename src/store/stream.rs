@@ -5,6 +5,7 @@
 use std::fmt;
 use std::io::{self, Read, Write};
 
+use crate::base::large_buffer::LargeBuffer;
 use crate::base::protocol::NEWEST;
 use crate::base::tasks;
 use crate::error::{Error, Result};
@@ -102,7 +103,8 @@ impl Capture {
 impl From<Vec<u8>> for Capture {
     fn from(state: Vec<u8>) -> Self {
         let size = Some(state.len() as u64);
-        Self { size, ..Self::new(move |out| Ok(out.write_all(&state)?)) }
+        let state = LargeBuffer(state);
+        Self { size, ..Self::new(move |out| Ok(out.write_all(state.as_ref())?)) }
     }
 }
 

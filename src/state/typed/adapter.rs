@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use super::codec::{Subject, decode_as, decode_stored};
 use super::snapshot::{encode_state, undecodable, write_state};
 use super::{Codec, Machine, StateMachine, digest, retries, schema};
+use crate::base::large_buffer::LargeBuffer;
 use crate::error::{Error, Result};
 use crate::store::digest::{CommandHasher, DigestView, Internals, ReplyDigests};
 use crate::store::stream::{Capture, Snapshot};
@@ -78,8 +79,8 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
     }
 
     async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
-        let bytes = snapshot.read_all().await?;
-        self.replace(&bytes, Some(snapshot.index())).await
+        let bytes = LargeBuffer(snapshot.read_all().await?);
+        self.replace(bytes.as_ref(), Some(snapshot.index())).await
     }
 
     fn check_snapshot(snapshot: &mut Snapshot) -> Result<()> {
