@@ -8,8 +8,8 @@
 //! - if another process starts on the directory between the read and the first write, that is
 //!   detected.
 //!
-//! The log of many groups is read only once: a member opens and locks it at once, because it needs
-//! the index. It does not change the directory before its first write either.
+//! The log of a member is opened and locked at once, so that it is read only once: a second read
+//! would hold it in memory twice. It does not change the directory before its first write either.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -89,9 +89,7 @@ impl LateLog {
     /// Reads a directory that is not empty.
     fn read(&mut self) -> Result<Recovered, StorageError> {
         let is_member = |identity: Identity| identity.cluster.is_some();
-        if self.is_shared
-            && Wal::peek(&*self.vfs, &self.dir).is_ok_and(|i| i.is_some_and(is_member))
-        {
+        if Wal::peek(&*self.vfs, &self.dir).is_ok_and(|i| i.is_some_and(is_member)) {
             let mut wal = self.open()?;
             let recovered = wal.load()?;
             self.wal = Some(wal);
@@ -213,8 +211,7 @@ impl LogStorage for LateLog {
     }
 
     fn close(&mut self) -> Result<(), StorageError> {
-        #[cfg(feature = "groups")]
-        if self.is_shared && self.wal.as_ref().is_some_and(Wal::is_unchanged) {
+        if self.wal.as_ref().is_some_and(Wal::is_unchanged) {
             return Ok(());
         }
         self.wal.as_mut().map_or(Ok(()), LogStorage::close)
@@ -319,6 +316,31 @@ mod tests {
         assert_eq!(shared.load_replica(REPLICA).unwrap().recovered.entries.len(), 3);
         assert!(!shared.carry().unwrap());
         log.close().unwrap();
+        assert!(vfs.take_ops().is_empty());
+    }
+
+    #[test]
+    fn a_member_reads_its_log_only_once() {
+        let calls_of_first_change = |vfs: &FaultyVfs, log: &mut dyn LogStorage| {
+            log.load().unwrap();
+            let before = vfs.calls();
+            log.identify(&identity(1)).unwrap();
+            vfs.calls() - before
+        };
+        let (one, other) = (member(false), member(false));
+        assert_eq!(
+            calls_of_first_change(&one, &mut late(&one, false)),
+            calls_of_first_change(&other, &mut late(&other, false).open().unwrap())
+        );
+    }
+
+    #[test]
+    fn a_member_that_only_loads_its_log_changes_nothing() {
+        let vfs = member(false);
+        let mut log = late(&vfs, false);
+        log.load().unwrap();
+        log.close().unwrap();
+        drop(log);
         assert!(vfs.take_ops().is_empty());
     }
 

@@ -16,7 +16,7 @@ use super::index::SharedIndex;
 use super::item::{Cursor, Item, OWN};
 use super::record::{Record, State};
 use super::recovery::{self, Found, Recovery};
-use super::scan::Scan;
+use super::scan::{Scan, read_segment};
 use super::segment::{SegmentHeader, Start, slot_of};
 use super::{StorageError, corrupt, explain, frame, io_error};
 use crate::base::protocol::NEWEST;
@@ -340,7 +340,7 @@ fn salvage(payload: &[u8], salvaged: &mut Salvaged) {
 
 /// One file, with the valid records at its beginning.
 fn scan_file(vfs: &dyn Vfs, path: PathBuf) -> Result<(SegmentFile, Option<Scan>), StorageError> {
-    let bytes = recovery::read_segment(vfs, &path)?;
+    let bytes = Bytes::from(read_segment(vfs, &path)?);
     let length = bytes.len() as u64;
     let mut seen =
         SegmentFile { path, length, generation: None, end: 0, records: 0, entries: None };

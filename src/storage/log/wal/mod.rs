@@ -216,6 +216,11 @@ impl Wal {
         false
     }
 
+    /// Whether the log was loaded, and nothing was written since.
+    pub(crate) fn is_unchanged(&self) -> bool {
+        matches!(self.phase, Phase::Read(_))
+    }
+
     /// Makes the log ready for changes, which go to this writer.
     fn install(&mut self, writer: Writer) {
         self.phase = Phase::Loaded(Some(Box::new(writer)));

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 
 use super::frame::Salt;
 use super::record::Record;
-use super::recovery::read_segment;
-use super::scan::Scan;
+use super::scan::{Scan, read_segment};
 use super::segment::{SegmentHeader, Start};
+use crate::base::large_buffer::LargeBuffer;
 use crate::error::StorageError;
 use crate::storage::vfs::Vfs;
 use crate::types::{Entry, Index};
@@ -20,7 +20,7 @@ pub(super) fn entries(
     salt: Salt,
     wanted: std::ops::RangeInclusive<Index>,
 ) -> Result<Vec<Entry>, StorageError> {
-    let bytes = read_segment(vfs, &path)?;
+    let bytes = LargeBuffer(read_segment(vfs, &path)?).share();
     let Start::Header(header) = SegmentHeader::parse(&bytes) else { return Ok(Vec::new()) };
     let mut frames = Scan::read(path, &bytes, header, salt)?.frames;
     // Drop the frames of an incomplete last write, which a crash may have torn.

@@ -9,6 +9,8 @@
 //! - Only a later write proves that a write was synced. So the last write is returned separately,
 //!   as `pending`, and must be written again elsewhere. It is not part of `state` and `entries`.
 //! - The same files always give the same result.
+//! - Entries share the bytes of their segments. No unused file and no unused end of a segment is in
+//!   memory beside them.
 
 use std::path::{Path, PathBuf};
 
@@ -20,9 +22,10 @@ use super::frame::Salt;
 use super::index::SharedIndex;
 use super::record::{Record, State};
 use super::replay::{Replay, Segment};
-use super::scan::{Listed, Scan, Strays, strays};
+use super::scan::{Listed, Scan, Strays, read_prefix, read_segment, strays};
 use super::segment::{Link, SEGMENT_HEADER, SegmentHeader, Start};
 use super::{corrupt, io_error};
+use crate::base::large_buffer::LargeBuffer;
 use crate::base::protocol::{self, Release};
 use crate::base::zoo::{self, Bug};
 use crate::error::StorageError;
@@ -176,7 +179,7 @@ impl Recovery<'_> {
             && let Some(file) = generations.remove(&newest)
         {
             let Some(header) = file.header else { continue };
-            let bytes = read_segment(self.vfs, &file.path)?;
+            let bytes = Bytes::from(read_segment(self.vfs, &file.path)?);
             let scan = Scan::read(file.path.clone(), &bytes, header, self.salt)?;
             if scan.has_begun() {
                 return Ok((Some((scan, bytes)), torn));
@@ -263,8 +266,7 @@ impl Recovery<'_> {
         link: Link,
     ) -> Result<(), StorageError> {
         let Some(header) = file.header else { return Ok(()) };
-        let mut bytes = read_segment(self.vfs, &file.path)?;
-        bytes.truncate(usize::try_from(link.end).unwrap_or(usize::MAX));
+        let bytes = LargeBuffer(read_prefix(self.vfs, &file.path, link.end)?).share();
         let scan = Scan::read(file.path.clone(), &bytes, header, self.salt)?;
         if (scan.end as u64, scan.chain) != (link.end, link.chain) {
             let reason = "an acknowledged record is damaged: later segments follow";
@@ -278,7 +280,8 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Replays the `chain` of closed segments and the newest one, and checks all other files.
+    /// Checks the end of the log and all other files, and then replays the `chain` of closed segments
+    /// and the newest one.
     fn finish(
         &self,
         newest: Option<Newest>,
@@ -287,14 +290,13 @@ impl Recovery<'_> {
         torn: &[Listed],
     ) -> Result<Found, StorageError> {
         let mut found = Found { next_write: 1, low_space: self.low_space, ..Found::default() };
-        let mut replay = Replay { discards_entries: self.discards_entries, ..Replay::default() };
         for (file, link) in &chain {
-            self.replay_closed(&mut replay, file, *link)?;
             found.note_slack(&file.path, link.end, file.length);
         }
         // The number of the first write that is not complete.
         let mut damaged = 1;
         let mut above = 0;
+        let mut used = None;
         if let Some((scan, bytes)) = newest {
             above = scan.header.generation;
             damaged = scan.next_write();
@@ -309,8 +311,7 @@ impl Recovery<'_> {
             found.sealed = matches!(end, Some(Record::Seal { clean: true }));
             let length = bytes.len() as u64;
             found.note_slack(&scan.path, scan.end as u64, length);
-            let repeated = self.low_space && is_repeated(&scan, length);
-            replay_newest(&mut replay, scan, length, repeated, &chain, &mut found)?;
+            used = Some((scan.path.clone(), scan.header, length, scan.into_valid_bytes(bytes)));
         }
         found.next_generation = above;
         for file in &off_chain {
@@ -326,6 +327,15 @@ impl Recovery<'_> {
             }
         }
         found.next_generation = found.next_generation.saturating_add(1);
+        let mut replay = Replay { discards_entries: self.discards_entries, ..Replay::default() };
+        for (file, link) in &chain {
+            self.replay_closed(&mut replay, file, *link)?;
+        }
+        if let Some((path, header, length, bytes)) = used {
+            let scan = Scan::read(path, &bytes, header, self.salt)?;
+            let repeated = self.low_space && is_repeated(&scan, length);
+            replay_newest(&mut replay, scan, length, repeated, &chain, &mut found)?;
+        }
         for file in off_chain {
             let kept = file.held || !self.low_space;
             let files = if kept { &mut found.surplus } else { &mut found.free };
@@ -348,8 +358,8 @@ impl Recovery<'_> {
         damaged: u64,
         found: &mut Found,
     ) -> Result<(), StorageError> {
-        let bytes = read_segment(self.vfs, &file.path)?;
-        let rest = strays(&bytes, 0, self.salt, newest, damaged);
+        let bytes = LargeBuffer(read_segment(self.vfs, &file.path)?);
+        let rest = strays(bytes.as_ref(), 0, self.salt, newest, damaged);
         if let Some(later) = rest.later {
             let reason = format!(
                 "the header of the segment, or the end of the one before it, is damaged: a later \
@@ -451,16 +461,4 @@ pub(super) fn complete(found: &mut Found, dir: &Path) -> Result<(State, Vec<Entr
         return Err(corrupt(dir, 0, reason));
     }
     Ok((replay.state, replay.entries))
-}
-
-/// All bytes of a file.
-pub(super) fn read_segment(vfs: &dyn Vfs, path: &Path) -> Result<Bytes, StorageError> {
-    let file = vfs.open(path, OpenMode::Read).map_err(io_error("open segment", path))?;
-    let length = file.len().map_err(io_error("read segment", path))?;
-    let length = usize::try_from(length)
-        .map_err(|_| corrupt(path, 0, "it is larger than this machine can address"))?;
-    let mut bytes = vec![0u8; length];
-    let n = read_full(&*file, &mut bytes, 0).map_err(io_error("read segment", path))?;
-    bytes.truncate(n);
-    Ok(bytes.into())
 }

@@ -3,15 +3,17 @@
 //!
 //! `recovery` decides whether an invalid frame had been acknowledged.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
 use super::frame::{FRAME_HEADER, FrameHeader, Salt};
 use super::record::{Record, decode};
 use super::segment::{SEGMENT_HEADER, SegmentHeader};
-use super::{StorageError, corrupt};
+use super::{StorageError, corrupt, io_error};
+use crate::base::large_buffer::LargeBuffer;
 use crate::base::zoo::{self, Bug};
+use crate::storage::vfs::{OpenMode, Vfs, read_full};
 
 const UNKNOWN: &str = "holds a record of a kind that this release does not know: start this node \
                        with the newer release that wrote it. Nothing was changed";
@@ -100,6 +102,16 @@ impl Scan {
         frame.payload_matches(salt, payload).then(|| (frame, bytes.slice(start..end)))
     }
 
+    /// Frees the frames, and the part of the scanned `bytes` that follows them.
+    pub(super) fn into_valid_bytes(self, bytes: Bytes) -> Bytes {
+        // Without the slices of the frames, the conversion copies nothing.
+        drop(self.frames);
+        let mut valid = Vec::from(bytes);
+        valid.truncate(self.end);
+        valid.shrink_to_fit();
+        LargeBuffer(valid).share()
+    }
+
     /// Whether the first write of the segment, which holds its state, is complete.
     pub(super) fn has_begun(&self) -> bool {
         self.frames.iter().any(|f| f.frame.write == self.header.write && f.frame.left == 0)
@@ -157,6 +169,23 @@ pub(super) fn strays(bytes: &[u8], from: usize, salt: Salt, newest: u64, write: 
         }
     }
     found
+}
+
+/// All bytes of a file.
+pub(super) fn read_segment(vfs: &dyn Vfs, path: &Path) -> Result<Vec<u8>, StorageError> {
+    read_prefix(vfs, path, u64::MAX)
+}
+
+/// The bytes of a file up to the offset `end`.
+pub(super) fn read_prefix(vfs: &dyn Vfs, path: &Path, end: u64) -> Result<Vec<u8>, StorageError> {
+    let file = vfs.open(path, OpenMode::Read).map_err(io_error("open segment", path))?;
+    let length = file.len().map_err(io_error("read segment", path))?;
+    let length = usize::try_from(length.min(end))
+        .map_err(|_| corrupt(path, 0, "it is larger than this machine can address"))?;
+    let mut bytes = vec![0u8; length];
+    let n = read_full(&*file, &mut bytes, 0).map_err(io_error("read segment", path))?;
+    bytes.truncate(n);
+    Ok(bytes)
 }
 
 #[test]

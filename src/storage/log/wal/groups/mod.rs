@@ -38,11 +38,6 @@ impl Wal {
         self
     }
 
-    /// Whether the log was loaded, and nothing was written since.
-    pub(crate) fn is_unchanged(&self) -> bool {
-        matches!(self.phase, Phase::Read(_))
-    }
-
     /// Takes the index out of what recovery has found.
     pub(super) fn adopt_index(&mut self, found: &mut Found) {
         let (Some(groups), Some(index)) = (&mut self.groups, found.index.take()) else { return };

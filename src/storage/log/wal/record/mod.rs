@@ -311,7 +311,12 @@ impl Reader {
             return None;
         }
         first.checked_add(count as u64)?;
-        (0..count).map(|i| self.entry(first + i as u64)).collect()
+        // A segment may have 100,000 batches of one entry, and `collect` would reserve four for each.
+        let mut entries = Vec::with_capacity(count.min(4));
+        for index in first..first + count as u64 {
+            entries.push(self.entry(index)?);
+        }
+        Some(entries)
     }
 
     fn batch(&mut self) -> Option<LogBatch> {
