@@ -196,11 +196,6 @@ impl Core {
         self.store.syncs && self.protocol() >= V2
     }
 
-    /// How many bytes of applied entries stay in memory. None if no entries are evicted (R28).
-    pub(super) fn eviction_window(&self) -> Option<u64> {
-        self.limits.eviction_window.filter(|_| self.uses_checkpoints())
-    }
-
     pub(super) fn members(&self) -> &[Member] {
         self.membership.as_ref().map_or(&[], |m| &m.members)
     }

@@ -1,7 +1,7 @@
-//! Evicts old log entries from memory while a large state is written, sent and restored (R28).
+//! Evicts applied log entries from memory, so that memory follows the state and not the log (R28).
 //!
-//! Only a node that uses checkpoints evicts entries. A leader reads them back from its disk for a
-//! peer that needs them. Invariants:
+//! A node evicts entries only if its log can read them back, which a leader does for a peer that
+//! needs them. Invariants:
 //! - Only entries that are durable here and were queued for the Store are evicted.
 //! - At most one read is outstanding. A peer gets the next one once it has acknowledged most of the
 //!   previous one.
@@ -22,9 +22,19 @@ use crate::types::{Entry, Index, RaftId};
 /// gets a snapshot instead.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The outstanding read of evicted entries.
+/// The window is for the entries that a leader's peers lack. Of others, `1 / SPARE_SHARE` of it
+/// stays, so that a new leader rarely needs its disk.
+const SPARE_SHARE: u64 = 4;
+
+/// Between ticks, entries are evicted whenever the log has grown by this many bytes. A fast disk
+/// takes several windows in one tick.
+const STEP: u64 = 1 << 20;
+
+/// When entries are evicted next, and the outstanding read of evicted entries.
 #[derive(Debug, Default)]
 pub(super) struct LogEviction {
+    /// `LogCache::total_bytes` at the last eviction.
+    evicted_at: u64,
     reading: Option<Reading>,
 }
 
@@ -42,14 +52,7 @@ impl LogEviction {
     /// Evicts old entries, and those that were read back for a peer that no longer needs them.
     pub(super) fn tick(&mut self, core: &mut Core) {
         self.retry_read(core);
-        if let Some(window) = core.eviction_window() {
-            let log = &core.raw.raft.raft_log;
-            let mut through = log.persisted.min(log.applied);
-            if zoo::has(Bug::UnloadUnapplied) {
-                through = log.persisted;
-            }
-            core.raw.mut_store().unload(through, window);
-        }
+        self.evict(core);
         for (peer, last) in core.cache().reloaded() {
             let lacks = core.progress(peer).is_some_and(|p| p.matched < last);
             if !(lacks && core.is_leader() && core.is_active(peer)) {
@@ -58,10 +61,36 @@ impl LogEviction {
         }
     }
 
+    /// Evicts entries if the log grows fast, and reads those back that a peer needs.
+    pub(super) fn poll(&mut self, core: &mut Core) {
+        if core.cache().total_bytes() > self.evicted_at + STEP {
+            self.evict(core);
+        }
+        self.read_back(core);
+    }
+
+    fn evict(&mut self, core: &mut Core) {
+        self.evicted_at = core.cache().total_bytes();
+        let Some(window) = core.limits.eviction_window else { return };
+        let log = &core.raw.raft.raft_log;
+        let mut through = log.persisted.min(log.applied);
+        if zoo::has(Bug::UnloadUnapplied) {
+            through = log.persisted;
+        }
+        let members = core.members().iter().filter(|_| core.is_leader());
+        let replicated = members.map(|m| core.matched(m.raft_id)).fold(through, Index::min);
+        core.raw.mut_store().unload(through, window);
+        core.raw.mut_store().unload(replicated, window / SPARE_SHARE);
+    }
+
     /// Starts a read for a peer whose next entry is evicted. Until it completes, the engine sends
     /// that peer empty appends, which also reveal whether the peer has lost entries.
-    pub(super) fn read_back(&mut self, core: &mut Core) {
-        if !core.is_leader() || core.cache().unloaded_through() <= core.cache().gone_through() {
+    fn read_back(&mut self, core: &mut Core) {
+        let evicted = core.cache().unloaded_through();
+        if !core.is_leader()
+            || evicted <= core.cache().gone_through()
+            || core.raw.raft.prs().iter().all(|(_, progress)| progress.next_idx > evicted)
+        {
             return;
         }
         for at in 0..core.members().len() {

@@ -225,7 +225,7 @@ impl Node {
             let core = &mut self.core;
             self.snapshots.finish_checkpoint(core);
             self.snapshots.compact_log(core);
-            self.eviction.read_back(core);
+            self.eviction.poll(core);
             membership::replacement::delete_backups(core);
             self.changes.answers.answer_applied(core);
             self.reads.serve(core);

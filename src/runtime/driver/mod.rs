@@ -80,7 +80,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a node that has stopped waits for its clients to read their last responses.
 const CLIENT_LINGER: Duration = Duration::from_secs(1);
 
-/// At least this many bytes of applied entries stay in memory, for slightly lagging peers (R28).
+/// A leader keeps this many bytes of applied entries in memory for slightly lagging peers (R28).
 const WINDOW: u64 = 16 << 20;
 
 /// Stops every component when the supervisor returns or is dropped.

@@ -244,8 +244,8 @@ impl World {
         let other = boot.snapshot.as_ref().filter(|_| boot.snapshot_lost);
         let starts_from = other.map(|(record, _)| record.position);
         let node = Node::new(&self.deployed_config(id), boot, seed, &self.trace.logger(id))?;
-        // Most nodes whose Store syncs keep only a few entries in memory (R28).
-        let unloads = self.plan.get(Knob::Syncs) > 0 && storage.log.reads_back();
+        // Most nodes keep only a few entries in memory (R28).
+        let unloads = storage.log.reads_back();
         let node =
             node.with_window([None, Some(0), Some(500)][id as usize % 3].filter(|_| unloads));
         let (checks, program) = comparison::checks(self.at(id).speaks, &*store);

@@ -2,11 +2,11 @@
 //!
 //! The peer can resume only the same file, and needs the log above it afterwards. So the leader
 //! keeps offering the pinned snapshot even if there is a newer one. A pin is released when:
-//! - The peer has the snapshot and the entries that were committed during the transfer. With log
-//!   eviction, the peer must also have restored it and be close to the end of the log.
+//! - The peer has the snapshot and the entries that were committed during the transfer. With a
+//!   database, the peer must also have restored it and be close to the end of the log.
 //! - The log above the snapshot is larger than the snapshot, so that a new one is cheaper.
-//! - That log is larger than `Config::max_apply_lag`, or [`EVICTED_FACTOR`] times that with log
-//!   eviction (R28).
+//! - That log is larger than `Config::max_apply_lag`, or [`DATABASE_FACTOR`] times that with a
+//!   database (R28).
 //! - No transfer is running, none has made progress for [`RESUME_WITHIN`], and the peer is silent
 //!   or lacks the snapshot.
 //! - The file is unreadable, the disk would lack space for the next snapshot, the peer was removed,
@@ -22,19 +22,24 @@ use crate::types::{Index, RaftId};
 /// How long both ends wait for an interrupted transfer to resume. After that it starts over.
 pub(crate) const RESUME_WITHIN: Duration = Duration::from_secs(300);
 
-/// With log eviction (old entries are only on disk), the log that is kept for a peer may reach this
-/// multiple of `Config::max_apply_lag`. It needs a limit because startup reads all of it into
-/// memory.
-const EVICTED_FACTOR: u64 = 4;
+/// With a database, the log that is kept for a peer may reach this multiple of
+/// `Config::max_apply_lag`. It needs a limit because startup reads all of it into memory.
+const DATABASE_FACTOR: u64 = 4;
 
 /// How long a peer that catches up from a snapshot may delay the transfer of leadership to a voter
 /// with a higher weight.
 const MAX_TRANSFER_DELAY: Duration = Duration::from_secs(3600);
 
+/// The eviction window, if the state is in a database and the log can read entries back. Only then
+/// does a pin outlast the restore: for any other Store, it postpones the periodic snapshots.
+fn database_window(core: &Core) -> Option<u64> {
+    core.limits.eviction_window.filter(|_| core.uses_checkpoints())
+}
+
 impl Pin {
     /// How many bytes of log this pin may keep.
     fn max_log_bytes(&self, core: &Core) -> u64 {
-        let factor = if core.eviction_window().is_some() { EVICTED_FACTOR } else { 1 };
+        let factor = if database_window(core).is_some() { DATABASE_FACTOR } else { 1 };
         self.size.min(core.config.max_apply_lag.saturating_mul(factor))
     }
 
@@ -83,7 +88,7 @@ pub(in crate::consensus::node) fn must_keep_leading(core: &Core) -> bool {
 /// until its Store is ready (R28). A voter always gets them, because a quorum may need it. So does
 /// a learner whose pin is close to its limit.
 pub(in crate::consensus::node) fn withholds_entries(core: &Core, to: RaftId) -> bool {
-    let (Some(pin), Some(window)) = (core.peers[to].pin, core.eviction_window()) else {
+    let (Some(pin), Some(window)) = (core.peers[to].pin, database_window(core)) else {
         return false;
     };
     let matched = core.matched(to).min(core.store.emitted);
@@ -98,7 +103,7 @@ pub(in crate::consensus::node) fn withholds_entries(core: &Core, to: RaftId) -> 
 fn is_restoring(core: &Core, to: RaftId) -> bool {
     let Some(pin) = core.peers[to].pin else { return false };
     !pin.restored
-        && core.eviction_window().is_some()
+        && database_window(core).is_some()
         && core.applied_by(to).is_some_and(|applied| applied < pin.index)
 }
 
@@ -126,10 +131,10 @@ pub(super) fn on_arrived(core: &mut Core, to: RaftId) {
     }
 }
 
-/// With log eviction, moves a pin up to the index that its peer has applied. The pin stays needed
+/// With a database, moves a pin up to the index that its peer has applied. The pin stays needed
 /// until the peer lags by no more than the trailing entries that compaction keeps anyway.
 fn follow_peer(core: &mut Core, to: RaftId) {
-    let Some(progress) = core.eviction_window().and(core.progress(to)) else { return };
+    let Some(progress) = database_window(core).and(core.progress(to)) else { return };
     let (matched, emitted) = (progress.matched, core.store.emitted);
     let is_far = emitted.saturating_sub(matched) > core.config.snapshot_trailing_entries
         || core.bytes_emitted_after(matched) > core.config.snapshot_trailing_bytes

@@ -1,5 +1,4 @@
-//! A leader keeps the log for a restoring learner on its disk, and neither of them keeps it in
-//! memory.
+//! Applied entries leave memory, and a leader reads them from its disk for a peer that lacks them.
 
 use super::calls::join;
 use super::cluster::Cluster;
@@ -89,4 +88,59 @@ fn r28_a_learner_catches_up_under_the_next_leader() {
     c.tick_all(3);
     assert_eq!(c.leader(), Some(2));
     catch_up(&mut c);
+}
+
+/// Three nodes with their states in memory. Node 3 has missed many windows of entries.
+fn lagging(window: Option<u64>) -> Cluster {
+    let mut c = Cluster::new(1);
+    c.window = window;
+    let mut c = c.led(3);
+    c.crash(3);
+    write(&mut c, "a", WRITES.1);
+    c
+}
+
+/// Starts node 3. Returns whether it needed a snapshot to catch up.
+fn returns_by_snapshot(c: &mut Cluster) -> bool {
+    c.restart(3);
+    c.tick_all(200);
+    assert_eq!(c.at(3).store.state.len(), WRITES.1);
+    c.core(3).store.floor > 1
+}
+
+#[test]
+fn r28_only_a_leader_with_a_lagging_peer_keeps_the_whole_window() {
+    let mut c = lagging(Some(WINDOW));
+    c.tick_all(3);
+    assert!((WINDOW / 2..=WINDOW).contains(&in_memory(&mut c, 1)));
+    assert!(in_memory(&mut c, 2) <= WINDOW / 4);
+    assert!(!returns_by_snapshot(&mut c));
+    assert!((1..=3).all(|id| in_memory(&mut c, id) <= WINDOW / 4));
+}
+
+#[test]
+fn r28_a_state_in_memory_is_sent_if_the_log_is_damaged_or_gone() {
+    let mut damaged = lagging(Some(WINDOW));
+    damaged.at(1).disk.durable.entries.iter_mut().for_each(|entry| entry.data.clear());
+    assert!(returns_by_snapshot(&mut damaged));
+    let mut gone = lagging(Some(WINDOW));
+    gone.at(1).failing_reads = usize::MAX;
+    assert!(returns_by_snapshot(&mut gone));
+}
+
+#[test]
+fn r28_a_log_that_cannot_read_back_stays_in_memory() {
+    let mut c = lagging(None);
+    c.at(1).failing_reads = usize::MAX;
+    assert!(!returns_by_snapshot(&mut c));
+}
+
+#[test]
+fn r28_a_burst_is_evicted_before_the_next_tick() {
+    let mut c = lagging(Some(WINDOW));
+    for _ in 0..40 {
+        c.append(&"a".repeat(100_000));
+        c.stabilize();
+    }
+    assert!((1..=2).all(|id| in_memory(&mut c, id) < 2 << 20));
 }

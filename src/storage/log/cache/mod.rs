@@ -58,8 +58,8 @@ impl LogCache {
         let mut cache = Self {
             compacted,
             unloaded: Default::default(),
-            entries: VecDeque::new(),
-            ends: VecDeque::new(),
+            entries: VecDeque::with_capacity(entries.len()),
+            ends: VecDeque::with_capacity(entries.len()),
             base: 0,
             initial: RaftState::new(hs, conf_state.into()),
             snapshot,
@@ -101,7 +101,7 @@ impl LogCache {
         let keep = (first.index - self.compacted.index - 1) as usize;
         self.entries.truncate(keep - self.unloaded.terms.len());
         self.ends.truncate(keep);
-        let mut end = self.end_of(self.last());
+        let mut end = self.total_bytes();
         for entry in entries.drain(..) {
             end += size_of(&entry);
             self.ends.push_back(end);
@@ -116,7 +116,7 @@ impl LogCache {
 
     /// Drops every entry. The log continues above `to`.
     pub(crate) fn reset(&mut self, to: Position) {
-        self.base = self.end_of(self.last());
+        self.base = self.total_bytes();
         self.unloaded = Default::default();
         self.entries.clear();
         self.ends.clear();
@@ -147,6 +147,11 @@ impl LogCache {
     /// The size of the entries above `after` up to and including `through`, in bytes.
     pub(crate) fn bytes_between(&self, after: Index, through: Index) -> u64 {
         self.end_of(through).saturating_sub(self.end_of(after))
+    }
+
+    /// The size of the log, and of all entries that it has compacted since the start, in bytes.
+    pub(crate) fn total_bytes(&self) -> u64 {
+        self.ends.back().copied().unwrap_or(self.base)
     }
 
     /// The newest durable snapshot of this node's Store.

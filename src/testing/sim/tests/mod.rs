@@ -67,6 +67,15 @@ fn keys_and_mixed_releases_are_reached() {
 }
 
 #[test]
+fn r28_a_leader_with_its_state_in_memory_reads_entries_back() {
+    let reads_back = |seed| {
+        let plan = Plan::calm(seed).with(Knob::Seconds, 10).with(Knob::KillLeader, 2000);
+        run(&plan).unwrap_or_else(|failure| panic!("{failure}")).marks.count(Mark::ReadBack) > 0
+    };
+    assert!((0..12).any(reads_back));
+}
+
+#[test]
 fn r40_flapping_links_cause_no_more_elections() {
     let terms = |knobs: &str, failover| -> u64 {
         let terms = |seed| {
