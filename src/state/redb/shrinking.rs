@@ -38,6 +38,8 @@ const PROBE: u64 = 256 << 10;
 pub(super) struct Usage {
     /// The bytes written since the last sync.
     pub(super) written: AtomicU64,
+    /// `Config::disk_reserve`.
+    pub(super) reserve: AtomicU64,
     /// None where files are sparse, so that growth takes no space.
     pub(super) growth: Option<Arc<Growth>>,
 }
@@ -89,6 +91,12 @@ impl Shrinking {
 
     pub(super) fn growth(&self) -> Option<&Growth> {
         self.usage.growth.as_deref()
+    }
+
+    /// How much of this free space commands can take before the node refuses them.
+    pub(super) fn headroom(&self, free: u64) -> u64 {
+        let usable = self.growth().map_or(free, |growth| growth.usable(free));
+        usable.saturating_sub(self.usage.reserve.load(Relaxed))
     }
 
     /// The disk space of the file, in bytes.

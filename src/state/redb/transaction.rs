@@ -29,6 +29,8 @@ use crate::store::space::OutOfSpace;
 
 /// The memory for the old rows of one command, in bytes. A command that needs more is untracked.
 const MAX_UNDO_BYTES: usize = 4 << 20;
+/// What a change whose rows the library does not see is assumed to remove, in bytes.
+const UNSEEN_BYTES: usize = 64 << 10;
 
 /// The transaction in which a command is applied. The library commits it.
 pub struct Transaction {
@@ -47,6 +49,9 @@ pub(super) struct Gate {
     file: Deferring,
     pub(super) has_changed: Cell<bool>,
     pub(super) estimate: Cell<Estimate>,
+    /// The bytes of the rows that the current call has removed or replaced, if the disk is tight.
+    pub(super) removed: Cell<u64>,
+    is_tight: bool,
 }
 
 impl Gate {
@@ -62,10 +67,17 @@ impl Gate {
         self.pass(bytes).map_err(|lack| StorageError::Backend(lack.into()))
     }
 
+    fn on_removed(&self, bytes: impl FnOnce() -> usize) {
+        if self.is_tight {
+            self.removed.set(self.removed.get() + bytes() as u64);
+        }
+    }
+
     /// Called before any other change. It cannot return an error, so it unwinds to
     /// [`Transaction::run`].
     fn admit_any(&self) {
         self.estimate.set(Estimate::UNKNOWN);
+        self.on_removed(|| UNSEEN_BYTES);
         if self.pass(|| 0).is_err() && cfg!(panic = "unwind") && !std::thread::panicking() {
             resume_unwind(Box::new(()));
         }
@@ -90,8 +102,13 @@ impl Transaction {
     pub(super) fn new(tx: WriteTransaction, tables: Tables, space: &Space) -> Self {
         // Otherwise the cache holds earlier commits too, and no row needs to be measured.
         let estimate = if space.is_tight { Estimate::default() } else { Estimate::UNKNOWN };
-        let gate =
-            Gate { file: space.file.clone(), has_changed: false.into(), estimate: estimate.into() };
+        let gate = Gate {
+            file: space.file.clone(),
+            has_changed: false.into(),
+            estimate: estimate.into(),
+            removed: 0.into(),
+            is_tight: space.is_tight,
+        };
         Self {
             tx,
             keeps_keys: false,
@@ -148,6 +165,7 @@ impl Transaction {
     /// whatever the method has made of it, also a panic.
     pub(super) fn run<R>(&self, method: impl FnOnce(&Self) -> Result<R>) -> Result<R> {
         self.undo.take();
+        self.gate.removed.set(0);
         let result = catch_unwind(AssertUnwindSafe(|| method(self)));
         if self.gate.has_changed.get() {
             self.gate.file.check()?;
@@ -187,6 +205,13 @@ fn has_one_encoding<K: 'static>() -> bool {
     let bytes = [TypeId::of::<&str>(), TypeId::of::<String>(), TypeId::of::<&[u8]>()];
     let others = [TypeId::of::<()>(), TypeId::of::<i64>(), TypeId::of::<(u64, u64)>()];
     [numbers, bytes, others].as_flattened().contains(&TypeId::of::<K>())
+}
+
+fn row_bytes<K: Key + 'static, V: Value + 'static>(
+    key: &K::SelfType<'_>,
+    value: &V::SelfType<'_>,
+) -> usize {
+    K::as_bytes(key).as_ref().len() + V::as_bytes(value).as_ref().len()
 }
 
 impl Undo {
@@ -243,13 +268,14 @@ impl<K: Key + 'static, V: Value + 'static> Table<'_, K, V> {
     ) -> Result<Option<AccessGuard<'_, V>>, StorageError> {
         let key: &K::SelfType<'k> = key.borrow();
         let stored = self.stored_key(key)?;
-        self.gate.admit(|| {
-            K::as_bytes(key).as_ref().len() + V::as_bytes(value.borrow()).as_ref().len()
-        })?;
+        self.gate.admit(|| row_bytes::<K, V>(key, value.borrow()))?;
         let old = match &stored {
             Some(stored) => self.table.insert(K::from_bytes(stored), value)?,
             None => self.table.insert(key, value)?,
         };
+        if let Some(old) = &old {
+            self.gate.on_removed(|| row_bytes::<K, V>(key, &old.value()));
+        }
         self.undo.borrow_mut().note::<K, V>(self.listed, key, stored, old.as_ref());
         Ok(old)
     }
@@ -266,6 +292,9 @@ impl<K: Key + 'static, V: Value + 'static> Table<'_, K, V> {
         let stored = self.stored_key(key)?;
         self.gate.admit(|| 0)?;
         let old = self.table.remove(key)?;
+        if let Some(old) = &old {
+            self.gate.on_removed(|| row_bytes::<K, V>(key, &old.value()));
+        }
         self.undo.borrow_mut().note::<K, V>(self.listed, key, stored, old.as_ref());
         Ok(old)
     }
@@ -292,7 +321,15 @@ impl<K: Key + 'static, V: Value + 'static> Table<'_, K, V> {
     ) -> Result<(), StorageError> {
         let gate = self.gate;
         gate.admit(|| 0)?;
-        (**self).retain_in(range, |key, value| gate.file.is_behind() || keep(key, value))?;
+        self.undo.borrow_mut().is_untracked = true;
+        self.table.retain_in(range, |key, value| {
+            let bytes = if gate.is_tight { row_bytes::<K, V>(&key, &value) } else { 0 };
+            let is_kept = gate.file.is_behind() || keep(key, value) || gate.pass(|| 0).is_err();
+            if !is_kept {
+                gate.on_removed(|| bytes);
+            }
+            is_kept
+        })?;
         gate.admit(|| 0)
     }
 }

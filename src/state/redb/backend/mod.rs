@@ -3,6 +3,7 @@
 use std::io::Write;
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
@@ -53,7 +54,8 @@ pub(crate) struct Batch<'a, M> {
     tx: Transaction,
     writer: &'a mut Writer<M>,
     is_aborted: bool,
-    frees_space: bool,
+    /// The bytes that its marked commands have deleted.
+    deleted: u64,
 }
 
 pub(super) fn open<M: StateMachine>(
@@ -155,6 +157,10 @@ impl<M: StateMachine> Readers for OpenDatabase<M> {
         *lock(&self.db) = None;
     }
 
+    fn set_reserve(&self, bytes: u64) {
+        self.usage.reserve.store(bytes, Relaxed);
+    }
+
     fn growth(&self) -> Option<Arc<Growth>> {
         self.usage.growth.clone()
     }
@@ -244,7 +250,7 @@ impl<M: StateMachine> database::Writer<Redb<M>> for Writer<M> {
     fn begin(&mut self) -> Result<Batch<'_, M>> {
         self.db.make_room()?;
         let tx = self.transaction()?;
-        Ok(Batch { tx, writer: self, is_aborted: false, frees_space: false })
+        Ok(Batch { tx, writer: self, is_aborted: false, deleted: 0 })
     }
 
     fn keep_free(&mut self, bytes: u64) {
@@ -266,9 +272,18 @@ impl<M: StateMachine> database::Writer<Redb<M>> for Writer<M> {
         Ok(View { tx, _guard: Some(guard), _db: None, machine: PhantomData })
     }
 
+    fn can_trim(&self) -> bool {
+        self.db.space.deleted > 0
+    }
+
+    fn trim(&mut self) -> Result<()> {
+        Ok(self.db.release_deletes()?)
+    }
+
     /// A close writes the unsynced commits, and would lose them on a full disk.
-    fn can_close(&self) -> bool {
-        !self.db.has_unsynced_commits() || self.db.space.flush().unwrap_or(false)
+    fn prepare_close(&mut self) -> bool {
+        self.db.release_deletes().is_ok()
+            && (!self.db.has_unsynced_commits() || self.db.space.flush().unwrap_or(false))
     }
 
     /// No staged table exists before: the start and `recover` delete them.
@@ -297,11 +312,8 @@ impl<M: StateMachine> Batch<'_, M> {
         replace_mark::<M>(&self.tx.tx, Some(&mark.to_bytes()))?;
         db.space.check(&self.tx.tx, self.tx.gate.estimate.get())?;
         end(db, self.tx.tx)?;
-        if self.frees_space {
-            db.space.measure()?;
-            if db.space.is_tight {
-                db.sweep()?;
-            }
+        if self.deleted > 0 {
+            db.on_deleted(self.deleted)?;
         }
         Ok(())
     }
@@ -362,8 +374,12 @@ impl<M: StateMachine> Records for Batch<'_, M> {
 impl<M: StateMachine> database::Transaction<Redb<M>> for Batch<'_, M> {
     fn apply(&mut self, command: M::Command, context: &Context) -> Result<M::Reply> {
         self.tx.keeps_keys = context.protocol >= DATABASE_RULES;
-        self.frees_space |= M::frees_space(&command);
+        let frees_space = M::frees_space(&command);
         let reply = self.tx.run(|tx| self.writer.machine.apply(tx, command, context));
+        if frees_space {
+            // Even one that finds no row returns the pages of earlier commands to a full disk.
+            self.deleted += self.tx.gate.removed.get().max(1);
+        }
         self.undo_refusal(reply)
     }
 

@@ -2,7 +2,8 @@
 
 use std::fs;
 use std::ops::Range;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::time::{Duration, Instant};
 
 use redb::TableDefinition;
 use serde::{Deserialize, Serialize};
@@ -30,6 +31,7 @@ enum Change {
     Unwrap,
     Untracked,
     DeleteEven,
+    Delete(Range<u64>),
 }
 
 impl StateMachine for Rows {
@@ -49,12 +51,13 @@ impl StateMachine for Rows {
             Change::Unwrap => all.for_each(|key| drop(rows.insert(key, ROW).unwrap())),
             Change::Untracked => all.for_each(|key| drop((*rows).insert(key, ROW))),
             Change::DeleteEven => rows.retain(|key, _| key % 2 == 1)?,
+            Change::Delete(mut keys) => keys.try_for_each(|key| rows.remove(key).map(drop))?,
         }
         Ok(())
     }
 
     fn frees_space(change: &Change) -> bool {
-        matches!(change, Change::DeleteEven)
+        matches!(change, Change::DeleteEven | Change::Delete(_))
     }
 }
 
@@ -86,6 +89,26 @@ impl Fixture {
         let mut batch = self.writer.begin()?;
         batch.apply(change, &context())?;
         batch.commit(mark(1), false)
+    }
+
+    /// A database of 200 rows, with this much space above its reserve.
+    fn tight(headroom: u64) -> Self {
+        let mut db = Self::new(200);
+        db.shared.set_reserve(2 * KEPT);
+        db.set_free(2 * KEPT + headroom);
+        db.writer.db.sweep().unwrap();
+        db
+    }
+
+    /// Whether `work` reads as much as half of the database.
+    fn scans(&mut self, work: impl FnOnce(&mut Self)) -> bool {
+        let read = || -> u64 {
+            let counters = fs::read_to_string("/proc/thread-self/io").unwrap();
+            counters.split_whitespace().nth(1).unwrap().parse().unwrap()
+        };
+        let before = read();
+        work(self);
+        read() - before > self.occupied() / 2
     }
 
     fn occupied(&self) -> u64 {
@@ -172,7 +195,7 @@ fn unsynced_commits_survive_a_disk_that_fills_during_a_command() {
     db.writer.recover().unwrap();
     assert_eq!(db.rows(), 4);
     db.set_free(ROOMY);
-    assert!(db.writer.can_close());
+    assert!(db.writer.prepare_close());
     assert_eq!(db.rows_after_a_kill(), 4);
 }
 
@@ -185,7 +208,7 @@ fn a_sync_that_does_not_fit_keeps_the_old_mark_and_the_database_open() {
     db.writer.recover().unwrap();
     assert_eq!(db.writer.freeze().unwrap().mark().unwrap(), Some(mark(1)));
     db.writer.begin().unwrap().next_wake().unwrap();
-    assert!(!db.writer.can_close());
+    assert!(!db.writer.prepare_close());
     assert!(db.rows_after_a_kill() < db.rows());
     db.set_free(ROOMY);
     db.writer.begin().unwrap().commit(mark(2), true).unwrap();
@@ -239,10 +262,73 @@ fn a_file_that_is_not_sparse_and_cannot_double_is_reused_after_a_delete() {
     assert_eq!(count(&view), 60);
     drop(view);
     let growth = db.shared.growth().unwrap();
-    let unused = || growth.unused.load(std::sync::atomic::Ordering::Relaxed);
+    let unused = || growth.unused.load(Relaxed);
     let before = unused();
     db.apply(Change::DeleteEven).unwrap();
     assert!(unused() > before + 400 * KIB, "{before}, then {}", unused());
     db.apply(Change::Insert(60..80)).unwrap();
     assert_eq!(db.rows_after_a_kill(), 50);
+}
+
+#[test]
+fn deletes_scan_the_file_only_once_they_add_noticeably_to_the_free_space() {
+    let mut db = Fixture::tight(4096 * KIB);
+    let before = db.occupied();
+    for key in 0..30 {
+        assert!(!db.scans(|db| db.apply(Change::Delete(key..key + 1)).unwrap()), "row {key}");
+    }
+    assert!(!db.scans(|db| db.writer.trim().unwrap()));
+    assert!(db.scans(|db| db.apply(Change::Delete(30..40)).unwrap()));
+    assert!(db.occupied() < before - 500 * KIB, "{before}, then {}", db.occupied());
+    assert!(db.writer.db.space.deleted == 0 && db.rows_after_a_kill() == 160);
+}
+
+#[test]
+fn the_pages_of_a_small_delete_return_when_the_disk_fills_later() {
+    let occasions: [fn(&mut Writer<Rows>); 4] = [
+        |writer| writer.trim().unwrap(),
+        |writer| drop(writer.begin().unwrap()),
+        |writer| writer.recover().unwrap(),
+        |writer| assert!(writer.prepare_close()),
+    ];
+    for occasion in occasions {
+        let mut db = Fixture::tight(4096 * KIB);
+        db.apply(Change::Delete(0..20)).unwrap();
+        let before = db.occupied();
+        assert!(db.writer.can_trim());
+        db.set_free(2 * KEPT);
+        occasion(&mut db.writer);
+        assert!(db.occupied() < before - 250 * KIB, "{before}, then {}", db.occupied());
+        assert!(!db.writer.can_trim());
+    }
+}
+
+#[test]
+fn a_series_of_deletes_on_a_full_disk_shares_a_scan() {
+    let mut db = Fixture::tight(0);
+    let began = Instant::now();
+    assert!(db.scans(|db| db.apply(Change::Delete(0..1)).unwrap()));
+    assert!(db.writer.db.space.pause_end > began);
+    db.writer.db.space.pause_end += Duration::from_secs(3600);
+    for key in 1..4 {
+        assert!(!db.scans(|db| db.apply(Change::Delete(key..key + 1)).unwrap()));
+    }
+    assert!(db.scans(|db| db.writer.trim().unwrap()));
+}
+
+#[test]
+fn a_file_with_another_layout_gets_no_holes() {
+    // The magic number, the size of a page, and the version in each commit slot.
+    for offset in [0, 13, 64, 192] {
+        let mut db = Fixture::tight(4096 * KIB);
+        db.apply(Change::Delete(0..20)).unwrap();
+        needed(db.apply(Change::Insert(200..999)));
+        let file = fs::File::options().write(true).open(&db.shared.path).unwrap();
+        file.write_all_at(&[4], offset).unwrap();
+        let before = db.occupied();
+        db.writer.recover().unwrap();
+        db.writer.db.sweep().unwrap();
+        assert!(db.occupied() >= before, "{before}, then {}", db.occupied());
+        assert_eq!(db.rows(), 180);
+    }
 }

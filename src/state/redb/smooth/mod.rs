@@ -67,6 +67,9 @@ impl Smooth {
         if self.space.is_sweep_due() && !self.has_view() {
             self.sweep()?;
         }
+        if self.space.is_tight && !self.space.is_pausing() {
+            self.release_deletes()?;
+        }
         if self.space.is_tight && self.has_unsynced_commits() && self.space.flush()? {
             self.commits = 0;
             self.space.measure()?;
@@ -78,6 +81,29 @@ impl Smooth {
     pub(super) fn sweep(&mut self) -> Result<(), BoxError> {
         self.steps.clear();
         self.space.sweep()
+    }
+
+    /// Called after the commit of marked commands that have deleted this many bytes.
+    pub(super) fn on_deleted(&mut self, bytes: u64) -> Result<(), BoxError> {
+        self.space.measure()?;
+        if !self.space.is_tight {
+            return Ok(());
+        }
+        self.space.deleted += bytes;
+        if self.space.is_pausing() || !self.space.is_worth_a_sweep() {
+            return Ok(());
+        }
+        self.steps.clear();
+        self.space.sweep_deletes()
+    }
+
+    /// Returns the pages of earlier deletes to the disk, if it needs them by now.
+    pub(super) fn release_deletes(&mut self) -> Result<(), BoxError> {
+        if self.has_view() || self.space.is_blocked() || !self.space.is_worth_a_sweep() {
+            return Ok(());
+        }
+        self.steps.clear();
+        self.space.sweep_deletes()
     }
 
     /// Returns the pages of a dropped transaction to the disk.

@@ -175,6 +175,11 @@ impl Deferring {
         self.0.spare(&lock(&self.0.state).room)
     }
 
+    /// The free bytes above the reserve.
+    pub(super) fn headroom(&self) -> u64 {
+        free_space(&self.0.directory).map_or(u64::MAX, |free| self.0.disk.headroom(free))
+    }
+
     pub(super) fn occupied(&self) -> u64 {
         self.0.disk.occupied()
     }

@@ -7,6 +7,7 @@
 //! Invariants:
 //! - While the file is behind, no transaction of a batch or a restore changes a table or commits.
 //! - A page is released only if no read needs it, and no state that a crash could leave.
+//! - No page is released from a file whose layout is unknown.
 
 mod backlog;
 mod file;
@@ -31,8 +32,10 @@ const MARGIN: u64 = 8 << 20;
 /// How often a sweep pauses for reads of older commits to end.
 const PAUSES: u32 = 3;
 const PAUSE: Duration = Duration::from_millis(50);
-/// A sweep that could not finish is repeated after this many times its duration.
+/// The pause after a sweep, as a multiple of its duration.
 const BACKOFF: u32 = 10;
+/// Deletes are worth a sweep once they amount to the free space above the reserve, divided by this.
+const GAIN_DIVISOR: u64 = 8;
 
 /// A generous estimate of the pages that a transaction has changed, in bytes.
 #[derive(Clone, Copy, Default)]
@@ -65,12 +68,25 @@ pub(super) struct Space {
     pub(super) is_tight: bool,
     /// When to repeat a sweep that could not finish.
     unfinished: Option<Instant>,
+    /// The bytes that marked commands have deleted on a tight disk since the last finished sweep.
+    pub(super) deleted: u64,
+    /// Until then, no write waits for another sweep of deletes.
+    pub(super) pause_end: Instant,
     db: Arc<Database>,
 }
 
 impl Space {
     pub(super) fn new(db: Arc<Database>, file: Deferring, cache: usize) -> Self {
-        Self { file, keep_free: 0, buffer: cache as u64 / 2, is_tight: false, unfinished: None, db }
+        Self {
+            file,
+            keep_free: 0,
+            buffer: cache as u64 / 2,
+            is_tight: false,
+            unfinished: None,
+            deleted: 0,
+            pause_end: Instant::now(),
+            db,
+        }
     }
 
     /// Measures the disk, and writes what has waited for space. No transaction may be open.
@@ -122,11 +138,14 @@ impl Space {
             self.measure()?;
             return self.sweep();
         }
-        if !self.file.fail_attempt() {
+        if !scan::has_known_layout(&self.file)? {
             return Ok(());
         }
+        if !self.file.fail_attempt() {
+            return if self.deleted > 0 { self.sweep() } else { Ok(()) };
+        }
         self.file.exclude_from_garbage(&self.used_pages()?);
-        if !was_synced || self.unfinished.is_some() {
+        if !was_synced || self.unfinished.is_some() || self.deleted > 0 {
             return self.sweep();
         }
         self.file.release_garbage();
@@ -140,8 +159,37 @@ impl Space {
         is_short && self.unfinished.is_some_and(|due| due <= Instant::now())
     }
 
+    /// Whether a sweep would add noticeably to the space for commands. Below the reserve, it does
+    /// after any delete.
+    pub(super) fn is_worth_a_sweep(&self) -> bool {
+        self.deleted > 0 && self.deleted >= self.file.headroom() / GAIN_DIVISOR
+    }
+
+    pub(super) fn is_pausing(&self) -> bool {
+        Instant::now() < self.pause_end
+    }
+
+    /// Whether a read has recently kept a sweep from finishing.
+    pub(super) fn is_blocked(&self) -> bool {
+        self.unfinished.is_some_and(|due| Instant::now() < due)
+    }
+
+    /// Sweeps, and begins a pause, so that a series of deletes shares the next sweep.
+    pub(super) fn sweep_deletes(&mut self) -> Result<(), BoxError> {
+        let began = Instant::now();
+        self.sweep()?;
+        if self.unfinished.is_none() {
+            self.pause_end = Instant::now() + began.elapsed() * BACKOFF;
+        }
+        Ok(())
+    }
+
     /// Releases all free pages. It reads the whole database, while other reads go on.
     pub(super) fn sweep(&mut self) -> Result<(), BoxError> {
+        if !scan::has_known_layout(&self.file)? {
+            self.deleted = 0;
+            return Ok(());
+        }
         // Its commits would only lengthen the backlog.
         if self.file.is_behind() && !self.file.has_garbage() {
             self.unfinished = Some(Instant::now());
@@ -162,6 +210,7 @@ impl Space {
             if !self.file.is_behind() {
                 self.file.keep_only(&used)?;
                 self.unfinished = None;
+                self.deleted = 0;
             }
         }
         self.measure()

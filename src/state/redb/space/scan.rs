@@ -9,18 +9,30 @@ use redb::{Database, StorageBackend};
 
 use super::backlog::{Backlog, Change};
 use super::file::Deferring;
-use super::pages::Pages;
+use super::pages::{PAGE, Pages};
 use crate::base::lock::lock;
 use crate::state::redb::shrinking::Result;
 use crate::store::stream::BoxError;
 
 const CACHE_BYTES: usize = 4 << 20;
+/// The fields of redb's header that name its layout, by their offsets: the magic number, the size of
+/// a page, and the version of the file format in both commit slots.
+const LAYOUT: [(usize, &[u8]); 4] =
+    [(0, b"redb\x1a\n\xa9\r\n"), (12, &(PAGE as u32).to_le_bytes()), (64, &[3]), (192, &[3])];
 
 #[derive(Debug)]
 struct Recording {
     file: Deferring,
     changes: Mutex<Backlog>,
     read: Arc<Mutex<Pages>>,
+}
+
+/// Whether the header is all in page 0, and every other page in use belongs to a tree. redb does not
+/// promise that, and a program may link a later version of it.
+pub(super) fn has_known_layout(file: &Deferring) -> Result<bool> {
+    let mut header = [0; PAGE as usize];
+    file.read(0, &mut header)?;
+    Ok(LAYOUT.iter().all(|(offset, bytes)| header[*offset..].starts_with(bytes)))
 }
 
 /// The header is not among them. Nothing may be committed meanwhile.

@@ -60,6 +60,9 @@ pub(crate) trait Readers: Send + Sync + 'static {
     /// Releases all files and caches that neither the writer nor a view holds.
     fn close(&self);
 
+    /// Takes `Config::disk_reserve`, before the first write.
+    fn set_reserve(&self, _bytes: u64) {}
+
     /// Set if the file takes disk space in large steps, or after its commits.
     fn growth(&self) -> Option<Arc<Growth>> {
         None
@@ -135,8 +138,8 @@ pub(crate) trait Writer<T: Backend>: Send + 'static {
         Ok(())
     }
 
-    /// Whether dropping it now would keep all commits.
-    fn can_close(&self) -> bool {
+    /// Called before an idle database is closed. False if dropping it now would lose commits.
+    fn prepare_close(&mut self) -> bool {
         true
     }
 

@@ -124,7 +124,7 @@ impl<T: Backend> Closable for Files<T> {
 
     fn close(&self) -> bool {
         let (mut state, mut writer) = (lock(&self.state), lock(&self.writer));
-        if let Some(writer) = writer.take_if(|writer| writer.can_close()) {
+        if let Some(writer) = writer.take_if(|writer| writer.prepare_close()) {
             *state = State::Closed;
             self.release(Some(writer));
         }

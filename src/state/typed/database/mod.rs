@@ -352,7 +352,7 @@ impl<T: Backend, C: Codec> Internals for Database<T, C> {
     }
 
     fn set_reserve(&self, bytes: u64) {
-        self.reserve.get_or_init(|| bytes);
+        self.files.pool.readers.set_reserve(*self.reserve.get_or_init(|| bytes));
     }
 
     fn demands(&self) -> Demands {
