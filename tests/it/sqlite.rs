@@ -3,6 +3,8 @@
 mod cluster;
 mod commands;
 mod costs;
+#[cfg(unix)]
+mod descriptors;
 mod differential;
 mod errors;
 mod folders;
@@ -114,6 +116,11 @@ impl<const V: u8> Queries for Program<V> {
 fn run(tx: &Transaction, script: &str) -> Result<String> {
     let mut values = Vec::new();
     for sql in script.trim_start_matches("v1 ").trim_start_matches("v2 ").split("; ") {
+        #[cfg(unix)]
+        if sql == "no descriptors" {
+            descriptors::set_limit(0);
+            continue;
+        }
         if let Some(sql) = sql.strip_prefix("try ") {
             drop(tx.execute(sql, []));
             continue;

@@ -284,7 +284,31 @@ unsafe extern "C" fn open_file(
             path = (&raw const (*tail).path).byte_add(PADDING).cast();
         }
         let Some(open) = (*platform).xOpen else { return noted(ffi::SQLITE_CANTOPEN) };
-        let code = open(platform, path, file, flags, opened_as);
+        let waiting = site.space.as_ref().filter(|space| space.descriptors.has_waiter());
+        let mut mode = 0;
+        let code = match waiting {
+            None => open(platform, path, file, flags, &mut mode),
+            Some(space) => {
+                let opened = space.descriptors.retry(|| {
+                    let code = open(platform, path, file, flags, &mut mode);
+                    let cause = io::Error::last_os_error();
+                    // SQLite falls back to reading, as with the descriptor of a closed reader.
+                    let is_demoted = mode & !flags & ffi::SQLITE_OPEN_READONLY != 0;
+                    if code != ffi::SQLITE_CANTOPEN && !(code == ffi::SQLITE_OK && is_demoted) {
+                        return Ok(code);
+                    }
+                    if let Some(close) = (*file).pMethods.as_ref().and_then(|own| own.xClose) {
+                        close(file);
+                    }
+                    (*file).pMethods = std::ptr::null();
+                    Err(cause)
+                });
+                opened.unwrap_or(ffi::SQLITE_CANTOPEN)
+            }
+        };
+        if let Some(opened_as) = opened_as.as_mut() {
+            *opened_as = mode;
+        }
         if let Some(methods) = (*file).pMethods.as_ref() {
             ((*tail).platform, (*tail).methods) = (methods, watching(*methods));
             (*file).pMethods = tail.cast();

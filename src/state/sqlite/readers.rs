@@ -6,9 +6,8 @@ use std::io::{BufWriter, Write};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, Weak};
 
-use rusqlite::{Connection, OpenFlags};
+use rusqlite::{Connection, OpenFlags, ffi};
 
-use super::errors::Cause;
 use super::guard::{Call, Guard, IntoResult, Mode};
 use super::native::{self, WalIndex};
 use super::progress::Progress;
@@ -163,9 +162,8 @@ impl View {
         if call.is_interrupted() {
             return Err(wal::interrupted());
         }
-        if native::take_io_failure().is_some_and(|error| Cause::of(&error) == Cause::Full) {
-            let reason = "the disk has no space for a temporary file of this read".to_owned();
-            return Err(Error::NotReady { reason });
+        if let Some(reason) = native::take_io_failure().as_ref().and_then(shortage) {
+            return Err(Error::NotReady { reason: reason.to_owned() });
         }
         call.violation.map_or(result, |violation| Err(Error::Rejected(violation)))
     }
@@ -173,6 +171,19 @@ impl View {
     fn write_tables(&self, out: &mut dyn Write) -> Result<(), BoxError> {
         let db = &self.reader()?.db;
         dump::write(db, &schema::migrations(db)?, schema::format(db)?, out)
+    }
+}
+
+/// What a read has lacked, if that is why one of its files has failed.
+fn shortage(error: &rusqlite::Error) -> Option<&'static str> {
+    let rusqlite::Error::SqliteFailure(failure, _) = error else { return None };
+    match i32::from(failure.extended_code) {
+        ffi::SQLITE_FULL => Some("the disk has no space for a temporary file of this read"),
+        ffi::SQLITE_CANTOPEN => Some(
+            "cannot open a temporary file for this read: check that the process has free file \
+             descriptors, and may write beside the database",
+        ),
+        _ => None,
     }
 }
 

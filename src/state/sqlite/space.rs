@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex};
 
 use rusqlite::{Connection, ffi};
 
+use super::writer::descriptors::Descriptors;
 use crate::base::lock::lock;
 use crate::error::{Error, Result};
 use crate::runtime::driver::resources::free_space;
@@ -46,6 +47,7 @@ pub(super) enum Role {
 pub(super) struct Space {
     path: PathBuf,
     pub(super) growth: Arc<Growth>,
+    pub(super) descriptors: Descriptors,
     state: Mutex<State>,
 }
 
@@ -101,7 +103,12 @@ impl Attempt {
 
 impl Space {
     pub(super) fn new(path: PathBuf) -> Arc<Self> {
-        Arc::new(Self { path, growth: Arc::default(), state: Mutex::default() })
+        Arc::new(Self {
+            path,
+            growth: Arc::default(),
+            descriptors: Descriptors::default(),
+            state: Mutex::default(),
+        })
     }
 
     pub(super) fn directory(&self) -> &Path {
@@ -118,7 +125,7 @@ impl Space {
 
     /// SQLite holds no locks on this file, so a descriptor of our own does no harm.
     pub(super) fn open_wal(&self) -> io::Result<File> {
-        File::options().write(true).open(self.wal_path())
+        self.descriptors.retry(|| File::options().write(true).open(self.wal_path()))
     }
 
     pub(super) fn keep_free(&self, bytes: u64) {

@@ -26,7 +26,7 @@ const SHORT: Duration = Duration::from_millis(500);
 /// The nodes of one cluster, whether they run or not.
 pub(super) struct Site {
     network: MemoryNetwork,
-    dir: TempDir,
+    pub(super) dir: TempDir,
     nodes: u64,
     pub(super) config: Config,
 }

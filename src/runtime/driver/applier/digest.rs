@@ -22,6 +22,7 @@ use crate::consensus::node::event::{Digested, Event};
 use crate::consensus::replica::batch::{panicked, reason_of};
 use crate::error::Error;
 use crate::runtime::host::pace::Pace;
+use crate::storage::vfs::check_descriptors;
 use crate::store::Store;
 use crate::store::digest::{CANCELS_IN_PLACE, DigestView};
 use crate::types::digest::RoundId;
@@ -114,6 +115,8 @@ impl<S: Store> Task<S> {
             Ok(Err(error)) if is_outdated() || self.lack_in(&error).is_some() => {
                 Err(Digested::Superseded)
             }
+            // That lack has an alarm of its own, too.
+            Ok(Err(_)) if check_descriptors().is_err() => Err(Digested::Superseded),
             Ok(Err(error)) => Err(Digested::Failed(reason_of(error))),
             Err(panic) => Err(Digested::Failed(panicked("digest", &*panic))),
         }

@@ -64,10 +64,10 @@ impl Applier {
         }
     }
 
-    /// Call it on the thread of the Store, after each batch.
+    /// Call it on the thread of the Store, after each batch, sync and restore.
     ///
     /// # Errors
-    /// `ShuttingDown` if the batch was interrupted.
+    /// `ShuttingDown` if that was interrupted.
     pub(super) fn settle_hang(&self) -> Result<()> {
         let Some(calls) = self.replica.database.calls() else { return Ok(()) };
         self.report_hang();

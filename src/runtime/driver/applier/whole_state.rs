@@ -135,6 +135,8 @@ impl<S: Store> Task<S> {
         let call = async { Ok((store.sync_through(index).await?, store.applied())) };
         let call = AssertUnwindSafe(call).catch_unwind();
         let synced = self.shared.slow_calls.watch("sync_through", index, 0, call).await;
+        #[cfg(feature = "sqlite")]
+        self.shared.settle_hang()?;
         if let Ok(Err(error)) = &synced
             && let Some(lack) = self.lack_in(error)
         {
@@ -285,6 +287,8 @@ impl<S: Store> Task<S> {
         let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
         let call = AssertUnwindSafe(async { store.restore_from(&mut snapshot).await });
         let restored = self.shared.slow_calls.watch("restore", index, 0, call.catch_unwind()).await;
+        #[cfg(feature = "sqlite")]
+        self.shared.settle_hang()?;
         if let Ok(Err(error)) = &restored
             && let Some(lack) = self.lack_in(error)
         {

@@ -5,6 +5,8 @@
 //! - A restore is one transaction, so a crash and every reader see the old state or the new one.
 
 mod checkpoints;
+pub(super) mod descriptors;
+mod index;
 #[cfg(test)]
 mod tests;
 pub(super) mod vacuum;
@@ -27,7 +29,6 @@ use super::wal::BUSY_TIMEOUT;
 use super::{StateMachine, checks, functions, modules, native, script};
 use crate::base::lock::lock;
 use crate::store::durable::Mark;
-use crate::store::space::OutOfSpace;
 use crate::store::stream::{BoxError, Snapshot};
 
 /// The size of a page decides the layout of FTS and R*Tree tables.
@@ -102,10 +103,10 @@ impl<M: StateMachine> Writer<M> {
             shared.space.check()?;
             opened
         };
-        match open(WalIndex::File) {
-            Err(error) if OutOfSpace::find(&*error).is_some() => open(WalIndex::Memory),
-            opened => opened,
-        }
+        shared.space.descriptors.set_waiter(None);
+        let writer = index::choose(shared.space.directory(), open)?;
+        shared.space.descriptors.set_waiter(Some(shared.progress.calls.clone()));
+        Ok(writer)
     }
 
     fn open_with(shared: Readers<M>, index: WalIndex) -> Result<Self, BoxError> {

@@ -230,3 +230,49 @@ fn a_database_works_with_the_index_of_its_wal_in_memory() {
     }
     assert_eq!(dir.path().join("state.db-shm").exists(), cfg!(windows));
 }
+
+/// The limit belongs to the process, so the test runs itself in another one.
+#[cfg(unix)]
+#[test]
+fn a_new_connection_a_restore_and_a_sync_wait_for_a_descriptor() {
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+    const ALONE: &str = "RAFTLINE_TEST_IS_ALONE";
+    if std::env::var_os(ALONE).is_none() {
+        let mut own = std::process::Command::new(std::env::current_exe().unwrap());
+        let output = own.arg("a_sync_wait_for_a_descriptor").env(ALONE, "1").output().unwrap();
+        let report = String::from_utf8_lossy(&output.stdout);
+        assert!(report.contains("1 passed"), "{report}");
+        return;
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let mut writer = open(dir.path());
+    apply(&mut writer, &insert(2)).unwrap();
+    let mut bytes = Vec::new();
+    writer.freeze().unwrap().write_snapshot(&mut bytes).unwrap();
+    let mut snapshot = Snapshot::new(1, bytes.len() as u64, Cursor::new(bytes));
+    // SQLite keeps the descriptor of this reader, and would give it to a writer.
+    writer.shared.close();
+    // This takes the one that it has kept of the writer's first connection.
+    let _other = rusqlite::Connection::open(dir.path().join("state.db")).unwrap();
+    let calls = writer.shared.progress.calls.clone();
+    let starved = |work: &mut (dyn FnMut() + Send)| {
+        let limit = getrlimit(Resource::Nofile);
+        let _call = calls.begin(None);
+        let before = calls.running();
+        setrlimit(Resource::Nofile, Rlimit { current: Some(0), ..limit }).unwrap();
+        std::thread::scope(|scope| {
+            let worker = scope.spawn(work);
+            while calls.running() == before {
+                assert!(!worker.is_finished(), "it has not waited");
+                std::thread::yield_now();
+            }
+            setrlimit(Resource::Nofile, limit).unwrap();
+        });
+    };
+    writer.is_stale = true;
+    starved(&mut || apply(&mut writer, &insert(1)).unwrap());
+    assert_eq!(rows(&writer), 3);
+    starved(&mut || writer.restore(&mut snapshot, mark()).unwrap());
+    assert_eq!(rows(&writer), 2);
+    starved(&mut || writer.shared.space.open_wal().unwrap().sync_all().unwrap());
+}

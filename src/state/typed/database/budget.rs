@@ -38,7 +38,7 @@ const MIN_WRITERS: usize = 4;
 /// A database that is busy for longer is not waited for.
 const SLOW: Duration = Duration::from_secs(1);
 /// How many descriptors it takes to open a database, with a margin.
-const TO_OPEN: usize = 8;
+pub(super) const TO_OPEN: usize = 8;
 /// An open that has failed this often although descriptors were free has another cause.
 const TRIES: usize = 3;
 /// How often a thread that waits looks for what is not signalled, such as an interrupt.

@@ -64,7 +64,7 @@ pub(crate) const RESERVED: &[u8] = b"\xc1\x00raftline.database:";
 /// The reply to a command, or the text of its refusal.
 pub(crate) type Outcome = Result<Vec<u8>, String>;
 
-type AnswerBytes<T> = fn(&<T as Backend>::Readers, &[u8]) -> Result<Vec<u8>>;
+type AnswerBytes<T> = fn(&<T as Backend>::Readers, &ViewOf<T>, &[u8]) -> Result<Vec<u8>>;
 
 /// Adapts a typed state machine in a database to [`DurableStore`]. The modules `redb` and `sqlite`
 /// open one, wrapped in [`Durable`].
@@ -245,8 +245,10 @@ impl<T: Backend, C: Codec> DurableStore for Database<T, C> {
     fn query(&self, query: &[u8]) -> Result<Vec<u8>, BoxError> {
         let refusal = "this state machine is read with typed::Handle::read, not with queries";
         let answer = self.answer.ok_or_else(|| Error::rejected(refusal))?;
-        let _lease = self.files.pool.lease(None)?;
-        Ok(answer(&self.files.pool.readers, query)?)
+        let pool = &self.files.pool;
+        let _lease = pool.lease(None)?;
+        let view = pool.retry(None, || pool.readers.view())?;
+        Ok(answer(&pool.readers, &view, query)?)
     }
 
     fn capture(&self) -> Result<Capture, BoxError> {

@@ -10,7 +10,7 @@ use std::marker::PhantomData;
 use std::sync::{Arc, Condvar, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
-use super::budget::{Account, Budget, Closable, Lease, POLL, wait};
+use super::budget::{Account, Budget, Closable, Lease, POLL, TO_OPEN, wait};
 use super::queue::{Queue, Source};
 use super::turns::{Interrupt, MAX_READS, Turns};
 use super::{Backend, Database, Readers, View, ViewOf};
@@ -22,6 +22,7 @@ use crate::mailbox::Mailbox;
 use crate::state::typed::codec::{Subject, decode_as, encode_reply};
 use crate::state::typed::{Codec, Handle, Machine, MessagePack, Queryable};
 use crate::status::alarm::Kind;
+use crate::storage::vfs::check_free_descriptors;
 use crate::store::durable::{Durable, Mark, partly_applied};
 use crate::store::space::OutOfSpace;
 use crate::types::Index;
@@ -111,7 +112,7 @@ impl<R: Readers> Pool<R> {
         Ok(Some(lease))
     }
 
-    /// [`Budget::retry`], if there is a budget.
+    /// [`Budget::retry`], if there is a budget. Otherwise the caller retries a lack of descriptors.
     pub(super) fn retry<V>(
         &self,
         read: Option<&Interrupt>,
@@ -119,7 +120,13 @@ impl<R: Readers> Pool<R> {
     ) -> Result<V> {
         match self.budget() {
             Some(budget) => budget.retry(read, open),
-            None => open(),
+            None => open().map_err(|error| match error {
+                Error::Fatal(why) if check_free_descriptors(TO_OPEN).is_err() => {
+                    let reason = format!("the process has too few free file descriptors: {why}");
+                    Error::NotReady { reason }
+                }
+                other => other,
+            }),
         }
     }
 
@@ -250,11 +257,10 @@ impl<T: Backend, C: Codec> Durable<Database<T, C>> {
     where
         T: Answering,
     {
-        self.store_mut().answer = Some(|readers, query| {
+        self.store_mut().answer = Some(|readers, view, query| {
             let query = decode_as::<T::Query, C>(Subject::Message, query)
                 .map_err(|reason| Error::rejected(format!("not a query: {reason}")))?;
-            let answer =
-                encode_reply::<_, C>(&T::answer(readers, &readers.view()?, query)?, NEWEST).0;
+            let answer = encode_reply::<_, C>(&T::answer(readers, view, query)?, NEWEST).0;
             answer.map_err(|why| Error::rejected(format!("the answer cannot be encoded: {why}")))
         });
         self

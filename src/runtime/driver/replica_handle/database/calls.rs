@@ -4,6 +4,7 @@
 //! - A call is interrupted only when its replica stops, so no clock decides a reply.
 //! - Nothing is committed after an interrupt, even if the program has discarded the error.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -27,6 +28,8 @@ pub(crate) struct Calls {
     /// How long a call may take, once the replica stops.
     limit: OnceLock<Duration>,
     interrupted: OnceLock<Call>,
+    /// Whether the stop has ended a wait, for which no command is to blame.
+    has_given_up: AtomicBool,
 }
 
 /// Dropping it ends the call.
@@ -65,11 +68,27 @@ impl Calls {
         overdue.inspect(|call| _ = self.interrupted.set(*call)).is_some()
     }
 
+    /// Sleeps while the process lacks a resource. The running call then counts as just begun, so that
+    /// it is not taken for a hang. Returns false, which interrupts it, if the replica stops.
+    pub(crate) fn pause(&self, time: Duration) -> bool {
+        if self.limit.get().is_some() {
+            self.has_given_up.store(true, Ordering::Relaxed);
+            return false;
+        }
+        let call = lock(&self.running).take();
+        std::thread::sleep(time);
+        *lock(&self.running) = call.map(|call| Call { began: Instant::now(), ..call });
+        true
+    }
+
     /// Call it before each commit.
     ///
     /// # Errors
     /// `ShuttingDown` if a call was interrupted.
     pub(crate) fn check(&self) -> Result<()> {
+        if self.has_given_up.load(Ordering::Relaxed) {
+            return Err(Error::ShuttingDown);
+        }
         self.interrupted.get().map_or(Ok(()), |_| Err(Error::ShuttingDown))
     }
 }

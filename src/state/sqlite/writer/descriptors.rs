@@ -1,0 +1,56 @@
+//! Lets the writer of a database wait for a free file descriptor.
+//!
+//! SQLite opens files in the middle of a statement, such as the journal of a savepoint. The wait is
+//! inside of that open, so neither SQLite nor the program sees an error, and nothing runs again.
+//!
+//! Invariants:
+//! - The wait never counts as a lack of space or as a hang, for which a command can be withheld.
+//! - It fails only when the replica stops, and no command is committed after that.
+
+use std::io;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use crate::base::lock::lock;
+use crate::runtime::driver::replica_handle::database::calls::Calls;
+use crate::storage::vfs::{check_descriptors, is_out_of_files};
+
+const PAUSE: Duration = Duration::from_millis(20);
+/// SQLite follows a failed open with one for reading, which hides the cause if a descriptor has just
+/// become free. So an open with any other error is tried this often.
+const TRIES: u32 = 3;
+
+/// The calls that wait. None while the database itself is opened: a start then fails, and the budget
+/// of groups closes other databases.
+#[derive(Default)]
+pub(in crate::state::sqlite) struct Descriptors(Mutex<Option<Arc<Calls>>>);
+
+impl Descriptors {
+    pub(in crate::state::sqlite) fn set_waiter(&self, calls: Option<Arc<Calls>>) {
+        *lock(&self.0) = calls;
+    }
+
+    pub(in crate::state::sqlite) fn has_waiter(&self) -> bool {
+        lock(&self.0).is_some()
+    }
+
+    /// Repeats `open` for as long as the process has no free descriptor.
+    pub(in crate::state::sqlite) fn retry<T>(
+        &self,
+        mut open: impl FnMut() -> io::Result<T>,
+    ) -> io::Result<T> {
+        let Some(calls) = lock(&self.0).clone() else { return open() };
+        let mut tries = 0;
+        loop {
+            let error = match open() {
+                Ok(file) => return Ok(file),
+                Err(error) => error,
+            };
+            let lacks = is_out_of_files(&error) || check_descriptors().is_err();
+            tries = if lacks { 0 } else { tries + 1 };
+            if tries == TRIES || (lacks && !calls.pause(PAUSE)) {
+                return Err(error);
+            }
+        }
+    }
+}
