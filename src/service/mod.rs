@@ -32,20 +32,19 @@
 //! | HTTP with axum 0.8 | [`routes`], [`install_metrics`], [`backup_routes`], [`IdempotencyKey`]; [`Error`] is a response |
 
 mod http;
-mod https;
+mod log;
 mod nodes;
 mod prometheus;
 mod run;
+mod server;
 mod settings;
 mod signals;
 
 use std::fmt;
-use std::io::{self, Write};
 use std::process::ExitCode;
-use std::sync::Mutex;
 
 use futures::future::BoxFuture;
-use slog::{Drain, Logger, o};
+use slog::Logger;
 
 use crate::error::Error;
 use crate::store::stream::BoxError;
@@ -72,16 +71,12 @@ impl Service {
     /// SIGTERM and Ctrl-C no longer end the process, but make [`Service::run`] return.
     ///
     /// # Errors
-    /// Outside a tokio runtime, or if the signal handlers cannot be installed.
+    /// Outside a tokio runtime, or if the signal handlers or the thread of the log cannot be set up.
     pub fn new(settings: Settings) -> Result<Self, BoxError> {
         tokio::runtime::Handle::try_current()?;
         let signal = signals::listen()?;
         install_metrics();
-        let terminal = slog_term::TermDecorator::new().stderr().build();
-        // Synchronous, so that the last line, which explains an exit, is not lost.
-        let lines = Mutex::new(slog_term::FullFormat::new(terminal).build());
-        let lines = lines.filter_level(settings.log_level).ignore_res();
-        let logger = Logger::root(lines, o!("node" => settings.id));
+        let logger = log::to_stderr(settings.id, settings.log_level)?;
         Ok(Self { settings, logger, signal })
     }
 
@@ -104,7 +99,7 @@ impl Service {
 }
 
 /// Prints an error to standard error, and returns a code from which a supervisor knows whether a
-/// restart can help.
+/// restart can help. It waits up to 2 s for a blocked standard error.
 ///
 /// | code | meaning |
 /// | --- | --- |
@@ -113,8 +108,11 @@ impl Service {
 /// | 2 | the settings or the data directory are wrong: correct them. clap uses this code too |
 /// | 3 | the node was removed from the cluster |
 pub fn exit_code(ended: Result<(), BoxError>) -> ExitCode {
+    if let Err(failure) = &ended {
+        log::print(&format!("error: {failure}\n"));
+    }
+    log::flush();
     let Err(failure) = ended else { return ExitCode::SUCCESS };
-    let _ = writeln!(io::stderr(), "error: {failure}");
     ExitCode::from(match failure.downcast_ref::<Error>() {
         Some(Error::Removed { .. }) => 3,
         Some(Error::Config { .. } | Error::DataDir { .. } | Error::WrongCluster(_)) => 2,

@@ -137,8 +137,9 @@ impl Service {
         Ok((self.complete(raft, move |dir| redb::open(dir, machine()))?, handle))
     }
 
-    /// A node for any [`Store`]. `open` gets the data directory, which may not exist yet. A Store
-    /// with files keeps them in a subdirectory, so that they are lost or kept with the log.
+    /// A node for any [`Store`]. `open` gets the absolute path of the data directory, which may not
+    /// exist yet. A Store with files keeps them in a subdirectory, so that they are lost or kept
+    /// with the log.
     ///
     /// # Errors
     /// Those of `open` and of [`Raft::new`].
@@ -148,7 +149,8 @@ impl Service {
     ) -> Result<Raft<S>, BoxError> {
         let dir = self.settings.config.data_dir.clone();
         let dir = dir.unwrap_or_else(|| format!("raftline-{}", self.settings.id).into());
-        let store = open(&dir)?;
+        // The program may change its working directory later.
+        let store = open(&std::path::absolute(&dir).unwrap_or(dir))?;
         let raft = self.bind(|addr, logger, config| Raft::new(addr, store, logger, config))?;
         self.complete(raft, move |dir| open(dir).map_err(Error::fatal))
     }
@@ -202,6 +204,16 @@ impl Service {
 mod tests {
     use super::*;
     use crate::config::Tls;
+
+    #[test]
+    fn a_store_gets_an_absolute_directory() {
+        let settings = Settings::new(1, "127.0.0.1:0");
+        let signal = std::future::pending().boxed();
+        let service = Service { settings, logger: crate::tracing_logger(), signal };
+        let given = service.store::<()>(|dir| Err(dir.display().to_string().into())).err().unwrap();
+        let expected = std::env::current_dir().unwrap().join("raftline-1");
+        assert_eq!(given.to_string(), expected.display().to_string());
+    }
 
     #[tokio::test]
     async fn a_node_that_ignores_its_settings_is_refused() {

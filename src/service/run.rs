@@ -3,30 +3,33 @@
 //! Neither outlives the other: a server without its node could only fail, and a node without its
 //! server would look healthy to a supervisor.
 
-use std::net::SocketAddr;
+use std::future::{pending, ready};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use axum::Router;
-use axum::serve::{Listener, ListenerExt};
+use axum::response::Redirect;
+use axum::routing::get;
 use futures::future::{BoxFuture, maybe_done};
 use futures::{FutureExt, TryFutureExt};
-use slog::info;
+use slog::{Logger, info, warn};
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
-use super::http::routes_until;
-use super::https::HttpsListener;
-use super::{Node, Service, SettingsError};
+use super::server::{HttpsListener, Limits, Port, Requests, serve};
+use super::{Node, Service, Settings, SettingsError, log, routes};
+use crate::base::tasks;
+use crate::mailbox::Mailbox;
+use crate::storage::vfs::max_open_files;
 use crate::store::stream::BoxError;
 
-/// How long open requests may go on using the node. A stream never ends, so the node then stops
-/// anyway, which ends their calls.
-const DRAIN: Duration = Duration::from_secs(2);
-/// How long the server may take to send the results of those calls. Then it is dropped.
+/// How long connections stay open after their port has closed, for requests that are on their way.
+/// It is at most `stop_delay`, so that the default stop is immediate.
+const LAST_CALL: Duration = Duration::from_millis(250);
+/// How long the server may take to send its last responses after the node has stopped.
 const FLUSH: Duration = Duration::from_secs(1);
 
 type Ended = Result<(), BoxError>;
@@ -37,12 +40,14 @@ struct Server {
     task: Task,
     /// When this is dropped, the server accepts no further request.
     accepting: oneshot::Sender<()>,
+    /// None for a server of `run_with`.
+    requests: Option<Arc<Requests>>,
 }
 
 impl Server {
     fn new(serve: impl FnOnce(BoxFuture<'static, ()>) -> Task) -> Self {
         let (accepting, stop) = oneshot::channel();
-        Self { task: serve(stop.map(drop).boxed()), accepting }
+        Self { task: serve(stop.map(drop).boxed()), accepting, requests: None }
     }
 }
 
@@ -50,41 +55,35 @@ impl Service {
     /// Runs the node, and serves `api` at `http_addr`, as [`Service::run_with`] describes. With
     /// `https_cert`, it serves HTTPS instead of HTTP.
     ///
+    /// Handlers can extract `ConnectInfo<SocketAddr>`. `http_max_connections` and
+    /// `http_header_timeout` limit the connections.
+    ///
     /// # Errors
     /// If `http_addr` is not set, if it or the files for HTTPS cannot be used, and those of
     /// [`Service::run_with`].
     pub async fn run(self, node: impl Into<Node>, api: Router) -> Result<(), BoxError> {
-        let addr = self.settings.http_addr.clone();
-        let addr = addr.ok_or_else(|| SettingsError::missing("http_addr"))?;
-        let tcp = bind(&addr).await?;
-        let server = match (&self.settings.https_cert, &self.settings.https_key) {
-            (None, None) => plain_server(tcp, api),
-            (Some(cert), Some(key)) => {
-                http_server(HttpsListener::new(tcp, cert, key, self.logger.clone())?, api)
-            }
-            (Some(_), None) => return Err(SettingsError::missing("https_key").into()),
-            (None, Some(_)) => return Err(SettingsError::missing("https_cert").into()),
-        };
+        let server = api_server(&self.settings, &self.logger, api).await?;
         self.run_beside(node.into(), server).await
     }
 
     /// Runs the node beside any server, until SIGTERM or Ctrl-C, or until one of the two ends. If
-    /// `ops_addr` is set, it also serves [`routes`](super::routes) there. It stops in this order:
+    /// `ops_addr` is set, it also serves [`routes`] there. It stops in this order:
     ///
-    /// 1. The future that `serve` got resolves: the server should accept no further request.
-    ///    `/ready` at `ops_addr` fails.
-    /// 2. Open requests have 2 s to finish, while the node still works.
-    /// 3. The node hands leadership over, fails the calls that still wait, and stops.
-    /// 4. The server has 1 s to send its last responses.
+    /// 1. After a signal, `/ready` and [`Mailbox::ready`] fail. All else goes on for `stop_delay`.
+    /// 2. The future that `serve` got resolves: the server should accept no further request.
+    /// 3. Open requests have `drain_timeout` to finish, while the node still works. The log reports
+    ///    it if some do not.
+    /// 4. The node hands leadership over, fails the calls that still wait, and stops.
+    /// 5. The server has 1 s to send its last responses.
     ///
-    /// A mounted node, or one with your own transport, stops first, because it may need the server to
-    /// hand leadership over.
+    /// A mounted node, or one with your own transport, stops right after `stop_delay`, because it may
+    /// need the server to hand leadership over.
     ///
     /// A program without a server passes `|stop| async { stop.await; Ok::<_, BoxError>(()) }`.
     ///
     /// # Errors
     /// The error of the node, or else that of the server. It also fails if `ops_addr` cannot be
-    /// used, if `https_cert` is set,
+    /// used, if `https_cert` or `http_max_connections` is set,
     /// or if the node lacks the `tls`, the `data_dir` or the `archive` of the settings.
     ///
     /// # Cancel safety
@@ -102,6 +101,10 @@ impl Service {
             let reason = "https_cert and https_key have no effect on this program's own server";
             return Err(SettingsError::new(reason).into());
         }
+        if self.settings.http_max_connections.is_some() {
+            let reason = "http_max_connections has no effect on this program's own server";
+            return Err(SettingsError::new(reason).into());
+        }
         let server = Server::new(|stop| task(serve(stop)));
         self.run_beside(node.into(), server).await
     }
@@ -109,32 +112,36 @@ impl Service {
     async fn run_beside(self, node: Node, server: Server) -> Ended {
         let Self { settings, logger, signal } = self;
         node.check(&settings)?;
-        let stopping = Arc::new(AtomicBool::new(false));
         let Node { mailbox, has_own_listener, start } = node;
         // It serves until this function returns, so that a monitor can follow the stop.
         let _ops = match &settings.ops_addr {
             Some(addr) => {
-                let ops = plain_server(
-                    bind(addr).await?,
-                    routes_until(mailbox.clone(), stopping.clone()),
-                );
+                let ops = ops_server(addr, &settings, &logger, mailbox.clone()).await?;
                 Some((spawn(ops.task), ops.accepting))
             }
             None => None,
         };
+        let requests = server.requests.clone();
+        let Settings { id, peers, stop_delay, drain_timeout, .. } = settings;
         let signal = async {
             signal.await;
-            stopping.store(true, Ordering::Relaxed);
+            mailbox.replica.host.is_about_to_stop.store(true, Ordering::Relaxed);
+            if let Some(requests) = &requests {
+                requests.is_stopping.store(true, Ordering::Relaxed);
+            }
             info!(logger, "asked to stop");
+            sleep(stop_delay).await;
             if !has_own_listener {
                 drop(mailbox.shutdown().await);
             }
         };
-        let node = task(start(settings.id, settings.peers));
+        let node = task(start(id, peers));
         // The node itself returns the error that stopped it.
         let shutdown = async { drop(mailbox.shutdown().await) };
-        let ended = supervise(node, server, signal, shutdown).await;
+        let ended = supervise(node, server, signal, shutdown, drain_timeout, &logger).await;
         info!(logger, "stopped");
+        // Not every program calls `exit_code`.
+        let _ = tasks::blocking(log::flush).await;
         ended
     }
 }
@@ -143,13 +150,49 @@ async fn bind(addr: &str) -> Result<TcpListener, String> {
     TcpListener::bind(addr).await.map_err(|e| format!("cannot listen for HTTP on {addr}: {e}"))
 }
 
-fn plain_server(tcp: TcpListener, router: Router) -> Server {
-    // The small messages of a mounted node must not wait for an acknowledgement.
-    http_server(tcp.tap_io(|socket| drop(socket.set_nodelay(true))), router)
+async fn api_server(settings: &Settings, logger: &Logger, api: Router) -> Result<Server, BoxError> {
+    let addr = settings.http_addr.as_ref().ok_or_else(|| SettingsError::missing("http_addr"))?;
+    let tcp = bind(addr).await?;
+    let addr = tcp.local_addr()?;
+    let limits = Limits::api(settings, max_open_files());
+    if settings.http_max_connections.is_some_and(|wanted| wanted.get() > limits.connections) {
+        warn!(logger, "http_max_connections is lowered to leave file descriptors for the node; \
+            raise ulimit -n"; "limit" => limits.connections);
+    }
+    let (accepting, stop) = oneshot::channel::<()>();
+    let stop = stop.map(drop).boxed().shared();
+    let requests = Arc::new(Requests::default());
+    let port = Port::new(tcp, limits, requests.clone(), stop.clone().boxed(), logger.clone());
+    let last_call = LAST_CALL.min(settings.stop_delay);
+    let finish = stop.then(move |()| sleep(last_call)).boxed();
+    let (scheme, serving) = match (&settings.https_cert, &settings.https_key) {
+        (None, None) => ("http", serve(port, api, finish)),
+        (Some(cert), Some(key)) => {
+            ("https", serve(HttpsListener::new(port, cert, key, logger.clone())?, api, finish))
+        }
+        (Some(_), None) => return Err(SettingsError::missing("https_key").into()),
+        (None, Some(_)) => return Err(SettingsError::missing("https_cert").into()),
+    };
+    info!(logger, "serves the API";
+        "max_connections" => limits.connections, "url" => format!("{scheme}://{addr}"));
+    Ok(Server { task: task(serving), accepting, requests: Some(requests) })
 }
 
-fn http_server(listener: impl Listener<Addr = SocketAddr>, router: Router) -> Server {
-    Server::new(|stop| task(axum::serve(listener, router).with_graceful_shutdown(stop)))
+async fn ops_server(
+    addr: &str,
+    settings: &Settings,
+    logger: &Logger,
+    mailbox: Mailbox,
+) -> Result<Server, BoxError> {
+    let tcp = bind(addr).await?;
+    let url = format!("http://{}", tcp.local_addr()?);
+    let limits = Limits::ops(settings, max_open_files());
+    info!(logger, "serves probes, metrics and the status page";
+        "max_connections" => limits.connections, "url" => url);
+    let port = Port::new(tcp, limits, Arc::default(), pending().boxed(), logger.clone());
+    // The target is relative, because a proxy may add a prefix.
+    let router = routes(mailbox).route("/", get(|| ready(Redirect::temporary("raft"))));
+    Ok(Server::new(|stop| task(serve(port, router, stop))))
 }
 
 async fn supervise(
@@ -157,6 +200,8 @@ async fn supervise(
     server: Server,
     signal: impl Future<Output = ()>,
     shutdown: impl Future<Output = ()>,
+    drain_timeout: Duration,
+    logger: &Logger,
 ) -> Ended {
     let mut running = std::pin::pin!(maybe_done(spawn(node)));
     let mut serving = std::pin::pin!(maybe_done(spawn(server.task)));
@@ -166,16 +211,28 @@ async fn supervise(
         () = signal => {}
     }
     drop(server.accepting);
-    let drain_and_shut_down = async {
-        let _ = timeout(DRAIN, &mut serving).await;
-        shutdown.await;
+    let log_cut = |has_finished: bool| match &server.requests {
+        Some(requests) => requests.log_as_cut(logger),
+        None if has_finished => {}
+        None => warn!(logger, "the stop cuts the open requests of the server; see drain_timeout"),
     };
-    tokio::select! {
-        () = &mut running => {}
-        () = drain_and_shut_down => {}
+    let drained = tokio::select! {
+        biased;
+        () = &mut running => None,
+        drained = timeout(drain_timeout, &mut serving) => Some(drained.is_ok()),
+    };
+    if let Some(has_finished) = drained {
+        log_cut(has_finished);
+        tokio::select! {
+            () = &mut running => {}
+            () = shutdown => {}
+        }
     }
     running.as_mut().await;
-    let _ = timeout(FLUSH, &mut serving).await;
+    let has_finished = timeout(FLUSH, &mut serving).await.is_ok();
+    if drained.is_none() {
+        log_cut(has_finished);
+    }
     running.take_output().into_iter().chain(serving.take_output()).collect()
 }
 
@@ -203,9 +260,13 @@ fn spawn(task: Task) -> Task {
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
-    use std::future::{pending, ready};
-
     use super::*;
+    use crate::config::{Config, Durability};
+    use crate::error::Error;
+    use crate::raft::Raft;
+    use crate::service::log::tests::recorded;
+
+    const DRAIN: Duration = Duration::from_secs(20);
 
     /// A node that runs until the sender is dropped.
     fn node() -> (Task, oneshot::Sender<()>) {
@@ -221,30 +282,67 @@ mod tests {
     async fn open_requests_finish_before_the_node_stops() {
         let (node, alive) = node();
         let (finish, mut finished) = oneshot::channel();
-        let server = Server::new(|stop| task(stop.map(|()| finish.send(()).or(Err("too late")))));
+        let server = Server::new(|stop| {
+            let request = stop.then(|()| sleep(DRAIN / 2));
+            task(request.map(|()| finish.send(()).or(Err("too late"))))
+        });
         let shutdown = async move {
             finished.try_recv().unwrap();
             drop(alive);
         };
-        supervise(node, server, ready(()), shutdown).await.unwrap();
+        let (logger, text) = recorded();
+        supervise(node, server, ready(()), shutdown, DRAIN, &logger).await.unwrap();
+        assert_eq!(text(), "");
     }
 
     #[tokio::test(start_paused = true)]
     async fn an_endless_request_does_not_prevent_the_stop() {
         let (node, alive) = node();
         let server = Server::new(|_| pending().boxed());
-        supervise(node, server, ready(()), async move { drop(alive) }).await.unwrap();
+        let (logger, text) = recorded();
+        let shutdown = async move { drop(alive) };
+        supervise(node, server, ready(()), shutdown, DRAIN, &logger).await.unwrap();
+        assert_eq!(text().matches("WARN the stop cuts").count(), 1);
+    }
+
+    #[tokio::test]
+    async fn during_the_stop_delay_the_node_is_not_ready_and_the_server_goes_on() {
+        let (logger, text) = recorded();
+        let config = Config { durability: Durability::Volatile, ..Config::default() };
+        let node = Raft::election("127.0.0.1:0", logger.clone(), config).unwrap();
+        let mailbox = node.mailbox();
+        let mut settings = Settings::new(1, "127.0.0.1:0");
+        settings.stop_delay = Duration::from_secs(3600);
+        settings.ops_addr = Some("127.0.0.1:0".to_owned());
+        let service = Service { settings, logger, signal: ready(()).boxed() };
+        let (close, mut closed) = oneshot::channel();
+        let server = Server::new(|stop| task(stop.map(|()| close.send(()).or(Err("too late")))));
+        let running = tokio::spawn(service.run_beside(node.into(), server));
+
+        tokio::time::pause();
+        sleep(Duration::from_secs(1800)).await;
+        assert!(matches!(mailbox.ready(), Err(Error::ShuttingDown)));
+        assert!(closed.try_recv().is_err());
+        tokio::time::advance(Duration::from_secs(3600)).await;
+        tokio::time::resume();
+        running.await.unwrap().unwrap();
+        closed.try_recv().unwrap();
+        assert!(text().contains("url: http://127.0.0.1:"), "{}", text());
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_failure_of_either_stops_both_and_is_returned() {
         let (node, alive) = node();
         let server = Server::new(|_| failing("server"));
-        let ended = supervise(node, server, pending::<()>(), async move { drop(alive) }).await;
+        let logger = crate::tracing_logger();
+        let shutdown = async move { drop(alive) };
+        let ended = supervise(node, server, pending::<()>(), shutdown, DRAIN, &logger).await;
         assert_eq!(ended.unwrap_err().to_string(), "server");
 
         let server = Server::new(|stop| stop.then(|()| failing("server")).boxed());
-        let ended = supervise(failing("node"), server, pending::<()>(), pending::<()>()).await;
+        let ended =
+            supervise(failing("node"), server, pending::<()>(), pending::<()>(), DRAIN, &logger)
+                .await;
         assert_eq!(ended.unwrap_err().to_string(), "node");
     }
 }

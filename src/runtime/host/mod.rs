@@ -56,6 +56,8 @@ pub(crate) struct Host {
     pub(crate) has_databases: AtomicBool,
     /// Whether it is still loading the replicas of its hosted groups.
     pub(crate) is_loading: AtomicBool,
+    /// The node still works, but is no longer ready, so that load balancers turn away from it.
+    pub(crate) is_about_to_stop: AtomicBool,
     pub(crate) rates: pace::Rates,
     /// What the program wants in the metadata of this member.
     pub(crate) published: watch::Sender<metadata::Values>,
@@ -87,6 +89,7 @@ impl Host {
             has_groups: AtomicBool::new(false),
             has_databases: AtomicBool::new(false),
             is_loading: AtomicBool::new(false),
+            is_about_to_stop: AtomicBool::new(false),
             published: watch::Sender::new(metadata::Values::new()),
             transport: OnceLock::new(),
             refusal: Mutex::default(),

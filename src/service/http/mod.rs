@@ -3,8 +3,6 @@
 mod backup;
 
 use std::convert::Infallible;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use axum::extract::{FromRequestParts, RawQuery, State};
 use axum::http::StatusCode;
@@ -29,20 +27,14 @@ pub const OUTCOME_HEADER: &str = "x-raft-outcome";
 /// | `GET` | response |
 /// | --- | --- |
 /// | `/health` | [`Mailbox::health`] as text, or with `?json` as JSON; 503 if it is unavailable |
-/// | `/ready` | for a load balancer: 503 with the reason while this node cannot serve |
+/// | `/ready` | for a load balancer: 503 with the reason while this node cannot serve, or is about to stop |
 /// | `/metrics` | for Prometheus; it needs [`install_metrics`](super::install_metrics) |
 /// | `/status` | [`Status`] as JSON |
 /// | `/raft` | the [`StatusPage`] |
 pub fn routes(mailbox: Mailbox) -> Router {
-    routes_until(mailbox, Arc::default())
-}
-
-/// Like [`routes`]. `/ready` also fails once `stopping` is set, because the program's server closes
-/// before the node does.
-pub(super) fn routes_until(mailbox: Mailbox, stopping: Arc<AtomicBool>) -> Router {
     Router::new()
         .route("/health", get(health))
-        .route("/ready", get(ready).with_state((mailbox.clone(), stopping)))
+        .route("/ready", get(ready))
         .route("/metrics", get(metrics))
         .route("/status", get(status))
         .route_service("/raft", StatusPage::new(mailbox.clone()))
@@ -61,12 +53,8 @@ async fn health(State(mailbox): State<Mailbox>, RawQuery(query): RawQuery) -> Re
     Ok((code, format!("{health}\n")).into_response())
 }
 
-async fn ready(
-    State((mailbox, stopping)): State<(Mailbox, Arc<AtomicBool>)>,
-) -> (StatusCode, String) {
-    let is_stopping = stopping.load(Ordering::Relaxed);
-    let readiness = if is_stopping { Err(Error::ShuttingDown) } else { mailbox.ready() };
-    match readiness {
+async fn ready(State(mailbox): State<Mailbox>) -> (StatusCode, String) {
+    match mailbox.ready() {
         Ok(()) => (StatusCode::OK, "ready\n".to_owned()),
         Err(error) => (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")),
     }

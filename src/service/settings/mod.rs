@@ -10,7 +10,7 @@ mod sources;
 mod tests;
 mod tree;
 
-use std::num::NonZeroU64;
+use std::num::{NonZeroU64, NonZeroUsize};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -28,6 +28,8 @@ use sources::{PREFIX, Sources};
 use tree::Tree;
 
 const WEEK: Duration = Duration::from_secs(7 * 86_400);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The settings of a node. [`Flags::settings`] reads them from these sources, of which a later one
 /// overrides an earlier one:
@@ -60,13 +62,26 @@ pub struct Settings {
     pub raft_addr: String,
     /// Where the program's own server listens.
     pub http_addr: Option<String>,
-    /// A PEM file with a certificate chain, with which `http_addr` speaks HTTPS with TLS 1.3. To
-    /// renew it, replace the files. Default: none.
+    /// A PEM file with a certificate chain, with which `http_addr` speaks HTTPS with TLS 1.2 or 1.3.
+    /// To renew it, replace the files. Default: none.
     pub https_cert: Option<PathBuf>,
     /// A PEM file with its private key.
     pub https_key: Option<PathBuf>,
     /// A port of their own for [`routes`](super::routes). Default: none.
     pub ops_addr: Option<String>,
+    /// How many connections `http_addr` serves at a time. At the limit, idle ones make room for new
+    /// ones. Default: half of the process's limit of open files. More than three quarters of that
+    /// are never used.
+    pub http_max_connections: Option<NonZeroUsize>,
+    /// The time for a TLS handshake and the headers of a request, on both HTTP ports. It does not
+    /// limit bodies, or the time between requests. Default: `"30s"`.
+    pub http_header_timeout: Duration,
+    /// How long the server goes on accepting requests after SIGTERM, while `/ready` fails. Give a
+    /// load balancer the time to notice. Default: `"0s"`.
+    pub stop_delay: Duration,
+    /// How long open requests may then take, before the node stops. A stream uses all of that time.
+    /// Default: `"2s"`.
+    pub drain_timeout: Duration,
     /// The addresses of all nodes, for [`Raft::start`](crate::Raft::start). Default: none.
     pub peers: Vec<String>,
     /// The data directory, security, timers and limits.
@@ -127,6 +142,10 @@ struct Written {
     https_cert: Option<String>,
     https_key: Option<String>,
     ops_addr: Option<String>,
+    http_max_connections: Option<NonZeroUsize>,
+    http_header_timeout: Option<Period>,
+    stop_delay: Option<Period>,
+    drain_timeout: Option<Period>,
     checks: Checks,
     archive: Option<String>,
     archive_keep: Option<Period>,
@@ -137,7 +156,7 @@ struct Written {
 struct Period(#[serde(deserialize_with = "units::duration")] Duration);
 
 impl Written {
-    const KEYS: [&'static str; 11] = [
+    const KEYS: [&'static str; 15] = [
         "id",
         "id_from_host_name",
         "raft_addr",
@@ -145,6 +164,10 @@ impl Written {
         "https_cert",
         "https_key",
         "ops_addr",
+        "http_max_connections",
+        "http_header_timeout",
+        "stop_delay",
+        "drain_timeout",
         "checks",
         "archive",
         "archive_keep",
@@ -176,6 +199,10 @@ impl Settings {
             https_cert: None,
             https_key: None,
             ops_addr: None,
+            http_max_connections: None,
+            http_header_timeout: HEADER_TIMEOUT,
+            stop_delay: Duration::ZERO,
+            drain_timeout: DRAIN_TIMEOUT,
             peers: Vec::new(),
             config: Config::default(),
             checks: Checks::default(),
@@ -211,6 +238,12 @@ impl Settings {
             https_cert: written.https_cert.map(|path| expand(&path, id).into()),
             https_key: written.https_key.map(|path| expand(&path, id).into()),
             ops_addr: addr("ops_addr", written.ops_addr)?,
+            http_max_connections: written.http_max_connections,
+            http_header_timeout: written
+                .http_header_timeout
+                .map_or(HEADER_TIMEOUT, |period| period.0),
+            stop_delay: written.stop_delay.map_or(Duration::ZERO, |period| period.0),
+            drain_timeout: written.drain_timeout.map_or(DRAIN_TIMEOUT, |period| period.0),
             peers: config.peers.clone(),
             config,
             checks: written.checks,
@@ -234,6 +267,10 @@ impl Settings {
         if self.archive.is_some() && !cfg!(feature = "archive") {
             let reason = "build with --features archive, or s3".to_owned();
             return Err(Error::Config { field: "archive", reason });
+        }
+        if self.http_header_timeout < Duration::from_millis(100) {
+            let reason = "must be at least 100ms; a plain number counts milliseconds".to_owned();
+            return Err(Error::Config { field: "http_header_timeout", reason });
         }
         let mut taken = vec![&self.raft_addr];
         for (field, addr) in [("http_addr", &self.http_addr), ("ops_addr", &self.ops_addr)] {

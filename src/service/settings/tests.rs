@@ -36,6 +36,15 @@ fn flags_override_variables_which_override_the_file() {
 }
 
 #[test]
+fn the_settings_of_the_server_are_read() {
+    let variables = "HTTP_MAX_CONNECTIONS=7 HTTP_HEADER_TIMEOUT=1m STOP_DELAY=5s DRAIN_TIMEOUT=9s";
+    let settings = load(BASE.as_bytes(), variables, "").unwrap();
+    assert_eq!(settings.http_max_connections, NonZeroUsize::new(7));
+    let times = [settings.http_header_timeout, settings.stop_delay, settings.drain_timeout];
+    assert_eq!(times, [60, 5, 9].map(Duration::from_secs));
+}
+
+#[test]
 fn a_wrong_setting_is_named_with_its_source() {
     for (line, variables, flags, expected) in [
         ("http_adr = 'a:1'", "", "", "conf: http_adr: unknown setting; expected one of id,"),
@@ -44,6 +53,8 @@ fn a_wrong_setting_is_named_with_its_source() {
         ("archive_keep = 'never'", "", "", "conf: archive_keep: invalid duration"),
         ("id_from_host_name = true", "", "", "conf: id: id_from_host_name is set too"),
         ("http_addr = 'a:1'", "", "--ops-addr a:1", "--ops-addr: ops_addr: raft_addr, http_addr"),
+        ("http_max_connections = 0", "", "", "conf: http_max_connections: invalid value"),
+        ("http_header_timeout = 30", "", "", "conf: http_header_timeout: must be at least"),
         ("seed: 1", "", "", "at line 3"),
         ("", "TSL__CA=a", "", "RAFTLINE_NODE_TSL__CA: tsl: unknown setting"),
         ("", "SKIP_APPLY=1,x", "", "RAFTLINE_NODE_SKIP_APPLY: skip_apply[1]: invalid type"),

@@ -28,6 +28,7 @@ pub use real::RealVfs;
 pub(crate) use real::check_free_descriptors;
 #[cfg(any(
     feature = "client",
+    feature = "service",
     all(feature = "groups", any(feature = "redb", feature = "sqlite"))
 ))]
 pub(crate) use real::max_open_files;

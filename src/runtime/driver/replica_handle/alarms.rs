@@ -105,7 +105,8 @@ impl ReplicaHandle {
 
     /// As `Mailbox::ready`.
     pub(crate) fn ready(&self) -> Result<()> {
-        if self.host.phase() >= Phase::Stopping {
+        let is_about_to_stop = self.host.is_about_to_stop.load(Ordering::Relaxed);
+        if is_about_to_stop || self.host.phase() >= Phase::Stopping {
             return Err(Error::ShuttingDown);
         }
         let mut status = self.status.borrow().clone();

@@ -110,7 +110,11 @@ pub(crate) fn check_free_descriptors(count: usize) -> io::Result<()> {
 }
 
 /// How many files the process may open.
-#[cfg(any(feature = "client", all(feature = "groups", any(feature = "redb", feature = "sqlite"))))]
+#[cfg(any(
+    feature = "client",
+    feature = "service",
+    all(feature = "groups", any(feature = "redb", feature = "sqlite"))
+))]
 pub(crate) fn max_open_files() -> usize {
     #[cfg(unix)]
     if let Some(limit) = rustix::process::getrlimit(rustix::process::Resource::Nofile).current {

@@ -1,38 +1,33 @@
 //! A listener with TLS. Each handshake is a task, so a slow one delays no other connection.
+//! The limits of the [`Port`] bound their number and their time.
 
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::time::Duration;
 
 use axum::serve::Listener;
 use slog::Logger;
-use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use super::SettingsError;
+use super::port::Port;
+use super::socket::Socket;
+use crate::service::SettingsError;
 use crate::transport::grpc::tls::https::ServerCertificate;
 
-/// A connection whose handshake takes longer is closed.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// While this many handshakes are open, further connections wait in the backlog of the socket.
-const MAX_HANDSHAKES: usize = 512;
+type Connection = (TlsStream<Socket>, SocketAddr);
 
-type Connection = (TlsStream<TcpStream>, SocketAddr);
-
-pub(super) struct HttpsListener {
-    tcp: TcpListener,
+pub(in crate::service) struct HttpsListener {
+    port: Port,
     acceptor: TlsAcceptor,
     handshakes: JoinSet<Option<Connection>>,
     _renewal: JoinSet<()>,
 }
 
 impl HttpsListener {
-    pub(super) fn new(
-        tcp: TcpListener,
+    pub(in crate::service) fn new(
+        port: Port,
         cert: &Path,
         key: &Path,
         log: Logger,
@@ -43,22 +38,20 @@ impl HttpsListener {
         let acceptor = certificate.clone().acceptor().map_err(wrong)?;
         let mut renewal = JoinSet::new();
         renewal.spawn(certificate.follow_files(log));
-        Ok(Self { tcp, acceptor, handshakes: JoinSet::new(), _renewal: renewal })
+        Ok(Self { port, acceptor, handshakes: JoinSet::new(), _renewal: renewal })
     }
 }
 
 impl Listener for HttpsListener {
-    type Io = TlsStream<TcpStream>;
+    type Io = TlsStream<Socket>;
     type Addr = SocketAddr;
 
     async fn accept(&mut self) -> Connection {
         loop {
-            let has_room = self.handshakes.len() < MAX_HANDSHAKES;
             tokio::select! {
-                (socket, from) = Listener::accept(&mut self.tcp), if has_room => {
-                    let _ = socket.set_nodelay(true);
-                    let handshake = timeout(HANDSHAKE_TIMEOUT, self.acceptor.accept(socket));
-                    self.handshakes.spawn(async move { Some((handshake.await.ok()?.ok()?, from)) });
+                (socket, from) = self.port.accept() => {
+                    let handshake = self.acceptor.accept(socket);
+                    self.handshakes.spawn(async move { Some((handshake.await.ok()?, from)) });
                 }
                 Some(ended) = self.handshakes.join_next() => {
                     if let Ok(Some(connection)) = ended {
@@ -70,37 +63,44 @@ impl Listener for HttpsListener {
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.tcp.local_addr()
+        self.port.local_addr()
     }
 }
 
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
+    use std::future::pending;
     use std::sync::Arc;
+    use std::time::Duration;
 
+    use tokio::net::TcpStream;
     use tokio_rustls::TlsConnector;
-    use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto};
+    use tokio_rustls::rustls::version::{TLS12, TLS13};
+    use tokio_rustls::rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion, crypto};
 
     use super::*;
+    use crate::service::server::serve;
+    use crate::service::server::tests::{GET, ask, assert_closed, port, router, skip};
 
     /// Writes a new certificate with its key, and returns a client that trusts only that one.
     #[allow(deprecated, reason = "the crate uses ring, which some versions of rustls deprecate")]
-    fn issue(path: &Path) -> TlsConnector {
+    fn issue(path: &Path, version: &'static SupportedProtocolVersion) -> TlsConnector {
         let issued = rcgen::generate_simple_self_signed(["api".to_owned()]).unwrap();
         std::fs::write(path, issued.cert.pem() + &issued.signing_key.serialize_pem()).unwrap();
         let mut roots = RootCertStore::empty();
         roots.add(issued.cert.der().clone()).unwrap();
         let config =
             ClientConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()));
-        let config = config.with_safe_default_protocol_versions().unwrap();
+        let config = config.with_protocol_versions(&[version]).unwrap();
         Arc::new(config.with_root_certificates(roots).with_no_client_auth()).into()
     }
 
-    async fn connect(listener: &mut HttpsListener, client: &TlsConnector) {
-        let socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-        let connected = async { client.connect("api".try_into().unwrap(), socket).await.unwrap() };
-        let _ = tokio::join!(listener.accept(), connected);
+    async fn connect(addr: SocketAddr, client: &TlsConnector) {
+        let socket = TcpStream::connect(addr).await.unwrap();
+        let caller = format!("<{}>", socket.local_addr().unwrap());
+        let mut socket = client.connect("api".try_into().unwrap(), socket).await.unwrap();
+        ask(&mut socket, GET, &caller).await;
     }
 
     async fn await_reload() {
@@ -113,19 +113,23 @@ mod tests {
     async fn clients_connect_beside_a_silent_one_and_through_a_renewal() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("api.pem");
-        let client = issue(&path);
-        let tcp = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let _silent = TcpStream::connect(tcp.local_addr().unwrap()).await.unwrap();
-        let mut listener = HttpsListener::new(tcp, &path, &path, crate::tracing_logger()).unwrap();
-        connect(&mut listener, &client).await;
-        assert_eq!(listener.handshakes.len(), 1);
+        let client = issue(&path, &TLS12);
+        let port = port(9, Arc::default(), Box::pin(pending())).await;
+        let addr = port.local_addr().unwrap();
+        let silent = TcpStream::connect(addr).await.unwrap();
+        let listener = HttpsListener::new(port, &path, &path, crate::tracing_logger()).unwrap();
+        tokio::spawn(serve(listener, router(), Box::pin(pending())));
+        connect(addr, &client).await;
 
         std::fs::write(&path, "damaged").unwrap();
         await_reload().await;
-        connect(&mut listener, &client).await;
+        connect(addr, &client).await;
 
-        let client = issue(&path);
+        let client = issue(&path, &TLS13);
         await_reload().await;
-        connect(&mut listener, &client).await;
+        connect(addr, &client).await;
+
+        skip(20).await;
+        assert_closed(silent).await;
     }
 }

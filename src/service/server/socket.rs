@@ -1,0 +1,156 @@
+//! An accepted connection, whose input ends when its headers are overdue or it must make room.
+//!
+//! It lies below TLS and HTTP, so it covers a handshake, and keeps its slot through an upgrade.
+
+use std::io::{self, IoSlice};
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use socket2::{SockRef, TcpKeepalive};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio::sync::{Notify, OwnedSemaphorePermit, watch};
+use tokio::time::sleep;
+
+use super::port::Limits;
+use super::requests::Requests;
+
+const KEEPALIVE: TcpKeepalive =
+    TcpKeepalive::new().with_time(Duration::from_secs(60)).with_interval(Duration::from_secs(10));
+
+#[derive(Clone, Copy)]
+pub(super) struct Activity {
+    pub(super) open_requests: usize,
+    pub(super) awaits_headers: bool,
+    /// In HTTP/2, input between requests may be a ping, and so starts no timeout.
+    pub(super) is_http2: bool,
+}
+
+/// What a request knows about its connection.
+#[derive(Clone)]
+pub(in crate::service) struct Peer {
+    pub(super) addr: SocketAddr,
+    /// It is closed when the connection is.
+    pub(super) activity: watch::Sender<Activity>,
+    pub(super) requests: Arc<Requests>,
+}
+
+pub(in crate::service) struct Socket {
+    pub(super) tcp: TcpStream,
+    pub(super) peer: Peer,
+    /// None once it has resolved.
+    expiry: Option<BoxFuture<'static, ()>>,
+    /// While this is set, TLS may still hold the end of a response.
+    is_write_blocked: bool,
+    _slot: OwnedSemaphorePermit,
+}
+
+impl Socket {
+    pub(super) fn new(
+        tcp: TcpStream,
+        addr: SocketAddr,
+        slot: OwnedSemaphorePermit,
+        requests: Arc<Requests>,
+        limits: Limits,
+        evict: Arc<Notify>,
+    ) -> Self {
+        // The small messages of a mounted node must not wait for an acknowledgement.
+        let _ = tcp.set_nodelay(true);
+        let _ = SockRef::from(&tcp).set_tcp_keepalive(&KEEPALIVE);
+        let (activity, watched) =
+            watch::channel(Activity { open_requests: 0, awaits_headers: true, is_http2: false });
+        Self {
+            tcp,
+            peer: Peer { addr, activity, requests },
+            expiry: Some(Box::pin(expire(watched, limits, evict))),
+            is_write_blocked: false,
+            _slot: slot,
+        }
+    }
+}
+
+/// Resolves when the connection is to be closed.
+async fn expire(mut activity: watch::Receiver<Activity>, limits: Limits, evict: Arc<Notify>) {
+    loop {
+        let now = *activity.borrow_and_update();
+        let evicted = async {
+            sleep(limits.min_idle).await;
+            evict.notified().await;
+        };
+        tokio::select! {
+            biased;
+            Ok(()) = activity.changed() => continue,
+            () = sleep(limits.header_timeout), if now.awaits_headers => {}
+            () = evicted, if now.open_requests == 0 => {}
+            else => return,
+        }
+        // `changed` also stays pending if the task has used up its turn.
+        if !activity.has_changed().unwrap_or(false) {
+            return;
+        }
+    }
+}
+
+impl AsyncRead for Socket {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let this = self.get_mut();
+        let Some(expiry) = &mut this.expiry else { return Poll::Ready(Ok(())) };
+        let read = Pin::new(&mut this.tcp).poll_read(cx, buf);
+        if read.is_ready() {
+            this.peer.activity.send_if_modified(|now| {
+                let begins = now.open_requests == 0 && !now.awaits_headers && !now.is_http2;
+                now.awaits_headers |= begins;
+                begins
+            });
+        } else if !this.is_write_blocked {
+            ready!(expiry.as_mut().poll(cx));
+            this.expiry = None;
+            return Poll::Ready(Ok(()));
+        }
+        read
+    }
+}
+
+impl AsyncWrite for Socket {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(cx, &[IoSlice::new(buf)])
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bufs: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let written = Pin::new(&mut self.tcp).poll_write_vectored(cx, bufs);
+        if self.is_write_blocked && written.is_ready() {
+            // The last read has not polled `expiry`.
+            cx.waker().wake_by_ref();
+        }
+        self.is_write_blocked = written.is_pending();
+        written
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.tcp).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.tcp).poll_shutdown(cx)
+    }
+}
