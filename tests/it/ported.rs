@@ -256,3 +256,12 @@ async fn a_peer_that_is_another_program_is_reported_with_the_cause() {
         node.reports(&peer).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_peer_that_has_not_started_is_not_taken_for_another_program() {
+    let peers = support::ports::free_addrs(1).unwrap();
+    let raft = Raft::election(ANY_PORT, logger(), volatile()).unwrap();
+    let node = raft.spawn_start(1, &peers);
+    let health = node.reports("Check that a raftline node is running there").await.health;
+    assert!(!health.contains("rmqtt"), "{health}");
+}

@@ -91,7 +91,8 @@ pub(super) fn describe(status: &Status) -> String {
     // Another gRPC service returns this code, and tonic maps HTTP status 404 to it.
     if status.code() == Code::Unimplemented {
         return "not a raftline node's port for members: it is the port for clients, or another \
-                HTTP/2 or gRPC service, such as rmqtt-raft, listens there; check the port"
+                HTTP/2 or gRPC service listens there; check the port. Nodes of another library, \
+                such as rmqtt-raft, cannot be in the same cluster"
             .to_owned();
     }
     let mut text = status.message().to_owned();

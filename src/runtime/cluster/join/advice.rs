@@ -14,8 +14,8 @@ use crate::status::{NO_FIRST_SNAPSHOT, Role};
 use crate::types::{Member, Membership};
 
 /// Advice for an address that gives no usable answer.
-pub(crate) const CHECK_PEER: &str = "Check that a raftline node is running there, and that this is \
-    its Raft port. Nodes of another library, such as rmqtt-raft, cannot be in the same cluster";
+pub(crate) const CHECK_PEER: &str =
+    "Check that a raftline node is running there, and that this is its Raft port";
 
 /// Election timeouts after a join until a missing first snapshot is logged.
 const SNAPSHOT_OVERDUE: u32 = 10;
