@@ -73,3 +73,17 @@ async fn a_dropped_field_of_the_snapshot_shows_in_health_until_a_snapshot_lacks_
 
     assert_drops_nothing(start(dir, log, Renamed::default(), 4).await).await;
 }
+
+#[tokio::test]
+async fn the_error_for_a_changed_state_names_the_fix_and_the_shortcut_for_development() {
+    let dir = tempfile::tempdir().unwrap();
+    let (dir, log) = (dir.path(), &Lines::default());
+    let old = start(dir, log, Renamed::default(), 1).await;
+    old.snapshot_now().await.unwrap();
+    old.stop().await;
+
+    let (raft, _handle) =
+        Raft::typed(ANY_PORT, First::default(), log.logger(), on_disk(dir)).unwrap();
+    let error = raft.spawn_lead(1).error().await;
+    assert_contains(error, &["#[serde(rename", "In development", "delete the data directories"]);
+}

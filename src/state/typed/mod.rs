@@ -64,12 +64,13 @@ use codec::{decode_noting, decode_stored};
 pub use database::{Database, OldState, Reader};
 pub use handle::Handle;
 pub use replicated::{Queries, Queryable, Replicated};
-use snapshot::{encode_state, undecodable};
+use snapshot::{encode_state, unrestorable};
 
 const UNKNOWN_COMMAND: &str = "The command was proposed by another program, or by an older or newer \
     version of this one. Run a program that can read it on this node: if a field or variant was \
     renamed, keep its stored name with #[serde(rename = \"old name\")]. Do not skip the entry, \
-    because the command may have been acknowledged. See docs/changing.md";
+    because the command may have been acknowledged. In development, if you need none of the data, \
+    delete the data directories of all nodes instead. See docs/changing.md";
 
 /// Your replicated state, and how a command changes it.
 ///
@@ -328,7 +329,7 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
 
     /// Replaces the state, and its index if that is known.
     async fn replace(&mut self, snapshot: &[u8], index: Option<Index>) -> Result<()> {
-        let (state, mut dropped) = decode_noting::<M, C>(snapshot).map_err(undecodable)?;
+        let (state, mut dropped) = decode_noting::<M, C>(snapshot).map_err(unrestorable)?;
         self.extent.set_size(&state, snapshot.len() as u64);
         {
             let mut writer = self.state.readers.writer();

@@ -8,12 +8,24 @@ use crate::base::protocol::{NeedsProtocol, PACKED_BYTES};
 use crate::error::Error;
 use crate::store::stream::BoxError;
 
+/// The error of a check, as of a backup. The data directory is not the cause.
 pub(super) fn undecodable(reason: String) -> Error {
+    changed_types(&reason, "")
+}
+
+/// The error that stops a node.
+pub(super) fn unrestorable(reason: String) -> Error {
+    let shortcut = "In development, if you need none of the data, delete the data directories of \
+        all nodes instead. ";
+    changed_types(&reason, shortcut)
+}
+
+fn changed_types(reason: &str, shortcut: &str) -> Error {
     Error::fatal(format!(
         "this program cannot decode the snapshot ({reason}). If the types of the state have \
          changed, start the version that wrote it, or fix this one. A renamed field or variant \
          needs #[serde(rename = \"old name\")]: with a default it would lose its stored value. \
-         Only a field that is really new takes #[serde(default)]. See docs/changing.md"
+         Only a field that is really new takes #[serde(default)]. {shortcut}See docs/changing.md"
     ))
 }
 
