@@ -172,6 +172,8 @@ impl Context {
     /// }
     /// ```
     ///
+    /// - This example scans all sessions at each entry. With thousands of them, also keep their
+    ///   ends sorted, as `docs/timers.md` does.
     /// - A leader that has lost its quorum goes on for up to two election timeouts, which are not
     ///   given back.
     /// - A full disk, the time between a backup and its restore, and a jump of the agreed time
