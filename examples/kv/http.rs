@@ -33,12 +33,16 @@ use crate::store::{Command, Written, decode_value};
 /// Above the library's own limit, so that its error is the one that a client sees.
 const MAX_BODY: usize = 64 << 20;
 
+/// All routes. Anyone who reaches them can change the members, and replace the state.
 pub(crate) fn routes(mailbox: Mailbox) -> Router {
+    let admin = members::routes(mailbox.clone()).merge(backup_routes(mailbox.clone()));
+    data_routes(mailbox).merge(admin)
+}
+
+pub(crate) fn data_routes(mailbox: Mailbox) -> Router {
     Router::new()
         .route("/kv/{key}", get(read).put(put).post(append).delete(delete))
-        .with_state(mailbox.clone())
-        .merge(members::routes(mailbox.clone()))
-        .merge(backup_routes(mailbox))
+        .with_state(mailbox)
         .layer(DefaultBodyLimit::max(MAX_BODY))
 }
 

@@ -24,7 +24,7 @@ mod verify;
 
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{Args, Parser, Subcommand};
 use raftline::service::{Flags, Service, exit_code, parse_args};
 
 use common::Failure;
@@ -32,7 +32,7 @@ use store::Kv;
 
 /// A summary of the routes; `http.rs` and `common/members.rs` have the details.
 const ROUTES: &str = "\
-Over HTTP, on any node:
+Over HTTP, on any node, and without a login:
   GET, PUT, POST (append), DELETE /kv/KEY   GET ?stale, PUT ?if=OLD, PUT ?if-absent
                                             with the header Idempotency-Key a write can be repeated
   GET  /   /status   /health   /members     the same for people, programs, monitors, scripts
@@ -62,13 +62,22 @@ struct Cli {
     #[command(subcommand)]
     command: Option<Command>,
     #[command(flatten)]
-    node: Flags,
+    node: NodeFlags,
+}
+
+#[derive(Debug, Args)]
+struct NodeFlags {
+    #[command(flatten)]
+    service: Flags,
+    /// Serves only /kv at --http-addr. Use raftctl and --ops-addr in place of the other routes.
+    #[arg(long)]
+    no_admin_routes: bool,
 }
 
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Run one node (the default command).
-    Node(Box<Flags>),
+    Node(Box<NodeFlags>),
     /// Write every line of a file, with many clients at a time.
     Load(load::Flags),
     /// Read every line of a file back and compare.
@@ -89,9 +98,12 @@ async fn main() -> ExitCode {
     })
 }
 
-async fn run_node(flags: Flags) -> Result<(), Failure> {
-    let service = Service::new(flags.settings()?)?;
+async fn run_node(flags: NodeFlags) -> Result<(), Failure> {
+    let service = Service::new(flags.service.settings()?)?;
     let node = service.store(|_| Ok(Kv::default()))?;
-    let routes = http::routes(node.mailbox());
+    let routes = match flags.no_admin_routes {
+        true => http::data_routes(node.mailbox()),
+        false => http::routes(node.mailbox()),
+    };
     service.run(node, routes).await
 }

@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
 # A Kubernetes StatefulSet, simulated on one machine: every pod is a network namespace with a host name, a
 # volume, and a new address at every start. A DNS server follows the pods with a delay. The flags
-# are those of kubernetes/kv.yaml. A client writes all the time; after every step each acknowledged write is
-# read back from every node.
+# and variables are those of the manifest. A client writes all the time; after every step each acknowledged
+# write is read back from every node.
 #
-#   examples/kv/statefulset.sh [--short] [KV]      the program; without it, cargo builds it
+#   examples/kv/statefulset.sh [--short] [PROGRAM [RAFTCTL]]      cargo builds those that are not given
 #
-# With --short it ends after the rolling restart, before it scales.
-# It follows docs/kubernetes.md. It needs Linux, root, dnsmasq and openssl.
+# PROGRAM is the example kv, which runs as in kubernetes/kv.yaml, or the example production, which runs as in
+# its counter.yaml. With --short, pods stop without a delay, and the cluster is not scaled.
+# It follows docs/kubernetes.md. It needs Linux, root, dnsmasq, jq and openssl.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -16,23 +17,26 @@ if [[ ${1-} == --short ]]; then
   short=$1
   shift
 fi
-case $# in
-0)
-  cargo build --locked -p raftline --example kv
-  kv=${CARGO_TARGET_DIR:-target}/debug/examples/kv
-  ;;
-*) kv=$1 ;;
-esac
+(($# >= 2)) || cargo build --locked -p raftline --features cli --example kv --bin raftctl
+kv=${1:-${CARGO_TARGET_DIR:-target}/debug/examples/kv}
+raftctl=${2:-${CARGO_TARGET_DIR:-target}/debug/raftctl}
 # A network, mounts and a process tree of its own: other runs do not see it, and nothing of it is left.
 if [[ -z ${STATEFULSET_ALONE-} ]]; then
   export STATEFULSET_ALONE=1
-  exec unshare --net --mount --pid --fork --kill-child --mount-proc examples/kv/statefulset.sh ${short:+"$short"} "$kv"
+  exec unshare --net --mount --pid --fork --kill-child --mount-proc examples/kv/statefulset.sh \
+    ${short:+"$short"} "$kv" "$raftctl"
 fi
 
 # shellcheck source=examples/kv/cluster.sh
 source examples/kv/cluster.sh
 
-MANIFEST=examples/kv/kubernetes/kv.yaml
+app=kv manifest=examples/kv/kubernetes/kv.yaml
+if [[ $kv == */production ]]; then
+  app=counter manifest=examples/production/counter.yaml
+  # shellcheck source=examples/production/writes.sh
+  source examples/production/writes.sh
+fi
+
 NET=10.42.0
 LONGEST_PAUSE=5 # seconds without a write in a rolling restart
 LENGTH=5000     # lines of the text that clients write all the time during one
@@ -40,13 +44,12 @@ CLIENTS=8
 
 declare -A addr=()     # node id -> the address of its pod, now or last
 free=("$NET".{10..30}) # addresses; the first one is the next to be used
-tls=false              # whether the flags for TLS are used, too
-more=()                # further flags; a --peer among them replaces those of the manifest
+more=()                # further flags; --peer replaces the peers of the manifest, and --tls-cert its secret
 
 # -- the network and its DNS server -----------------------------------------------------------------
 
 set_up_network() {
-  mkdir -p /run/netns "$dir/tls"
+  mkdir -p /run/netns "$dir/etc"
   mount -t tmpfs pods /run/netns
   ip link set lo up
   # Without an address of its own, a bridge changes it with its ports, and the pods lose the DNS for seconds.
@@ -61,7 +64,7 @@ set_up_network() {
   : >"$dir/names"
   dnsmasq --keep-in-foreground --conf-file=/dev/null --user=root --pid-file="$dir/dnsmasq.pid" \
     --listen-address="$NET.1" --bind-interfaces --no-resolv --no-hosts --addn-hosts="$dir/names" \
-    --srv-host=_raft._tcp.kv.$domain,kv-{0,1,2,3}.kv.$domain,5000 \
+    --srv-host="_raft._tcp.$app.$domain,$app-"{0,1,2,3}".$app.$domain,5000" \
     --local=/cluster.local/ --local-ttl=1 2>"$dir/dnsmasq.log" &
   pid[dns]=$!
   soon 'the DNS server runs' test -s "$dir/dnsmasq.pid"
@@ -69,26 +72,22 @@ set_up_network() {
 
 make_certificate() {
   local names
-  names=$(printf '%s,' kv-{0..4}.kv{,.default.svc.cluster.local} kv)
-  examples/kv/certificates.sh "$dir/made" "${names%,}" >/dev/null
-  cp "$dir/made/kv-0.kv.pem" "$dir/tls/tls.crt"
-  cp "$dir/made/kv-0.kv.key" "$dir/tls/tls.key"
-  cp "$dir/made/ca.pem" "$dir/tls/ca.crt"
+  names=$(printf '%s,' "$app-"{0..4}".$app"{,.default.svc.cluster.local} "$app")
+  examples/kv/certificates.sh "$dir/tls" "${names%,}" >/dev/null
 }
 
 # name_pods ID..: these names point to where the pods are now; the others are as they were.
 name_pods() {
   for id in "$@"; do
-    sed -i "/ kv-$((id - 1))\./d" "$dir/names"
-    printf '%s kv-%d.kv.default.svc.cluster.local kv.default.svc.cluster.local\n' \
-      "${addr[$id]}" $((id - 1)) >>"$dir/names"
+    sed -i "/ $app-$((id - 1))\./d" "$dir/names"
+    echo "${addr[$id]}" {"$app-$((id - 1)).",}"$app.default.svc.cluster.local" >>"$dir/names"
   done
   kill -HUP "${pid[dns]}"
 }
 
 # -- pods -------------------------------------------------------------------------------------------
 
-at() { printf 'http://kv-%d.kv:8000' $(($1 - 1)); }
+at() { echo "http://$app-$(($1 - 1)).$app:8000"; }
 
 # take_address ID: the one that no pod has had for the longest time.
 take_address() {
@@ -98,17 +97,23 @@ take_address() {
 
 # flags ID: those of the manifest, with the volumes of this pod.
 flags() {
-  local hidden='' replaced='' volume=$dir/data-kv-$(($1 - 1))
-  if $tls; then hidden='# '; fi
-  if [[ ${more[*]} == *--peer* ]]; then replaced='/^--peer/d'; fi
-  sed -nE "s/^ *($hidden)?- (--.*)/\2/p" "$MANIFEST" | sed "s|=/data|=$volume|; s|=/tls|=$dir/tls|; $replaced"
+  local replaced='' volume=$dir/data-$app-$(($1 - 1))
+  if [[ ${more[*]} == *--peer* ]]; then replaced+='/^--peer/d;'; fi
+  if [[ ${more[*]} == *--tls-cert* ]]; then replaced+='/^--secret-file/d;'; fi
+  sed -nE 's/^ *- (--.*)/\1/p' "$manifest" | sed "s|=/data|=$volume|; s|=/etc/$app|=$dir/etc|; $replaced"
+}
+
+# Sets variables to those of the manifest, as NAME=VALUE.
+read_variables() {
+  mapfile -t variables < <(sed -nE 's/^ *- \{name: (.*), value: "(.*)"\}/\1=\2/p' "$manifest" | sed "s|=/etc/$app|=$dir/etc|")
+  if [[ -n $short ]]; then variables+=(RAFTLINE_NODE_STOP_DELAY=0s); fi
 }
 
 # run_pods ID..: new pods, with the volumes that are there; all start at the same time.
 run_pods() {
   local id pod args
   for id in "$@"; do
-    pod=kv-$((id - 1))
+    pod=$app-$((id - 1))
     take_address "$id"
     ip netns add "$pod"
     # The MAC address is derived from the IP address, so that no ARP cache is stale.
@@ -121,7 +126,7 @@ run_pods() {
     mapfile -t args < <(flags "$id")
     # shellcheck disable=SC2016 # the inner shell has these
     ip netns exec "$pod" unshare --uts sh -c 'echo "$0" >/proc/sys/kernel/hostname; exec "$@"' \
-      "$pod" "$kv" "${args[@]}" "${more[@]}" >>"$dir/node-$id.log" 2>&1 </dev/null &
+      "$pod" env "${variables[@]}" "$kv" "${args[@]}" "${more[@]}" >>"$dir/node-$id.log" 2>&1 </dev/null &
     pid[$id]=$!
   done
 }
@@ -130,42 +135,56 @@ run_pods() {
 start_pods() {
   run_pods "$@"
   for id in "$@"; do
-    soon "kv-$((id - 1)) answers at ${addr[$id]}, ready or not" answers_at "${addr[$id]}"
+    soon "$app-$((id - 1)) answers at ${addr[$id]}, ready or not" answers_at "${addr[$id]}"
     name_pods "$id"
   done
 }
 
 # health_says ID TEXT
-health_says() { curl -sS --max-time 1 "http://${addr[$1]}:8000/health" 2>"$dir/answer" | grep -qF "$2"; }
+health_says() { curl -sS --max-time 1 "http://${addr[$1]}:9000/health" 2>"$dir/answer" | grep -qF "$2"; }
 
 is_misled() { health_says "$1" 'another node is at this address'; }
 
-answers_at() { curl -sS --fail --max-time 1 -o /dev/null "http://$1:8000/status" 2>"$dir/answer"; }
+answers_at() { curl -sS --fail --max-time 1 -o /dev/null "http://$1:9000/status" 2>"$dir/answer"; }
 
 # The network of a pod ends with its process.
 clear_away() {
   # The kernel deletes a namespace some time later, and the interface with it.
-  ip link del "kv-$(($1 - 1))"
-  ip netns del "kv-$(($1 - 1))"
+  ip link del "$app-$(($1 - 1))"
+  ip netns del "$app-$(($1 - 1))"
   free+=("${addr[$1]}")
 }
 
 stop_pod() {
   shut_down "$1"
-  check "kv-$(($1 - 1)) ends as it should" test "$ended" -eq 0
+  check "$app-$(($1 - 1)) ends as it should" test "$ended" -eq 0
   clear_away "$1"
 }
 
-lose_volume() { rm -r "$dir/data-kv-$(($1 - 1))"; }
+lose_volume() { rm -r "$dir/data-$app-$(($1 - 1))"; }
 
-ready() { gets 200 "$1" /ready; }
+# ops ID PATH: prints the answer of the port for probes; fails unless it is a success.
+ops() { curl -sS --fail --max-time 10 "http://${addr[$1]}:9000$2" 2>"$dir/answer"; }
+
+ready() { ops "$1" /ready >/dev/null; }
+
+# These two replace those of cluster.sh, which need the route /members.
+all_see() {
+  local id filter='select(.leader_id > 0) | .members[] | select(.role == "voter") | .id'
+  for id in "${@:2}"; do [[ $(ops "$id" /status | jq "$filter" | xargs) == "$1" ]] || return 1; done
+}
+
+data_dir_of() { ops "$1" /status | jq ".members[] | select(.id == $2) | .incarnation"; }
+
+# What `kubectl exec POD -- raftctl` does, in the first pod.
+ctl() { ip netns exec "$app-0" env "${variables[@]}" "$raftctl" "$@"; }
 
 # reached_by ID OTHER..: these have a connection to the node's new address.
 reached_by() {
   local at=${addr[$1]}
   shift
   for id in "$@"; do
-    [[ -n $(ip netns exec "kv-$((id - 1))" ss -Htn state established dst "$at" dport = :5000) ]] || return 1
+    [[ -n $(ip netns exec "$app-$((id - 1))" ss -Htn state established dst "$at" dport = :5000) ]] || return 1
   done
 }
 
@@ -193,7 +212,9 @@ stop_load() {
 found_through() {
   step "four pods know nothing but $1"
   local id
-  more=(--peer="$1" --bootstrap-expect=3) tls=true
+  more=(--peer="$1" --bootstrap-expect=3)
+  # Unlike the secret, a certificate must fit each of the names.
+  more+=(--tls-cert="$dir/tls/$app-0.$app.pem" --tls-key="$dir/tls/$app-0.$app.key" --tls-ca="$dir/tls/ca.pem")
   start_pods 1 2 4
   soon 'three of them do not create a cluster without node 3' health_says 1 'waiting for node 3'
   start_pods 3
@@ -203,7 +224,7 @@ found_through() {
     clear_away "$id"
     lose_volume "$id"
   done
-  more=() tls=false
+  more=()
   : >"$dir/names"
   kill -HUP "${pid[dns]}"
 }
@@ -217,11 +238,32 @@ first_start() {
   verify first 1 2 3
 }
 
+needs_the_secret() {
+  step 'administration needs the secret'
+  local url
+  for url in "${addr[1]}":{8000,9000}/{backup,members/remove,leave,compare}; do
+    check "$url does not exist" exits 22 404 curl -sS --fail "$url"
+  done
+  check 'raftctl is refused without it' exits 1 TLS "$raftctl" --at "${addr[1]}:5000" members
+  soon 'raftctl works in a pod' exits 0 HEALTHY ctl status
+}
+
+back_up_and_restore() {
+  step 'a backup and a restore, through raftctl in a pod'
+  stop_writer
+  ctl backup - >"$dir/backup"
+  check 'the backup is complete' "$raftctl" verify "$dir/backup"
+  check 'it is restored' ctl restore - --yes <"$dir/backup"
+  verify restored 1 2 3
+}
+
 rolling_restart() {
   step 'a rolling restart; every pod gets a new address'
   local id others pause load
-  load_on &
-  load=$!
+  if [[ $app == kv ]]; then
+    load_on &
+    load=$!
+  fi
   : >"$dir/times"
   for id in 3 2 1; do
     mapfile -t others < <(printf '%s\n' 1 2 3 | grep -v "$id")
@@ -229,37 +271,37 @@ rolling_restart() {
     writes_through "${others[@]}"
     stop_pod "$id"
     start_pods "$id"
-    soon "kv-$((id - 1)) is ready" ready "$id"
+    soon "$app-$((id - 1)) is ready" ready "$id"
     writes_through 1 2 3
     # In a cluster, minReadySeconds gives them the time.
     soon 'the others have found it' reached_by "$id" "${others[@]}"
   done
   pause=$(longest_pause)
   check "the longest time without a write is $pause ms" test "$pause" -lt $((LONGEST_PAUSE * 1000))
+  verify rolled 1 2 3
+  [[ $app == kv ]] || return 0
   check 'the load ends without an error' stop_load "$load"
   check 'each node has every line of it' \
     exits 0 "$LENGTH lines intact" "$kv" verify "$dir/text" --node=kv-{0,1,2}.kv:8000
-  verify rolled 1 2 3
 }
 
-turn_on_tls() {
-  step 'all pods end at once; they come back with TLS, each at the address of another'
+swap_addresses() {
+  step 'all pods end at once; each comes back at the address of another'
   local id
-  tls=true
   for id in 1 2 3; do crash "$id"; done
   for id in 1 2 3; do clear_away "$id"; done
   free=("${addr[2]}" "${addr[3]}" "${addr[1]}" "${free[@]:0:${#free[@]}-3}")
   run_pods 1 2 3
-  for id in 1 2 3; do soon "kv-$((id - 1)) finds another pod under an old name" is_misled "$id"; done
+  for id in 1 2 3; do soon "$app-$((id - 1)) finds another pod under an old name" is_misled "$id"; done
   name_pods 1 2 3
-  for id in 1 2 3; do soon "kv-$((id - 1)) is ready" ready "$id"; done
+  for id in 1 2 3; do soon "$app-$((id - 1)) is ready" ready "$id"; done
   verify moved 1 2 3
 }
 
 scale_up() {
   step "from 3 to 5 ${more[*]}"
   start_pods 4 5
-  soon 'kv-3 and kv-4 join automatically, and vote' all_see '1 2 3 4 5' 1 2 3 4 5
+  soon 'the new pods join automatically, and vote' all_see '1 2 3 4 5' 1 2 3 4 5
   writes_through 1 2 3 4 5
   verify "$1" 1 2 3 4 5
 }
@@ -267,10 +309,10 @@ scale_up() {
 scale_down() {
   step 'from 5 to 3'
   writes_through 1 2 3
-  soon 'nodes 4 and 5 are removed' answers 200 1 '/members/set?voters=1,2,3'
-  for id in 4 5; do
+  for id in 5 4; do
+    soon "node $id is removed" ctl remove "$id" --yes
     ends "$id"
-    check "kv-$((id - 1)) ends, and its code says why" test "$ended" -eq 3
+    check "$app-$((id - 1)) ends, and its code says why" test "$ended" -eq 3
     clear_away "$id"
   done
   soon 'three voters are left' all_see '1 2 3' 1 2 3
@@ -282,13 +324,13 @@ refuse_old_volumes() {
   run_pods 4 5
   for id in 4 5; do
     ends "$id"
-    check "kv-$((id - 1)) ends with the same code" test "$ended" -eq 3
+    check "$app-$((id - 1)) ends with the same code" test "$ended" -eq 3
     clear_away "$id"
   done
 }
 
 replace_volume() {
-  step 'kv-0 loses its volume'
+  step 'the first pod loses its volume'
   local before
   before=$(data_dir_of 2 1)
   writes_through 2 3 4 5
@@ -305,10 +347,13 @@ replace_volume() {
 step 'a network for the pods'
 set_up_network
 make_certificate
-found_through kv:5000
-found_through srv:_raft._tcp.kv
+"$raftctl" secret --out "$dir/etc/secret"
+read_variables
+found_through "$app:5000"
+found_through "srv:_raft._tcp.$app"
 first_start
-turn_on_tls
+needs_the_secret
+swap_addresses
 rolling_restart
 if [[ -z $short ]]; then
   scale_up five
@@ -318,6 +363,7 @@ if [[ -z $short ]]; then
   scale_up again
   replace_volume
 fi
+back_up_and_restore
 
 step 'done'
 printf '%d passed, 0 failed\n' "$passed"

@@ -1,5 +1,5 @@
-# A cluster of three kv nodes. docs/kubernetes.md says how to run it, and what to keep when you put your own
-# program in its place. statefulset.sh, one folder up, tests the flags below.
+# A cluster of three kv nodes. It is examples/production/counter.yaml with another name and one more flag, so
+# docs/kubernetes.md applies. It needs the Secret kv. statefulset.sh, one folder up, runs the flags below.
 
 # Gives every pod a name of its own: kv-0.kv, kv-1.kv, ..
 apiVersion: v1
@@ -54,8 +54,8 @@ spec:
     metadata:
       labels: {app: kv}
     spec:
-      # The node hands leadership over before it ends, which takes it a second or two.
-      terminationGracePeriodSeconds: 30
+      # The stop delay and the drain timeout below, and time to hand leadership over.
+      terminationGracePeriodSeconds: 45
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -78,26 +78,33 @@ spec:
             - --raft-addr=0.0.0.0:5000
             - --advertise-addr=kv-{ordinal}.kv:5000
             - --http-addr=0.0.0.0:8000
+            - --ops-addr=0.0.0.0:9000
             # The nodes that create the cluster. The list stays as it is when you scale.
             - --peer=kv-0.kv:5000
             - --peer=kv-1.kv:5000
             - --peer=kv-2.kv:5000
             - --data-dir=/data
-            # For TLS between the nodes, remove the # here and at the two places below.
-            # - --tls-cert=/tls/tls.crt
-            # - --tls-key=/tls/tls.key
-            # - --tls-ca=/tls/ca.crt
+            - --secret-file=/etc/kv/secret
+            - --no-admin-routes
+          env:
+            # After SIGTERM, the pod keeps serving until the Service has stopped sending it requests.
+            - {name: RAFTLINE_NODE_STOP_DELAY, value: "5s"}
+            - {name: RAFTLINE_NODE_DRAIN_TIMEOUT, value: "20s"}
+            # For `kubectl exec POD -- raftctl`.
+            - {name: RAFTCTL_AT, value: "kv-0.kv:5000,kv-1.kv:5000,kv-2.kv:5000"}
+            - {name: RAFTCTL_SECRET_FILE, value: "/etc/kv/secret"}
           ports:
             - {name: raft, containerPort: 5000}
             - {name: http, containerPort: 8000}
+            - {name: ops, containerPort: 9000}
           # Takes requests: it follows a leader or leads, and its Store is up to date.
           readinessProbe:
-            httpGet: {path: /ready, port: http}
+            httpGet: {path: /ready, port: ops}
             periodSeconds: 2
             timeoutSeconds: 2
           # Answers at all, be it ready or not: a node that waits for others must not be restarted.
           livenessProbe:
-            httpGet: {path: /status, port: http}
+            httpGet: {path: /status, port: ops}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
@@ -109,9 +116,9 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /data}
-            # - {name: tls, mountPath: /tls, readOnly: true}
-      # volumes:
-      #   - {name: tls, secret: {secretName: kv-tls}}
+            - {name: secret, mountPath: /etc/kv, readOnly: true}
+      volumes:
+        - {name: secret, secret: {secretName: kv, defaultMode: 0440}}
   volumeClaimTemplates:
     - metadata:
         name: data
