@@ -4,6 +4,7 @@ use std::io::Write;
 
 use super::codec::{Subject, Unchecked, newest_part, unpack};
 use super::{Codec, StateMachine};
+use crate::base::large_buffer::LargeBuffer;
 use crate::base::protocol::{NeedsProtocol, PACKED_BYTES};
 use crate::error::Error;
 use crate::store::stream::BoxError;
@@ -49,5 +50,6 @@ pub(super) fn write_state<M: StateMachine, C: Codec>(
         return Err(NeedsProtocol { what, needed: checked.protocol, used: protocol }.into());
     }
     let plain = (checked.is_packed && protocol < PACKED_BYTES).then(|| unpack(&checked.bytes));
-    Ok(out.write_all(&plain.flatten().unwrap_or(checked.bytes))?)
+    let bytes = LargeBuffer(plain.flatten().unwrap_or(checked.bytes));
+    Ok(out.write_all(bytes.as_ref())?)
 }
