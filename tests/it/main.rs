@@ -11,6 +11,7 @@ mod client;
 mod common_name;
 mod compare;
 mod contents;
+mod deployments;
 mod durable;
 mod election;
 mod ends;
