@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::header::Headers;
 use crate::text;
 use crate::tool::{Tool, Version};
 
@@ -27,10 +28,12 @@ pub(crate) fn migrations(files: &Files, tool: Tool) -> Result<Vec<(String, Strin
     if paths.is_empty() {
         return Err(format!("it has no migration of that tool, such as {}", tool.example()));
     }
+    let mut headers = Headers::new(files, tool);
     let load = |path: String| {
         let bytes = files.get(&path).ok_or_else(|| format!("{path} of {JOURNAL} is missing"))?;
-        let sql = text::migration(&path, bytes, tool).map_err(|why| format!("{path} {why}"))?;
-        Ok((path, sql))
+        let sql = text::migration(bytes, tool).map_err(|why| format!("{path} {why}"))?;
+        let header = headers.of(&path, &sql);
+        Ok((path, header + &sql))
     };
     paths.into_iter().map(load).collect()
 }

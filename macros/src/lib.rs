@@ -4,6 +4,7 @@
 //! needs the whole text to recognise a migration that an earlier release has run.
 
 mod folder;
+mod header;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -39,8 +40,11 @@ use tool::Tool;
 ///   All line ends become LF.
 /// - The files of `sqlx` begin with foreign keys on. **As in sqlx, `DROP TABLE` then cascades**,
 ///   also to rebuild a table; below protocol version 5 it does not. If your sqlx connection had
-///   foreign keys off, name `plain`. If your connection for another tool had them on, begin a file
-///   that relies on it with the pragma.
+///   foreign keys off, name `plain`.
+/// - The files of other tools begin with foreign keys off. From protocol version 6, their
+///   `PRAGMA foreign_keys` has no effect if the tool runs them in a transaction. A `DROP TABLE` that
+///   would cascade into rows is refused if the tool would fail, and for `plain` and `flyway`.
+///   `docs/sqlite.md` has the rules for each tool.
 /// - The build fails for an ambiguous order, a SQL file that does not fit the tool, a migration in
 ///   Go or Rust, variables, and Flyway's repeatable migrations.
 /// - If a merge puts a file before one that has run, the node refuses to start and names both.
@@ -118,7 +122,10 @@ fn read(directory: &Path, prefix: &str, files: &mut Files) -> io::Result<()> {
         let name = format!("{prefix}{}", entry.file_name().display());
         if path.is_dir() {
             read(&path, &format!("{name}/"), files)?;
-        } else if name.ends_with(".sql") || name == folder::JOURNAL {
+        } else if name.ends_with(".sql")
+            || name.ends_with(header::METADATA)
+            || name == folder::JOURNAL
+        {
             let bytes = fs::read(path).map_err(|e| io::Error::other(format!("{name}: {e}")))?;
             files.insert(name, bytes);
         } else {

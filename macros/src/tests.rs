@@ -1,4 +1,5 @@
 use crate::folder::{Files, JOURNAL, migrations};
+use crate::header::Headers;
 use crate::text;
 use crate::tool::Tool::{self, *};
 
@@ -80,7 +81,10 @@ fn drizzle_runs_what_its_journal_lists() {
 
 #[test]
 fn a_file_is_read_as_its_tool_reads_it() {
-    let read = |tool, sql: &str| text::migration("f", sql.as_bytes(), tool);
+    let read = |tool, sql: &str| {
+        let sql = text::migration(sql.as_bytes(), tool)?;
+        Ok::<_, String>(Headers::new(&Files::new(), tool).of("f", &sql) + &sql)
+    };
     for (tool, sql, end) in [
         (Drizzle, "a--> statement-breakpoint b", "*/a; b"),
         (SqlMigrate, "a;\n-- +migrate Up\nb", "*/\n-- +migrate Up\nb"),
@@ -95,6 +99,49 @@ fn a_file_is_read_as_its_tool_reads_it() {
     assert_fails(read(Sqlx, "-- migrate:up"), "name the tool");
     assert_fails(read(Goose, "-- +goose Up\n-- +goose ENVSUB ON"), "variables");
     assert_fails(read(Flyway, "SELECT ${a}"), "variables");
+}
+
+#[test]
+fn the_header_says_whether_the_tool_ignores_the_pragma() {
+    let (inside, outside) = (", in a transaction", ", without a transaction");
+    let files = Files::from([
+        ("1/metadata.toml".to_owned(), "run_in_transaction = true".into()),
+        ("2/metadata.toml".to_owned(), "run_in_transaction = false".into()),
+    ]);
+    for (tool, path, marker, note) in [
+        (Dbmate, "f", "-- migrate:up\n-- migrate:down transaction:false", inside),
+        (Dbmate, "f", "-- migrate:up transaction:false", outside),
+        (Diesel, "1/up.sql", "", inside),
+        (Diesel, "2/up.sql", "", outside),
+        (Drizzle, "f", "", inside),
+        (Flyway, "f", "", ""),
+        (Goose, "f", "-- +goose Up", inside),
+        (Goose, "f", "-- +goose NO TRANSACTION", outside),
+        (Plain, "f", "", ""),
+        (Prisma, "f", "", outside),
+        (SqlMigrate, "f", "-- +migrate Up", inside),
+        (SqlMigrate, "f", "-- +migrate Up notransaction", outside),
+    ] {
+        let mut headers = Headers::new(&files, tool);
+        let sql = format!("{marker}\nPRAGMA FOREIGN_KEYS = ON");
+        assert_eq!(headers.of(path, &sql), format!("/* raftline: {path}{note} */"), "{tool:?}");
+        assert_eq!(headers.of(path, marker), format!("/* raftline: {path} */"));
+    }
+}
+
+#[test]
+fn a_file_of_sqlx_can_leave_foreign_keys_off_for_the_next() {
+    let files = Files::new();
+    let mut headers = Headers::new(&files, Sqlx);
+    for (sql, is_off) in [
+        ("CREATE TRIGGER t BEGIN a; END; PRAGMA foreign_keys = OFF", false),
+        ("-- no-transaction\nPRAGMA foreign_keys = OFF;", true),
+        ("PRAGMA foreign_keys = ON", true),
+        ("COMMIT; /* Again. */ PRAGMA foreign_keys = ON; BEGIN", false),
+    ] {
+        headers.of("f", sql);
+        assert_eq!(headers.of("next", "").contains("without foreign keys"), is_off, "{sql}");
+    }
 }
 
 #[test]

@@ -6,9 +6,8 @@ use crate::tool::Tool;
 const MARKERS: [(Tool, &str); 3] =
     [(Tool::Dbmate, "migrate:up"), (Tool::Goose, "+goose Up"), (Tool::SqlMigrate, "+migrate Up")];
 
-/// The text begins with the header that `src/state/sqlite/text.rs` of raftline reads. An error
-/// continues a sentence that begins with the path.
-pub(crate) fn migration(path: &str, bytes: &[u8], tool: Tool) -> Result<String, String> {
+/// An error continues a sentence that begins with the path.
+pub(crate) fn migration(bytes: &[u8], tool: Tool) -> Result<String, String> {
     let mut sql = decode(bytes)?;
     for (owner, marker) in MARKERS {
         match (owner == tool, line_of(&sql, marker).is_some()) {
@@ -37,13 +36,7 @@ pub(crate) fn migration(path: &str, bytes: &[u8], tool: Tool) -> Result<String, 
         let first = line_of(&sql, "+migrate ").unwrap_or(0);
         sql = "\n".repeat(first) + &sql.split_inclusive('\n').skip(first).collect::<String>();
     }
-    let settings = match tool == Tool::Sqlx {
-        true if sql.starts_with("-- no-transaction") => "PRAGMA foreign_keys = ON; ",
-        // Within the transaction, SQLite ignores that pragma in the file.
-        true => "PRAGMA foreign_keys = ON; BEGIN; ",
-        false => "",
-    };
-    Ok(format!("{settings}/* raftline: {} */{sql}", path.replace(['*', '\n'], "?")))
+    Ok(sql)
 }
 
 /// Whether SQL follows the lines `-- Up` and `-- Down`, so that raftline may cut it.
@@ -56,7 +49,7 @@ fn has_bare_down(sql: &str) -> bool {
 }
 
 /// The index of the first line that is a comment, and begins with these words.
-fn line_of(sql: &str, words: &str) -> Option<usize> {
+pub(crate) fn line_of(sql: &str, words: &str) -> Option<usize> {
     sql.lines().position(|line| {
         let mut own = line.trim_start().strip_prefix("--").unwrap_or_default().split_whitespace();
         words

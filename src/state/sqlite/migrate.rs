@@ -29,6 +29,9 @@ use crate::state::typed::{Codec, Handle, MessagePack, database};
 use crate::store::Command;
 use crate::types::Index;
 
+const HELD_BACK: &str = "it waits for protocol version 6, because version 5 could delete rows that \
+    its tool keeps. Upgrade every member, and do not set Config::max_protocol below 6";
+
 /// The migrations that a cluster may run once every member has this program version.
 pub(super) fn up_to(known: Migrations, version: u32) -> Vec<Applied> {
     let due = known.iter().take_while(|(needs, _)| *needs <= version);
@@ -85,8 +88,13 @@ impl Schema for Progress {
         let Ok(mailbox) = self.mailbox() else { return std::future::pending().await };
         let (replica, mut status) = (&mailbox.replica, mailbox.watch());
         let migrator = || Migrator::new(self, mailbox, replica.config.request_timeout);
+        let mut has_logged = false;
         loop {
             let has_leader = status.borrow_and_update().has_leader();
+            if has_leader && !has_logged && self.is_next_held_back() {
+                slog::info!(replica.logger, "a migration is pending"; "reason" => HELD_BACK);
+                has_logged = true;
+            }
             let may_propose = if replica.is_hosted() { replica.leads() } else { has_leader };
             // An empty database waits for its first call.
             if !may_propose || self.count() == 0 || !migrator().is_due(Ask::Again) {
@@ -229,7 +237,8 @@ impl<'a> Migrator<'a> {
         let is_disputed = answers.iter().any(|answer| answer.contradicts(&digests, undone.clone()));
         let count = Agreement { known, digests, done, own, agreed, allowed }.count(answers);
         // What a restore has undone was confirmed before, but perhaps with its "down" part.
-        if is_disputed { count } else { count.max(undone.end).min(known.len()) }
+        let count = if is_disputed { count } else { count.max(undone.end).min(known.len()) };
+        progress.held_back().map_or(count, |limit| count.min(limit))
     }
 
     fn agreed(&self) -> (u32, Allowed) {
@@ -280,6 +289,9 @@ impl<'a> Migrator<'a> {
     }
 
     fn unconfirmed(&self) -> Error {
+        if self.progress.is_next_held_back() {
+            return self.unfinished(HELD_BACK);
+        }
         self.unfinished(
             "every member must be running a program that has it, with at least that \
              Config::program_version",

@@ -39,6 +39,7 @@
 mod agreement;
 mod backend;
 mod batch;
+mod cascades;
 mod checks;
 mod checksums;
 mod convert;

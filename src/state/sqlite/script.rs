@@ -8,6 +8,7 @@ use rusqlite::config::DbConfig;
 
 use super::errors::{Cause, brief};
 use super::guard::{Guard, is_reserved};
+use super::native;
 use super::schema::quote;
 use super::tokens::{self, Token};
 use crate::error::{Error, Result};
@@ -18,15 +19,27 @@ const SWITCHES: &[&str] = &["ignore_check_constraints", "legacy_alter_table", "r
 const PREAMBLE: &[&str] = &["table", "if", "not", "exists", "into", "from", "virtual", "main", "."];
 /// How the names of the shadow tables of FTS and R*Tree end.
 const SHADOWS: &str = "config content data docsize idx node parent rowid segdir segments stat";
+const VIOLATED: &str = "FOREIGN KEY constraint failed";
 
 /// What happens to the statements that read or change rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rows {
-    Change,
-    /// The same, and with foreign keys on, `DROP TABLE` cascades as it does on plain SQLite.
-    ChangeAlsoByDrop,
+    /// With foreign keys on, their actions apply. The keys themselves are not checked.
+    Change(Drops),
+    /// The same, but no action applies.
+    WithoutActions(Drops),
+    /// Foreign keys act and fail as on plain SQLite, and so does a misplaced `BEGIN` or `COMMIT`.
+    Strict,
     /// They are only compiled, because on empty tables their results would mean nothing.
     Skip,
+}
+
+/// What `DROP TABLE` does, with foreign keys on, if `ON DELETE` would delete or change other rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Drops {
+    Keep,
+    Cascade,
+    Refuse,
 }
 
 struct Script<'a> {
@@ -54,9 +67,10 @@ pub(super) fn run(db: &Connection, guard: &Guard, sql: &str, rows: Rows) -> Resu
         declared: Vec::new(),
         listed: Vec::new(),
     };
-    script.unguarded("PRAGMA defer_foreign_keys = ON")?;
+    script.defer(rows != Rows::Strict)?;
     for (start, statement) in tokens::statements(sql) {
         let result = script.run(statement).map_err(Error::from);
+        let result = result.and_then(|()| script.autocommit(statement));
         let violation = guard.call().violation.take();
         match (result, violation) {
             (Ok(()), None) => {}
@@ -71,7 +85,10 @@ pub(super) fn run(db: &Connection, guard: &Guard, sql: &str, rows: Rows) -> Resu
             (Err(failure), _) => return Err(failure),
         }
     }
-    Ok(guard.lifted(|| script.clean_up())?)
+    if rows == Rows::Strict && native::has_violations(db)? {
+        return Err(Error::Rejected(format!("the commit: {VIOLATED}")));
+    }
+    Ok(guard.lifted(|| clean_up(db))?)
 }
 
 /// Unlike the pragma, this switch works inside a transaction.
@@ -93,6 +110,7 @@ impl Script<'_> {
         match verb.text.to_ascii_lowercase().as_str() {
             // Only the syntax is checked: a missing semicolon must not drop the next statement.
             "begin" | "commit" | "end" | "vacuum" | "analyze" => {
+                self.check_transaction(verb)?;
                 self.has_begun = verb.is("begin") || (self.has_begun && verb.is("analyze"));
                 self.guard.lifted(|| self.db.prepare(sql).map(drop))
             }
@@ -100,19 +118,64 @@ impl Script<'_> {
             _ if table.starts_with("sqlite_stat") => Ok(()),
             "create" if table == "sqlite_sequence" || self.is_shadow(rest, &table)? => Ok(()),
             "create" => self.create(sql, rest, table),
-            // With foreign keys on, the usual way to rebuild a table would delete the rows that
-            // refer to it. The files of a tool may rely on that.
+            "drop" if self.cascades => self.drop_with_keys(sql, rest),
             "alter" | "drop" | "savepoint" | "release" | "rollback" => {
                 self.unguarded(FLUSH)?;
-                let may_cascade = self.rows == Rows::ChangeAlsoByDrop && verb.is("drop");
-                self.execute(sql, may_cascade && self.cascades)
+                self.execute(sql, false)
             }
             "insert" if table == "sqlite_master" || table == "sqlite_schema" => {
                 self.declare(sql, rest)
             }
             _ if self.rows == Rows::Skip && !is_declared => self.db.prepare(sql).map(drop),
-            _ => self.execute(sql, self.cascades),
+            _ => self.execute(sql, self.cascades && !matches!(self.rows, Rows::WithoutActions(_))),
         }
+    }
+
+    fn check_transaction(&self, verb: &Token<'_>) -> rusqlite::Result<()> {
+        let needs_one = verb.is("commit") || verb.is("end");
+        if self.rows != Rows::Strict || verb.is("analyze") || needs_one == self.has_begun {
+            return Ok(());
+        }
+        let place = if self.has_begun { "within" } else { "outside of" };
+        Err(self.guard.violate(format!("cannot {} {place} a transaction", verb.text)))
+    }
+
+    /// Checks the deferred keys, if plain SQLite would commit after this statement.
+    fn autocommit(&self, sql: &str) -> Result<()> {
+        let is_pragma = tokens::of(sql).next().is_some_and(|verb| verb.is("pragma"));
+        if self.rows != Rows::Strict || self.has_begun || is_pragma {
+            return Ok(());
+        }
+        if native::has_violations(self.db)? {
+            return Err(Error::rejected(VIOLATED));
+        }
+        Ok(self.defer(false)?)
+    }
+
+    fn defer(&self, on: bool) -> rusqlite::Result<()> {
+        self.unguarded(&format!("PRAGMA defer_foreign_keys = {on}"))
+    }
+
+    /// With foreign keys on, the usual way to rebuild a table would delete the rows that refer to it.
+    fn drop_with_keys(&self, sql: &str, tokens: &[Token<'_>]) -> rusqlite::Result<()> {
+        let drops = match self.rows {
+            Rows::Change(drops) | Rows::WithoutActions(drops) => drops,
+            Rows::Strict => Drops::Cascade,
+            Rows::Skip => Drops::Keep,
+        };
+        if let (Drops::Refuse, [kind, .., name]) = (drops, tokens)
+            && kind.is("table")
+            && let Some(child) = self.guard.lifted(|| dependent(self.db, &name.unquoted()))?
+        {
+            return Err(self.guard.violate(format!(
+                "DROP TABLE {} would delete or change rows of {child}, which the tool of this file \
+                 may keep. To keep them, put `COMMIT; PRAGMA foreign_keys = OFF; BEGIN;` before \
+                 it; otherwise delete them first",
+                name.text
+            )));
+        }
+        self.unguarded(FLUSH)?;
+        self.execute(sql, drops == Drops::Cascade)
     }
 
     /// After a `VACUUM`, `.schema` lists the shadow tables before their virtual table.
@@ -156,6 +219,9 @@ impl Script<'_> {
         let is_on = |value: &Token<'_>| ["1", "on", "true", "yes"].iter().any(|on| value.names(on));
         match (name.as_deref().unwrap_or_default(), values.as_slice()) {
             ("foreign_keys", [value]) if !self.has_begun => self.cascades = is_on(value),
+            ("defer_foreign_keys", [value]) if self.rows == Rows::Strict => {
+                self.defer(is_on(value))?
+            }
             (name, [value]) if SWITCHES.contains(&name) => {
                 self.unguarded(&format!("PRAGMA {name} = {}", is_on(value)))?;
             }
@@ -204,23 +270,42 @@ impl Script<'_> {
             self.db.execute_batch("CREATE VIEW raftline_view AS SELECT 1; DROP VIEW raftline_view")
         })
     }
+}
 
-    fn clean_up(&self) -> rusqlite::Result<()> {
-        self.db.execute_batch(FLUSH)?;
-        enforce_foreign_keys(self.db, false)?;
-        let sql = "SELECT type, name FROM sqlite_temp_master WHERE name NOT GLOB 'sqlite_*'";
-        let mut select = self.db.prepare(sql)?;
-        let objects = select.query_map([], |row| Ok((row.get(0)?, row.get(1)?)))?;
-        let objects: Vec<(String, String)> = objects.collect::<rusqlite::Result<_>>()?;
-        for (kind, name) in objects.iter().filter(|(_, name)| !is_reserved(name)) {
-            self.db.execute_batch(&format!("DROP {kind} IF EXISTS temp.{}", quote(name)))?;
-        }
-        // Turning the last one off also clears the count of violated keys.
-        for name in SWITCHES.iter().chain(&["defer_foreign_keys"]) {
-            self.db.execute_batch(&format!("PRAGMA {name} = OFF"))?;
-        }
-        self.db.execute_batch(RELOAD)
+/// Removes the settings and the temporary objects of a script.
+pub(super) fn clean_up(db: &Connection) -> rusqlite::Result<()> {
+    db.execute_batch(FLUSH)?;
+    enforce_foreign_keys(db, false)?;
+    let sql = "SELECT type, name FROM sqlite_temp_master WHERE name NOT GLOB 'sqlite_*'";
+    let mut select = db.prepare(sql)?;
+    let objects = select.query_map([], |row| Ok((row.get(0)?, row.get(1)?)))?;
+    let objects: Vec<(String, String)> = objects.collect::<rusqlite::Result<_>>()?;
+    for (kind, name) in objects.iter().filter(|(_, name)| !is_reserved(name)) {
+        db.execute_batch(&format!("DROP {kind} IF EXISTS temp.{}", quote(name)))?;
     }
+    // Turning the last one off also clears the count of violated keys.
+    for name in SWITCHES.iter().chain(&["defer_foreign_keys"]) {
+        db.execute_batch(&format!("PRAGMA {name} = OFF"))?;
+    }
+    db.execute_batch(RELOAD)
+}
+
+/// Another table with a row that the deletion of all rows of `parent` would delete or change.
+fn dependent(db: &Connection, parent: &str) -> rusqlite::Result<Option<String>> {
+    let mut keys = db.prepare(
+        r#"SELECT t.name, group_concat(printf('"%w" IS NOT NULL', k."from"), ' AND ')
+        FROM sqlite_master AS t, pragma_foreign_key_list(t.name) AS k
+        WHERE t.type = 'table' AND t.name != ?1 COLLATE NOCASE AND k."table" = ?1 COLLATE NOCASE
+            AND k.on_delete IN ('CASCADE', 'SET NULL', 'SET DEFAULT')
+        GROUP BY t.name, k.id ORDER BY t.name"#,
+    )?;
+    for key in keys.query_map([parent], |row| Ok((row.get(0)?, row.get(1)?)))? {
+        let (table, refers): (String, String) = key?;
+        if db.prepare(&format!("SELECT 1 FROM {} WHERE {refers}", quote(&table)))?.exists([])? {
+            return Ok(Some(table));
+        }
+    }
+    Ok(None)
 }
 
 const EXISTS: &str = "SELECT 1 FROM sqlite_master WHERE name = ? COLLATE NOCASE";

@@ -8,6 +8,23 @@ use super::tokens;
 /// What `migrations!` may put before the name of a file, to run it as its tool does.
 const SETTINGS: &[&str] = &["", "PRAGMA foreign_keys = ON; ", "PRAGMA foreign_keys = ON; BEGIN; "];
 
+/// What it may put after the name. To release 0.5, that is a part of the name.
+const NOTES: [(&str, Tool); 3] = [
+    (", in a transaction", Tool::AddsTransaction),
+    (", without a transaction", Tool::RunsAsWritten),
+    (", perhaps without foreign keys", Tool::MayHaveKeysOff),
+];
+
+/// How the tool of a file runs its text, including the [`SETTINGS`].
+#[derive(Clone, Copy)]
+pub(super) enum Tool {
+    RunsAsWritten,
+    AddsTransaction,
+    /// An earlier file has turned foreign keys off, perhaps on the same connection.
+    MayHaveKeysOff,
+    Unknown,
+}
+
 /// A line that is a comment to SQLite, and an instruction to a migration tool.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Marker {
@@ -39,8 +56,17 @@ fn file(sql: &str) -> Option<(&str, &str)> {
     SETTINGS.iter().find_map(after)?.split_once(" */")
 }
 
-pub(super) fn is_embedded(sql: &str) -> bool {
-    file(sql).is_some()
+fn split_note(name: &str) -> Option<(&str, Tool)> {
+    NOTES.iter().find_map(|(note, tool)| Some((name.strip_suffix(note)?, *tool)))
+}
+
+/// None for a text that is listed by hand.
+pub(super) fn tool(sql: &str) -> Option<Tool> {
+    Some(match split_note(file(sql)?.0) {
+        Some((_, tool)) => tool,
+        None if sql.starts_with("PRAGMA") => Tool::RunsAsWritten,
+        None => Tool::Unknown,
+    })
 }
 
 fn contents(sql: &str) -> &str {
@@ -50,7 +76,10 @@ fn contents(sql: &str) -> &str {
 /// Names a migration in an error.
 pub(super) fn title(version: u32, sql: &str) -> String {
     match file(sql) {
-        Some((name, _)) => format!("migration {version} ({name})"),
+        Some((name, _)) => {
+            let name = split_note(name).map_or(name, |(name, _)| name);
+            format!("migration {version} ({name})")
+        }
         None => format!("migration {version}"),
     }
 }

@@ -6,12 +6,13 @@
 use super::{Batch, Work};
 use crate::base::protocol::CASCADING_DROPS;
 use crate::error::{Error, Result};
+use crate::state::sqlite::cascades::{self, TOOL_CASCADES};
 use crate::state::sqlite::errors::Cause;
 use crate::state::sqlite::guard::{Agreed, Call};
 use crate::state::sqlite::progress::Failure;
 use crate::state::sqlite::rules::Rules;
 use crate::state::sqlite::schema::{self, Applied, Schema};
-use crate::state::sqlite::script::{self, Rows, enforce_foreign_keys};
+use crate::state::sqlite::script::{self, Drops, Rows, enforce_foreign_keys};
 use crate::state::sqlite::{StateMachine, Transaction, checks, functions, text, tokens};
 use crate::store::Context;
 use crate::store::stream::BoxError;
@@ -50,7 +51,7 @@ impl<M: StateMachine> Batch<'_, M> {
             self.db()?.execute_batch(script::RELOAD).map_err(Error::fatal)?;
         }
         enforce_foreign_keys(self.db()?, false).map_err(Error::fatal)?;
-        let migrated = self.undoable(|batch| batch.run_migrations(missing, context));
+        let migrated = self.run_or_undo(missing, context);
         enforce_foreign_keys(&self.writer.db, true).map_err(Error::fatal)?;
         // A cached statement would fail only when it runs, and not when it is prepared.
         self.writer.db.flush_prepared_statement_cache();
@@ -85,19 +86,39 @@ impl<M: StateMachine> Batch<'_, M> {
         error
     }
 
-    fn run_migrations(&mut self, missing: &[Applied], context: &Context) -> Result<Schema> {
+    /// A folder that has run under protocol version 5 may rely on its cascades, and can no longer be
+    /// edited. It must still build a new database, which has no rows of commands to lose.
+    fn run_or_undo(&mut self, missing: &[Applied], context: &Context) -> Result<Schema> {
+        let may_fall_back = self.lacks_schema()
+            && context.protocol >= TOOL_CASCADES
+            && missing.iter().any(|(_, sql)| text::tool(sql).is_some());
+        match self.undoable(|batch| batch.run_migrations(missing, context, context.protocol)) {
+            Err(Error::Rejected(_)) if may_fall_back && !self.is_aborted => {
+                script::clean_up(&self.writer.db).map_err(Error::fatal)?;
+                self.undoable(|batch| batch.run_migrations(missing, context, CASCADING_DROPS))
+            }
+            result => result,
+        }
+    }
+
+    fn run_migrations(
+        &mut self,
+        missing: &[Applied],
+        context: &Context,
+        protocol: u32,
+    ) -> Result<Schema> {
         let (mut schema, mut agreed) = (Schema::default(), Some(Agreed::new(context)));
         for migration in missing {
             schema =
-                self.run_migration(migration, context.protocol, &mut agreed).map_err(|error| {
-                    match error {
+                self.run_migration(migration, protocol, &mut agreed).map_err(
+                    |error| match error {
                         Error::Rejected(reason) => Error::Rejected(format!(
                             "migration {} failed, and changed nothing: {reason}",
                             migration.0
                         )),
                         failure => failure,
-                    }
-                })?;
+                    },
+                )?;
         }
         Ok(schema)
     }
@@ -111,11 +132,15 @@ impl<M: StateMachine> Batch<'_, M> {
         let (rules, guard) = (self.writer.rules, self.writer.guard.clone());
         let reserved = schema::count_reserved(&self.writer.db).map_err(Error::fatal)?;
         let before = schema::objects(&self.writer.db).map_err(Error::fatal)?;
-        let as_its_tool = protocol >= CASCADING_DROPS && text::is_embedded(sql);
-        let rows = if as_its_tool { Rows::ChangeAlsoByDrop } else { Rows::Change };
+        let is_new = self.lacks_schema();
+        let may_cascade = protocol >= CASCADING_DROPS && text::tool(sql).is_some();
+        let drops = if may_cascade { Drops::Cascade } else { Drops::Keep };
         let work = |_: &M, tx: &Transaction<'_>| match rules {
             Rules::Original => Ok(tx.execute_batch(sql)?),
-            Rules::Current => script::run(tx.db, &guard, sql, rows),
+            Rules::Current if protocol >= TOOL_CASCADES => {
+                cascades::run(tx.db, &guard, sql, is_new)
+            }
+            Rules::Current => script::run(tx.db, &guard, sql, Rows::Change(drops)),
         };
         let ((), mut call) = self.call(Work::Migration, agreed.take(), work)?;
         *agreed = call.agreed.take();

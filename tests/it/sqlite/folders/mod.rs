@@ -1,10 +1,11 @@
 //! Folders of migrations, and clusters that have run their files whole.
 
 use std::path::Path;
+use std::time::Duration;
 
 use raftline::sqlite::{self, StateMachine, Transaction, migrations};
 use raftline::typed::{Codec, MessagePack};
-use raftline::{Context, Raft, Result};
+use raftline::{Config, Context, Raft, Result};
 
 use super::{outside, run};
 use crate::support::{ANY_PORT, Spawn, assert_fails, logger, on_disk};
@@ -35,6 +36,12 @@ macro_rules! program {
 
 program!(Sqlx, migrations!("it/sqlite/folders/sqlx", sqlx));
 program!(Goose, migrations!("it/sqlite/folders/goose", goose));
+program!(Dbmate, migrations!("it/sqlite/folders/dbmate", dbmate));
+
+fn entry(migrations: &[(u32, &str)]) -> Vec<u8> {
+    let list = MessagePack::encode(&migrations).unwrap();
+    [b"\xc1\x00raftline.database:".as_slice(), &list].concat()
+}
 
 /// Runs a command after all migrations. The log first gets `old`, as release 0.4 proposed it.
 async fn after<M>(old: &[(u32, &str)], machine: M, dir: &Path, script: &str) -> String
@@ -43,12 +50,10 @@ where
 {
     let (raft, handle) = Raft::sqlite(ANY_PORT, machine, logger(), on_disk(dir)).unwrap();
     let node = raft.spawn_start(1, &[]);
-    if !old.is_empty() {
-        let list = MessagePack::encode(&old).unwrap();
-        let entry = [b"\xc1\x00raftline.database:".as_slice(), &list].concat();
-        if let Err(error) = handle.mailbox().propose(entry).await {
-            assert!(error.to_string().contains("FOREIGN KEY"), "{error}");
-        }
+    if !old.is_empty()
+        && let Err(error) = handle.mailbox().propose(entry(old)).await
+    {
+        assert!(error.to_string().contains("FOREIGN KEY"), "{error}");
     }
     let reply = handle.propose(script.to_owned()).await.unwrap();
     node.stop().await;
@@ -106,4 +111,48 @@ async fn a_rebuild_that_saves_the_rows_from_the_cascade_of_sqlx_does_not_double_
     program!(Rebuild, migrations!("it/sqlite/folders/rebuild", sqlx));
     let dir = tempfile::tempdir().unwrap();
     assert_eq!(after(&[], Rebuild, dir.path(), "SELECT * FROM posts").await, "1 2");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rebuild_keeps_the_rows_if_its_tool_ignores_the_pragma() {
+    for count in 0..=1 {
+        let dir = tempfile::tempdir().unwrap();
+        let old = &Dbmate::MIGRATIONS[..count];
+        assert_eq!(after(old, Dbmate, dir.path(), "SELECT * FROM posts").await, "1 2");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r53_a_rebuild_waits_for_protocol_6_and_one_that_has_run_before_keeps_its_effect() {
+    let released = Dbmate::MIGRATIONS[1].1.replace(", in a transaction", "");
+    let old = [Dbmate::MIGRATIONS[0], (2, &released)];
+    for (count, posts) in [(1, "1 2"), (2, "")] {
+        let dir = tempfile::tempdir().unwrap();
+        let config = Config { max_protocol: Some(5), ..on_disk(dir.path()) };
+        let (raft, handle) = Raft::sqlite(ANY_PORT, Dbmate, logger(), config).unwrap();
+        let node = raft.spawn_start(1, &[]);
+        for end in 1..=count {
+            handle.mailbox().propose(entry(&old[..end])).await.unwrap();
+        }
+        if count == 1 {
+            let brief = handle.with_timeout(Duration::from_millis(200));
+            assert_fails(brief.propose(TABLES.to_owned()).await, "waits for protocol version 6");
+        }
+        node.stop().await;
+        drop(handle);
+        // The next start replays the log.
+        std::fs::remove_dir_all(dir.path().join("sqlite")).unwrap();
+        assert_eq!(after(&[], Dbmate, dir.path(), "SELECT * FROM posts").await, posts);
+    }
+}
+
+#[test]
+fn a_folder_that_relies_on_a_cascade_of_protocol_5_still_builds_a_new_database() {
+    const PRUNE: &str = "/* raftline: f, in a transaction */PRAGMA foreign_keys = ON;
+        DELETE FROM users WHERE id = 2";
+    program!(Pruned, &[Dbmate::MIGRATIONS[0], (2, PRUNE)]);
+    let dir = tempfile::tempdir().unwrap();
+    drop(sqlite::open_migrated(dir.path(), Pruned).unwrap());
+    let posts = outside(dir.path()).query_row("SELECT count(*) FROM posts", [], |row| row.get(0));
+    assert_eq!(posts, Ok(1));
 }

@@ -1,0 +1,79 @@
+//! Decides where the actions of foreign keys apply in a migration from a folder.
+//!
+//! With foreign keys on, `DROP TABLE` first deletes the rows, and so runs `ON DELETE` in the tables
+//! that refer to them. Some files rely on that. Others rely on their tool to prevent it.
+//!
+//! Invariants (R53):
+//! - An action takes effect only if the whole file succeeds in the way that its tool runs it.
+//! - If that way is unknown or fails, a `DROP` that would cascade into rows is refused, unless the
+//!   database is new.
+
+#[cfg(test)]
+mod tests;
+
+use rusqlite::Connection;
+
+use super::guard::Guard;
+use super::schema::Migrations;
+use super::script::{self, Drops, Rows};
+use super::text::{self, Tool};
+use super::tokens;
+use crate::error::{Error, Result};
+
+/// The first protocol version in which a migration from a folder cascades only where its tool does.
+pub(super) const TOOL_CASCADES: u32 = 6;
+
+/// Like [`script::run`]. `is_new`: the database has only the rows that its migrations insert.
+pub(super) fn run(db: &Connection, guard: &Guard, sql: &str, is_new: bool) -> Result<()> {
+    let run = |sql: &str, rows| script::run(db, guard, sql, rows);
+    let drops = if is_new { Drops::Keep } else { Drops::Refuse };
+    let sql = match text::tool(sql).filter(|_| mentions_pragma(sql)) {
+        None => return run(sql, Rows::Change(Drops::Keep)),
+        Some(Tool::Unknown) if is_new => return run(sql, Rows::Change(Drops::Cascade)),
+        Some(Tool::Unknown) => return run(sql, Rows::Change(Drops::Refuse)),
+        Some(Tool::MayHaveKeysOff) => return run(sql, Rows::WithoutActions(drops)),
+        Some(Tool::AddsTransaction) => &format!("BEGIN; {sql}"),
+        Some(Tool::RunsAsWritten) => sql,
+    };
+    let library = |sql: &str| guard.lifted(|| db.execute_batch(sql));
+    library("SAVEPOINT raftline_file")?;
+    match run(sql, Rows::Strict) {
+        // Release 0.5 accepts many files that their tool refuses, and most of them harm no row.
+        Err(Error::Rejected(first)) if !db.is_autocommit() => {
+            library("ROLLBACK TO raftline_file")?;
+            guard.lifted(|| script::clean_up(db))?;
+            run(sql, Rows::WithoutActions(drops)).map_err(|error| match error {
+                Error::Rejected(second) if second != first => {
+                    Error::Rejected(format!("{second}. Its own tool would fail at {first}"))
+                }
+                error => error,
+            })?;
+        }
+        result => result?,
+    }
+    Ok(library("RELEASE raftline_file")?)
+}
+
+/// For each migration, whether protocol version 5 might cascade where its tool does not.
+pub(super) fn hazards(migrations: Migrations) -> Vec<bool> {
+    let mut has_actions = false;
+    let is_hazard = |(_, sql): &(u32, &str)| {
+        let sql = &text::proposed(sql);
+        has_actions |= has_words(sql, "delete", "cascade") || has_words(sql, "delete", "set");
+        let Some(tool) = text::tool(sql) else { return false };
+        let deletes = has_words(sql, "delete", "from") || has_words(sql, "replace", "into");
+        let may_ignore_pragma = matches!(tool, Tool::AddsTransaction | Tool::MayHaveKeysOff);
+        let may_cascade = has_words(sql, "drop", "table") || (deletes && may_ignore_pragma);
+        has_actions && mentions_pragma(sql) && may_cascade
+    };
+    migrations.iter().map(is_hazard).collect()
+}
+
+/// Otherwise foreign keys stay off.
+fn mentions_pragma(sql: &str) -> bool {
+    tokens::of(sql).any(|token| token.names("foreign_keys"))
+}
+
+fn has_words(sql: &str, first: &str, second: &str) -> bool {
+    tokens::of(sql).zip(tokens::of(sql).skip(1)).any(|(a, b)| a.is(first) && b.is(second))
+}

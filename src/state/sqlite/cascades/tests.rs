@@ -1,0 +1,114 @@
+use super::*;
+use crate::state::sqlite::guard::{Call, Mode};
+use crate::state::sqlite::rules::Rules;
+use crate::state::sqlite::{errors, schema};
+
+const SQLX: &str = "PRAGMA foreign_keys = ON; BEGIN; /* raftline: f */";
+const SQLX_AFTER_OFF: &str =
+    "PRAGMA foreign_keys = ON; BEGIN; /* raftline: f, perhaps without foreign keys */";
+const WRAPPED: &str = "/* raftline: f, in a transaction */";
+const UNWRAPPED: &str = "/* raftline: f, without a transaction */";
+const PLAIN: &str = "/* raftline: f */";
+
+const ON: &str = "PRAGMA foreign_keys = ON;";
+const OFF: &str = "PRAGMA foreign_keys = OFF;";
+const DEFER: &str = "PRAGMA defer_foreign_keys = ON;";
+const REBUILD: &str = "CREATE TABLE wider(id INTEGER PRIMARY KEY, name);
+    INSERT INTO wider SELECT id, '' FROM users;
+    DROP TABLE IF EXISTS main.`Users`;
+    ALTER TABLE wider RENAME TO users;";
+const REFILL: &str = "DELETE FROM users; INSERT INTO users VALUES(1);";
+
+#[derive(Debug, PartialEq)]
+enum Order {
+    Kept,
+    Changed,
+    Refused,
+}
+
+/// Runs a file on a user with an order and an invoice, whose keys have these actions.
+fn migrate(file: &[&str], [order, invoice]: [&str; 2], is_new: bool) -> Order {
+    let mut db = Connection::open_in_memory().unwrap();
+    db.execute_batch(&format!(
+        "BEGIN;
+         CREATE TABLE users(id INTEGER PRIMARY KEY);
+         CREATE TABLE orders(user REFERENCES users ON DELETE {order});
+         CREATE TABLE invoices(user REFERENCES users ON DELETE {invoice});
+         INSERT INTO users VALUES(1); INSERT INTO orders VALUES(1); INSERT INTO invoices VALUES(1)"
+    ))
+    .unwrap();
+    let guard = Guard::install(&mut db).unwrap();
+    let call = Call { mode: Mode::Migration, rules: Rules::Current, ..Call::default() };
+    let work = || guard.restrict(call, || run(&db, &guard, &file.concat(), is_new)).0;
+    if let Err(error) = errors::watching(Rules::Current, work).0 {
+        assert!(error.to_string().contains("would delete or change rows"), "{file:?}: {error}");
+        return Order::Refused;
+    }
+    schema::verify(&db, &[], Rules::Current).unwrap();
+    let is_kept = db.prepare("SELECT 1 FROM orders WHERE user = 1").unwrap().exists([]).unwrap();
+    if is_kept { Order::Kept } else { Order::Changed }
+}
+
+#[test]
+fn r53_a_file_cascades_only_where_its_tool_does() {
+    for (file, expected) in [
+        (&[ON, REBUILD][..], Order::Kept),
+        (&[WRAPPED, OFF, ON, REBUILD], Order::Kept),
+        (&[WRAPPED, ON, REFILL], Order::Kept),
+        (&[WRAPPED, ON, "REPLACE INTO users VALUES(1)"], Order::Kept),
+        (&[WRAPPED, ON, "BEGIN;", REBUILD, "COMMIT"], Order::Kept),
+        (&[WRAPPED, "COMMIT;", ON, "BEGIN;", REBUILD], Order::Changed),
+        (&[UNWRAPPED, ON, REBUILD], Order::Changed),
+        (&[UNWRAPPED, DEFER, OFF, REBUILD, ON], Order::Kept),
+        (&[SQLX, REBUILD], Order::Changed),
+        (&[SQLX, REFILL], Order::Changed),
+        (&[SQLX, OFF, REBUILD], Order::Changed),
+        (&[SQLX, "COMMIT;", OFF, "BEGIN;", REBUILD, "COMMIT;", ON, "BEGIN"], Order::Kept),
+        (&[SQLX, OFF, "BEGIN;", REBUILD, "COMMIT;", ON], Order::Refused),
+        (&[SQLX, REBUILD, "VACUUM"], Order::Refused),
+        (&[SQLX_AFTER_OFF, REBUILD], Order::Refused),
+        (&[SQLX_AFTER_OFF, REFILL], Order::Kept),
+        (&[PLAIN, REBUILD], Order::Kept),
+        (&[PLAIN, ON, REBUILD], Order::Refused),
+        (&[PLAIN, ON, REFILL, REBUILD], Order::Changed),
+    ] {
+        for action in ["CASCADE", "SET NULL", "SET DEFAULT"] {
+            assert_eq!(migrate(file, [action; 2], false), expected, "{action}: {file:?}");
+        }
+    }
+}
+
+#[test]
+fn a_key_that_stops_the_tool_saves_the_rows_of_other_tables() {
+    for stop in ["RESTRICT", "NO ACTION", "NO ACTION DEFERRABLE INITIALLY DEFERRED"] {
+        for file in [&[SQLX, REBUILD][..], &[SQLX, DEFER, REBUILD], &[UNWRAPPED, ON, REBUILD]] {
+            assert_eq!(migrate(file, ["CASCADE", stop], false), Order::Refused, "{stop}: {file:?}");
+            assert_eq!(migrate(file, ["CASCADE", stop], true), Order::Kept, "{stop}: {file:?}");
+        }
+    }
+    let actions = ["CASCADE", "RESTRICT"];
+    assert_eq!(migrate(&[SQLX, REFILL], actions, false), Order::Kept);
+    assert_eq!(migrate(&[SQLX, DEFER, REFILL], actions, false), Order::Changed);
+    assert_eq!(migrate(&[UNWRAPPED, ON, DEFER, REFILL], actions, false), Order::Kept);
+}
+
+#[test]
+fn a_file_that_its_tool_refuses_still_runs_if_it_harms_no_row() {
+    assert_eq!(migrate(&[SQLX, REBUILD], ["RESTRICT", "NO ACTION"], false), Order::Kept);
+    let file = [SQLX, "BEGIN; DROP TABLE invoices; COMMIT"];
+    assert_eq!(migrate(&file, ["CASCADE"; 2], false), Order::Kept);
+}
+
+#[test]
+fn only_a_file_that_may_cascade_waits_for_the_protocol() {
+    let migrations: Migrations = &[
+        (1, "/* raftline: f */PRAGMA foreign_keys = ON; DROP TABLE a"),
+        (2, "CREATE TABLE b(a REFERENCES a ON DELETE SET NULL)"),
+        (3, "PRAGMA foreign_keys = ON; DROP TABLE a"),
+        (4, "/* raftline: f */DROP TABLE a"),
+        (5, "PRAGMA foreign_keys = ON; BEGIN; /* raftline: f */DELETE FROM a"),
+        (6, "PRAGMA foreign_keys = ON; BEGIN; /* raftline: f */DROP TABLE a"),
+        (7, "/* raftline: f, in a transaction */PRAGMA foreign_keys = ON; DELETE FROM a"),
+    ];
+    assert_eq!(hazards(migrations), [false, false, false, false, false, true, true]);
+}
