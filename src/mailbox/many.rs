@@ -1,12 +1,17 @@
 //! Proposes many commands in order.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 
 use super::Mailbox;
-use crate::call::reply::Waiter;
 use crate::call::reply::clock::Time;
+use crate::call::reply::{Reply, Waiter};
 use crate::consensus::node::event::{Again, Applied, Event, Proposal};
 use crate::error::{Error, Result};
+
+/// An upper bound for the bytes of a command besides its data, in a request and in the response.
+const COMMAND_OVERHEAD: u64 = 64;
 
 impl Mailbox {
     /// Replicates many commands at once; each has an outcome of its own. Those that are applied are
@@ -21,48 +26,89 @@ impl Mailbox {
         messages: impl IntoIterator<Item = M>,
     ) -> Vec<Result<Vec<u8>>> {
         let commands: Vec<Bytes> = messages.into_iter().map(Into::into).collect();
-        let deadline = Time::now() + self.timeout;
-        let mut outcomes = Vec::with_capacity(commands.len());
-        let mut in_doubt = false;
-        while let Some(rest) = commands.get(outcomes.len()..).filter(|rest| !rest.is_empty()) {
-            // After an unknown outcome, send no more: that command may still be applied, and must
-            // not come after a later one.
-            if in_doubt || (!outcomes.is_empty() && Time::now() >= deadline) {
-                let error = || if in_doubt { Error::Dropped } else { Error::Timeout };
-                outcomes.extend(rest.iter().map(|_| Err(error())));
-                break;
-            }
-            for waiter in self.post_in_order(rest) {
-                let left = deadline.saturating_duration_since(Time::now());
-                let outcome = async { Ok(self.await_proposal(waiter?, left).await?.data) }.await;
-                in_doubt |= outcome.as_ref().is_err_and(Error::outcome_unknown);
-                outcomes.push(outcome);
+        let mut call = InOrder::new(&commands, self.timeout);
+        let admit = |data: &Bytes| self.check(data).and_then(|()| self.admit(data));
+        while let Some(Part { proposals, waiters }) = call.next_part(u64::MAX, &admit) {
+            self.replica.inbox.request(Event::ProposeAll(proposals));
+            for waiter in waiters {
+                let waiter = waiter.inspect_err(|e| self.replica.metrics().proposal_ended(Some(e)));
+                let result = async { self.await_proposal(waiter?, call.left()).await }.await;
+                call.record(result);
             }
         }
-        outcomes
+        call.outcomes
+    }
+}
+
+/// A call with ordered commands, on a node with or without a replica. They are sent in parts, each
+/// after the outcomes of the one before.
+pub(crate) struct InOrder<'a> {
+    commands: &'a [Bytes],
+    began: Time,
+    timeout: Duration,
+    in_doubt: bool,
+    pub(crate) outcomes: Vec<Result<Vec<u8>>>,
+}
+
+/// Commands that are sent together.
+pub(crate) struct Part {
+    pub(crate) proposals: Vec<Proposal>,
+    /// For each command its waiter, or why it is refused.
+    pub(crate) waiters: Vec<Result<Waiter<Applied>>>,
+}
+
+type Admitted = Result<(Reply<Applied>, Waiter<Applied>)>;
+
+impl<'a> InOrder<'a> {
+    pub(crate) fn new(commands: &'a [Bytes], timeout: Duration) -> Self {
+        let outcomes = Vec::with_capacity(commands.len());
+        Self { commands, began: Time::now(), timeout, in_doubt: false, outcomes }
     }
 
-    /// Submits a prefix of `commands` to the node as one event: as many as its limits admit.
-    /// Returns a waiter or an error for each, and at least one.
-    fn post_in_order(&self, commands: &[Bytes]) -> Vec<Result<Waiter<Applied>>> {
+    pub(crate) fn left(&self) -> Duration {
+        self.timeout.saturating_sub(self.began.elapsed())
+    }
+
+    /// As many of the next commands as the limits admit, and at least one. None if every command
+    /// has its outcome.
+    pub(crate) fn next_part(
+        &mut self,
+        max_bytes: u64,
+        admit: &(dyn Fn(&Bytes) -> Admitted + Sync),
+    ) -> Option<Part> {
+        let rest = self.commands.get(self.outcomes.len()..).filter(|rest| !rest.is_empty())?;
+        // After an unknown outcome, send no more: that command may still be applied, and must not
+        // come after a later one.
+        if self.in_doubt || self.left().is_zero() {
+            let error = || if self.in_doubt { Error::Dropped } else { Error::Timeout };
+            self.outcomes.extend(rest.iter().map(|_| Err(error())));
+            return None;
+        }
         let mut proposals = Vec::new();
         let mut waiters = Vec::new();
-        for data in commands {
-            match self.check(data).and_then(|()| self.admit(data)) {
+        let mut bytes = 0;
+        for data in rest {
+            bytes += data.len() as u64 + COMMAND_OVERHEAD;
+            if bytes > max_bytes && !proposals.is_empty() {
+                break;
+            }
+            match admit(data) {
                 Ok((reply, waiter)) => {
                     let data = data.clone();
                     proposals.push(Proposal { data, keyed: false, reply, again: Again::Never });
                     waiters.push(Ok(waiter));
                 }
-                // The rest is posted once these commands are answered, which frees their permits.
+                // The rest is sent once these commands are answered, which frees their permits.
                 Err(Error::Overloaded { .. }) if !proposals.is_empty() => break,
-                Err(error) => {
-                    self.replica.metrics().proposal_ended(Some(&error));
-                    waiters.push(Err(error));
-                }
+                Err(error) => waiters.push(Err(error)),
             }
         }
-        self.replica.inbox.request(Event::ProposeAll(proposals));
-        waiters
+        Some(Part { proposals, waiters })
+    }
+
+    /// Takes the outcome of the next command.
+    pub(crate) fn record(&mut self, result: Result<Applied>) {
+        self.in_doubt |= result.as_ref().is_err_and(Error::outcome_unknown);
+        self.outcomes.push(result.map(|applied| applied.data));
     }
 }

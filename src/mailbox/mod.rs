@@ -10,7 +10,7 @@ mod answer;
 mod changes;
 mod leading;
 pub(crate) mod listing;
-mod many;
+pub(crate) mod many;
 mod members;
 mod peer_header;
 mod published;

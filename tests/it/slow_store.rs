@@ -1,13 +1,14 @@
-//! How nodes report a Store that is slow or hangs.
+//! How nodes report a Store that is slow or hangs, and how calls wait for it.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use raftline::testing::cluster::Cluster;
 use raftline::{Config, Level, StoreState};
 use tokio::sync::Semaphore;
 
-use crate::support::{Calls, Faulty, Lines, cluster_of, config, steady};
+use crate::support::{Calls, Faulty, Lines, cluster_of, config, steady, volatile};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_whose_store_hangs_leads_no_more_and_is_not_healthy() {
@@ -44,4 +45,31 @@ async fn a_store_that_blocks_its_thread_is_warned_about_while_it_does() {
     assert!(lines.has(slog::Level::Warning, "still busy with one call"));
     go.add_permits(1);
     waits.await.unwrap().unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn writes_that_take_most_of_their_timeout_succeed_on_every_node() {
+    let release = Arc::new(Semaphore::new(0));
+    let store = Faulty(release.clone());
+    let Config { heartbeat, request_timeout, .. } = Config::default();
+    let config = Config { own_thread: false, heartbeat, request_timeout, ..volatile() };
+    let cluster = cluster_of(3, config, move |_| store.clone()).await;
+    let nodes = [1, 2, 3].map(|id| cluster.mailbox(id).unwrap().with_timeout(10 * request_timeout));
+    for node in &nodes {
+        node.propose_once("first", "").await.unwrap();
+    }
+    let before = nodes[0].read_index().await.unwrap();
+    let calls = nodes
+        .iter()
+        .map(async |node| tokio::join!(node.propose("hang"), node.propose_many(["hang"; 2])));
+    let work = async {
+        tokio::time::sleep(8 * request_timeout).await;
+        release.close();
+    };
+    let (results, ()) = tokio::join!(join_all(calls), work);
+    for (one, many) in &results {
+        assert!(many.iter().chain([one]).all(Result::is_ok), "{results:?}");
+    }
+    let entries = nodes[0].read_index().await.unwrap() - before;
+    assert!(entries <= 6, "six calls have taken {entries} entries");
 }

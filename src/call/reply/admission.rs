@@ -36,13 +36,38 @@ impl AdmissionState {
         (count, self.bytes.fetch_add(bytes, Ordering::AcqRel))
     }
 
+    /// Counts a request here and in the node, even if it exceeds one of these limits.
+    #[inline]
+    fn enter(&self, bytes: u64, max_count: u64, max_bytes: u64) -> Result<()> {
+        let (mut count, mut before) = self.add(bytes);
+        if let Some(node) = &self.node {
+            let (all, all_bytes) = node.add(bytes);
+            (count, before) = (count + all, before + all_bytes);
+        }
+        if count >= max_count {
+            return Err(Error::Overloaded { what: "requests in flight", bound: max_count });
+        }
+        if bytes > 0 && before > 0 && before + bytes > max_bytes {
+            return Err(Error::Overloaded { what: "bytes in flight", bound: max_bytes });
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn leave(&self, count: u64, bytes: u64) {
+        self.remove(count, bytes);
+        if let Some(node) = &self.node {
+            node.remove(count, bytes);
+        }
+    }
+
     fn remove(&self, count: u64, bytes: u64) {
         self.count.fetch_sub(count, Ordering::AcqRel);
         self.bytes.fetch_sub(bytes, Ordering::AcqRel);
     }
 }
 
-/// A request that counts towards an [`Admission`] until this is dropped.
+/// Requests that count towards an [`Admission`] until this is dropped.
 #[derive(Debug)]
 pub(crate) struct Permit {
     shared: Arc<AdmissionState>,
@@ -94,19 +119,14 @@ impl Admission {
         max_count: u64,
         max_bytes: u64,
     ) -> Result<Permit> {
-        let (mut count, mut before) = self.shared.add(bytes);
-        if let Some(node) = &self.shared.node {
-            let (all, all_bytes) = node.add(bytes);
-            (count, before) = (count + all, before + all_bytes);
-        }
         let permit = Permit { shared: self.shared.clone(), count: 1, bytes, share: None };
-        if count >= max_count {
-            return Err(Error::Overloaded { what: "requests in flight", bound: max_count });
-        }
-        if bytes > 0 && before > 0 && before + bytes > max_bytes {
-            return Err(Error::Overloaded { what: "bytes in flight", bound: max_bytes });
-        }
+        self.shared.enter(bytes, max_count, max_bytes)?;
         Ok(permit)
+    }
+
+    /// A permit for no request yet. See [`Permit::extend`].
+    pub(crate) fn empty_permit(&self) -> Permit {
+        Permit { shared: self.shared.clone(), count: 0, bytes: 0, share: None }
     }
 
     /// How many requests and bytes are in flight.
@@ -123,21 +143,29 @@ impl Admission {
 }
 
 impl Permit {
+    /// As [`Admission::admit`], for one more request under this permit.
+    pub(crate) fn extend(&mut self, bytes: u64) -> Result<()> {
+        let shared = &self.shared;
+        let entered = shared.enter(bytes, shared.max_count, shared.max_bytes);
+        entered.inspect_err(|_| shared.leave(1, bytes))?;
+        self.count += 1;
+        self.bytes += bytes;
+        Ok(())
+    }
+
     /// The caller has gone away. The request still holds memory, so it still counts for the limits.
     pub(super) fn abandon(&mut self) {
-        self.count += ABANDONED;
+        let abandoned = self.count % ABANDONED * ABANDONED;
+        self.count += abandoned;
         for state in self.shared.node.iter().chain([&self.shared]) {
-            state.count.fetch_add(ABANDONED, Ordering::AcqRel);
+            state.count.fetch_add(abandoned, Ordering::AcqRel);
         }
     }
 }
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        self.shared.remove(self.count, self.bytes);
-        if let Some(node) = &self.shared.node {
-            node.remove(self.count, self.bytes);
-        }
+        self.shared.leave(self.count, self.bytes);
     }
 }
 

@@ -9,6 +9,7 @@
 //!   guarantees that a command was *not* applied.
 
 pub(crate) mod admission;
+pub(crate) mod batch;
 pub(crate) mod clock;
 
 use std::future::poll_fn;
@@ -21,6 +22,7 @@ use crate::base::lock::lock;
 use crate::base::zoo::{self, Bug};
 use crate::error::{Error, Result};
 use admission::Permit;
+use batch::Batch;
 
 const WAITING: u8 = 0;
 const APPENDED: u8 = 1;
@@ -32,10 +34,18 @@ const APPLIED: u8 = 4;
 
 /// The end that sends the answer.
 #[derive(Debug)]
-pub(crate) struct Reply<T> {
-    /// None if there is no caller, or after the answer was sent.
-    call: Option<Arc<Call<T>>>,
-    is_twin: bool,
+pub(crate) struct Reply<T>(To<T>);
+
+#[derive(Debug)]
+enum To<T> {
+    /// There is no caller, or the answer was sent.
+    Nobody,
+    Caller {
+        call: Arc<Call<T>>,
+        is_twin: bool,
+    },
+    /// This place in the response to another node.
+    Batch(Arc<Batch<T>>, u32),
 }
 
 /// The end that waits for the answer.
@@ -67,7 +77,7 @@ struct Slot<T> {
 pub(crate) fn reply<T>(permit: Option<Permit>) -> (Reply<T>, Waiter<T>) {
     let slot = Mutex::new(Slot { replies: 1, answer: None, waker: None, permit });
     let call = Arc::new(Call { fate: WAITING.into(), closed: false.into(), slot });
-    (Reply { call: Some(call.clone()), is_twin: false }, Waiter { call })
+    (Reply(To::Caller { call: call.clone(), is_twin: false }), Waiter { call })
 }
 
 impl<T> Call<T> {
@@ -99,13 +109,13 @@ impl<T> Call<T> {
             own.share = Some(Box::new(share));
         }
     }
+}
 
-    /// Sets `fate` to `to` if it is `from`. Returns its previous value.
-    fn change(&self, from: u8, to: u8) -> u8 {
-        self.fate
-            .compare_exchange(from, to, Ordering::AcqRel, Ordering::Acquire)
-            .unwrap_or_else(|found| found)
-    }
+/// Sets `fate` to `to` if it is `from`. Returns its previous value.
+#[inline]
+fn change(fate: &AtomicU8, from: u8, to: u8) -> u8 {
+    fate.compare_exchange(from, to, Ordering::AcqRel, Ordering::Acquire)
+        .unwrap_or_else(|found| found)
 }
 
 /// The error that the caller gets if every [`Reply`] handle was dropped without an answer.
@@ -121,12 +131,12 @@ fn unanswered(fate: u8) -> Error {
 impl<T> Reply<T> {
     /// A reply that no caller waits for. Its answer is discarded.
     pub(crate) fn to_nobody() -> Self {
-        Self { call: None, is_twin: true }
+        Self(To::Nobody)
     }
 
     /// Releases `share` together with the permit of the request.
     pub(crate) fn holding(self, share: Option<Permit>) -> Self {
-        if let Some(call) = &self.call {
+        if let To::Caller { call, .. } = &self.0 {
             call.hold(share);
         }
         self
@@ -134,24 +144,26 @@ impl<T> Reply<T> {
 
     /// Sends the answer, unless another handle for the same call ([`Reply::twin`]) already has.
     pub(crate) fn send(mut self, answer: Result<T>) {
-        if let Some(call) = self.call.take() {
-            call.end(Some(answer));
+        match std::mem::replace(&mut self.0, To::Nobody) {
+            To::Nobody => {}
+            To::Caller { call, .. } => call.end(Some(answer)),
+            To::Batch(batch, place) => batch.end(place, Some(answer)),
         }
     }
 
-    /// Creates another handle that can answer the same caller. Only the first answer counts.
+    /// Creates another handle that can answer the same caller. Only the first answer counts. A
+    /// forwarded command has its twin on the node of its caller, and gets none here.
     pub(crate) fn twin(&mut self) -> Self {
-        if let Some(call) = &self.call {
-            let mut slot = lock(&call.slot);
-            slot.replies += usize::from(slot.replies > 0);
-        }
-        self.is_twin = true;
-        Self { call: self.call.clone(), is_twin: true }
+        let To::Caller { call, is_twin } = &mut self.0 else { return Self::to_nobody() };
+        let mut slot = lock(&call.slot);
+        slot.replies += usize::from(slot.replies > 0);
+        *is_twin = true;
+        Self(To::Caller { call: call.clone(), is_twin: true })
     }
 
     /// Whether another reply may answer the same caller.
     pub(crate) fn is_twin(&self) -> bool {
-        self.is_twin
+        matches!(self.0, To::Nobody | To::Caller { is_twin: true, .. })
     }
 
     /// Must be called before the request is appended or forwarded. Returns false if the caller has
@@ -172,16 +184,14 @@ impl<T> Reply<T> {
 
     /// Whether [`Reply::doubt`] was called.
     pub(crate) fn is_in_doubt(&self) -> bool {
-        self.call
-            .as_ref()
-            .is_some_and(|call| matches!(call.fate.load(Ordering::Acquire), IN_DOUBT | APPLIED))
+        self.fate().is_some_and(|fate| matches!(fate.load(Ordering::Acquire), IN_DOUBT | APPLIED))
     }
 
     /// Drops this handle for a command that is known to be applied. Another handle for the same
     /// call may still deliver the Store's reply; otherwise the caller gets `ReplyLost`.
     pub(crate) fn leave_to_twin(self) {
-        if let Some(call) = &self.call {
-            call.fate.store(APPLIED, Ordering::Release);
+        if let Some(fate) = self.fate() {
+            fate.store(APPLIED, Ordering::Release);
         }
     }
 
@@ -197,18 +207,32 @@ impl<T> Reply<T> {
 
     /// Whether the caller has gone away or has its answer.
     pub(crate) fn is_closed(&self) -> bool {
-        self.call.as_ref().is_none_or(|call| call.closed.load(Ordering::Acquire))
+        match &self.0 {
+            To::Nobody => true,
+            To::Caller { call, .. } => call.closed.load(Ordering::Acquire),
+            To::Batch(batch, _) => batch.closed.load(Ordering::Acquire),
+        }
+    }
+
+    fn fate(&self) -> Option<&AtomicU8> {
+        match &self.0 {
+            To::Nobody => None,
+            To::Caller { call, .. } => Some(&call.fate),
+            To::Batch(batch, place) => batch.fates.get(*place as usize),
+        }
     }
 
     fn change(&self, from: u8, to: u8) -> u8 {
-        self.call.as_ref().map_or(ABANDONED, |call| call.change(from, to))
+        self.fate().map_or(ABANDONED, |fate| change(fate, from, to))
     }
 }
 
 impl<T> Drop for Reply<T> {
     fn drop(&mut self) {
-        if let Some(call) = &self.call {
-            call.end(None);
+        match &self.0 {
+            To::Nobody => {}
+            To::Caller { call, .. } => call.end(None),
+            To::Batch(batch, place) => batch.end(*place, None),
         }
     }
 }
@@ -256,7 +280,9 @@ impl<T> Waiter<T> {
 
     /// The result after the time has passed: the answer if it has just arrived, otherwise an error.
     pub(crate) fn give_up(mut self, timeout: Duration) -> Result<T> {
-        if self.call.change(WAITING, ABANDONED) == WAITING || zoo::has(Bug::TimeoutMeansNever) {
+        if change(&self.call.fate, WAITING, ABANDONED) == WAITING
+            || zoo::has(Bug::TimeoutMeansNever)
+        {
             return Err(Error::Timeout);
         }
         match self.answer() {

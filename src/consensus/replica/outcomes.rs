@@ -3,11 +3,12 @@
 //! Invariant: an outcome never becomes more certain in transit. What is unknown stays unknown,
 //! and a code that is not understood is unknown.
 
+use bytes::BytesMut;
 use prost::Message as _;
 
-use crate::base::pb;
 use crate::base::pb::refused::Code;
 use crate::base::zoo::{self, Bug};
+use crate::base::{buffers, pb};
 use crate::consensus::node::event::{Again, Applied, Proposal};
 use crate::error::{Error, Leader, Outcome, Result};
 
@@ -112,9 +113,12 @@ pub(crate) fn leader(refused: &pb::Refused) -> Option<Leader> {
 /// which affects only its own proposer.
 pub(crate) fn proposed(mut outcomes: Vec<pb::Outcome>, most: u64) -> pb::response::Kind {
     let cost = |outcome: &pb::Outcome| outcome.encoded_len() + OUTCOME_OVERHEAD;
+    let most = usize::try_from(most.saturating_sub(ANSWER_OVERHEAD)).unwrap_or(usize::MAX);
+    if outcomes.iter().map(cost).sum::<usize>() <= most {
+        return pb::response::Kind::Proposed(pb::Proposed { outcomes });
+    }
     let left_out = outcome(Err(Error::unknown("applied, but its reply is too large")), None);
     let least = cost(&left_out);
-    let most = usize::try_from(most.saturating_sub(ANSWER_OVERHEAD)).unwrap_or(usize::MAX);
     let mut left = most.saturating_sub(outcomes.iter().map(|o| cost(o).min(least)).sum());
     for outcome in &mut outcomes {
         let more = cost(outcome).saturating_sub(least);
@@ -135,6 +139,19 @@ pub(crate) fn outcome(result: Result<Applied>, leader: Option<Leader>) -> pb::Ou
         Err(e) => (0, Kind::Refused(refuse(&e, leader))),
     };
     pb::Outcome { index, kind: Some(kind) }
+}
+
+/// As [`outcome`], but copies a reply that fits into `buffer`. The Store's thread then uses the
+/// reply's own buffer again, which costs less than freeing it on the node's thread.
+pub(crate) fn outcome_in(result: Result<Applied>, buffer: &mut BytesMut) -> pb::Outcome {
+    match result {
+        Ok(Applied { index, data }) if (1..=buffer.capacity()).contains(&data.len()) => {
+            buffer.extend_from_slice(&data);
+            buffers::recycle(data);
+            pb::Outcome { index, kind: Some(pb::outcome::Kind::Reply(buffer.split().freeze())) }
+        }
+        other => outcome(other, None),
+    }
 }
 
 /// Decodes the leader's outcome for one forwarded proposal. `size` and `limit`: see [`error`].
@@ -162,7 +179,7 @@ pub(crate) fn resolve(proposal: Proposal, answer: Result<Applied>) -> Option<Pro
     let reply = &proposal.reply;
     let is_numbered = matches!(proposal.again, Again::Of(..));
     match &answer {
-        Err(e) if may_retry(e) => reply.retract(),
+        Err(e) if may_forward_again(e) => reply.retract(),
         Err(Error::Dropped) if is_numbered => reply.retract(),
         Err(Error::ReplyLost) if is_numbered => {
             proposal.reply.leave_to_twin();
@@ -178,6 +195,12 @@ pub(crate) fn resolve(proposal: Proposal, answer: Result<Applied>) -> Option<Pro
         }
     }
     Some(proposal)
+}
+
+/// As [`may_retry`], or the leader's own wait has ended before it began the request. That timeout
+/// is not the caller's.
+pub(super) fn may_forward_again(error: &Error) -> bool {
+    may_retry(error) || matches!(error, Error::Timeout)
 }
 
 /// Whether a refused request certainly had no effect, and may succeed elsewhere or later.

@@ -1,9 +1,8 @@
 //! What a response means for the callers of routed commands.
 
 use crate::base::pb::{self, refused::Code::UnknownOutcome, response::Kind as Answer};
-use crate::consensus::node::event::{Applied, Proposal};
-use crate::consensus::replica::outcomes;
-use crate::error::{Error, Result};
+use crate::consensus::node::event::Proposal;
+use crate::error::Error;
 use crate::transport::wire::Frame;
 
 /// The response, if it has the Store's reply to each command. A late refusal must not count,
@@ -32,45 +31,11 @@ pub(super) fn fail(proposals: Vec<Proposal>, error: impl Fn() -> Error) {
     certain.for_each(|proposal| proposal.reply.send(Err(error())));
 }
 
-/// Answers the callers whose outcome is final. Returns the proposals that can be sent again without
-/// overtaking another one, or being overtaken.
-pub(super) fn resolve(answers: Vec<(Proposal, Result<Applied>)>) -> Vec<Proposal> {
-    let mut again = Vec::<Proposal>::new();
-    let mut in_doubt = false;
-    for (proposal, answer) in answers {
-        let is_unknown = answer.as_ref().is_err_and(Error::outcome_unknown);
-        match outcomes::resolve(proposal, answer) {
-            Some(proposal) if in_doubt => proposal.reply.send(Err(Error::Dropped)),
-            Some(proposal) => again.push(proposal),
-            None => {
-                again.drain(..).for_each(|earlier| earlier.reply.send(Err(Error::Dropped)));
-                in_doubt |= is_unknown;
-            }
-        }
-    }
-    again
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::call::reply::{Waiter, reply};
-    use crate::consensus::node::event::Again;
-
-    /// For commands that get these answers: which are sent again, and which are dropped.
-    fn resolved(answers: Vec<Result<Applied>>) -> (Vec<u8>, Vec<u8>) {
-        let mut waiters = Vec::new();
-        let answers = (0..).zip(answers).map(|(place, answer)| {
-            let (reply, waiter) = reply(None);
-            let data = vec![place].into();
-            waiters.push(waiter);
-            (Proposal { data, keyed: false, reply, again: Again::Never }, answer)
-        });
-        let again = resolve(answers.collect());
-        let is_dropped = |w: &mut Waiter<_>| matches!(w.answer(), Some(Err(Error::Dropped)));
-        let dropped = (0..).zip(&mut waiters).filter_map(|(at, w)| is_dropped(w).then_some(at));
-        (again.iter().map(|proposal| proposal.data[0]).collect(), dropped.collect())
-    }
+    use crate::consensus::node::event::Applied;
+    use crate::consensus::replica::outcomes;
 
     #[test]
     fn a_late_response_counts_only_with_the_reply_of_the_store() {
@@ -81,14 +46,5 @@ mod tests {
         assert!(counts(Ok(Applied { index: 1, data: Vec::new() })));
         assert!(counts(Err(Error::Rejected("no".to_owned()))));
         assert!(!counts(Err(Error::NoLeader)) && !counts(Err(Error::ReplyLost)));
-    }
-
-    #[test]
-    fn a_command_is_sent_again_only_if_that_keeps_the_order() {
-        let done = || Ok(Applied { index: 1, data: Vec::new() });
-        let later = || Err(Error::NoLeader);
-        assert_eq!(resolved(vec![done(), later(), later()]), (vec![1, 2], vec![]));
-        assert_eq!(resolved(vec![later(), done(), later()]), (vec![2], vec![0]));
-        assert_eq!(resolved(vec![Err(Error::unknown("lost")), later()]), (vec![], vec![1]));
     }
 }

@@ -8,11 +8,12 @@
 use std::convert::Infallible;
 use std::future::pending;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use bytes::Bytes;
 
 use super::Target;
-use super::answers::{fail, is_undecided, resolve, with_replies};
+use super::answers::{fail, is_undecided, with_replies};
 use super::cause::Cause;
 use crate::base::lock::lock;
 use crate::base::pb::{self, response::Kind as Answer};
@@ -24,6 +25,7 @@ use crate::consensus::replica::forward::{self, commands};
 use crate::consensus::replica::outcomes;
 use crate::error::{Error, Leader, Result, legacy};
 use crate::groups::route::{Route, State};
+use crate::mailbox::many::InOrder;
 use crate::runtime::driver::multi_raft_io::calls::{Attempts, Call, Gate};
 use crate::runtime::host::Phase;
 use crate::state::typed::remote::Replies;
@@ -35,9 +37,6 @@ use crate::types::{Index, NodeId, RaftId};
 /// has such an id.
 const OF_NODE: RaftId = 1 << 61;
 
-/// An upper bound for the bytes of a command besides its data, in a request and in the response.
-const COMMAND_OVERHEAD: u64 = 64;
-
 /// A query ends with the error of a Store once the replicas have returned this many, because the
 /// cause is then the query, and not the disk of one node.
 const MAX_STORE_ERRORS: u32 = 3;
@@ -45,6 +44,9 @@ const MAX_STORE_ERRORS: u32 = 3;
 /// A command ends with an unknown outcome once leaders have reported that this often. After a skip
 /// or a refusal (R58) they do so for every repeat, and each repeat takes an entry of the log.
 const MAX_UNDECIDED: u32 = 3;
+
+/// The most time that is set aside for the way to a node and back.
+const MAX_ROUND_TRIP: Duration = Duration::from_millis(500);
 
 /// A sequence number, which is settled when this is dropped.
 struct Number<'a>(&'a Route, u64);
@@ -192,56 +194,27 @@ async fn propose_numbered(
 
 /// Proposes commands in order, as `Mailbox::propose_many` does, with few requests.
 pub(super) async fn propose_many(target: &Target, commands: &[Bytes], program: u32) -> Replies {
-    let began = clock::Time::now();
-    let mut replies = Vec::new();
-    let mut in_doubt = false;
-    let left = || target.timeout.saturating_sub(began.elapsed());
-    while let Some(rest) = commands.get(replies.len()..).filter(|rest| !rest.is_empty()) {
-        let route = match Route::of(target) {
-            // A command of unknown outcome may still be applied, and must not follow a later one.
-            _ if in_doubt => Err(Error::Dropped),
-            _ if left().is_zero() => Err(Error::Timeout),
-            route => route,
-        };
-        let route = match route {
-            Ok(route) => route,
-            Err(error) => {
-                replies.push(Err(error));
-                continue;
-            }
-        };
-        let mut proposals = Vec::new();
-        let mut waiters = Vec::new();
-        let mut bytes = 0;
-        for data in rest {
-            bytes += data.len() as u64 + COMMAND_OVERHEAD;
-            if bytes > target.shared.config.max_entry_size && !proposals.is_empty() {
-                break;
-            }
-            let checked = target.shared.root.check_with(target.check, data);
-            match checked.and_then(|()| route.admit(target, data)) {
-                Ok((reply, waiter)) => {
-                    let data = data.clone();
-                    proposals.push(Proposal { data, keyed: false, reply, again: Again::Never });
-                    waiters.push(Ok(waiter));
-                }
-                Err(Error::Overloaded { .. }) if !proposals.is_empty() => break,
-                Err(error) => waiters.push(Err(error)),
-            }
-        }
+    let Ok(route) = Route::of(target) else {
+        return commands.iter().map(|_| Err(target.no_such_group())).collect();
+    };
+    let shared = &target.shared;
+    let admit = |data: &Bytes| {
+        shared.root.check_with(target.check, data).and_then(|()| route.admit(target, data))
+    };
+    let mut call = InOrder::new(commands, target.timeout);
+    while let Some(part) = call.next_part(shared.config.max_entry_size, &admit) {
+        let rest = Target { timeout: call.left(), ..target.clone() };
         let cause = Cause::default();
         let waiting = async {
-            for waiter in waiters {
-                let result = cause.explain(async { waiter?.wait(left()).await }.await);
+            for waiter in part.waiters {
+                let result = cause.explain(async { waiter?.wait(call.left()).await }.await);
                 route.tally.metrics.proposal_ended(result.as_ref().err());
-                in_doubt |= result.as_ref().is_err_and(Error::outcome_unknown);
-                replies.push(result.map(|applied| applied.data));
+                call.record(result);
             }
         };
-        let rest = Target { timeout: left(), ..target.clone() };
-        beside(send(&rest, (&route, &cause), None, proposals, program), waiting).await;
+        beside(send(&rest, (&route, &cause), None, part.proposals, program), waiting).await;
     }
-    replies
+    call.outcomes
 }
 
 /// Runs `sending` until `waiting` has its result.
@@ -285,12 +258,11 @@ async fn send(
                 kind: Some(pb::request::Kind::Propose(commands::pack(&proposals))),
                 ..pb::Request::default()
             };
-            // The reason for a closed gate must arrive before the deadline.
-            let patience = Some(target.timeout.saturating_sub(began.elapsed()) * 3 / 4);
+            let patience = Some(patience(target.timeout.saturating_sub(began.elapsed())));
             let call = Call::Request(request, Some(Gate { program, patience }));
             let asked = clock::Time::now();
             let response = route.ask(target, &mut attempts, node, call).await;
-            // A leader also reports an unknown outcome when its wait for a slow Store times out.
+            // A leader of release 0.5 also reports an unknown outcome if its Store is only slow.
             let is_prompt = asked.elapsed() < shared.config.request_timeout / 2;
             // Only the attempt that was applied gets the reply. A retry would end in `ReplyLost`.
             let mut late = attempts.late_responses().find_map(with_replies);
@@ -306,8 +278,11 @@ async fn send(
             cause.record(target, node, &response);
             let hint = if let Ok(Answer::Refused(r)) = &response { r.leader_id } else { 0 };
             undecided += u32::from(is_prompt && response.as_ref().is_ok_and(is_undecided));
-            proposals =
-                resolve(commands::answers(proposals, response, shared.config.max_entry_size));
+            let limit = shared.config.max_entry_size;
+            proposals = match number {
+                Some(_) => forward::finish_unordered(proposals, response, limit).collect(),
+                None => forward::finish_ordered(proposals, response, limit).0,
+            };
             // Dropping a proposal that is in doubt reports `Unknown`.
             if proposals.is_empty() || undecided == MAX_UNDECIDED {
                 return;
@@ -320,6 +295,11 @@ async fn send(
         }
         pause(target).await;
     }
+}
+
+/// How long a command may wait at a closed gate, so that the reason arrives before the deadline.
+fn patience(left: Duration) -> Duration {
+    left - (left / 4).min(MAX_ROUND_TRIP)
 }
 
 /// Waits for the replies to commands that cannot be sent again, until the group answers a read.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::router;
+use crate::call::reply::clock::{self, Time};
 use crate::error::{Error, Outcome, Result};
 use crate::groups::lookup::Lookup;
 use crate::groups::names;
@@ -92,14 +93,23 @@ impl Target {
     }
 
     async fn try_read(&self, query: Option<Bytes>, consistency: Consistency) -> Result<Answer> {
+        let began = Time::now();
         if let Some(hosted) = self.serving() {
             let read = hosted.read(query.clone(), consistency.into());
-            let read = crate::call::reply::clock::timeout(self.timeout, read).await;
-            if let Some(answer) = self.settle(read.unwrap_or(Err(Error::Timeout)))? {
-                return Ok(answer.into());
+            let read = clock::timeout(self.timeout, read).await;
+            // A replica that is behind or leaderless gives up after `request_timeout`. A caller with
+            // more time goes on with all replicas.
+            let is_early =
+                || (self.shared.config.request_timeout..self.timeout).contains(&began.elapsed());
+            match self.settle(read.unwrap_or(Err(Error::Timeout))) {
+                Ok(Some(answer)) => return Ok(answer.into()),
+                Ok(None) => {}
+                Err(error) if error.is_retryable() && is_early() => {}
+                Err(error) => return Err(error),
             }
         }
-        router::query(self, query, consistency.into()).await.map(Answer::from)
+        let rest = Self { timeout: self.timeout.saturating_sub(began.elapsed()), ..self.clone() };
+        router::query(&rest, query, consistency.into()).await.map(Answer::from)
     }
 
     /// Whether the replica on that other node answers a read in time, so that its Store works.

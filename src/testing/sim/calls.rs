@@ -9,6 +9,7 @@ use super::refusals::Refusals;
 use super::schedule::Time;
 use super::world::{What, World};
 use crate::base::pb::{self, refused::Code, request::Kind, response::Kind as Answer};
+use crate::call::reply::batch::BatchWaiter;
 use crate::call::reply::{Waiter, reply};
 use crate::consensus::node::effect::Forward;
 use crate::consensus::node::event::{Applied, Change, Changed, Event};
@@ -21,7 +22,7 @@ use crate::types::{Membership, NodeId};
 #[expect(clippy::large_enum_variant, reason = "few calls are open at a time")]
 enum Stage {
     Sent(Kind),
-    Proposing(Vec<Waiter<Applied>>, Vec<pb::Outcome>),
+    Proposing(BatchWaiter<Applied>),
     /// The flag is set for a join.
     Changing(Waiter<Changed>, bool),
     Transferring(Waiter<()>),
@@ -149,10 +150,10 @@ impl World {
         };
         let (event, stage) = match request {
             Kind::Propose(request) => {
-                let (proposals, waiters) = commands::unpack(request, |_, _| Ok(reply(None)));
-                let valid = |w: Result<_>| w.expect("a correct member forwards valid commands");
-                let waiters = waiters.into_iter().map(valid).collect();
-                (Event::ProposeAll(proposals), Stage::Proposing(waiters, Vec::new()))
+                let count = request.commands.len();
+                let (proposals, waiter) = commands::unpack(request, |_, _| Ok(()));
+                assert_eq!(proposals.len(), count, "a correct member forwards valid commands");
+                (Event::ProposeAll(proposals), Stage::Proposing(waiter))
             }
             Kind::Join(join) => change(changes::from_join(join)?),
             Kind::Change(request) => change(changes::from_pb(request)?),
@@ -241,12 +242,7 @@ impl Stage {
     fn answered(&mut self) -> Option<Self> {
         let (answer, membership) = match self {
             Self::Sent(_) | Self::Answered(..) => return None,
-            Self::Proposing(waiters, done) => {
-                while let Some(waiter) = waiters.get_mut(done.len()) {
-                    done.push(outcomes::outcome(waiter.answer()?, None));
-                }
-                (outcomes::proposed(std::mem::take(done), u64::MAX), None)
-            }
+            Self::Proposing(waiter) => (outcomes::proposed(waiter.answers()?, u64::MAX), None),
             Self::Changing(waiter, is_join) => match waiter.answer()? {
                 Ok(Changed { membership, .. }) if *is_join => {
                     let membership = Some(membership.to_pb());

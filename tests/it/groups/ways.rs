@@ -1,5 +1,6 @@
 //! Calls find a way around broken links, replicas that hang or have failed, and full disks.
 
+mod deadlines;
 mod disks;
 mod links;
 

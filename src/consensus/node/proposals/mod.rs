@@ -12,6 +12,7 @@
 //!   certainly not applied, otherwise under the same one ([`own`]).
 
 mod append;
+mod numbered;
 pub(super) mod own;
 mod replyless;
 

@@ -7,10 +7,11 @@
 //! - The caller of an open command is answered as soon as the local Store applies the command, even
 //!   if the response of the leader is lost.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::super::event::{Again, Applied, Proposal};
+use super::numbered::Numbered;
 use crate::base::pb;
 use crate::call::reply::Reply;
 use crate::error::Error;
@@ -24,7 +25,7 @@ pub(in crate::consensus::node) struct Own {
     session: SessionId,
     next: u64,
     /// The replies for commands that were forwarded or whose outcome is unknown, by number.
-    open: BTreeMap<u64, Reply<Applied>>,
+    open: Numbered<Reply<Applied>>,
     /// The first sequence number of each entry that this node has appended and that is not yet
     /// known to be applied or lost.
     appended: BTreeSet<u64>,
@@ -35,7 +36,7 @@ pub(in crate::consensus::node) struct Own {
 
 impl Own {
     pub(in crate::consensus::node) fn new(session: SessionId) -> Self {
-        let open = BTreeMap::new();
+        let open = Numbered::new();
         let appended = BTreeSet::new();
         Self { session, next: 1, open, appended, ended: false }
     }
@@ -65,7 +66,7 @@ impl Own {
 
     /// The lowest number that this node may still retry.
     fn settled(&self) -> u64 {
-        let open = self.open.first_key_value().map(|(number, _)| *number);
+        let open = self.open.numbers().next();
         let appended = self.appended.first().copied();
         open.into_iter().chain(appended).fold(self.next, u64::min)
     }
@@ -94,7 +95,7 @@ impl Own {
 
     fn keep(&mut self, proposal: &mut Proposal) {
         if let Some(number) = self.number_of(proposal) {
-            self.open.entry(number).or_insert_with(|| proposal.reply.twin());
+            self.open.insert_with(number, || proposal.reply.twin());
         }
     }
 
@@ -103,7 +104,7 @@ impl Own {
     pub(super) fn requeue(&mut self, mut proposal: Proposal) -> Option<Proposal> {
         let Some(number) = self.number_of(&proposal) else { return Some(proposal) };
         if !proposal.reply.is_in_doubt() {
-            self.open.remove(&number);
+            self.open.remove(number);
             proposal.again = Again::Allowed;
             return Some(proposal);
         }
@@ -122,7 +123,7 @@ impl Own {
 
     /// Whether the local Store has applied a queued command, or is about to.
     pub(super) fn is_applied(&self, proposal: &Proposal) -> bool {
-        self.number_of(proposal).is_some_and(|number| !self.open.contains_key(&number))
+        self.number_of(proposal).is_some_and(|number| !self.open.contains(number))
     }
 
     /// A snapshot covers the entry of this command. Returns the command if it must be retried, None
@@ -149,9 +150,9 @@ impl Own {
     pub(super) fn on_snapshot(&mut self, sessions: &Sessions) {
         self.detect_newer_start(sessions);
         let held = |number: &u64| sessions.has(self.session, *number);
-        let numbers: Vec<u64> = self.open.keys().copied().filter(held).collect();
+        let numbers: Vec<u64> = self.open.numbers().filter(held).collect();
         for number in numbers {
-            self.open.remove(&number).into_iter().for_each(Reply::leave_to_twin);
+            self.open.remove(number).into_iter().for_each(Reply::leave_to_twin);
         }
     }
 
@@ -160,7 +161,7 @@ impl Own {
     /// [`Own::forget`] then.
     pub(super) fn append(&mut self, proposals: &[Proposal]) -> Option<u64> {
         let mut numbers = proposals.iter().filter_map(|p| self.number_of(p));
-        let first = numbers.find(|number| !self.open.contains_key(number))?;
+        let first = numbers.find(|number| !self.open.contains(*number))?;
         self.appended.insert(first);
         Some(first)
     }
@@ -183,13 +184,13 @@ impl Own {
         let SessionId { origin, start, token } = self.session;
         let own = (run.origin, run.start, run.token) == (origin, start, token);
         let number = run.first.saturating_add(offset as u64);
-        let reply = if own { self.open.remove(&number) } else { None };
+        let reply = if own { self.open.remove(number) } else { None };
         reply.filter(|reply| !reply.is_closed()).unwrap_or_else(Reply::to_nobody)
     }
 
     /// Stops tracking a command, because it is being applied or the node is stopping.
     pub(super) fn close(&mut self, proposal: &Proposal) {
-        self.number_of(proposal).into_iter().for_each(|number| drop(self.open.remove(&number)));
+        self.number_of(proposal).into_iter().for_each(|number| drop(self.open.remove(number)));
     }
 
     /// Stops tracking the commands of an entry that this node has appended, because they are being
@@ -202,7 +203,7 @@ impl Own {
 
     /// Drops the replies of callers that have been answered or have timed out.
     pub(super) fn sweep(&mut self) {
-        self.open.retain(|_, reply| !reply.is_closed());
+        self.open.retain(|reply| !reply.is_closed());
     }
 
     /// Ends this session if the cluster has seen a newer one of this node.

@@ -94,14 +94,8 @@ fn decode(request: Kind) -> Result<(Event, Pending)> {
 }
 
 fn propose(request: pb::Propose) -> (Event, Pending) {
-    let (proposals, mut waiters) = commands::unpack(request, |_, _| Ok(reply(None)));
-    let mut done = Vec::new();
-    let pending = move || {
-        while let Some(waiter) = waiters.get_mut(done.len()) {
-            done.push(outcomes::outcome(waiter.as_mut().expect("a valid command").answer()?, None));
-        }
-        Some(Ok((outcomes::proposed(std::mem::take(&mut done), u64::MAX), None)))
-    };
+    let (proposals, mut waiter) = commands::unpack(request, |_, _| Ok(()));
+    let pending = move || Some(Ok((outcomes::proposed(waiter.answers()?, u64::MAX), None)));
     (Event::ProposeAll(proposals), Box::new(pending))
 }
 

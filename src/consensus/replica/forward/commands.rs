@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 use std::iter;
 use std::sync::Arc;
 
+use bytes::{Bytes, BytesMut};
+
 use super::unexpected;
 use crate::base::pb::{self, response::Kind as Answer};
-use crate::call::reply::{Reply, Waiter};
+use crate::call::reply::batch::{self, BatchWaiter};
 use crate::consensus::node::envelope;
 use crate::consensus::node::event::{Again, Applied, Proposal};
 use crate::consensus::replica::outcomes;
@@ -17,6 +19,8 @@ use crate::types::sessions::{self, Sender, SessionId};
 const REQUEST_OVERHEAD: u64 = 1 << 10;
 /// An upper bound for the bytes of a command in a request besides its data.
 const COMMAND_OVERHEAD: u64 = 16;
+/// A command up to this size is copied into its request, in bytes.
+const MAX_COPIED: usize = 256;
 
 /// Splits proposals into requests of at most `message_size` bytes. A single proposal always fits.
 pub(super) fn split(proposals: Vec<Proposal>, message_size: u64) -> Vec<Vec<Proposal>> {
@@ -48,18 +52,33 @@ pub(crate) fn pack(proposals: &[Proposal]) -> pb::Propose {
         Some(pb::Session { origin, start, token, settled: sender.settled, applied: Vec::new() })
     });
     let number = |p: &Proposal| if let Again::Of(_, number) = p.again { number } else { 0 };
-    let numbers = session.iter().flat_map(|_| proposals.iter().map(number)).collect();
+    let numbers =
+        if session.is_some() { proposals.iter().map(number).collect() } else { Vec::new() };
     let keyed = (0..).zip(proposals).filter(|(_, p)| p.keyed).map(|(place, _)| place).collect();
-    let commands = proposals.iter().map(|p| p.data.clone()).collect();
-    pb::Propose { commands, session, numbers, keyed }
+    pb::Propose { commands: shared_data(proposals), session, numbers, keyed }
+}
+
+/// The first clone of a `Bytes` allocates its reference count, so short commands share one buffer.
+fn shared_data(proposals: &[Proposal]) -> Vec<Bytes> {
+    let is_copied = |data: &Bytes| data.len() <= MAX_COPIED && proposals.len() > 2;
+    let copied = proposals.iter().filter(|p| is_copied(&p.data));
+    let mut buffer = BytesMut::with_capacity(copied.map(|p| p.data.len()).sum());
+    let share = |Proposal { data, .. }: &Proposal| {
+        if !is_copied(data) {
+            return data.clone();
+        }
+        buffer.extend_from_slice(data);
+        buffer.split().freeze()
+    };
+    proposals.iter().map(share).collect()
 }
 
 /// Validates the commands of a request, and passes each one with whether it has a key to `admit`.
-/// Returns the admitted proposals, and for each command its waiter or why it is refused.
+/// Returns the admitted proposals, and the waiter for the outcomes of all commands.
 pub(crate) fn unpack(
     request: pb::Propose,
-    admit: impl Fn(&[u8], bool) -> Result<(Reply<Applied>, Waiter<Applied>)>,
-) -> (Vec<Proposal>, Vec<Result<Waiter<Applied>>>) {
+    mut admit: impl FnMut(&[u8], bool) -> Result<()>,
+) -> (Vec<Proposal>, BatchWaiter<Applied>) {
     let pb::Propose { commands, session, numbers, keyed } = request;
     let is_possible =
         session.iter().all(|&pb::Session { origin, start, token, settled, .. }| {
@@ -72,44 +91,45 @@ pub(crate) fn unpack(
     let keyed: BTreeSet<u64> = keyed.into_iter().map(u64::from).collect();
     let mut proposals = Vec::with_capacity(commands.len());
     let numbers = numbers.into_iter().chain(iter::repeat(0));
-    let waiters = (0..).zip(commands).zip(numbers).map(|((place, data), number)| {
+    let (replies, waiter) = batch::replies(commands.len(), outcomes::outcome_in);
+    for (((place, data), number), reply) in (0..).zip(commands).zip(numbers).zip(replies) {
         let keyed = keyed.contains(&place);
-        if !is_possible || keyed && envelope::split_key(&data).is_none() {
-            return Err(Error::Invalid("malformed sequence number or idempotency key".to_owned()));
+        let admitted = if !is_possible || keyed && envelope::split_key(&data).is_none() {
+            Err(Error::Invalid("malformed sequence number or idempotency key".to_owned()))
+        } else {
+            admit(&data, keyed)
+        };
+        if let Err(error) = admitted {
+            reply.send(Err(error));
+            continue;
         }
-        let (reply, waiter) = admit(&data, keyed)?;
         let again = match &sender {
             Some(sender) if number > 0 => Again::Of(sender.clone(), number),
             _ => Again::Never,
         };
         proposals.push(Proposal { data, keyed, reply, again });
-        Ok(waiter)
-    });
-    let waiters = waiters.collect();
-    (proposals, waiters)
+    }
+    (proposals, waiter)
 }
 
 /// Pairs each command of a request with its outcome. `limit` is the local `Config::max_entry_size`.
-pub(crate) fn answers(
+pub(super) fn answers(
     proposals: Vec<Proposal>,
     response: Result<Answer>,
     limit: u64,
-) -> Vec<(Proposal, Result<Applied>)> {
-    let error = match response {
-        Ok(Answer::Proposed(proposed)) if proposed.outcomes.len() == proposals.len() => {
-            let answer = |(proposal, outcome): (Proposal, _)| {
-                let answer = outcomes::applied(outcome, proposal.data.len() as u64, limit);
-                (proposal, answer)
-            };
-            return proposals.into_iter().zip(proposed.outcomes).map(answer).collect();
-        }
-        Ok(other) => unexpected(other, limit),
-        Err(error) => error,
-    };
-    // `Error` is not `Clone`, so each copy is made from its wire form.
-    let copy = || match outcomes::may_retry(&error) {
-        true => Error::NoLeader,
-        false => outcomes::error(&outcomes::refuse(&error, None), 0, 0),
-    };
-    proposals.into_iter().map(|proposal| (proposal, Err(copy()))).collect()
+) -> impl Iterator<Item = (Proposal, Result<Applied>)> {
+    let mut all = response.and_then(|answer| match answer {
+        Answer::Proposed(p) if p.outcomes.len() == proposals.len() => Ok(p.outcomes.into_iter()),
+        other => Err(unexpected(other, limit)),
+    });
+    proposals.into_iter().map(move |proposal| {
+        let size = proposal.data.len() as u64;
+        let answer = match &mut all {
+            Ok(all) => outcomes::applied(all.next().unwrap_or_default(), size, limit),
+            Err(error) if outcomes::may_retry(error) => Err(Error::NoLeader),
+            // `Error` is not `Clone`, so each copy is made from its wire form.
+            Err(error) => Err(outcomes::error(&outcomes::refuse(error, None), 0, 0)),
+        };
+        (proposal, answer)
+    })
 }

@@ -7,7 +7,8 @@
 //! - a request takes effect at most once. It is retried only if it certainly had no effect (R14),
 //!   or if every replica recognises a duplicate (R23). Otherwise its outcome is unknown;
 //! - ordered commands are sent in one request after the other, and none is sent or retried once a
-//!   later one may have been applied.
+//!   later one may have been applied;
+//! - a request lasts for as long as one of its callers waits, unless the leader fails.
 
 pub(crate) mod batches;
 pub(crate) mod commands;
@@ -24,6 +25,7 @@ use crate::call::reply::Reply;
 use crate::consensus::node::effect::Forward;
 use crate::consensus::node::event::{Again, Applied, Changed, Event, Proposal};
 use crate::error::{Error, Leader, Outcome, Result};
+use crate::status::{Status, StoreState};
 use crate::transport::TransportError;
 use crate::types::{Membership, NodeId};
 
@@ -101,6 +103,20 @@ impl Forwarding {
         self.later.is_none() && proposals.iter().all(is_numbered)
     }
 
+    /// Whether the host keeps waiting for a response that takes long. `leader_works`: that node
+    /// still leads, and gets requests. Commands that cannot be sent again wait in any case, because
+    /// only this response has their replies, and the transport reports a dead connection.
+    pub(crate) fn is_awaited(&self, leader_works: bool) -> bool {
+        match &self.work {
+            Forward::Propose(proposals) => {
+                let mut all = proposals.iter().chain(self.later.iter().flatten().flatten());
+                (leader_works || !self.is_repeatable()) && all.any(|p| !p.reply.is_closed())
+            }
+            Forward::Change { reply, .. } => leader_works && !reply.is_closed(),
+            Forward::Transfer { reply, .. } => leader_works && !reply.is_closed(),
+        }
+    }
+
     /// Handles the leader's response, or the reason why there is none, and answers each caller
     /// whose outcome is now final. `membership` is this node's.
     pub(crate) fn finish(
@@ -112,12 +128,10 @@ impl Forwarding {
         let Self { leader, work, later } = self;
         let events = match (work, later) {
             (Forward::Propose(proposals), None) => {
-                let answered = commands::answers(proposals, response, max_entry_size).into_iter();
-                answered.filter_map(|(p, a)| outcomes::resolve(p, a)).map(Event::Propose).collect()
+                finish_unordered(proposals, response, max_entry_size).map(Event::Propose).collect()
             }
             (Forward::Propose(current), Some(mut later)) => {
-                let (mut again, in_doubt) =
-                    finish_ordered(commands::answers(current, response, max_entry_size));
+                let (mut again, in_doubt) = finish_ordered(current, response, max_entry_size);
                 if again.is_empty()
                     && !in_doubt
                     && let Some(next) = later.pop_front()
@@ -155,6 +169,15 @@ pub(crate) fn is_replaced(leader: &Leader, leader_id: NodeId) -> bool {
     leader_id != 0 && leader_id != leader.id
 }
 
+/// Why a node with this status stops waiting for the outcomes of commands that it took as the leader.
+pub(crate) fn obstacle(status: &Status) -> Option<&'static str> {
+    if status.leader_id == 0 {
+        return Some("the node that took the command has lost its leadership, and knows no leader");
+    }
+    (status.store == StoreState::Hanging && !status.is_leader())
+        .then_some("the node that took the command has lost its leadership, and its Store hangs")
+}
+
 /// What the host reports if it stops waiting for a leader that was replaced.
 pub(crate) fn abandoned() -> Error {
     Error::unknown("another leader was elected before the old one answered")
@@ -181,9 +204,23 @@ pub(crate) fn response(
     }
 }
 
+/// Answers the commands whose outcome is final, and yields those that can be retried.
+pub(crate) fn finish_unordered(
+    sent: Vec<Proposal>,
+    response: Result<Answer>,
+    max_entry_size: u64,
+) -> impl Iterator<Item = Proposal> {
+    commands::answers(sent, response, max_entry_size).filter_map(|(p, a)| outcomes::resolve(p, a))
+}
+
 /// Answers ordered commands up to the last one that may have been applied. Returns those after it
 /// that can be retried, and whether any outcome is unknown.
-fn finish_ordered(mut answered: Vec<(Proposal, Result<Applied>)>) -> (Vec<Proposal>, bool) {
+pub(crate) fn finish_ordered(
+    sent: Vec<Proposal>,
+    response: Result<Answer>,
+    max_entry_size: u64,
+) -> (Vec<Proposal>, bool) {
+    let mut answered = Vec::from_iter(commands::answers(sent, response, max_entry_size));
     let had_no_effect = |error: &Error| error.outcome() == Outcome::NotApplied;
     let last = answered.iter().rposition(|(_, answer)| !answer.as_ref().is_err_and(had_no_effect));
     let refused = answered.split_off(last.map_or(0, |last| last + 1));
@@ -192,13 +229,18 @@ fn finish_ordered(mut answered: Vec<(Proposal, Result<Applied>)>) -> (Vec<Propos
         in_doubt |= answer.as_ref().is_err_and(Error::outcome_unknown);
         proposal.reply.send(answer);
     }
-    (refused.into_iter().filter_map(|(p, answer)| outcomes::resolve(p, answer)).collect(), in_doubt)
+    let again = refused.into_iter().filter_map(|(p, answer)| outcomes::resolve(p, answer));
+    if in_doubt {
+        again.for_each(|p| p.reply.send(Err(Error::Dropped)));
+        return (Vec::new(), true);
+    }
+    (again.collect(), false)
 }
 
 /// Answers the caller. If the request can be retried, marks it as not sent and returns its reply
 /// handle instead.
 fn retried<T>(reply: Reply<T>, answer: Result<T>) -> Option<Reply<T>> {
-    if answer.as_ref().is_err_and(outcomes::may_retry) && !reply.is_closed() {
+    if answer.as_ref().is_err_and(outcomes::may_forward_again) && !reply.is_closed() {
         reply.retract();
         return Some(reply);
     }

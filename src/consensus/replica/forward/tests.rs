@@ -122,8 +122,8 @@ fn the_leader_unpacks_numbers_and_keys_as_they_were_packed() {
     let (mut keyed, _waiter) = proposal(0, numbered());
     (keyed.data, keyed.keyed) =
         (crate::consensus::node::envelope::with_key(b"k", 0, b"c").unwrap(), true);
-    let sent = [proposal(1, Again::Never).0, keyed];
-    let (received, _) = commands::unpack(commands::pack(&sent), |_, _| Ok(reply(None)));
+    let sent = [proposal(1, Again::Never).0, proposal(5000, Again::Never).0, keyed];
+    let (received, _) = commands::unpack(commands::pack(&sent), |_, _| Ok(()));
     let facts = |p: &Proposal| (p.data.clone(), p.keyed, p.again.clone());
     assert!(received.iter().map(facts).eq(sent.iter().map(facts)));
 }
@@ -180,6 +180,21 @@ fn no_command_is_sent_or_sent_again_once_that_could_change_the_order() {
     assert_eq!(in_order(one_each, refusal), (vec![Some(Applied), None, None], 2));
     let expected = vec![Some(Unknown), Some(NotApplied), Some(NotApplied)];
     assert_eq!(in_order(one_each, vec![lost()]), (expected, 0));
+    let doubtful = vec![proposed([applied(5), Err(Error::unknown("lost")), not_leader()])];
+    assert_eq!(in_order(1, doubtful), (vec![Some(Applied), Some(Unknown), Some(NotApplied)], 0));
     let overtaken = vec![proposed([not_leader(), applied(5), not_leader()])];
     assert_eq!(in_order(1, overtaken), (vec![Some(NotApplied), Some(Applied), None], 1));
+}
+
+/// A leader of release 0.5 gives every request only its own `request_timeout`.
+#[test]
+fn a_timeout_of_the_leader_does_not_end_the_call() {
+    for again in [numbered(), Again::Allowed, Again::Never] {
+        let (command, mut waiter) = proposal(1, again);
+        let retried = run(Forward::Propose(vec![command]), [proposed([Err(Error::Timeout)])]);
+        assert!(retried.len() == 1 && waiter.answer().is_none());
+    }
+    let (reply, _waiter) = reply(None);
+    let change = Forward::Change { change: Box::new(Change::Remove { node_id: 3 }), reply };
+    assert_eq!(run(change, [refused(Code::Timeout)]).len(), 1);
 }

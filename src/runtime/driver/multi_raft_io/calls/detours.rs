@@ -8,7 +8,7 @@ use std::sync::PoisonError;
 use bytes::Bytes;
 
 use super::call::unknown_kind;
-use super::{Attempts, Call, Hub};
+use super::{Attempts, Call, Gate, Hub};
 use crate::base::lock::lock;
 use crate::call::reply::clock::{self, Time};
 use crate::consensus::replica::outcomes;
@@ -86,9 +86,15 @@ pub(super) async fn pass_on(
     {
         return Err(unknown_kind());
     }
-    // The receiver may wait at a gate, and then for the command.
-    let limit = hub.host.config.request_timeout * 2;
-    let limit = if call.can_be_cancelled(group) { limit.max(super::LONGEST_QUERY) } else { limit };
+    // The limit only frees this task if the response is lost, so it outlasts the caller.
+    let margin = hub.host.config.request_timeout * 2;
+    let limit = match &call {
+        Call::Request(_, Some(Gate { patience: Some(patience), .. })) => {
+            patience.saturating_mul(2).max(margin)
+        }
+        _ if call.can_be_cancelled(group) => super::LONGEST_QUERY.max(margin),
+        _ => margin,
+    };
     let reason = match clock::timeout(limit, hub.call(to, group, call)).await {
         Some(Ok(frame)) => return Ok(frame),
         Some(Err(TransportError::Refused(refusal))) => return Err(refusal),

@@ -7,19 +7,22 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use tokio::sync::Notify;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::base::lock::lock;
 use crate::base::pb::{self, request::Kind, response::Kind as Answer};
 use crate::base::tasks;
+use crate::config::LONGEST_TIMEOUT;
 use crate::consensus::node::effect::Forward;
 use crate::consensus::node::event::Proposal;
 use crate::consensus::replica::forward::batches::{Batches, may_share};
 use crate::consensus::replica::forward::{self, Forwarding, Next};
 use crate::error::{Error, Leader, Result};
+use crate::runtime::driver::reachability::failure_period;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::driver::replica_handle::link::Link;
 use crate::runtime::driver::replica_handle::outcomes::Path;
+use crate::status::StoreState;
 use crate::transport::TransportError;
 
 /// Sends requests to the leader.
@@ -126,9 +129,7 @@ impl Route {
                 tokio::select! {
                     biased;
                     response = self.call(&forwarding.leader, request) => response,
-                    () = self.replaced(&forwarding.leader), if forwarding.is_repeatable() => {
-                        Err(forward::abandoned())
-                    }
+                    error = self.give_up(&forwarding) => Err(error),
                 }
             } else {
                 Err(Error::NoLeader)
@@ -146,10 +147,14 @@ impl Route {
     async fn connect(&self, leader: &Leader) -> bool {
         let began = Instant::now();
         let reached = self.link.reach(leader, self.replica.config.request_timeout);
+        let replaced = async {
+            sleep(self.replica.config.heartbeat).await;
+            self.replaced(leader).await;
+        };
         tokio::select! {
             biased;
             reached = reached => reached.inspect_err(|e| self.note_failure(leader, began, e)).is_ok(),
-            () = self.replaced(leader) => false,
+            () = replaced => false,
         }
     }
 
@@ -160,8 +165,7 @@ impl Route {
         let cluster_id = Bytes::copy_from_slice(&cluster.to_bytes());
         let request = pb::Request { cluster_id, kind: Some(kind), ..pb::Request::default() };
         let began = Instant::now();
-        let timeout = self.replica.config.request_timeout;
-        let response = self.link.call(leader, request, timeout).await;
+        let response = self.link.call(leader, request, LONGEST_TIMEOUT).await;
         match &response {
             // The health probe decides whether refusals are a problem.
             Ok(pb::Response { kind: Some(Answer::Refused(_)) }) => {}
@@ -171,11 +175,44 @@ impl Route {
         forward::response(leader, response)
     }
 
+    /// Waits until the response is of no more use, and returns the error that takes its place.
+    async fn give_up(&self, forwarding: &Forwarding) -> Error {
+        let Self { replica, .. } = self;
+        let leader = &forwarding.leader;
+        let began = Instant::now();
+        // Sleep first: nearly all forwarded requests are answered within a heartbeat, so their
+        // tasks need no second timer, and never have to wake for status changes.
+        sleep(replica.config.heartbeat).await;
+        loop {
+            tokio::select! {
+                biased;
+                () = self.replaced(leader), if forwarding.is_repeatable() => {
+                    return forward::abandoned();
+                }
+                () = sleep(replica.config.request_timeout) => {}
+            }
+            if !forwarding.is_awaited(self.is_served_by(leader)) {
+                let reason = format!("no answer within {:.1?}", began.elapsed());
+                let error = TransportError::Lost { addr: leader.addr.clone(), reason };
+                self.note_failure(leader, began, &error);
+                return Error::unknown(error.to_string());
+            }
+        }
+    }
+
+    /// Whether a request that has been open for `Config::request_timeout` is only slow.
+    fn is_served_by(&self, leader: &Leader) -> bool {
+        let Self { replica, .. } = self;
+        let is_silent = replica.calls.probe_fails(Path::Forward, failure_period(&replica.host));
+        let status = replica.status.borrow();
+        // A bundle can be lost without a report. A local Store that keeps up would have answered
+        // the callers by now, and it still does so if the first copy is committed after all.
+        let may_be_lost = replica.is_hosted() && status.store == StoreState::Current;
+        status.leader_id == leader.id && !is_silent && !may_be_lost
+    }
+
     /// Waits until another node leads.
     async fn replaced(&self, leader: &Leader) {
-        // Sleep first: nearly all forwarded requests are answered within a heartbeat, so their
-        // tasks never have to wake for status changes.
-        tokio::time::sleep(self.replica.config.heartbeat).await;
         let mut status = self.replica.status.subscribe();
         // The sender of the status lives in `replica`, so the wait cannot fail.
         let _ = status.wait_for(|status| forward::is_replaced(leader, status.leader_id)).await;

@@ -43,7 +43,7 @@ async fn commands_that_wait_for_a_silent_leader_come_back_when_another_one_leads
         // The command without a number comes back only if it was never sent.
         for (leader_id, count) in [(2, 0), (0, 0), (3, 1 + usize::from(cut_off))] {
             replica.status.send_modify(|s| s.leader_id = leader_id);
-            tokio::time::sleep(SECOND).await;
+            sleep(SECOND).await;
             let back: Vec<_> =
                 replica.posted().retries.into_iter().flat_map(|r| r.events).collect();
             assert_eq!(back.len(), count, "leader {leader_id}, cut off: {cut_off}");
@@ -86,7 +86,7 @@ impl Link for Distant {
         let Some(Kind::Propose(propose)) = request.kind else { unreachable!() };
         lock(&self.0).push((Instant::now(), propose.commands.len()));
         Box::pin(async {
-            tokio::time::sleep(DISTANCE).await;
+            sleep(DISTANCE).await;
             Ok(pb::Response::default())
         })
     }
@@ -110,9 +110,9 @@ async fn r63_single_commands_for_a_distant_leader_share_few_evenly_spaced_reques
         let (proposal, waiter) = proposal(b"a");
         waiters.push(waiter);
         forwarder.forward(&leader(), Forward::Propose(vec![proposal]));
-        tokio::time::sleep(Duration::from_millis(1)).await;
+        sleep(Duration::from_millis(1)).await;
     }
-    tokio::time::sleep(SECOND).await;
+    sleep(SECOND).await;
     let sent = lock(&link.0);
     assert_eq!(sent[0], (began, 1), "a lone command does not wait");
     assert_eq!(sent.iter().map(|(_, count)| count).sum::<usize>(), waiters.len());
@@ -130,7 +130,7 @@ async fn r63_large_ordered_commands_of_two_turns_share_no_request() {
         forwarder.forward(&leader(), Forward::Propose(vec![large]));
         waiter
     });
-    tokio::time::sleep(SECOND).await;
+    sleep(SECOND).await;
     assert_eq!(*lock(&link.0), [(began, 1); 2]);
 }
 
@@ -146,6 +146,34 @@ async fn r63_a_second_batch_leaves_once_it_is_as_large_as_the_open_one() {
         forwarder.forward(&leader(), Forward::Propose(turn));
         tokio::task::yield_now().await;
     }
-    tokio::time::sleep(SECOND).await;
+    sleep(SECOND).await;
     assert_eq!(*lock(&link.0), [(began, 3); 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_lasts_until_its_caller_has_gone() {
+    let (replica, mut forwarder) = setup(false);
+    let (reply, mut waiter) = replica.admit_command(b"a").expect("the node is idle");
+    forwarder.forward(&leader(), Forward::Propose(vec![Proposal { reply, ..proposal(b"a").0 }]));
+    sleep(60 * SECOND).await;
+    assert!(waiter.answer().is_none());
+    drop(waiter);
+    sleep(6 * SECOND).await;
+    assert_eq!(replica.admission.in_flight(), (0, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_numbered_command_leaves_its_leader_only_when_the_probes_fail() {
+    let (replica, mut forwarder) = setup(false);
+    replica.status.send_modify(|s| s.leader_id = 2);
+    let session = SessionId { origin: 1, start: 2, token: 3 };
+    let (mut numbered, _waiter) = proposal(b"a");
+    numbered.again = Again::Of(Arc::new(Sender { session, settled: 5 }), 7);
+    let began = Instant::now();
+    forwarder.forward(&leader(), Forward::Propose(vec![numbered]));
+    sleep(60 * SECOND).await;
+    assert!(replica.posted().retries.is_empty());
+    replica.calls.probed(Path::Forward, began, Err("silent".to_owned()));
+    sleep(6 * SECOND).await;
+    assert_eq!(replica.posted().retries.len(), 1);
 }

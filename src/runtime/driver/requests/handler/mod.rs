@@ -162,7 +162,9 @@ impl PeerHandler {
     async fn answer(&self, request: pb::Request) -> Result<Answer> {
         self.check_request(&request, &self.replica.view())?;
         if request.order == RESET_TIME && !request.cluster_id.is_empty() {
-            let Applied { index, .. } = self.ask(|reply| Event::ResetTime { reply }).await?;
+            // The sender ends the request at its caller's deadline.
+            let reset = self.replica.ask(LONGEST_TIMEOUT, |reply| Event::ResetTime { reply });
+            let Applied { index, .. } = reset.await?;
             return Ok(Answer::Done(pb::Done { index, waits: None }));
         }
         if request.order == CLIENT_ADDR {

@@ -1,52 +1,76 @@
-//! Handles the commands that a follower forwards.
-
-use tokio::time::Instant;
+//! Handles the commands that a follower or a router forwards.
+//!
+//! Only the sender knows the deadlines of its callers. So this node waits for the outcomes for as
+//! long as it can learn them, and the permits bound the waiting requests.
 
 use super::PeerHandler;
 use crate::base::pb;
 use crate::base::pb::response::Kind as Answer;
-use crate::call::reply::{Reply, Waiter};
+use crate::call::reply::admission::Permit;
+use crate::call::reply::batch::BatchWaiter;
+use crate::call::reply::clock;
 use crate::consensus::node::event::{Applied, Event};
-use crate::consensus::replica::forward::commands;
+use crate::consensus::replica::forward::{self, commands};
 use crate::consensus::replica::outcomes;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::runtime::driver::spans;
 
 impl PeerHandler {
     pub(super) async fn propose(&self, propose: pb::Propose) -> Answer {
-        let origin = propose.session.as_ref().map_or(0, |session| session.origin);
-        let (proposals, waiters) =
-            commands::unpack(propose, |data, keyed| self.admit_command(data, keyed));
         // A request without commands is a probe.
-        if waiters.is_empty() {
+        if propose.commands.is_empty() {
             return Answer::Proposed(pb::Proposed::default());
         }
+        let origin = propose.session.as_ref().map_or(0, |session| session.origin);
+        let mut permit = self.replica.admission.empty_permit();
+        let (proposals, waiter) =
+            commands::unpack(propose, |data, keyed| self.admit_command(&mut permit, data, keyed));
+        waiter.hold(permit);
         self.replica.inbox.request(Event::ProposeAll(proposals));
-        let deadline = Instant::now() + self.replica.config.request_timeout;
-        let mut outcomes = Vec::with_capacity(waiters.len());
         let span = spans::lead(&self.replica, origin);
-        // The last command is answered last, so this task wakes up once and needs one timer.
-        for waiter in waiters.into_iter().rev() {
-            let result = async {
-                let mut waiter = waiter?;
-                match waiter.answer() {
-                    Some(answer) => answer,
-                    None => waiter.wait(deadline.saturating_duration_since(Instant::now())).await,
-                }
+        let mut outcomes = self.await_outcomes(waiter).await;
+        for outcome in &mut outcomes {
+            if !span.is_none() {
+                spans::ended(&span, &outcomes::applied(outcome.clone(), 0, 0));
             }
-            .await;
-            spans::ended(&span, &result);
-            let hint = if result.is_ok() { None } else { self.replica.hint() };
-            outcomes.push(outcomes::outcome(result, hint));
+            if let Some(pb::outcome::Kind::Refused(refused)) = &mut outcome.kind
+                && refused.leader_id == 0
+                && let Some(leader) = self.replica.hint()
+            {
+                refused.leader_id = leader.id;
+                refused.leader_addr = leader.addr;
+            }
         }
-        outcomes.reverse();
         outcomes::proposed(outcomes, self.replica.config.message_size())
     }
 
-    fn admit_command(&self, data: &[u8], keyed: bool) -> Result<(Reply<Applied>, Waiter<Applied>)> {
+    async fn await_outcomes(&self, mut waiter: BatchWaiter<Applied>) -> Vec<pb::Outcome> {
+        let period = self.replica.config.request_timeout;
+        loop {
+            if let Some(outcomes) = clock::timeout(period, waiter.wait()).await {
+                return outcomes;
+            }
+            // The callers may have gone long ago. If one still waits, its node sends it again.
+            if !waiter.has_begun() {
+                return waiter.give_up("the command was appended as its request ended");
+            }
+            let obstacle = forward::obstacle(&self.replica.status.borrow());
+            if let Some(reason) = obstacle {
+                return waiter.give_up(reason);
+            }
+        }
+    }
+
+    fn admit_command(&self, permit: &mut Permit, data: &[u8], keyed: bool) -> Result<()> {
         if keyed {
             self.replica.key_tracking.check()?;
         }
-        self.replica.admit_command(data)
+        let size = data.len() as u64;
+        let limit = self.replica.config.max_entry_size;
+        if size > limit {
+            return Err(Error::TooLarge { size, limit });
+        }
+        self.replica.host.check_serving()?;
+        permit.extend(size)
     }
 }

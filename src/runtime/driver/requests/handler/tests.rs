@@ -189,6 +189,7 @@ async fn peers_take_permits_like_everybody() {
     };
     let handler = handler_with(config);
     handler.replica.status.send_modify(|s| s.role = crate::status::Role::Leader);
+    handler.replica.status.send_modify(|s| s.leader_id = 1);
     let commands = vec![Bytes::from_static(b"a"), Bytes::from_static(b"b")];
     let kind = Some(Kind::Propose(pb::Propose { commands, ..Default::default() }));
     let Answer::Proposed(p) = call(&handler, id(9), kind).await else { panic!("not proposed") };
@@ -293,4 +294,28 @@ fn a_node_that_is_too_old_for_the_cluster_is_told_which_release_it_needs() {
     let lags = pb::Hello { newest: 2, ..hello() };
     assert_eq!(validate_hello(&used, &lags).unwrap().protocol, 2);
     assert_eq!(validate_hello(&view(), &pb::Hello { protocol: 2, ..lags }).unwrap().protocol, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn forwarded_commands_wait_until_this_node_cannot_learn_their_outcomes() {
+    use crate::status::{Role, StoreState};
+    use tokio::time::timeout;
+
+    for (leader_id, store) in [(0, StoreState::Current), (2, StoreState::Hanging)] {
+        let handler = handler();
+        let publish = |new| {
+            handler.replica.status.send_modify(|s| (s.id, s.role, s.leader_id, s.store) = new);
+        };
+        let request = pb::Propose { commands: vec!["a".into()], ..pb::Propose::default() };
+        let mut response = std::pin::pin!(handler.propose(request));
+        assert!(futures::poll!(&mut response).is_pending());
+        let posted = handler.replica.posted();
+        assert!(matches!(&posted.requests[..], [Event::ProposeAll(all)] if all[0].reply.begin()));
+        publish((1, Role::Leader, 1, StoreState::Hanging));
+        timeout(Duration::from_secs(60), &mut response).await.unwrap_err();
+        publish((1, Role::Follower, 2, StoreState::Behind));
+        timeout(Duration::from_secs(60), &mut response).await.unwrap_err();
+        publish((1, Role::Follower, leader_id, store));
+        timeout(Duration::from_secs(6), response).await.unwrap();
+    }
 }
