@@ -31,6 +31,9 @@ pub struct DescribeResponse {
     /// of all calls in progress on this node; 0: unknown
     #[prost(uint64, tag = "10")]
     pub max_request_bytes: u64,
+    /// see ProposeRequest.since
+    #[prost(bool, tag = "11")]
+    pub takes_short_keys: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Member {
@@ -53,6 +56,8 @@ pub struct ProposeRequest {
     /// An index that the cluster returned before the first attempt; the same for all attempts. The
     /// replicas then refuse with KEY_EXPIRED to apply a command whose key they may have forgotten.
     /// 0: no such check. Any other value needs raftline 0.3 on every member.
+    /// If Describe has returned takes_short_keys, add 2^63 to have a key of the 19-byte form, or of its
+    /// chain, forgotten after 15 minutes instead of 24 hours. Do so in all attempts with a key, or in none.
     #[prost(uint64, tag = "3")]
     pub since: u64,
     /// The version of the program that every member must run. The node also derives one from the

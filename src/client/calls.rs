@@ -12,6 +12,7 @@ use super::Calls;
 use super::batcher::Request;
 use super::changes::Follower;
 use super::failure::Failure;
+use super::key::Key;
 use super::nodes::{Node, Nodes};
 use super::retries::{self, Attempt, Effect};
 use super::wire::{self, find_group_request::Find};
@@ -72,7 +73,7 @@ impl Calls {
         batch::follow(Follower::new(self.current().into_owned()), after)
     }
 
-    pub(super) async fn propose(&self, key: &[u8], command: &Encoded) -> Result<Answer> {
+    pub(super) async fn propose(&self, key: &Key<'_>, command: &Encoded) -> Result<Answer> {
         let began = Instant::now();
         let mut calls = self.current();
         loop {
@@ -94,10 +95,13 @@ impl Calls {
 
     /// Whether a command must ask for its `since` first.
     pub(super) fn needs_index(&self) -> bool {
-        self.group.is_some() && !self.index.is_recent()
+        match self.group {
+            Some(_) => !self.index.is_recent(),
+            None => self.nodes.has_old_index(),
+        }
     }
 
-    /// Asks for an index of the group. Returns the calls with the rest of their timeout.
+    /// Asks for a current index. Returns the calls with the rest of their timeout.
     pub(super) async fn fetch_index(&self) -> Result<Self> {
         let began = Instant::now();
         // Concurrent commands share one request, unless that takes long.
@@ -108,7 +112,13 @@ impl Calls {
             let node = attempt.node;
             node.service().read_index(request).await.map_err(|status| node.failure(&status))
         };
-        if self.needs_index() {
+        if !self.needs_index() {
+            return Ok(self.rest(began));
+        }
+        if self.group.is_none() {
+            // The description that lists the members also has an index.
+            self.rest(began).members().await?;
+        } else {
             let response = self.rest(began).call(Effect::Reads, send).await?;
             self.index.renew(response.into_inner().index);
         }
@@ -118,16 +128,15 @@ impl Calls {
     pub(super) fn command_request(
         &self,
         attempt: &Attempt,
-        key: &[u8],
+        key: &Key<'_>,
         command: &Encoded,
     ) -> wire::ProposeRequest {
         // A node that takes no batches does not know packed lists either.
         let reads_packed = attempt.node.commands.is_supported();
         wire::ProposeRequest {
             command: if reads_packed { command.bytes.clone() } else { command.unpacked() },
-            key: Bytes::copy_from_slice(key),
-            // 0 would turn the check off.
-            since: attempt.since.max(1),
+            key: Bytes::copy_from_slice(&key.bytes),
+            since: key.since(attempt.since, self.timeout, self.nodes.takes_short_keys()),
             required_version: command.program,
             cluster_id: String::new(),
             timeout_ms: attempt.timeout_ms,
@@ -138,7 +147,7 @@ impl Calls {
     pub(super) async fn attempt_command(
         &self,
         attempt: Attempt,
-        key: &[u8],
+        key: &Key<'_>,
         command: &Encoded,
     ) -> Result<Answer, Failure> {
         let request = self.command_request(&attempt, key, command);
@@ -148,7 +157,7 @@ impl Calls {
         sent.map_err(|status| node.failure(&status))
     }
 
-    async fn send_command(&self, key: &[u8], command: &Encoded) -> Result<Answer> {
+    async fn send_command(&self, key: &Key<'_>, command: &Encoded) -> Result<Answer> {
         let send = |attempt: Attempt| self.attempt_command(attempt, key, command);
         let result = retries::call(self, Effect::Writes, command.bytes.len(), None, send).await;
         self.note_outcome(&result);

@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use super::Calls;
 use super::batcher::{self, Batch, MAX_CHAIN_BYTES, Request, outcome};
 use super::failure::Failure;
+use super::key::Key;
 use super::nodes::Node;
 use super::retries::{self, Attempt, Doubt, Effect};
 use super::supervision::supervise;
@@ -38,7 +39,7 @@ const FIRST_WINDOW: usize = 64;
 
 /// A command that was sent in a chain, and has no outcome yet.
 struct Link {
-    key: Vec<u8>,
+    key: Key<'static>,
     doubt: Option<Doubt>,
 }
 
@@ -135,7 +136,7 @@ impl Progress {
         if rest.timeout.is_zero() {
             return Err(Error::Timeout);
         }
-        Ok(rest.propose(&new_key()?, command).await?.data)
+        Ok(rest.propose(&Key::generated(&new_key()?), command).await?.data)
     }
 
     /// Makes one attempt with the first of these commands. None if the next one must go alone.
@@ -181,7 +182,8 @@ impl Progress {
         let mut sent = Vec::new();
         for (position, command) in (0..u16::MAX).zip(commands) {
             let known = self.links.get(sent.len());
-            let key = known.map_or_else(|| chained(&first, position), |link| link.key.clone());
+            let generate = || Key::generated(chained(&first, position));
+            let key = known.map_or_else(generate, |link| link.key.clone());
             let request = Request::Command(calls.command_request(attempt, &key, command));
             if !node.chains.fits(&batch, &request) {
                 break;

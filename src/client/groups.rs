@@ -13,6 +13,7 @@ use std::time::Duration;
 use futures::{Stream, TryStreamExt};
 use tokio::time::Instant;
 
+use super::key::Key;
 use super::retries::{Attempt, Effect};
 use super::wire::{self, find_group_request::Find};
 use super::{Calls, Client};
@@ -324,7 +325,8 @@ impl ClientGroup<Raw> {
         key: impl AsRef<[u8]>,
         command: impl Into<Vec<u8>>,
     ) -> Result<Vec<u8>> {
-        Ok(self.client.calls.propose(key.as_ref(), &Encoded::plain(command)).await?.data)
+        let key = Key::given(key.as_ref());
+        Ok(self.client.calls.propose(&key, &Encoded::plain(command)).await?.data)
     }
 
     /// As `propose`, and also returns an index at which a query sees the command.
@@ -332,7 +334,7 @@ impl ClientGroup<Raw> {
     /// # Errors
     /// As `propose`.
     pub async fn propose_indexed(&self, command: impl Into<Vec<u8>>) -> Result<Answer> {
-        self.client.calls.propose(&new_key()?, &Encoded::plain(command)).await
+        self.client.calls.propose(&Key::generated(&new_key()?), &Encoded::plain(command)).await
     }
 
     /// As [`Client::propose_many`], but each command takes a round trip.

@@ -8,9 +8,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tokio::time::Instant;
-
 use crate::base::lock::lock;
+use crate::base::system::wall_clock;
 use crate::types::Index;
 
 /// A command first asks for the index of its group, unless the client has learned one within this
@@ -19,11 +18,17 @@ const MAX_AGE: Duration = Duration::from_secs(60);
 /// The most groups whose index outlasts their handles. At this bound, all are forgotten.
 const MAX_GROUPS: usize = 16_384;
 
+/// Whether an index from this time of the wall clock is recent enough for a command. A monotonic
+/// clock may stand still while the machine is suspended.
+pub(super) fn is_recent(learned: Duration) -> bool {
+    wall_clock().abs_diff(learned) <= MAX_AGE
+}
+
 /// The highest index of one group that the client has seen.
 #[derive(Debug, Default)]
 pub(super) struct KnownIndex {
     last: AtomicU64,
-    renewed: Mutex<Option<Instant>>,
+    renewed: Mutex<Option<Duration>>,
     /// Held by the command that asks for one.
     pub(super) turn: tokio::sync::Mutex<()>,
 }
@@ -40,11 +45,11 @@ impl KnownIndex {
     /// Notes an index that was current a moment ago.
     pub(super) fn renew(&self, index: Index) {
         self.raise(index);
-        *lock(&self.renewed) = Some(Instant::now());
+        *lock(&self.renewed) = Some(wall_clock());
     }
 
     pub(super) fn is_recent(&self) -> bool {
-        lock(&self.renewed).is_some_and(|at| at.elapsed() <= MAX_AGE)
+        lock(&self.renewed).is_some_and(is_recent)
     }
 }
 

@@ -12,6 +12,7 @@ mod failure;
 #[cfg(feature = "groups")]
 pub(crate) mod groups;
 mod indices;
+mod key;
 mod lookup;
 mod metadata;
 mod nodes;
@@ -42,6 +43,7 @@ use crate::store::feed::ChangesError;
 use crate::store::idempotency::generated::new_key;
 use crate::types::{Index, NodeId};
 use indices::KnownIndex;
+use key::Key;
 use lookup::Lookup;
 use nodes::Nodes;
 pub use serve::{ClientCall, ClientOperation, ServeOptions};
@@ -125,7 +127,7 @@ impl<M, C> Client<M, C> {
 
 impl<M: Replicated, C: Codec> Client<M, C> {
     /// Replicates a command exactly once, and returns its reply. All attempts carry the same random
-    /// idempotency key.
+    /// idempotency key. It lasts 15 minutes, or 24 hours if the timeout is above 10 minutes.
     ///
     /// # Errors
     /// [`Error::outcome`](crate::Error::outcome) covers all attempts of this call.
@@ -145,7 +147,7 @@ impl<M: Replicated, C: Codec> Client<M, C> {
     /// As [`Client::propose`].
     pub async fn propose_indexed(&self, command: M::Command) -> Result<(M::Reply, Index)> {
         let command = remote::encode_command::<M, C>(command)?;
-        let answer = self.calls.propose(&new_key()?, &command).await?;
+        let answer = self.calls.propose(&Key::generated(&new_key()?), &command).await?;
         Ok((remote::decode_reply::<M, C>(&answer.data)?, answer.index))
     }
 
@@ -174,7 +176,8 @@ impl<M: Replicated, C: Codec> Client<M, C> {
         command: M::Command,
     ) -> Result<M::Reply> {
         let command = remote::encode_command::<M, C>(command)?;
-        remote::decode_reply::<M, C>(&self.calls.propose(key.as_ref(), &command).await?.data)
+        let answer = self.calls.propose(&Key::given(key.as_ref()), &command).await?;
+        remote::decode_reply::<M, C>(&answer.data)
     }
 
     /// The highest log index of a reply or an answer to this client or its clones. A query with

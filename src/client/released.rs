@@ -44,6 +44,7 @@ fn proposals_and_queries_have_the_released_bytes() {
         max_batch: 0,
         max_query_batch: 0,
         max_chain: 0,
+        takes_short_keys: false,
         max_request_bytes: 0,
         cluster_id: "c".into(),
         leader_id: 2,

@@ -6,12 +6,21 @@
 //!
 //! Commands that must be applied in order form a *chain*. Each but the first has the key of the
 //! first, followed by its position as a big-endian `u16`.
+//!
+//! A generated key is *short-lived* if its attempts have [`SHORT_LIVED`] set in their `since`. The
+//! mark is not in the key, because a watcher may pass the key of a change to `propose_once`.
 
 use super::Index;
+
+/// The first protocol version in which a client can mark a generated key as short-lived (R65).
+pub(crate) const SHORT_KEYS: u32 = 6;
 
 const PREFIX: [u8; 3] = [0xff, 0xc1, 0];
 /// No UUID or common hash has this length, or that with a position.
 pub(crate) const LENGTH: usize = 19;
+/// All attempts with one key must agree on this bit of `since`: one without it is not checked
+/// against the horizon of the short-lived keys.
+pub(crate) const SHORT_LIVED: Index = 1 << 63;
 
 #[cfg(any(test, feature = "client", feature = "testing"))]
 pub(crate) fn key_at(millis: u32, random: [u8; 12]) -> [u8; LENGTH] {
@@ -33,6 +42,11 @@ pub(crate) fn chained(first: &[u8; LENGTH], position: u16) -> Vec<u8> {
 /// Whether a `Client` has generated this key. It then never comes with another command.
 pub(crate) fn is_generated(key: &[u8]) -> bool {
     split(key).is_some()
+}
+
+/// Whether an attempt asks for a short-lived key. That needs an index beside the mark.
+pub(crate) fn is_short_lived(key: &[u8], since: Index) -> bool {
+    since > SHORT_LIVED && is_generated(key)
 }
 
 /// The key before this one in its chain. Only the commands of clients, which have a `since`, form

@@ -7,6 +7,7 @@ mod keys;
 pub(crate) mod limits;
 mod migrations;
 pub(crate) mod proxy;
+pub(crate) mod short_keys;
 mod tls;
 
 use std::collections::BTreeSet;

@@ -1,5 +1,7 @@
 //! Clients of nodes with many groups, on loopback. The members use a network in memory.
 
+mod keys;
+
 use std::sync::Arc;
 use std::time::Duration;
 

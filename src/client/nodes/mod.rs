@@ -24,7 +24,7 @@ use tonic::{Code, Status};
 
 use super::batcher::{Batcher, Method, Pause};
 use super::failure::Failure;
-use super::indices::Indices;
+use super::indices::{Indices, is_recent};
 use super::metadata::{Channel, Metadata};
 use super::permits::Permits;
 use super::wire::{self, cluster_client::ClusterClient};
@@ -160,6 +160,10 @@ struct Known {
     index: Index,
     /// That of the last description: 0 until the cluster runs a protocol version with chains.
     max_chain: usize,
+    /// Whether any node has reported that. The protocol version of a cluster never falls.
+    takes_short_keys: bool,
+    /// When the last description was requested, by the wall clock.
+    described_at: Option<Duration>,
     /// The addresses that have failed, the most recent one last.
     failed: Vec<String>,
     /// The addresses at which a member has ever answered.
@@ -202,6 +206,15 @@ impl Nodes {
     /// An index that is committed.
     pub(super) fn index(&self) -> Index {
         lock(&self.known).index
+    }
+
+    /// Whether [`Nodes::index`] is too old for a command. A new client gets one as it connects.
+    pub(super) fn has_old_index(&self) -> bool {
+        lock(&self.known).described_at.is_some_and(|at| !is_recent(at))
+    }
+
+    pub(super) fn takes_short_keys(&self) -> bool {
+        lock(&self.known).takes_short_keys
     }
 
     pub(super) fn max_chain(&self) -> usize {
@@ -393,6 +406,7 @@ impl Nodes {
     }
 
     async fn describe(&self, link: &Link) -> Result<wire::DescribeResponse> {
+        let requested = system::wall_clock();
         let mut service = service(link, &self.metadata);
         let response = timeout(DESCRIBE_TIMEOUT, service.describe(wire::DescribeRequest {})).await;
         let response = response.map_err(|_| Error::Unreachable {
@@ -413,6 +427,8 @@ impl Nodes {
             return Err(Error::WrongCluster(reason));
         }
         known.index = known.index.max(described.index);
+        known.described_at = Some(requested);
+        known.takes_short_keys |= described.takes_short_keys;
         known.max_chain = described.max_chain as usize;
         if described.index >= known.members_index {
             let mut members = described.members.clone();

@@ -5,12 +5,12 @@
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hasher;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 
-use super::generated::{FIRST_GENERATED, GENERATED, PROGRAM, queue_for, queue_of, required_key};
+use super::generated::{FIRST, PROGRAM, QUEUES, has_expired, queue_for, queue_of, required_key};
 use super::horizon::{Horizon, KEY_FORGOTTEN, key_index};
 use super::record::{Blob, Kept};
 use super::section;
@@ -21,8 +21,6 @@ use crate::error::{Error, Result};
 use crate::store::Command;
 use crate::types::Index;
 
-/// Lifetime of a key, in agreed time. Documented in docs/guarantees.md.
-pub(crate) const KEY_TTL: Duration = Duration::from_secs(24 * 3600);
 /// Above this many keys in a queue, its oldest are evicted early. Documented in docs/guarantees.md.
 pub(crate) const MAX_KEYS: usize = 500_000;
 /// Above this total size in a queue, its oldest replies are evicted; their keys stay. Documented in
@@ -43,12 +41,9 @@ pub(super) const MAX_KEY_BYTES: u64 = 64 << 20;
 pub(crate) const KEY_REUSED: &str = "this idempotency key came before with another command, which was applied. \
     If that command was yours, read the state; otherwise use a new key";
 
-/// In a snapshot, this bit of its index marks a key in the queue of generated keys.
-const IN_GENERATED: Index = 1 << 63;
-
 /// For each queue, the numbers of the keys that are new in a batch, in order, with their positions
 /// in it.
-pub(super) type NewKeys = [Vec<(u64, usize)>; 2];
+pub(super) type NewKeys = [Vec<(u64, usize)>; QUEUES];
 
 /// Keys and their replies, oldest first. Records are numbered consecutively from `first`.
 #[derive(Debug, Default)]
@@ -135,8 +130,7 @@ impl Queue {
 /// The cached keys and their replies.
 #[derive(Debug)]
 pub(super) struct IdempotencyCache {
-    /// At [`PROGRAM`] and [`GENERATED`].
-    pub(super) queues: [Queue; 2],
+    pub(super) queues: [Queue; QUEUES],
     pub(super) horizon: Horizon,
     pub(super) by_key: HashMap<Blob, u64>,
     /// Whether a retry may have other bytes than the first command with its key.
@@ -147,7 +141,7 @@ pub(super) struct IdempotencyCache {
 impl Default for IdempotencyCache {
     fn default() -> Self {
         Self {
-            queues: [0, FIRST_GENERATED].map(|first| Queue { first, ..Queue::default() }),
+            queues: FIRST.map(|first| Queue { first, ..Queue::default() }),
             horizon: Horizon::default(),
             by_key: HashMap::new(),
             ignores_payload: false,
@@ -165,15 +159,15 @@ impl IdempotencyCache {
     pub(super) fn restored(records: Vec<pb::Kept>, ignores_payload: bool) -> Self {
         let mut cache = Self::new(ignores_payload);
         let last = records.iter().rfind(|kept| is_horizon(kept)).cloned().unwrap_or_default();
-        cache.horizon = Horizon(last.check);
+        cache.horizon = Horizon { long: last.check, short: last.time };
         let indices =
             if let Some(Answer::Reply(bytes)) = last.answer { bytes } else { Bytes::new() };
         let mut indices = indices.as_chunks().0.iter().copied().map(Index::from_le_bytes);
         let digests = records.iter().rev().filter(|kept| is_horizon(kept)).nth(1).cloned();
         for kept in records.into_iter().filter(|kept| !is_horizon(kept)) {
             let index = indices.next().unwrap_or(0);
-            let queue = if index & IN_GENERATED == 0 { PROGRAM } else { GENERATED };
-            cache.push(queue, Kept::decode(kept, index & !IN_GENERATED));
+            let queue = queue_of(index);
+            cache.push(queue, Kept::decode(kept, index - FIRST[queue]));
         }
         if let Some(digests) = digests {
             cache.comparison = values::restore(digests, &mut cache.queues[PROGRAM].kept);
@@ -203,12 +197,13 @@ impl IdempotencyCache {
             ..Self::new(self.ignores_payload)
         };
         for &position in positions {
-            let (queue, at) = match position.checked_sub(self.queues[PROGRAM].kept.len()) {
-                None => (PROGRAM, position),
-                Some(at) => (GENERATED, at),
-            };
-            if let Some(kept) = self.queues[queue].kept.get(at) {
-                part.push(queue, kept.clone());
+            let mut at = position;
+            for (queue, Queue { kept, .. }) in self.queues.iter().enumerate() {
+                if let Some(kept) = kept.get(at) {
+                    part.push(queue, kept.clone());
+                    break;
+                }
+                at -= kept.len();
             }
         }
         part
@@ -217,20 +212,22 @@ impl IdempotencyCache {
     /// The records for a snapshot. `pb::Kept` is public and can get no field, so the horizon and the
     /// indices follow in a record without a key, unless all are 0 and no digests precede it.
     pub(super) fn records(&self) -> impl Iterator<Item = pb::Kept> + use<> {
-        let program = &self.queues[PROGRAM].kept;
-        let generated = &self.queues[GENERATED].kept;
-        let marked = generated.iter().map(|kept| kept.index | IN_GENERATED);
-        let indices = program.iter().map(|kept| kept.index).chain(marked);
+        // The highest bits of an index name the queue, like those of a number.
+        let queues = self.queues.iter().zip(FIRST);
+        let indices =
+            queues.flat_map(|(queue, first)| queue.kept.iter().map(move |kept| kept.index | first));
         // Generated keys have no digests.
-        let digests = self.comparison.record(program);
-        let is_needed =
-            digests.is_some() || self.horizon.0 > 0 || indices.clone().any(|index| index > 0);
+        let digests = self.comparison.record(&self.queues[PROGRAM].kept);
+        let is_needed = digests.is_some()
+            || self.horizon != Horizon::default()
+            || indices.clone().any(|index| index > 0);
         let horizon = is_needed.then(|| {
             let indices: Vec<_> = indices.map(Index::to_le_bytes).collect();
             let answer = Some(Answer::Reply(indices.into_flattened().into()));
-            pb::Kept { check: self.horizon.0, answer, ..pb::Kept::default() }
+            let Horizon { long, short } = self.horizon;
+            pb::Kept { check: long, time: short, answer, ..pb::Kept::default() }
         });
-        let copies = [program.clone(), generated.clone()];
+        let copies = self.queues.each_ref().map(|queue| queue.kept.clone());
         copies.into_iter().flatten().map(|kept| kept.encode()).chain(digests).chain(horizon)
     }
 
@@ -238,13 +235,13 @@ impl IdempotencyCache {
     /// once per batch: the agreed time can be set back, and replicas batch differently.
     pub(super) fn expire(&mut self, command: &Command<'_>) {
         let now = millis(command);
-        let oldest = now.saturating_sub(KEY_TTL.as_millis() as u64);
-        for queue in [PROGRAM, GENERATED] {
+        for queue in 0..QUEUES {
             if command.context.protocol >= V3 {
                 let from_newest = self.queues[queue].kept.iter_mut().rev();
                 from_newest.take_while(|kept| kept.time > now).for_each(|kept| kept.time = now);
             }
-            while self.queues[queue].kept.front().is_some_and(|kept| kept.time < oldest) {
+            let is_old = |kept: &Kept| has_expired(queue, kept.time, now);
+            while self.queues[queue].kept.front().is_some_and(is_old) {
                 self.evict_oldest(queue, command);
             }
             let kept = &mut self.queues[queue].kept;
@@ -259,7 +256,7 @@ impl IdempotencyCache {
 
     fn evict_oldest(&mut self, queue: usize, command: &Command<'_>) {
         if let Some(kept) = self.queues[queue].pop() {
-            self.horizon = self.horizon.past(kept.index, command);
+            self.horizon = self.horizon.past(queue, kept.index, command);
             self.by_key.remove(&kept.key);
         }
     }
@@ -309,7 +306,7 @@ impl IdempotencyCache {
                 return Source::Cached(Err(Error::rejected(KEY_FORGOTTEN)));
             }
             Entry::Vacant(new) => {
-                let queue = queue_for(key, protocol);
+                let queue = queue_for(key, command);
                 let number = self.queues[queue].next_number();
                 self.queues[queue].push(Kept {
                     key: new.key().clone(),

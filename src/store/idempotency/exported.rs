@@ -1,7 +1,6 @@
 //! The idempotency keys of a state in memory, on their way into a database.
 
 use super::cache::{IdempotencyCache, SMALL_BYTES, hashed};
-use super::generated::{GENERATED, PROGRAM};
 use super::horizon::Horizon;
 use super::record::Kept;
 use super::section;
@@ -28,10 +27,11 @@ pub(crate) fn read(snapshot: &mut Snapshot) -> Result<(Vec<Exported>, Horizon)> 
     let (records, bytes) = snapshot.read_here(section::read)?;
     snapshot.exclude_prefix(bytes);
     let cache = IdempotencyCache::restored(records, true);
-    // A converted backup has one queue, as its protocol version requires. With the generated keys in
-    // front, they evict no others (R65).
-    let all = cache.queues[GENERATED].kept.iter().chain(&cache.queues[PROGRAM].kept);
-    Ok((all.map(export).collect(), cache.horizon))
+    // A converted backup has one queue and one horizon, as its protocol version requires. With the
+    // generated keys in front, they evict no others (R65).
+    let all = cache.queues.iter().rev().flat_map(|queue| &queue.kept);
+    let horizon = Horizon { long: cache.horizon.long.max(cache.horizon.short), short: 0 };
+    Ok((all.map(export).collect(), horizon))
 }
 
 fn export(kept: &Kept) -> Exported {

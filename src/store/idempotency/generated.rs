@@ -1,20 +1,31 @@
 //! The keys that a `Client` generates for the attempts of one call (R65).
 //!
-//! Replicas remember keys in two queues with the same limits, so that the many generated keys never
-//! evict those of the program. Each key has a number, whose highest bit names its queue.
+//! Replicas remember keys in three queues with the same limits of size, so that the many generated
+//! keys never evict those of the program, and each queue expires in order. Each key has a number,
+//! whose highest two bits name its queue.
 //!
-//! Invariant: one index covers both queues, so a retry finds its key under any protocol version.
+//! Invariant: one index covers all queues, so a retry finds its key under any protocol version.
+
+use std::time::Duration;
 
 use crate::base::protocol::GENERATED_KEYS;
 use crate::store::Command;
-use crate::types::generated_key::{self, is_generated};
+use crate::types::generated_key::{self, SHORT_KEYS, is_generated};
 
 /// The position of the queue of the program's keys, and of all keys before [`GENERATED_KEYS`].
 pub(crate) const PROGRAM: usize = 0;
-/// The position of the queue of generated keys.
+/// The position of the queue of the generated keys that last as long as those of the program.
 pub(crate) const GENERATED: usize = 1;
-/// The number of the first key in the queue of generated keys.
-pub(crate) const FIRST_GENERATED: u64 = 1 << 63;
+/// The position of the queue of short-lived keys.
+pub(crate) const SHORT: usize = 2;
+pub(crate) const QUEUES: usize = 3;
+/// The number of the first key in each queue.
+pub(crate) const FIRST: [u64; QUEUES] = [0, 0b10 << 62, 0b11 << 62];
+
+/// Lifetime of a key, in agreed time. Documented in docs/guarantees.md.
+pub(crate) const KEY_TTL: Duration = Duration::from_secs(24 * 3600);
+/// The same for a short-lived key. All replicas must expire alike, so it is no setting.
+pub(crate) const SHORT_TTL: Duration = Duration::from_secs(15 * 60);
 
 /// Returns the key for a new command. It uses no counter, because a copy of the process, such as a
 /// resumed virtual machine, would repeat that for other commands.
@@ -33,12 +44,30 @@ pub(crate) fn required_key(command: &Command<'_>) -> Option<Vec<u8>> {
     generated_key::previous(key, command.since)
 }
 
-/// The queue for a key that is new in an entry of this protocol version.
-pub(crate) fn queue_for(key: &[u8], protocol: u32) -> usize {
-    if protocol >= GENERATED_KEYS && is_generated(key) { GENERATED } else { PROGRAM }
+/// Whether this command has a short-lived key. In older entries, all of `since` is an index.
+pub(crate) fn has_short_key(command: &Command<'_>) -> bool {
+    command.context.protocol >= SHORT_KEYS
+        && command.key.is_some_and(|key| generated_key::is_short_lived(key, command.since))
+}
+
+/// The queue for the new key of this command.
+pub(crate) fn queue_for(key: &[u8], command: &Command<'_>) -> usize {
+    if has_short_key(command) {
+        SHORT
+    } else if command.context.protocol >= GENERATED_KEYS && is_generated(key) {
+        GENERATED
+    } else {
+        PROGRAM
+    }
 }
 
 /// The queue that holds the key with this number.
 pub(crate) fn queue_of(number: u64) -> usize {
-    if number >= FIRST_GENERATED { GENERATED } else { PROGRAM }
+    FIRST.iter().rposition(|first| number >= *first).unwrap_or(PROGRAM)
+}
+
+/// Whether a key of this queue has expired at `now`. Times are in milliseconds since 1970.
+pub(crate) fn has_expired(queue: usize, time: u64, now: u64) -> bool {
+    let lifetime = if queue == SHORT { SHORT_TTL } else { KEY_TTL };
+    u128::from(now.saturating_sub(time)) > lifetime.as_millis()
 }

@@ -7,9 +7,12 @@
 //! Invariants:
 //! - The horizon depends only on the log, and snapshots carry it, so all replicas refuse alike.
 //! - Only the keys of commands with `since` move it. No log that release 0.2 reads has one.
+//! - A forgotten short-lived key causes no refusal of a command whose key lasts a day (R65).
 
+use super::generated::{SHORT, has_short_key};
 use crate::store::Command;
 use crate::types::Index;
+use crate::types::generated_key::SHORT_LIVED;
 
 /// The refusal of a command whose `since` is below the horizon. It is sent as a rejection, which is
 /// the only error of a Store that does not stop the node.
@@ -18,7 +21,12 @@ pub(crate) const KEY_FORGOTTEN: &str = "the cluster has forgotten idempotency ke
 
 /// The highest [`key_index`] of a forgotten key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Horizon(pub(crate) Index);
+pub(crate) struct Horizon {
+    /// Among the keys that last a day.
+    pub(crate) long: Index,
+    /// Among the short-lived keys.
+    pub(crate) short: Index,
+}
 
 /// The index to store with the new key of this command.
 pub(crate) fn key_index(command: &Command<'_>) -> Index {
@@ -26,15 +34,26 @@ pub(crate) fn key_index(command: &Command<'_>) -> Index {
 }
 
 impl Horizon {
-    /// The horizon once a key with this index is forgotten, at the entry of `command`.
-    pub(crate) fn past(self, key_index: Index, command: &Command<'_>) -> Self {
-        // A higher index comes from the backup of another log, and would refuse every command.
-        let own = [self.0, key_index].into_iter().filter(|index| *index <= command.context.index);
-        Self(own.max().unwrap_or(0))
+    /// The horizon once a key of `queue` with this index is forgotten, at the entry of `command`.
+    pub(crate) fn past(mut self, queue: usize, key_index: Index, command: &Command<'_>) -> Self {
+        let moved = if queue == SHORT { &mut self.short } else { &mut self.long };
+        *moved = of_this_log(*moved, command).max(of_this_log(key_index, command));
+        self
     }
 
     /// Whether a command whose key is unknown must be refused with [`KEY_FORGOTTEN`].
     pub(crate) fn refuses(self, command: &Command<'_>) -> bool {
-        (1..self.past(0, command).0).contains(&command.since)
+        let long = of_this_log(self.long, command);
+        if has_short_key(command) {
+            // A converted backup has its short-lived keys among the others.
+            return (command.since & !SHORT_LIVED) < long.max(of_this_log(self.short, command));
+        }
+        (1..long).contains(&command.since)
     }
+}
+
+/// An index above the entry of `command` comes from the backup of another log. It would refuse
+/// every command, so it counts as 0.
+fn of_this_log(index: Index, command: &Command<'_>) -> Index {
+    if index <= command.context.index { index } else { 0 }
 }

@@ -12,6 +12,8 @@ pub(crate) mod carried;
 pub(crate) mod exported;
 pub(crate) mod generated;
 pub(crate) mod horizon;
+#[cfg(test)]
+pub(crate) mod lifetimes;
 mod record;
 mod section;
 mod values;

@@ -2,12 +2,13 @@ use std::io::Cursor;
 
 use super::cache::*;
 use super::generated::GENERATED;
+use super::lifetimes::Verdict;
 use super::section::MAGIC;
 use super::*;
 use crate::base::rng::Rng;
 use crate::consensus::node::envelope;
 use crate::store::Context;
-use crate::types::generated_key::{chained, key_at};
+use crate::types::generated_key::{SHORT_LIVED, chained, key_at};
 
 /// Appends each command to its state, and replies with the new length.
 #[derive(Debug, Default)]
@@ -180,8 +181,8 @@ async fn batches_make_no_difference() {
             .filter(|_| !rng.one_in(10))
             .unwrap_or_else(|| &bytes[rng.below(256) as usize..][..1]);
         // Some attempts are older than the horizon.
-        let since = Index::saturating_sub(index, rng.below(200));
-        let context = Context { protocol: 4 + rng.below(2) as u32, ..at(index, index / 4) };
+        let since = Index::saturating_sub(index, rng.below(200)) | (rng.below(2) * SHORT_LIVED);
+        let context = Context { protocol: 4 + rng.below(3) as u32, ..at(index, index / 4) };
         Command { key, since, ..Command::new(data, context) }
     };
     let commands = Vec::from_iter((1..400).map(command));
@@ -386,4 +387,59 @@ async fn r65_a_refusal_for_space_ends_a_chain_in_a_database() {
     let mut store = sqlite::open_migrated(dir.path(), Table).unwrap();
     store.belongs_to(Incarnation::from_u128(1)).await.unwrap();
     a_refusal_for_space_ends_a_chain(Box::new(store)).await;
+}
+
+#[tokio::test]
+async fn r65_short_lived_keys_expire_alone_in_memory_and_in_snapshots() {
+    for takes_snapshots in [false, true] {
+        let mut store = holding(b"");
+        for step in lifetimes::steps() {
+            let before = store.store.0.len();
+            let verdict = match store.apply_commands(&[step.command()]).await.pop().unwrap() {
+                Ok(_) if store.store.0.len() > before => Verdict::New,
+                Ok(_) => Verdict::Known,
+                Err(_) => Verdict::Refused,
+            };
+            assert_eq!(verdict, step.verdict, "{step:?}");
+            if takes_snapshots {
+                store = restored(&captured(&store).await).await;
+            }
+        }
+        assert_eq!(store.cache.by_key.len(), 1);
+    }
+}
+
+#[test]
+fn r65_no_short_lived_key_enters_an_entry_below_version_6() {
+    let command = envelope::with_key(&key_at(0, [0; 12]), 1 | SHORT_LIVED, b"").unwrap();
+    assert_eq!([5, 6].map(|protocol| envelope::accepts_keyed(&command, protocol)), [false, true]);
+}
+
+/// The state after the first two short-lived keys have expired, with keys in every queue.
+#[cfg(any(feature = "groups", feature = "sqlite"))]
+async fn with_all_queues() -> IdempotentStore<Lines> {
+    let mut store = holding(b"");
+    for step in &lifetimes::steps()[..16] {
+        store.apply_commands(&[step.command()]).await;
+    }
+    assert!(store.cache.queues.iter().all(|queue| !queue.kept.is_empty()));
+    store
+}
+
+#[cfg(feature = "groups")]
+#[tokio::test]
+async fn r65_a_split_carries_short_lived_keys_and_their_horizon() {
+    let cache = with_all_queues().await.cache;
+    let all = Vec::from_iter(0..cache.by_key.len());
+    assert!(cache.select(&all).records().eq(cache.records()));
+}
+
+#[cfg(feature = "sqlite")]
+#[tokio::test]
+async fn r65_a_conversion_carries_short_lived_keys_and_their_horizon() {
+    let store = with_all_queues().await;
+    let bytes = captured(&store).await;
+    let mut snapshot = Snapshot::new(16, bytes.len() as u64, Cursor::new(bytes));
+    let (keys, horizon) = exported::read(&mut snapshot).unwrap();
+    assert_eq!((keys.len(), horizon.long), (store.cache.by_key.len(), 6));
 }

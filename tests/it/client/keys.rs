@@ -10,7 +10,7 @@ use super::limits::{append, connect, kind};
 use super::*;
 use wire::failure::Kind;
 
-fn on_this_thread(config: Config) -> Config {
+pub(super) fn on_this_thread(config: Config) -> Config {
     Config { own_thread: false, ..config }
 }
 
@@ -149,7 +149,7 @@ async fn r39_no_command_with_since_enters_a_log_that_release_0_2_reads() {
 }
 
 /// As [`List`], in SQLite.
-struct Table;
+pub(super) struct Table;
 
 impl sqlite::StateMachine for Table {
     type Command = u32;

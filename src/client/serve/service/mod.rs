@@ -36,6 +36,7 @@ use crate::error::{Error, Outcome, Result};
 use crate::mailbox::{Answer, Consistency, Mailbox};
 use crate::store::idempotency::horizon::KEY_FORGOTTEN;
 use crate::types::Index;
+use crate::types::generated_key::SHORT_KEYS;
 use batch::Order;
 
 pub(super) struct Service(Arc<Served>);
@@ -279,6 +280,7 @@ impl Cluster for Service {
             max_batch: batch::MAX_BATCH as u32,
             max_query_batch: batch::MAX_BATCH as u32,
             max_chain: if takes_chains { batch::MAX_BATCH as u32 } else { 0 },
+            takes_short_keys: replica.view().protocol() >= SHORT_KEYS,
             max_request_bytes: limits.max_request_bytes() as u64,
             interval_ms: replica.config.election_timeout().as_millis() as u64,
         }))

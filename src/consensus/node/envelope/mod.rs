@@ -27,6 +27,7 @@ use bytes::Bytes;
 use crate::base::pb;
 use crate::base::protocol::{self, GENERATED_KEYS, KEY_HORIZON, REFUSALS, Release, VITALS, WAKES};
 use crate::types::fields::Part as _;
+use crate::types::generated_key::SHORT_KEYS;
 use crate::types::spare::Spare;
 use crate::types::{BackupId, Index, generated_key, sessions};
 pub(super) use blocks::Blocks;
@@ -189,11 +190,15 @@ pub(crate) fn is_too_new(command: &[u8], protocol: u32) -> bool {
 }
 
 /// Whether a new entry of this protocol version can take a command with a key. Below
-/// [`GENERATED_KEYS`], replicas would apply the commands of a chain in any order (R65).
+/// [`GENERATED_KEYS`], replicas would apply the commands of a chain in any order. Below
+/// [`SHORT_KEYS`], they would take the mark of a short-lived key for a part of its index (R65).
 pub(crate) fn accepts_keyed(command: &[u8], protocol: u32) -> bool {
-    let previous =
-        || split_key(command).and_then(|(key, since, _)| generated_key::previous(key, since));
-    !is_too_new(command, protocol) && (protocol >= GENERATED_KEYS || previous().is_none())
+    protocol >= SHORT_KEYS
+        || split_key(command).is_none_or(|(key, since, _)| {
+            !is_too_new(command, protocol)
+                && !generated_key::is_short_lived(key, since)
+                && (protocol >= GENERATED_KEYS || generated_key::previous(key, since).is_none())
+        })
 }
 
 fn length_of(bytes: usize) -> u32 {

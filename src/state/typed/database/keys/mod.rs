@@ -22,11 +22,11 @@ use crate::error::{Error, Result};
 use crate::store::Command;
 use crate::store::digest::StateHasher;
 use crate::store::idempotency::cache::{
-    KEY_REUSED, KEY_TTL, MAX_KEYS, MAX_REPLY_BYTES, SMALL_BYTES, fingerprint, hashed,
+    KEY_REUSED, MAX_KEYS, MAX_REPLY_BYTES, SMALL_BYTES, fingerprint, hashed,
 };
 use crate::store::idempotency::exported::Exported;
 use crate::store::idempotency::generated::{
-    FIRST_GENERATED, GENERATED, PROGRAM, queue_for, queue_of, required_key,
+    FIRST, GENERATED, PROGRAM, QUEUES, SHORT, has_expired, queue_for, queue_of, required_key,
 };
 use crate::store::idempotency::horizon::{Horizon, KEY_FORGOTTEN, key_index};
 use crate::types::Index;
@@ -55,41 +55,52 @@ pub(crate) fn hash_record(
     }
 }
 
-/// The queue of the program's keys, the horizon, and the queue of generated keys once that is used.
+/// Stored in this order: the queue of the program's keys, the long horizon, the queue of generated
+/// keys, that of short-lived keys, and their horizon. Unused queues at the end are left out, so that
+/// the record stays that of an earlier release until the protocol version rises.
 #[derive(Clone, Copy, Debug)]
 struct Head {
-    /// At [`PROGRAM`] and [`GENERATED`].
-    queues: [Queue; 2],
-    /// Covers the keys that were removed from either queue.
+    queues: [Queue; QUEUES],
+    /// Covers the keys that were removed from any queue.
     horizon: Horizon,
 }
 
 impl Head {
     fn new(horizon: Horizon) -> Self {
         let queue = |first| Queue { first, next: first, ..Queue::default() };
-        Self { queues: [0, FIRST_GENERATED].map(queue), horizon }
+        Self { queues: FIRST.map(queue), horizon }
     }
 
     fn load(records: &mut impl Records) -> Result<Self> {
-        records.record(&[HEAD])?.map_or(Ok(Self::new(Horizon(0))), |bytes| Self::decode(&bytes))
+        let stored = records.record(&[HEAD])?;
+        stored.map_or(Ok(Self::new(Horizon::default())), |bytes| Self::decode(&bytes))
     }
 
     fn decode(bytes: &[u8]) -> Result<Self> {
         let (program, rest) = Queue::split(bytes)?;
-        let (horizon, rest) = split_number(rest)?;
-        let mut head = Self::new(Horizon(horizon));
+        let (long, mut rest) = split_number(rest)?;
+        let mut head = Self::new(Horizon { long, short: 0 });
         head.queues[PROGRAM] = program;
         if !rest.is_empty() {
-            head.queues[GENERATED] = Queue::split(rest)?.0;
+            (head.queues[GENERATED], rest) = Queue::split(rest)?;
+        }
+        if !rest.is_empty() {
+            (head.queues[SHORT], rest) = Queue::split(rest)?;
+            head.horizon.short = split_number(rest)?.0;
         }
         Ok(head)
     }
 
     fn encode(mut self) -> Vec<u8> {
         let mut numbers = self.queues[PROGRAM].fields().map(|field| *field).to_vec();
-        numbers.push(self.horizon.0);
-        if self.queues[GENERATED].next > FIRST_GENERATED {
+        numbers.push(self.horizon.long);
+        let has_short = self.queues[SHORT].next > FIRST[SHORT];
+        if has_short || self.queues[GENERATED].next > FIRST[GENERATED] {
             numbers.extend(self.queues[GENERATED].fields().map(|field| *field));
+        }
+        if has_short {
+            numbers.extend(self.queues[SHORT].fields().map(|field| *field));
+            numbers.push(self.horizon.short);
         }
         numbers.into_iter().flat_map(u64::to_be_bytes).collect()
     }
@@ -101,7 +112,7 @@ struct Queue {
     /// The number of the oldest key.
     first: u64,
     next: u64,
-    /// The time of the newest key in either queue.
+    /// The time of the newest key in any queue.
     newest: u64,
     /// The agreed time was set back to `reset_time` before the key with this number. Older keys
     /// count from that time.
@@ -148,7 +159,7 @@ impl Queue {
         let (time, rest) = split_number(&record)?;
         let (index, key) = split_number(rest)?;
         let time = if number < self.reset_before { time.min(self.reset_time) } else { time };
-        Ok((key.to_vec(), index, u128::from(now.saturating_sub(time)) > KEY_TTL.as_millis()))
+        Ok((key.to_vec(), index, has_expired(queue_of(number), time, now)))
     }
 
     /// Adds a key, and returns its number.
@@ -211,7 +222,7 @@ impl Queue {
             records.remove_record(&numbered(BY_NUMBER, number))?;
             self.remove_outcome(records, number, 0)?;
             self.first += 1;
-            *horizon = horizon.past(index, command);
+            *horizon = horizon.past(queue_of(number), index, command);
         }
         Ok(())
     }
@@ -269,11 +280,11 @@ impl Keys {
             return Ok(Some(outcome));
         }
         let Some((number, first)) = find(records, &key)? else {
-            return self.refusal(records, command, 0);
+            return self.refusal(records, command, None);
         };
         let queue = &self.head(records)?.queues[queue_of(number)];
         if let (_, index, true) = queue.key(records, number, millis(command))? {
-            return self.refusal(records, command, index);
+            return self.refusal(records, command, Some((queue_of(number), index)));
         }
         if records.repeats_are_equal() && first != fingerprint(command.data) {
             return Ok(Some(Err(KEY_REUSED.to_owned())));
@@ -289,16 +300,18 @@ impl Keys {
     }
 
     /// Refuses a command whose key may be forgotten (R39), or that is early (R65). `expired` is the
-    /// index of its key if that has expired and is not removed yet, otherwise 0.
+    /// queue and the index of its key, if that has expired and is not removed yet.
     fn refusal(
         &self,
         records: &mut impl Records,
         command: &Command<'_>,
-        expired: Index,
+        expired: Option<(usize, Index)>,
     ) -> Result<Option<Outcome>> {
-        let head = self.head.map_or_else(|| Head::load(records), Ok)?;
-        let is_refused =
-            head.horizon.past(expired, command).refuses(command) || is_early(records, command)?;
+        let mut horizon = self.head.map_or_else(|| Head::load(records), Ok)?.horizon;
+        if let Some((queue, index)) = expired {
+            horizon = horizon.past(queue, index, command);
+        }
+        let is_refused = horizon.refuses(command) || is_early(records, command)?;
         Ok(is_refused.then(|| Err(KEY_FORGOTTEN.to_owned())))
     }
 
@@ -314,12 +327,12 @@ impl Keys {
             return Ok(());
         }
         let head = self.head(records)?;
-        let own = queue_for(&key, command.context.protocol);
+        let own = queue_for(&key, command);
         let queue = &mut head.queues[own];
         let check = fingerprint(command.data);
         let number = queue.push(records, &key, millis(command), check, key_index(command))?;
         queue.set_outcome(records, number, outcome)?;
-        // The other queue may never get a new key again.
+        // The other queues may never get a new key again.
         for queue in head.queues.iter_mut().filter(|queue| queue.first < queue.next) {
             queue.expire(records, command, &mut head.horizon)?;
         }

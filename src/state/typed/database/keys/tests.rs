@@ -3,7 +3,9 @@ use std::collections::BTreeMap;
 use super::*;
 use crate::base::rng::Rng;
 use crate::store::Context;
-use crate::types::generated_key::{chained, key_at};
+use crate::store::idempotency::generated::KEY_TTL;
+use crate::store::idempotency::lifetimes::{self, Step, Verdict};
+use crate::types::generated_key::{SHORT_LIVED, chained, key_at};
 
 #[derive(Default)]
 struct Memory(BTreeMap<Vec<u8>, Vec<u8>>);
@@ -92,8 +94,9 @@ fn r65_generated_keys_evict_only_each_other() {
     apply(&mut records, &[attempt(b"order", 4), attempt(&old, 4)]);
     assert_eq!(records.0[&vec![HEAD]].len(), 64, "the head is that of release 0.4");
     apply(&mut records, &[attempt(&a, 5), attempt(&b, 5)]);
+    assert_eq!(records.0[&vec![HEAD]].len(), 120, "the head is that of release 0.5");
     let mut head = Head::load(&mut records).unwrap();
-    head.queues[GENERATED].next = FIRST_GENERATED + MAX_KEYS as u64;
+    head.queues[GENERATED].next = FIRST[GENERATED] + MAX_KEYS as u64;
     Keys { head: Some(head) }.save(&mut records).unwrap();
     apply(&mut records, &[attempt(&c, 5)]);
 
@@ -120,10 +123,12 @@ fn transactions_make_no_difference_while_the_time_jumps() {
     let mut log = Vec::new();
     for index in 1..100_u64 {
         let hours = 3 * index + rng.below(30);
-        let protocol = 4 + rng.below(2) as u32;
+        let protocol = 4 + rng.below(3) as u32;
         let context = Context { protocol, ..Context::at(index, 1, hours * 3_600_000) };
         for _ in 0..4 {
-            log.push(Command::new(&[], context).with_key(&keys[rng.below(40) as usize]));
+            let since = index.saturating_sub(rng.below(9)) | (rng.below(2) * SHORT_LIVED);
+            let key = &keys[rng.below(40) as usize];
+            log.push(Command { since, ..Command::new(&[], context).with_key(key) });
         }
     }
     let [alone, together] = [1, 37].map(|size| {
@@ -141,4 +146,23 @@ fn r65_a_database_applies_a_chain_only_in_order() {
     let recalled = apply(&mut Memory::default(), &keys.each_ref().map(|key| attempt(key, 5)));
     let refused = Some(Err(KEY_FORGOTTEN.to_owned()));
     assert_eq!(recalled, [None, refused, None, None, Some(Ok(Vec::new()))]);
+}
+
+#[test]
+fn r65_short_lived_keys_expire_alone_in_a_database() {
+    let steps = lifetimes::steps();
+    let log = Vec::from_iter(steps.iter().map(Step::command));
+    for size in 1..=log.len() {
+        let mut records = Memory::default();
+        let recalled = log.chunks(size).flat_map(|batch| apply(&mut records, batch));
+        for (recalled, step) in recalled.zip(&steps) {
+            let verdict = match recalled {
+                None => Verdict::New,
+                Some(Ok(_)) => Verdict::Known,
+                Some(Err(_)) => Verdict::Refused,
+            };
+            assert_eq!(verdict, step.verdict, "{step:?} in transactions of {size}");
+        }
+        assert_eq!(records.0.len(), 4, "the head and the three records of one key are left");
+    }
 }
