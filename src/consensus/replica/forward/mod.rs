@@ -23,7 +23,7 @@ use crate::base::pb::{self, request::Kind};
 use crate::base::zoo::{self, Bug};
 use crate::call::reply::Reply;
 use crate::consensus::node::effect::Forward;
-use crate::consensus::node::event::{Again, Applied, Changed, Event, Proposal};
+use crate::consensus::node::event::{Again, Changed, Event, Proposal};
 use crate::error::{Error, Leader, Outcome, Result};
 use crate::status::{Status, StoreState};
 use crate::transport::TransportError;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::*;
 use crate::base::pb::refused::Code;
 use crate::call::reply::{Waiter, reply};
-use crate::consensus::node::event::Change;
+use crate::consensus::node::event::{Applied, Change};
 use crate::types::sessions::{Sender, SessionId};
 
 const MESSAGE_SIZE: u64 = 1 << 20;
