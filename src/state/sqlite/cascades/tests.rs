@@ -1,3 +1,5 @@
+#![expect(clippy::unwrap_used, reason = "tests")]
+
 use super::*;
 use crate::state::sqlite::guard::{Call, Mode};
 use crate::state::sqlite::rules::Rules;
