@@ -24,7 +24,7 @@ use super::failure::Failure;
 use super::key::Key;
 use super::nodes::Node;
 use super::retries::{self, Attempt, Doubt, Effect};
-use super::supervision::supervise;
+use super::supervision::{patience, supervise};
 use crate::error::{Error, Outcome, Result};
 use crate::mailbox::Answer;
 use crate::state::typed::remote::{Encoded, Replies};
@@ -143,7 +143,7 @@ impl Progress {
     async fn try_chain(&mut self, calls: &Calls, commands: &[Encoded]) -> Option<()> {
         let available = if self.links.is_empty() { commands.len() } else { self.links.len() };
         let commands = commands.get(..available.min(self.window))?;
-        let time = retries::patience(calls.timeout).min(calls.timeout);
+        let time = patience(calls.timeout).min(calls.timeout);
         if commands.len() < SHORTEST || time.is_zero() {
             return None;
         }

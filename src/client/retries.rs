@@ -18,14 +18,11 @@ use super::deadline::ready_by;
 use super::failure::Failure;
 use super::nodes::Node;
 use super::permits::LARGE_COMMAND;
-use super::supervision::supervise;
+use super::supervision::{MAX_PATIENCE, supervise};
 use crate::base::system;
 use crate::error::{Error, Result};
 use crate::types::Index;
 
-/// How long a node may be silent, without a leader, or behind; or a third of the call's timeout if
-/// that is less.
-const MAX_PATIENCE: Duration = Duration::from_secs(2);
 /// No retry begins with less time, because its outcome would probably stay unknown.
 const SHORTEST_ATTEMPT: Duration = Duration::from_millis(100);
 /// The node gives up a tenth of the call's timeout before the client, but at most this much, so that
@@ -136,11 +133,6 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
     Err(conclude(doubt.map(|(_, reason)| reason), last.unwrap_or_else(unanswered)).into())
 }
 
-/// How long a call with this timeout bears a node that seems to have failed.
-pub(super) fn patience(timeout: Duration) -> Duration {
-    MAX_PATIENCE.min(timeout / 3).max(SHORTEST_ATTEMPT)
-}
-
 /// As [`choose`]. None if the deadline passes first.
 async fn choose_in_time(
     calls: &Calls,
@@ -198,10 +190,6 @@ pub(super) fn reason_of(error: Error) -> String {
         Error::NoLeader => "the node has lost its leader".to_owned(),
         other => other.to_string(),
     }
-}
-
-pub(super) fn silent(node: &Node, time: Duration) -> Error {
-    Error::unknown(format!("{} did not respond within {time:.1?}", node.addr()))
 }
 
 /// After an attempt of unknown outcome, a refusal is not final: another node may know the reply.

@@ -13,9 +13,20 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::Calls;
 use super::nodes::{Node, Probe};
 use super::permits::LARGE_COMMAND;
-use super::retries::{patience, silent};
 use crate::error::Error;
 use crate::types::Index;
+
+const MIN_PATIENCE: Duration = Duration::from_millis(100);
+pub(super) const MAX_PATIENCE: Duration = Duration::from_secs(2);
+
+/// How long the node of a call with this timeout may be silent, without a leader, or behind.
+pub(super) fn patience(timeout: Duration) -> Duration {
+    (timeout / 3).clamp(MIN_PATIENCE, MAX_PATIENCE)
+}
+
+pub(super) fn silent(node: &Node, time: Duration) -> Error {
+    Error::unknown(format!("{} did not respond within {time:.1?}", node.addr()))
+}
 
 /// Returns when the attempt on this node is to be abandoned. `bytes` is the size of its commands.
 pub(super) async fn supervise(

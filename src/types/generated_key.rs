@@ -12,9 +12,6 @@
 
 use super::Index;
 
-/// The first protocol version in which a client can mark a generated key as short-lived (R65).
-pub(crate) const SHORT_KEYS: u32 = 6;
-
 const PREFIX: [u8; 3] = [0xff, 0xc1, 0];
 /// No UUID or common hash has this length, or that with a position.
 pub(crate) const LENGTH: usize = 19;

@@ -34,6 +34,9 @@ pub(crate) const COMMAND_DIGESTS: u32 = 5;
 /// chains (R65).
 pub(crate) const GENERATED_KEYS: u32 = 5;
 
+/// The first protocol version in which a client can mark a generated key as short-lived (R65).
+pub(crate) const SHORT_KEYS: u32 = 6;
+
 /// The first protocol version whose commands can be refused for lack of space (R58), and whose wakes
 /// can be skipped (R35).
 pub(crate) const REFUSALS: u32 = 5;

@@ -8,9 +8,9 @@
 
 use std::time::Duration;
 
-use crate::base::protocol::GENERATED_KEYS;
+use crate::base::protocol::{GENERATED_KEYS, SHORT_KEYS};
 use crate::store::Command;
-use crate::types::generated_key::{self, SHORT_KEYS, is_generated};
+use crate::types::generated_key::{self, is_generated};
 
 /// The position of the queue of the program's keys, and of all keys before [`GENERATED_KEYS`].
 pub(crate) const PROGRAM: usize = 0;

@@ -27,7 +27,7 @@ use super::limits::{Call, Limits};
 use super::metrics::Method;
 use super::state::{Kinds, State};
 use super::watch;
-use crate::base::protocol::GENERATED_KEYS;
+use crate::base::protocol::{GENERATED_KEYS, SHORT_KEYS};
 use crate::client::deadline::ready_by;
 use crate::client::failure::Failure;
 use crate::client::wire::find_group_request::Find;
@@ -36,7 +36,6 @@ use crate::error::{Error, Outcome, Result};
 use crate::mailbox::{Answer, Consistency, Mailbox};
 use crate::store::idempotency::horizon::KEY_FORGOTTEN;
 use crate::types::Index;
-use crate::types::generated_key::SHORT_KEYS;
 use batch::Order;
 
 pub(super) struct Service(Arc<Served>);

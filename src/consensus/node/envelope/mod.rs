@@ -25,9 +25,10 @@ mod notes;
 use bytes::Bytes;
 
 use crate::base::pb;
-use crate::base::protocol::{self, GENERATED_KEYS, KEY_HORIZON, REFUSALS, Release, VITALS, WAKES};
+use crate::base::protocol::{
+    self, GENERATED_KEYS, KEY_HORIZON, REFUSALS, Release, SHORT_KEYS, VITALS, WAKES,
+};
 use crate::types::fields::Part as _;
-use crate::types::generated_key::SHORT_KEYS;
 use crate::types::spare::Spare;
 use crate::types::{BackupId, Index, generated_key, sessions};
 pub(super) use blocks::Blocks;
