@@ -7,6 +7,7 @@
 //!   That rules out hyper's timeout for headers, which also runs between requests.
 
 mod https;
+mod limits;
 mod port;
 mod requests;
 mod socket;
@@ -22,9 +23,10 @@ use axum::serve::{IncomingStream, Listener};
 use futures::future::BoxFuture;
 
 pub(super) use https::HttpsListener;
-pub(super) use port::{Limits, Port};
+pub(super) use limits::Limits;
+pub(super) use port::Port;
+use requests::Peer;
 pub(super) use requests::Requests;
-use socket::Peer;
 
 /// Serves until `finish` has resolved and the open requests have ended.
 pub(super) fn serve<L>(

@@ -15,12 +15,29 @@ use bytes::Bytes;
 use hyper::body::{Frame, SizeHint};
 use slab::Slab;
 use slog::{Logger, info, warn};
+use tokio::sync::watch;
 
-use super::socket::Peer;
 use crate::base::lock::lock;
 
 /// How many cut requests the log names, and how many streams. Each line has their total.
 const MAX_LOGGED: usize = 100;
+
+#[derive(Clone, Copy)]
+pub(super) struct Activity {
+    pub(super) open_requests: usize,
+    pub(super) awaits_headers: bool,
+    /// In HTTP/2, input between requests may be a ping, and so starts no timeout.
+    pub(super) is_http2: bool,
+}
+
+/// What a request knows about its connection.
+#[derive(Clone)]
+pub(in crate::service) struct Peer {
+    pub(super) addr: SocketAddr,
+    /// It is closed when the connection is.
+    pub(super) activity: watch::Sender<Activity>,
+    pub(super) requests: Arc<Requests>,
+}
 
 #[derive(Default)]
 pub(in crate::service) struct Requests {

@@ -16,28 +16,11 @@ use tokio::net::TcpStream;
 use tokio::sync::{Notify, OwnedSemaphorePermit, watch};
 use tokio::time::sleep;
 
-use super::port::Limits;
-use super::requests::Requests;
+use super::limits::Limits;
+use super::requests::{Activity, Peer, Requests};
 
 const KEEPALIVE: TcpKeepalive =
     TcpKeepalive::new().with_time(Duration::from_secs(60)).with_interval(Duration::from_secs(10));
-
-#[derive(Clone, Copy)]
-pub(super) struct Activity {
-    pub(super) open_requests: usize,
-    pub(super) awaits_headers: bool,
-    /// In HTTP/2, input between requests may be a ping, and so starts no timeout.
-    pub(super) is_http2: bool,
-}
-
-/// What a request knows about its connection.
-#[derive(Clone)]
-pub(in crate::service) struct Peer {
-    pub(super) addr: SocketAddr,
-    /// It is closed when the connection is.
-    pub(super) activity: watch::Sender<Activity>,
-    pub(super) requests: Arc<Requests>,
-}
 
 pub(in crate::service) struct Socket {
     pub(super) tcp: TcpStream,
