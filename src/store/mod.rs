@@ -65,6 +65,7 @@ pub struct Command<'a> {
     /// Store that persists its own state receives it: see [`Store::remembers_answers`].
     pub key: Option<&'a [u8]>,
     /// For a client's command, an index that was committed before its first attempt. Otherwise 0.
+    /// Its highest bit can mark the key as short-lived (R65).
     pub(crate) since: Index,
     pub(crate) handling: Handling,
     /// Its position in an entry that is skipped in part or split, from 1. Otherwise 0.

@@ -45,6 +45,10 @@ pub(crate) const REFUSALS: u32 = 5;
 #[cfg(feature = "sqlite")]
 pub(crate) const CASCADING_DROPS: u32 = 5;
 
+/// The first protocol version in which a migration from a folder cascades only where its tool does.
+#[cfg(feature = "sqlite")]
+pub(crate) const TOOL_CASCADES: u32 = 6;
+
 /// The first protocol version in which state machines are woken at their deadlines.
 pub(crate) const WAKES: u32 = 3;
 

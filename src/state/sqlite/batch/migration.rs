@@ -4,16 +4,15 @@
 //! whether its replica has run the migration, or has restored its result.
 
 use super::{Batch, Work};
-use crate::base::protocol::CASCADING_DROPS;
+use crate::base::protocol::{CASCADING_DROPS, TOOL_CASCADES};
 use crate::error::{Error, Result};
-use crate::state::sqlite::cascades::{self, TOOL_CASCADES};
 use crate::state::sqlite::errors::Cause;
 use crate::state::sqlite::guard::{Agreed, Call};
 use crate::state::sqlite::progress::Failure;
 use crate::state::sqlite::rules::Rules;
 use crate::state::sqlite::schema::{self, Applied, Schema};
 use crate::state::sqlite::script::{self, Drops, Rows, enforce_foreign_keys};
-use crate::state::sqlite::{StateMachine, Transaction, checks, functions, text, tokens};
+use crate::state::sqlite::{StateMachine, Transaction, cascades, checks, functions, text, tokens};
 use crate::store::Context;
 use crate::store::stream::BoxError;
 

@@ -20,9 +20,6 @@ use super::text::{self, Tool};
 use super::tokens;
 use crate::error::{Error, Result};
 
-/// The first protocol version in which a migration from a folder cascades only where its tool does.
-pub(super) const TOOL_CASCADES: u32 = 6;
-
 /// Like [`script::run`]. `is_new`: the database has only the rows that its migrations insert.
 pub(super) fn run(db: &Connection, guard: &Guard, sql: &str, is_new: bool) -> Result<()> {
     let run = |sql: &str, rows| script::run(db, guard, sql, rows);
