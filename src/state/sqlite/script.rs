@@ -119,6 +119,10 @@ impl Script<'_> {
             "create" if table == "sqlite_sequence" || self.is_shadow(rest, &table)? => Ok(()),
             "create" => self.create(sql, rest, table),
             "drop" if self.cascades => self.drop_with_keys(sql, rest),
+            // It would begin a transaction, in which SQLite ignores `PRAGMA foreign_keys`.
+            "savepoint" if self.rows == Rows::Strict && !self.has_begun => {
+                Err(self.guard.violate("a savepoint outside of a transaction".to_owned()))
+            }
             "alter" | "drop" | "savepoint" | "release" | "rollback" => {
                 self.unguarded(FLUSH)?;
                 self.execute(sql, false)
@@ -169,8 +173,10 @@ impl Script<'_> {
         {
             return Err(self.guard.violate(format!(
                 "DROP TABLE {} would delete or change rows of {child}, which the tool of this file \
-                 may keep. To keep them, put `COMMIT; PRAGMA foreign_keys = OFF; BEGIN;` before \
-                 it; otherwise delete them first",
+                 may keep. If another database or group has run this file, do not edit it: move \
+                 those rows away with commands, and retry. Otherwise put `COMMIT; PRAGMA \
+                 foreign_keys = OFF; BEGIN;` before the DROP to keep the rows, and for sqlx end \
+                 the file with the same line with ON",
                 name.text
             )));
         }
@@ -219,8 +225,9 @@ impl Script<'_> {
         let is_on = |value: &Token<'_>| ["1", "on", "true", "yes"].iter().any(|on| value.names(on));
         match (name.as_deref().unwrap_or_default(), values.as_slice()) {
             ("foreign_keys", [value]) if !self.has_begun => self.cascades = is_on(value),
-            ("defer_foreign_keys", [value]) if self.rows == Rows::Strict => {
-                self.defer(is_on(value))?
+            // What `OFF` does to the count of violated keys depends on the version of SQLite.
+            ("defer_foreign_keys", [value]) if self.rows == Rows::Strict && is_on(value) => {
+                self.defer(true)?
             }
             (name, [value]) if SWITCHES.contains(&name) => {
                 self.unguarded(&format!("PRAGMA {name} = {}", is_on(value)))?;

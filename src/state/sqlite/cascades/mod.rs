@@ -58,10 +58,11 @@ pub(super) fn hazards(migrations: Migrations) -> Vec<bool> {
         let sql = &text::proposed(sql);
         has_actions |= has_words(sql, "delete", "cascade") || has_words(sql, "delete", "set");
         let Some(tool) = text::tool(sql) else { return false };
+        let Some(sql) = after_keys_on(sql) else { return false };
         let deletes = has_words(sql, "delete", "from") || has_words(sql, "replace", "into");
         let may_ignore_pragma = matches!(tool, Tool::AddsTransaction | Tool::MayHaveKeysOff);
         let may_cascade = has_words(sql, "drop", "table") || (deletes && may_ignore_pragma);
-        has_actions && mentions_pragma(sql) && may_cascade
+        has_actions && may_cascade
     };
     migrations.iter().map(is_hazard).collect()
 }
@@ -69,6 +70,15 @@ pub(super) fn hazards(migrations: Migrations) -> Vec<bool> {
 /// Otherwise foreign keys stay off.
 fn mentions_pragma(sql: &str) -> bool {
     tokens::of(sql).any(|token| token.names("foreign_keys"))
+}
+
+/// The rest of a file from the first pragma that may turn foreign keys on.
+fn after_keys_on(sql: &str) -> Option<&str> {
+    let mut settings = tokens::of(sql).zip(tokens::of(sql).skip(2));
+    let (name, _) = settings.find(|(name, value)| {
+        name.names("foreign_keys") && !value.names("off") && !value.names("0")
+    })?;
+    sql.get(name.start..)
 }
 
 fn has_words(sql: &str, first: &str, second: &str) -> bool {

@@ -62,6 +62,7 @@ fn r53_a_file_cascades_only_where_its_tool_does() {
         (&[WRAPPED, "COMMIT;", ON, "BEGIN;", REBUILD], Order::Changed),
         (&[UNWRAPPED, ON, REBUILD], Order::Changed),
         (&[UNWRAPPED, DEFER, OFF, REBUILD, ON], Order::Kept),
+        (&[UNWRAPPED, "SAVEPOINT a;", ON, REBUILD, "RELEASE a"], Order::Refused),
         (&[SQLX, REBUILD], Order::Changed),
         (&[SQLX, REFILL], Order::Changed),
         (&[SQLX, OFF, REBUILD], Order::Changed),
@@ -111,6 +112,7 @@ fn only_a_file_that_may_cascade_waits_for_the_protocol() {
         (5, "PRAGMA foreign_keys = ON; BEGIN; /* raftline: f */DELETE FROM a"),
         (6, "PRAGMA foreign_keys = ON; BEGIN; /* raftline: f */DROP TABLE a"),
         (7, "/* raftline: f, in a transaction */PRAGMA foreign_keys = ON; DELETE FROM a"),
+        (8, "/* raftline: f */PRAGMA foreign_keys = OFF; DROP TABLE a; PRAGMA foreign_keys = ON"),
     ];
-    assert_eq!(hazards(migrations), [false, false, false, false, false, true, true]);
+    assert_eq!(hazards(migrations), [false, false, false, false, false, true, true, false]);
 }
