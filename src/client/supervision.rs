@@ -108,7 +108,9 @@ impl Watch<'_> {
         let Ok(other) = nodes.current().await else { return false };
         let probe = other.probe(self.period).await;
         let is_fit = matches!(probe, Probe::Applied(index) if index >= self.committed);
-        if !is_fit {
+        // The refresh of the members leaves a leaderless node. If each waiting call did, a cluster
+        // without a quorum would get a storm of connections.
+        if !is_fit && probe != Probe::Leaderless {
             nodes.leave(&other);
         }
         is_fit

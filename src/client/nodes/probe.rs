@@ -5,7 +5,8 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
+use tonic::Status;
 
 use super::Node;
 use crate::base::lock::lock;
@@ -66,15 +67,32 @@ impl Node {
         {
             return last.result;
         }
-        let describe = || async { self.service().describe(wire::DescribeRequest {}).await };
-        let result = match self.unless_silent(period, describe).await {
-            Some(Ok(response)) if response.get_ref().leader_id == 0 => Probe::Leaderless,
-            Some(Ok(response)) => Probe::Applied(response.get_ref().index),
+        let result = match self.describe(period).await {
+            Some(Ok(response)) if response.leader_id == 0 => Probe::Leaderless,
+            Some(Ok(response)) => Probe::Applied(response.index),
             Some(Err(_)) => Probe::Refused,
             None => Probe::Silent,
         };
         *last = Some(Finished { result, at: Instant::now(), period });
         result
+    }
+
+    /// None if the node is silent.
+    async fn describe(&self, period: Duration) -> Option<Result<wire::DescribeResponse, Status>> {
+        let request = || async { self.service().describe(wire::DescribeRequest {}).await };
+        let before = self.received();
+        let silence = async {
+            sleep(period).await;
+            // If a later request overtakes the first, a proxy has passed the first to a frozen node.
+            if self.has_progressed(before) && self.unless_silent(period, request).await.is_some() {
+                sleep(period).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            response = request() => Some(response.map(tonic::Response::into_inner)),
+            () = silence => None,
+        }
     }
 
     /// Repeats a request in each period. None if the connection receives nothing for a period.

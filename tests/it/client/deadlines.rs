@@ -79,3 +79,22 @@ async fn r39_without_any_leader_a_command_ends_as_not_applied() {
     }
     panic!("the client has abandoned commands that no other node could take");
 }
+
+/// As behind a proxy that passes some requests of a busy connection to a frozen node.
+#[tokio::test]
+async fn r39_a_command_is_retried_if_a_probe_is_lost_among_other_responses() {
+    let lost = AtomicUsize::new(0);
+    let options = ServeOptions::default().authorize(move |call| {
+        let to_lose = [ClientOperation::Propose, ClientOperation::Describe];
+        let is_lost = to_lose.get(lost.load(Ordering::SeqCst)) == Some(&call.operation);
+        lost.fetch_add(usize::from(is_lost), Ordering::SeqCst);
+        async move { if is_lost { std::future::pending().await } else { Ok(()) } }
+    });
+    let node = Node::alone(Config { election_tick: 1000, ..volatile() }, options).await;
+    let client = client_of(&node.addr);
+    let traffic = async { while client.query(Query::Zeros(4096)).await.is_ok() {} };
+    tokio::select! {
+        reply = client.propose(7) => assert_eq!(reply.unwrap(), 1),
+        () = traffic => panic!("a query has failed"),
+    }
+}

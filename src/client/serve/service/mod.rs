@@ -34,6 +34,7 @@ use crate::client::wire::find_group_request::Find;
 use crate::client::wire::{self, cluster_server::Cluster, watch_request::After};
 use crate::error::{Error, Outcome, Result};
 use crate::mailbox::{Answer, Consistency, Mailbox};
+use crate::status::StoreState;
 use crate::store::idempotency::horizon::KEY_FORGOTTEN;
 use crate::types::Index;
 use batch::Order;
@@ -227,6 +228,11 @@ impl Served {
     }
 }
 
+/// Whether the Store of this node hangs while another node leads.
+fn is_stuck(status: &crate::status::Status) -> bool {
+    status.store == StoreState::Hanging && status.has_leader() && !status.is_leader()
+}
+
 fn named(group: Option<&wire::Group>) -> Named {
     group.map(|group| (group.kind.clone(), group.name.clone())).unzip()
 }
@@ -266,7 +272,9 @@ impl Cluster for Service {
         let (replica, status) = (&mailbox.replica, &mailbox.replica.status);
         let (cluster_id, leader_id, index) = {
             let status = status.borrow();
-            (status.cluster_id.clone(), status.leader_id, status.applied)
+            // A replaced leader whose Store hangs never replies, so its clients must move on.
+            let leader_id = if is_stuck(&status) { 0 } else { status.leader_id };
+            (status.cluster_id.clone(), leader_id, status.applied)
         };
         // A client keeps the keys of a chain for its retries, and no earlier version takes those.
         let takes_chains = replica.view().protocol() >= GENERATED_KEYS;

@@ -6,7 +6,7 @@ use futures::FutureExt;
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout_at};
 
-use super::Served;
+use super::{Served, is_stuck};
 use crate::client::failure::Failure;
 use crate::client::serve::callbacks::{self, panicked};
 use crate::client::serve::limits::Call;
@@ -41,10 +41,6 @@ impl Served {
         let typed = self.state.one()?;
         self.mailbox.replica.check_sound()?;
         // A client cannot tell this wait from a slow query, so it would not try another node.
-        let is_stuck = |status: &crate::status::Status| {
-            let hangs = status.store == crate::status::StoreState::Hanging;
-            hangs && status.has_leader() && !status.is_leader()
-        };
         if consistency != Consistency::Stale && is_stuck(&self.mailbox.replica.status.borrow()) {
             let reason = "the Store of this node hangs; ask another node".to_owned();
             return Err(Error::NotReady { reason }.into());
