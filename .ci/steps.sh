@@ -133,13 +133,14 @@ step_statefulset() {
   install curl curl
   install dnsmasq dnsmasq-base
   install ip iproute2
+  install jq jq
   install openssl openssl
   for kind in bridge veth; do
     "${in_namespaces[@]}" ip link add type "$kind" ||
       { echo "SKIPPED: the kernel makes no network interface of type $kind" && return; }
   done
-  .ci/optimised build --release --example kv
-  examples/kv/statefulset.sh --short "$optimised/kv"
+  .ci/optimised build --release --example kv --bin raftctl-tested
+  examples/kv/statefulset.sh --short "$optimised/kv" "$target/release/raftctl-tested"
 }
 
 step_gate() { chaos gate; }
