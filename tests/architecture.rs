@@ -288,6 +288,7 @@ fn no_test_waits_by_the_clock_or_is_skipped() {
                 "vfs/real/busy.rs",
                 "applier/digest.rs",
                 "database/budget.rs",
+                "database/calls.rs",
                 "database/reads.rs",
                 "redb/space/mod.rs",
                 "service/prometheus.rs",

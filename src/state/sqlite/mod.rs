@@ -43,6 +43,7 @@ mod cascades;
 mod checks;
 mod checksums;
 mod convert;
+mod descriptors;
 mod dump;
 mod errors;
 mod functions;

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex};
 
 use rusqlite::{Connection, ffi};
 
-use super::writer::descriptors::Descriptors;
+use super::descriptors::Descriptors;
 use crate::base::lock::lock;
 use crate::error::{Error, Result};
 use crate::runtime::driver::resources::free_space;

@@ -5,7 +5,6 @@
 //! - A restore is one transaction, so a crash and every reader see the old state or the new one.
 
 mod checkpoints;
-pub(super) mod descriptors;
 mod index;
 #[cfg(test)]
 mod tests;

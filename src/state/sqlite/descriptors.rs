@@ -23,22 +23,19 @@ const TRIES: u32 = 3;
 /// The calls that wait. None while the database itself is opened: a start then fails, and the budget
 /// of groups closes other databases.
 #[derive(Default)]
-pub(in crate::state::sqlite) struct Descriptors(Mutex<Option<Arc<Calls>>>);
+pub(super) struct Descriptors(Mutex<Option<Arc<Calls>>>);
 
 impl Descriptors {
-    pub(in crate::state::sqlite) fn set_waiter(&self, calls: Option<Arc<Calls>>) {
+    pub(super) fn set_waiter(&self, calls: Option<Arc<Calls>>) {
         *lock(&self.0) = calls;
     }
 
-    pub(in crate::state::sqlite) fn has_waiter(&self) -> bool {
+    pub(super) fn has_waiter(&self) -> bool {
         lock(&self.0).is_some()
     }
 
     /// Repeats `open` for as long as the process has no free descriptor.
-    pub(in crate::state::sqlite) fn retry<T>(
-        &self,
-        mut open: impl FnMut() -> io::Result<T>,
-    ) -> io::Result<T> {
+    pub(super) fn retry<T>(&self, mut open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
         let Some(calls) = lock(&self.0).clone() else { return open() };
         let mut tries = 0;
         loop {
