@@ -174,8 +174,9 @@ pub(crate) fn obstacle(status: &Status) -> Option<&'static str> {
     if status.leader_id == 0 {
         return Some("the node that took the command has lost its leadership, and knows no leader");
     }
-    (status.store == StoreState::Hanging && !status.is_leader())
-        .then_some("the node that took the command has lost its leadership, and its Store hangs")
+    let is_stuck = matches!(status.store, StoreState::Hanging | StoreState::Restoring);
+    (is_stuck && !status.is_leader())
+        .then_some("the node that took the command has lost its leadership, and applies nothing")
 }
 
 /// What the host reports if it stops waiting for a leader that was replaced.
