@@ -115,11 +115,15 @@ impl Space {
         self.path.parent().unwrap_or(&self.path)
     }
 
-    /// SQLite follows a link to the database.
     fn wal_path(&self) -> PathBuf {
+        self.path_with("-wal")
+    }
+
+    /// A file beside the database. SQLite follows a link to the database.
+    pub(super) fn path_with(&self, suffix: &str) -> PathBuf {
         let real = self.path.is_symlink().then(|| self.path.canonicalize().ok()).flatten();
         let mut path = real.unwrap_or_else(|| self.path.clone()).into_os_string();
-        path.push("-wal");
+        path.push(suffix);
         path.into()
     }
 

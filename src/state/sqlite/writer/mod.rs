@@ -5,6 +5,7 @@
 //! - A restore is one transaction, so a crash and every reader see the old state or the new one.
 
 mod checkpoints;
+#[cfg(target_os = "linux")]
 mod index;
 #[cfg(test)]
 mod tests;
@@ -28,6 +29,7 @@ use super::wal::BUSY_TIMEOUT;
 use super::{StateMachine, checks, functions, modules, native, script};
 use crate::base::lock::lock;
 use crate::store::durable::Mark;
+use crate::store::space::OutOfSpace;
 use crate::store::stream::{BoxError, Snapshot};
 
 /// The size of a page decides the layout of FTS and R*Tree tables.
@@ -103,7 +105,13 @@ impl<M: StateMachine> Writer<M> {
             opened
         };
         shared.space.descriptors.set_waiter(None);
-        let writer = index::choose(shared.space.directory(), open)?;
+        // An index that a crash has left keeps its attribute, and the open reports a failing disk.
+        #[cfg(target_os = "linux")]
+        let _ = index::create_without_copy_on_write(&shared.space);
+        let writer = match open(WalIndex::File) {
+            Err(error) if OutOfSpace::find(&*error).is_some() => open(WalIndex::Memory),
+            opened => opened,
+        }?;
         shared.space.descriptors.set_waiter(Some(shared.progress.calls.clone()));
         Ok(writer)
     }
