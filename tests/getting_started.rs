@@ -91,6 +91,8 @@ fn the_manual_lists_every_setting() {
     let config = format!("{:#?}\n{:#?}", Config::default(), raftline::Checks::default());
     let mut fields: Vec<_> = config.lines().filter_map(|l| l.trim().split_once(':')).collect();
     let page = include_str!("../docs/settings.md");
+    // The later tables have the fields of `service::Settings`.
+    let (page, _) = page.split_once("## HTTP connections").unwrap();
     assert_eq!(page.lines().filter(|line| line.starts_with("| `")).count(), fields.len());
     fields.retain(|(name, _)| !page.contains(&format!("\n| `{name}` |")));
     assert_eq!(fields, [], "missing from docs/settings.md");

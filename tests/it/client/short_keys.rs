@@ -149,6 +149,8 @@ async fn r39_an_idle_client_renews_its_index_before_a_short_lived_key() {
     });
     let (runtime, idle) = first.await.unwrap();
     let (_, before) = client_of(&node.addr).propose_indexed(2).await.unwrap();
+    // The node describes the index of its status, which follows the reply.
+    node.running.until(|status| status.applied >= before).await;
     advance_wall_clock(20 * MINUTE);
     let second = spawn_blocking(move || {
         advance_wall_clock(20 * MINUTE);
