@@ -123,7 +123,11 @@ impl Snapshots {
             true => may_take_turns(core) && (is_declined || !is_repeated),
             false => is_declined,
         };
-        if !may_wait || need == Some(Need::FileNow) {
+        // If evicted entries are unreadable, the peer may be a voter that the quorum needs. No
+        // entry is then committed, so no successor may ever be fit (R28).
+        let is_log_unreadable = core.cache().gone_through() > core.compacted();
+        let is_pressing = need == Some(Need::Peer) && is_log_unreadable;
+        if !may_wait || is_pressing || need == Some(Need::FileNow) {
             return Turn::Take;
         }
         if is_declined {
