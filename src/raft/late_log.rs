@@ -327,7 +327,8 @@ mod tests {
             log.identify(&identity(1)).unwrap();
             vfs.calls() - before
         };
-        let (one, other) = (member(false), member(false));
+        let one = member(false);
+        let other = member(false);
         assert_eq!(
             calls_of_first_change(&one, &mut late(&one, false)),
             calls_of_first_change(&other, &mut late(&other, false).open().unwrap())
