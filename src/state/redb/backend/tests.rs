@@ -314,6 +314,9 @@ fn a_series_of_deletes_on_a_full_disk_shares_a_scan() {
         assert!(!db.scans(|db| db.apply(Change::Delete(key..key + 1)).unwrap()));
     }
     assert!(db.scans(|db| db.writer.trim().unwrap()));
+    db.writer.db.space.pause_end += Duration::from_secs(3600);
+    db.apply(Change::Delete(4..44)).unwrap();
+    assert!(!db.writer.can_trim(), "a large delete ends the pause");
 }
 
 #[test]

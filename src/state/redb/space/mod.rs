@@ -36,6 +36,8 @@ const PAUSE: Duration = Duration::from_millis(50);
 const BACKOFF: u32 = 10;
 /// Deletes are worth a sweep once they amount to the free space above the reserve, divided by this.
 const GAIN_DIVISOR: u64 = 8;
+/// Deletes of fewer bytes never end the pause after a sweep.
+const LARGE_DELETES: u64 = 512 << 10;
 
 /// A generous estimate of the pages that a transaction has changed, in bytes.
 #[derive(Clone, Copy, Default)]
@@ -70,7 +72,7 @@ pub(super) struct Space {
     unfinished: Option<Instant>,
     /// The bytes that marked commands have deleted on a tight disk since the last finished sweep.
     pub(super) deleted: u64,
-    /// Until then, no write waits for another sweep of deletes.
+    /// Until then, small deletes cause no sweep between writes.
     pub(super) pause_end: Instant,
     db: Arc<Database>,
 }
@@ -165,8 +167,9 @@ impl Space {
         self.deleted > 0 && self.deleted >= self.file.headroom() / GAIN_DIVISOR
     }
 
+    /// The pause does not hold back a sweep that would double the space for commands.
     pub(super) fn is_pausing(&self) -> bool {
-        Instant::now() < self.pause_end
+        Instant::now() < self.pause_end && self.deleted < self.file.headroom().max(LARGE_DELETES)
     }
 
     /// Whether a read has recently kept a sweep from finishing.
