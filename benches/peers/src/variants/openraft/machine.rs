@@ -43,8 +43,11 @@ impl RaftSnapshotBuilder<Types> for Machine {
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let mut applied = self.applied();
-        let meta =
-            SnapshotMeta { last_log_id: applied.last, last_membership: applied.membership.clone() };
+        let meta = SnapshotMeta {
+            last_log_id: applied.last,
+            last_membership: applied.membership.clone(),
+            snapshot_id: format!("{:?}", applied.last),
+        };
         let made = Snapshot { meta, snapshot: self.kv.snapshot() };
         applied.snapshot = Some(made.clone());
         Ok(made)
