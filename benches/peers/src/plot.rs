@@ -1,7 +1,7 @@
 //! Draws latency against throughput of the newest run of a file of results, as one SVG.
 //!
 //! ```sh
-//! cargo run --release --bin plot -- --out ../../docs/peers.svg
+//! cargo run --release --bin plot -- --out peers.svg
 //! ```
 
 use std::collections::BTreeMap;
@@ -26,7 +26,7 @@ struct Args {
     #[arg(long, default_value = concat!(env!("CARGO_MANIFEST_DIR"), "/target/peers.jsonl"))]
     results: PathBuf,
     /// The SVG file to write.
-    #[arg(long, default_value = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/peers.svg"))]
+    #[arg(long, default_value = concat!(env!("CARGO_MANIFEST_DIR"), "/target/peers.svg"))]
     out: PathBuf,
     /// Plots reads instead of writes.
     #[arg(long)]

@@ -2,8 +2,10 @@
 
 use std::fmt::Write as _;
 
+use clap::ValueEnum;
 use peers::results::{CeilingRow, Ceilings, Cell, Measured, Op};
 
+use crate::cluster::NODES;
 use crate::run::Found;
 use crate::variants::Variant;
 
@@ -111,7 +113,11 @@ fn heading(clients: &[usize]) -> Vec<String> {
 }
 
 /// The comparisons: our variant, the other variant, the operation and the label.
-const PAIRS: [(Variant, Variant, Op, &str); 16] = [
+const PAIRS: [(Variant, Variant, Op, &str); 19] = [
+    (Variant::RaftlineTyped, Variant::Ezraft, Op::Put, "our `StateMachine`, durable"),
+    (Variant::RaftlineTyped, Variant::EzraftDefault, Op::Put, "our `StateMachine`, *durable*"),
+    (Variant::RaftlineTyped, Variant::EzraftMemory, Op::Put, "our `StateMachine`, *durable*"),
+    (Variant::RaftlineTyped, Variant::Ezraft, Op::Get, "linearizable reads"),
     (Variant::RaftlineDurable, Variant::Rmqtt, Op::Put, "our log *durable*"),
     (Variant::RaftlineMemory, Variant::Rmqtt, Op::Put, "our log in memory"),
     (Variant::RaftlineMemory, Variant::Openraft, Op::Put, "our log in memory"),
@@ -127,7 +133,6 @@ const PAIRS: [(Variant, Variant, Op, &str); 16] = [
     (Variant::RaftlineSqlite, Variant::HiqliteDefault, Op::Put, "our SQLite, *durable*"),
     (Variant::RaftlineSqlite, Variant::HiqliteTuned, Op::Put, "our SQLite, *durable*"),
     (Variant::RaftlineSqlite, Variant::Hiqlite, Op::Get, "linearizable reads of SQLite"),
-    (Variant::RaftlineMemory, Variant::Openraft, Op::Get, "linearizable reads"),
 ];
 
 /// The durable paths whose rates are also given as a share of that of `raftline-durable`.
@@ -175,6 +180,7 @@ pub fn table(clients: &[usize], found: &Found) -> String {
             Some(ratio(found.ops_s(ours, op, n)?, found.ops_s(theirs, op, n)?))
         }));
     }
+    lines.extend(memory_lines(clients, found));
     lines.extend(ceiling_lines(clients, &found.ceilings));
     let fraction = |variant| {
         move |n| {
@@ -191,6 +197,18 @@ pub fn table(clients: &[usize], found: &Found) -> String {
     out.push_str("\n\n");
     out.push_str(&notes(found));
     out
+}
+
+/// The peak memory of each variant's largest node. A client's own process does not count.
+fn memory_lines(clients: &[usize], found: &Found) -> Vec<String> {
+    let row = |&variant: &Variant| {
+        line(&format!("peak MiB of a node during writes: {variant}"), clients, |n| {
+            let peaks = &found.cell(variant, Op::Put, n)?.measured.peak_mib;
+            let largest = peaks.iter().take(NODES as usize).copied().reduce(f64::max)?;
+            Some(format!("{largest:.0}"))
+        })
+    };
+    Variant::value_variants().iter().filter_map(row).collect()
 }
 
 fn ceiling_lines(clients: &[usize], ceilings: &Ceilings) -> Vec<String> {

@@ -1,6 +1,8 @@
 //! The implementations under comparison, each behind the `Peer` trait.
 
 pub mod etcd;
+#[cfg(feature = "ezraft")]
+mod ezraft;
 #[cfg(feature = "hiqlite")]
 mod hiqlite;
 #[cfg(feature = "omnipaxos")]
@@ -40,6 +42,12 @@ pub enum Variant {
     RaftlineClient,
     /// A table in SQLite; every write synced on a majority.
     RaftlineSqlite,
+    /// ezraft with a log that syncs each batch before it acknowledges.
+    Ezraft,
+    /// ezraft as shipped: a file for each entry, which is never synced.
+    EzraftDefault,
+    /// ezraft with a log in memory.
+    EzraftMemory,
     /// hiqlite, set to sync its log before it acknowledges.
     Hiqlite,
     /// hiqlite as shipped: it acknowledges first, and syncs its log every 200 ms.
@@ -69,6 +77,9 @@ impl fmt::Display for Variant {
             Self::RaftlineVec => "raftline-vec",
             Self::RaftlineClient => "raftline-client",
             Self::RaftlineSqlite => "raftline-sqlite",
+            Self::Ezraft => "ezraft",
+            Self::EzraftDefault => "ezraft-default",
+            Self::EzraftMemory => "ezraft-memory",
             Self::Hiqlite => "hiqlite",
             Self::HiqliteDefault => "hiqlite-default",
             Self::HiqliteTuned => "hiqlite-tuned",
@@ -93,6 +104,9 @@ impl Variant {
     /// The cargo feature that it needs, and whether this program was built with it.
     fn feature(self) -> Option<(&'static str, bool)> {
         Some(match self {
+            Self::Ezraft | Self::EzraftDefault | Self::EzraftMemory => {
+                ("ezraft", cfg!(feature = "ezraft"))
+            }
             Self::Hiqlite | Self::HiqliteDefault | Self::HiqliteTuned => {
                 ("hiqlite", cfg!(feature = "hiqlite"))
             }
@@ -130,6 +144,9 @@ impl Variant {
             Self::RaftlineVec => format!("raftline {}, Vec<u8>, fdatasync", locked("raftline")),
             Self::RaftlineClient => format!("raftline {}, Client, fdatasync", locked("raftline")),
             Self::RaftlineSqlite => format!("raftline {}, SQLite, fdatasync", locked("raftline")),
+            Self::Ezraft => format!("ezraft {}, fdatasync", locked("ezraft")),
+            Self::EzraftDefault => format!("ezraft {}, FileStorage, no sync", locked("ezraft")),
+            Self::EzraftMemory => format!("ezraft {}, RAM", locked("ezraft")),
             Self::Hiqlite => format!("hiqlite {}, sync before the answer", locked("hiqlite")),
             Self::HiqliteDefault => format!("hiqlite {}, sync every 200 ms", locked("hiqlite")),
             Self::HiqliteTuned => {
@@ -154,12 +171,14 @@ impl Variant {
             | Self::RaftlineVec
             | Self::RaftlineClient
             | Self::RaftlineSqlite
+            | Self::Ezraft
+            | Self::EzraftDefault
+            | Self::EzraftMemory
             | Self::Hiqlite
             | Self::HiqliteDefault
             | Self::HiqliteTuned
-            | Self::Openraft
             | Self::Etcd => true,
-            Self::Rmqtt | Self::Omnipaxos | Self::Sorock => false,
+            Self::Rmqtt | Self::Openraft | Self::Omnipaxos | Self::Sorock => false,
         }
     }
 
@@ -196,7 +215,7 @@ impl Variant {
 
     /// Whether its nodes must join one at a time.
     pub fn one_by_one(self) -> bool {
-        self == Self::Rmqtt
+        matches!(self, Self::Ezraft | Self::EzraftDefault | Self::EzraftMemory | Self::Rmqtt)
     }
 }
 
@@ -217,6 +236,10 @@ pub async fn run(setup: Setup) -> Result<()> {
             serve(raftline::sqlite::client(&setup)?).await
         }
         Variant::RaftlineSqlite => serve(raftline::sqlite::start(&setup)?).await,
+        #[cfg(feature = "ezraft")]
+        Variant::Ezraft | Variant::EzraftDefault | Variant::EzraftMemory => {
+            serve(ezraft::start(&setup).await?).await
+        }
         #[cfg(feature = "hiqlite")]
         Variant::Hiqlite | Variant::HiqliteDefault | Variant::HiqliteTuned => {
             serve(hiqlite::start(&setup).await?).await

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
 use openraft::type_config::alias::SnapshotOf;
-use openraft::{BasicNode, Config, ReadPolicy, SnapshotPolicy};
+use openraft::{BasicNode, Config, SnapshotPolicy};
 use peers::Result;
 use serde::{Deserialize, Serialize};
 
@@ -51,7 +51,6 @@ openraft::declare_raft_types!(
 #[derive(Clone)]
 pub struct Node {
     id: u64,
-    kv: Kv,
     raft: Raft,
 }
 
@@ -65,8 +64,8 @@ pub async fn start(setup: &Setup) -> Result<Node> {
         snapshot_policy: SnapshotPolicy::Never,
         ..Config::default()
     };
-    let (kv, config) = (Kv::default(), Arc::new(config.validate()?));
-    let machine = Machine::new(kv.clone());
+    let config = Arc::new(config.validate()?);
+    let machine = Machine::new(Kv::default());
     let raft = Raft::new(setup.id, config, Network, Log::default(), machine).await?;
     let served = raft.clone();
     wire::accept(setup.addr(), move |connection| network::answer(served.clone(), connection))
@@ -84,7 +83,7 @@ pub async fn start(setup: &Setup) -> Result<Node> {
             }
         });
     }
-    Ok(Node { id: setup.id, kv, raft })
+    Ok(Node { id: setup.id, raft })
 }
 
 impl Peer for Node {
@@ -93,9 +92,10 @@ impl Peer for Node {
         Ok(())
     }
 
-    async fn get(&self, key: u64) -> Result<Vec<u8>> {
-        self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await?;
-        Ok(self.kv.get(key))
+    /// The version that ezraft pins sends heartbeats for each single read. Later ones share them
+    /// among reads, so a figure of this one would understate openraft.
+    async fn get(&self, _: u64) -> Result<Vec<u8>> {
+        Err("the reads of openraft are not measured".into())
     }
 
     async fn view(&self) -> Result<View> {

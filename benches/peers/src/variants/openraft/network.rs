@@ -38,7 +38,7 @@ pub struct Network;
 pub struct Link {
     addr: String,
     /// The connection of the last stream, if the follower accepted all of its appends. openraft
-    /// starts a stream for each heartbeat, and a read must not wait for a new connection.
+    /// starts a stream for each heartbeat, which should not wait for a new connection.
     /// The mutex only makes the link `Sync`.
     idle: Mutex<Option<Connection>>,
 }
