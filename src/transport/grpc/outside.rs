@@ -6,7 +6,7 @@ use std::convert::Infallible;
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
@@ -196,6 +196,7 @@ async fn converse(
         Box::pin(std::future::ready(Ok(refusal.into_http())))
     });
     let read = Arc::new(AtomicUsize::new(0));
+    let mut io = Rationed { io: connection, read: read.clone() };
     let serving = http2::Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
         .initial_stream_window_size(WINDOW)
@@ -204,12 +205,17 @@ async fn converse(
         .max_header_list_size(MAX_HEADERS)
         .keep_alive_interval(KEEPALIVE)
         .keep_alive_timeout(KEEPALIVE)
-        .serve_connection(TokioIo::new(Rationed { io: connection, read: read.clone() }), service);
-    let mut serving = pin!(serving);
+        .serve_connection(TokioIo::new(&mut io), service);
+    let mut serving = Box::pin(serving);
     if draining.interrupt(in_turns(serving.as_mut(), &read)).await.is_none() {
         serving.as_mut().graceful_shutdown();
         // An error of a connection concerns only its client.
-        let _ = in_turns(serving, &read).await;
+        if in_turns(serving.as_mut(), &read).await.is_ok() {
+            drop(serving);
+            // Wait for the client to close. A closed socket would answer its next ping with a
+            // reset, and the client would discard the responses that it has not read yet.
+            let _ = tokio::io::copy(&mut io.io, &mut tokio::io::sink()).await;
+        }
     }
 }
 
@@ -388,5 +394,64 @@ pub(crate) async fn is_same_place(one: &str, other: &str) -> bool {
     one == other || {
         let (one, other) = (resolve(one).await, resolve(other).await);
         one.iter().any(|place| other.contains(place))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpStream;
+    use tokio::sync::Notify;
+
+    use super::*;
+
+    const PREFACE_AND_SETTINGS: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+    const SETTINGS: u8 = 4;
+    const PING: u8 = 6;
+    const ACK: u8 = 1;
+
+    struct NoCalls;
+
+    impl Responder for NoCalls {
+        type Peer = ();
+
+        fn connect(&self, _: Option<ClientIdentity>) {}
+
+        fn respond(
+            &self,
+            (): &(),
+            _: http::Request<Body>,
+            _: InUse,
+        ) -> BoxFuture<http::Response<Body>, Infallible> {
+            Box::pin(std::future::pending())
+        }
+    }
+
+    #[tokio::test]
+    async fn a_shutdown_does_not_reset_a_client_that_still_sends() -> io::Result<()> {
+        let listener =
+            Listener::bind(([127, 0, 0, 1], 0).into(), GrpcOptions::default()).expect("a port");
+        let addr = listener.local_addr()?;
+        let stop = Notify::new();
+        let client = async {
+            let mut socket = TcpStream::connect(addr).await?;
+            socket.write_all(PREFACE_AND_SETTINGS).await?;
+            let mut header = [0; 9];
+            while socket.read_exact(&mut header).await.is_ok() {
+                let [_, _, length, kind, flags, ..] = header;
+                let mut payload = vec![0; length.into()];
+                socket.read_exact(&mut payload).await?;
+                if kind == SETTINGS && flags == ACK {
+                    stop.notify_one();
+                } else if kind == PING {
+                    socket.write_all(&[0, 0, length, PING, ACK, 0, 0, 0, 0]).await?;
+                    socket.write_all(&payload).await?;
+                }
+            }
+            // More than the kernel buffers, so that a reset cannot go unnoticed.
+            socket.write_all(&vec![0; 16 << 20]).await
+        };
+        let server = listener.serve(NoCalls, Arc::new(Semaphore::new(1)), || {}, stop.notified());
+        tokio::try_join!(client, server).map(drop)
     }
 }
