@@ -1,11 +1,14 @@
 //! The path of Raft messages: from a peer through validation to the engine, and from the engine to
 //! a peer.
 
+use super::Node;
 use super::core::Core;
 use super::effect::Effect;
+use super::flow::{backpressure, probe_throttle};
+use super::health::vitals;
+use super::leadership::bridge;
 use super::snapshots::{pins, stragglers};
 use super::validate::{self, GateView, Reject, Severity};
-use super::{Node, backpressure, bridge, probe_throttle, vitals};
 use crate::base::protocol::{self, Release};
 use crate::base::zoo::{self, Bug};
 use crate::error::Error;

@@ -11,63 +11,50 @@
 //! The node never blocks, reads a clock, or interprets a command or a query. Between `ready()` and
 //! `advance_append_async()` it does not call the engine, except for the engine's storage (H14, R9).
 
-mod apply_progress;
-mod backpressure;
-mod bridge;
-#[cfg(feature = "groups")]
-pub(crate) mod buffers;
-mod clocks;
-mod commit_notices;
-pub(crate) mod comparison;
-pub(crate) mod conf_change;
-pub(crate) mod context;
+// What goes in and out, and the state that all components share.
 mod core;
-mod database;
-mod deduplication;
-#[cfg(feature = "groups")]
-pub(crate) mod deferral;
-pub(crate) mod disk_space;
 pub(crate) mod effect;
-mod election;
-pub(crate) mod envelope;
 pub(crate) mod event;
-mod failover;
-pub(crate) mod failure_detector;
-#[cfg(feature = "groups")]
-mod hosted;
-mod hosting;
-#[cfg(any(test, feature = "testing"))]
-pub(crate) mod inspect;
 mod invariants;
-mod leadership;
 mod limits;
-mod log_eviction;
-mod membership;
-mod mesh;
-mod messages;
 mod peers;
+mod start;
+
+// Raft: the path of a command and of a read.
+pub(crate) mod context;
+pub(crate) mod envelope;
+mod messages;
 mod pipeline;
-mod preference;
-mod probe_throttle;
 mod proposals;
 mod reads;
 mod ready;
-mod replay;
-mod replies;
-mod report;
-pub(crate) mod resync;
-mod scrub;
-pub(crate) mod scrub_io;
 pub(crate) mod sessions;
+mod validate;
+
+// Raft: elections, members and snapshots.
+pub(crate) mod conf_change;
+mod election;
+mod leadership;
+mod membership;
 pub(crate) mod snapshots;
-pub(crate) mod soundness;
-mod start;
 mod successor;
+
+// What raftline adds to Raft. A first reading can skip all of these.
+mod database;
+pub(crate) mod disk_space;
+mod flow;
+pub(crate) mod health;
+#[cfg(feature = "groups")]
+pub(crate) mod hosted;
+mod hosting;
+pub(crate) mod integrity;
+pub(crate) mod scrub_io;
+mod time;
+
+#[cfg(any(test, feature = "testing"))]
+pub(crate) mod inspect;
 #[cfg(test)]
 mod tests;
-mod timers;
-mod validate;
-mod vitals;
 
 use self::core::Core;
 use crate::base::zoo::{self, Bug};
@@ -76,10 +63,16 @@ use crate::error::Leader;
 use crate::types::{Index, Message, RaftId};
 use effect::{Effect, Forward, Job, Spares};
 use event::{Applied, Event, Read};
+use flow::{backpressure, commit_notices};
+use health::{apply_progress, failure_detector, report, vitals};
 #[cfg(feature = "groups")]
 pub(crate) use hosting::Placement;
+use integrity::{comparison, resync, scrub};
+use leadership::failover;
 pub(crate) use membership::versions;
+use snapshots::log_eviction;
 pub(crate) use start::Boot;
+use time::{clocks, timers};
 
 /// One member of a Raft group.
 pub(crate) struct Node {

@@ -5,13 +5,13 @@ use raft_rs::eraftpb;
 
 use super::context::ReadContext;
 use super::core::Core;
-use super::deduplication::deduplicate;
 use super::effect::{Committed, Effect, Job, Replies};
 use super::envelope::{self, Envelope};
 use super::event::Applied;
 use super::membership::{apply, replacement};
 use super::pipeline::{Pending, Released};
 use super::proposals::Proposals;
+use super::proposals::deduplication::deduplicate;
 use super::{Node, versions};
 use crate::base::pb;
 use crate::base::protocol::{OLDEST, of_entry};

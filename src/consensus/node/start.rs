@@ -3,17 +3,17 @@
 use raft_rs::{RawNode, ReadOnlyOption};
 
 use super::Node;
-use super::comparison::Comparer;
 use super::core::{Core, StoreQueue};
 use super::effect::{Effect, Job};
 use super::election::Election;
+use super::health::report::Published;
+use super::integrity::comparison::Comparer;
+use super::integrity::soundness::Soundness;
 use super::limits::Limits;
 use super::proposals::Proposals;
 use super::reads::Reads;
-use super::report::Published;
 use super::sessions::SessionLog;
 use super::snapshots::Snapshots;
-use super::soundness::Soundness;
 use super::versions;
 use crate::base::internal::RecordExtension;
 use crate::base::protocol;
@@ -285,7 +285,7 @@ impl Node {
         }
         let core = &mut self.core;
         if let Some(index) = core.store.installing.filter(|_| unfinished) {
-            super::resync::finish_compaction(core, index);
+            super::integrity::resync::finish_compaction(core, index);
         }
         // No other node can lead, so waiting for the election timeout would only delay startup.
         if core.is_sole_voter()

@@ -18,8 +18,8 @@ use crate::base::sort::Sort;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::hosting::Placement;
+use crate::consensus::node::integrity::soundness::Check;
 use crate::consensus::node::leadership::Leadership;
-use crate::consensus::node::soundness::Check;
 use crate::types::{Member, Membership, RaftId};
 
 /// Proposes the next change towards the placement, and returns whether it has.

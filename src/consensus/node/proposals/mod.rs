@@ -12,8 +12,10 @@
 //!   certainly not applied, otherwise under the same one ([`own`]).
 
 mod append;
+pub(super) mod deduplication;
 mod numbered;
 pub(super) mod own;
+pub(super) mod replay;
 mod replyless;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -22,7 +24,6 @@ use bytes::Bytes;
 
 use super::envelope::{Blocks, V2};
 use super::event::{Again, Proposal};
-use super::replay::Replay;
 use crate::base::pb;
 use crate::base::zoo::{self, Bug};
 use crate::error::Error;
@@ -30,6 +31,7 @@ use crate::types::sessions::{Sender, SessionId, Sessions};
 use crate::types::spare::Spare;
 use crate::types::{Index, Position, Term};
 use own::Own;
+use replay::Replay;
 use replyless::Replyless;
 
 /// Commands are packed into one entry until it holds this many bytes.

@@ -15,6 +15,7 @@
 //! its record and the log above it are kept.
 
 mod checkpoint;
+pub(super) mod log_eviction;
 pub(super) mod pins;
 mod policy;
 mod retention;

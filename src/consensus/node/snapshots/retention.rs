@@ -12,9 +12,9 @@
 
 use super::{Snapshots, pins, readable, stragglers, transfer};
 use crate::base::zoo::{self, Bug};
-use crate::consensus::node::backpressure;
 use crate::consensus::node::core::Core;
 use crate::consensus::node::effect::{Effect, Obsolete};
+use crate::consensus::node::flow::backpressure;
 use crate::storage::log::LogBatch;
 use crate::types::Index;
 

@@ -3,7 +3,7 @@
 use super::cluster::Cluster;
 use crate::call::reply::{Reply, Waiter, reply};
 use crate::consensus::node::event::{Event, Freshness, Purpose, ResyncStep};
-use crate::consensus::node::resync::sources;
+use crate::consensus::node::integrity::resync::sources;
 use crate::error::{Error, Result};
 use crate::status::comparison::Difference;
 use crate::testing::stepped::disk::File;

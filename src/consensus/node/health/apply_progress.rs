@@ -1,0 +1,95 @@
+//! Classifies the local Store: current, replaying, restoring, behind or hanging.
+//!
+//! A Store keeps up if it has applied what was committed an election timeout ago. After startup it
+//! must first apply what was committed when the node first heard from a leader.
+//!
+//! This module only observes. It never calls the Store or cancels one of its calls. A leader whose
+//! Store does not keep up steps down: see `Leadership::step_down_if_unhealthy`.
+
+use crate::consensus::node::core::Core;
+use crate::status::StoreState;
+use crate::types::Index;
+
+/// The observed progress of the local Store.
+#[derive(Debug, Default)]
+pub(in crate::consensus::node) struct ApplyProgress {
+    /// The commit index, sampled once per election timeout.
+    sampled_commit: Index,
+    /// The index that ends the replay after startup. None until a leader is known.
+    replay_target: Option<Index>,
+    replayed: bool,
+    /// The last tick at which the Store made progress or had no work, and its applied index then.
+    moved: (u64, Index),
+    state: StoreState,
+    /// The tick at which the Store entered `state`.
+    since: u64,
+}
+
+impl ApplyProgress {
+    /// The state of the Store, and for how many ticks it has been in that state.
+    pub(in crate::consensus::node) fn state(&self, core: &Core) -> (StoreState, u64) {
+        // Right after startup, the commit index may grow before the first tick updates `state`.
+        let is_behind = core.store.applied < core.commit();
+        if self.state == StoreState::Current && !self.replayed && is_behind {
+            let restores = core.store.installing.is_some();
+            return (if restores { StoreState::Restoring } else { StoreState::Replaying }, 0);
+        }
+        (self.state, core.tick.saturating_sub(self.since))
+    }
+
+    /// Whether the Store was behind (in any state but `StoreState::Current`) at the last tick.
+    pub(in crate::consensus::node) fn lags(&self) -> bool {
+        self.state != StoreState::Current
+    }
+
+    /// A leader whose Store waits for a query is behind, but keeps leading: the followers answer
+    /// their callers themselves, and the wait ends at the client's deadline (R39).
+    pub(in crate::consensus::node) fn on_lent(&mut self, core: &Core) {
+        if core.is_leader() && core.tick - self.moved.0 >= core.limits.election_tick / 2 {
+            (self.moved.0, self.since) = (core.tick, core.tick);
+        }
+    }
+
+    /// Progress within a batch. The Store still counts as behind.
+    pub(in crate::consensus::node) fn on_busy(&mut self, core: &Core) {
+        self.moved.0 = core.tick;
+    }
+
+    pub(in crate::consensus::node) fn tick(&mut self, core: &mut Core) {
+        let (tick, commit, applied) = (core.tick, core.commit(), core.store.applied);
+        if tick.is_multiple_of(core.limits.election_tick) {
+            core.store.expected = std::mem::replace(&mut self.sampled_commit, commit);
+        }
+        // Time that effects spend waiting for the disk does not count against the Store.
+        if applied != self.moved.1 || applied >= core.store.emitted || !core.store.held.is_empty() {
+            self.moved = (tick, applied);
+        }
+        if core.raw.raft.leader_id != 0 {
+            self.replay_target.get_or_insert(commit);
+        }
+        self.replayed |= self.replay_target.is_some_and(|target| applied >= target);
+        let state = self.classify(core);
+        if state != self.state {
+            self.since = if state == StoreState::Hanging { self.moved.0 } else { tick };
+            self.state = state;
+            core.status_changed = true;
+        }
+    }
+
+    fn classify(&self, core: &Core) -> StoreState {
+        let store = &core.store;
+        let late = store.applied < store.expected.min(store.emitted);
+        let restores = store.installing.is_some() || store.is_paused;
+        if restores || core.replacements.last(store.emitted) > store.applied {
+            StoreState::Restoring
+        } else if late && core.tick - self.moved.0 > core.limits.election_tick {
+            StoreState::Hanging
+        } else if !self.replayed && (late || self.replay_target.is_some()) {
+            StoreState::Replaying
+        } else if late {
+            StoreState::Behind
+        } else {
+            StoreState::Current
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! Which members may be copied, counted and given up, while the replicas differ (R49).
+//!
+//! A replica is *sound* if it runs, has restored its state, and is not known to differ. The failure
+//! detector judges the first two, and this module the third. Invariants:
+//! - A member that differs from the majority sends no snapshot, and none is taken from it, unless
+//!   the operator has named it.
+//! - The majority can be wrong. So a member keeps its state as a backup before the snapshot of
+//!   another side replaces it, and only the operator gives up a member of a minority.
+//! - The verdict is in the log, so it survives a restart of all members.
+
+use crate::base::zoo::{self, Bug};
+use crate::config::Durability;
+use crate::consensus::node::core::Core;
+use crate::consensus::node::effect::{Effect, Job};
+use crate::consensus::node::integrity::soundness::{Backup, Check, Misses, Move};
+use crate::status::alarm::{Alarm, Kind};
+use crate::status::comparison::{Comparison, LeftOut};
+use crate::types::{Member, NodeId, Position, RaftId};
+
+/// A move waits this many election timeouts for an old replica that is silent, because its node may
+/// be restarting. Then that replica counts as lost or failed, and leaves without a comparison.
+const SILENT_TIMEOUTS: u64 = 20;
+/// An old replica that runs counts as failed once it has given no digest this often.
+const MAX_MISSES: u32 = 5;
+/// The pause before a comparison is repeated doubles, up to this many election timeouts.
+const LONGEST_PAUSE_TIMEOUTS: u64 = 600;
+
+impl Core {
+    /// Whether the members are on several sides. A replay that is only reported makes no side.
+    pub(in crate::consensus::node) fn is_divided(&self) -> bool {
+        self.soundness.verdict.has_difference() || self.opposed_replays().next().is_some()
+    }
+
+    /// Whether a member is known to differ from the majority.
+    #[inline]
+    pub(in crate::consensus::node) fn is_in_minority(&self, id: RaftId) -> bool {
+        self.soundness.has_difference() && self.sides().minority(self).contains(&id)
+    }
+
+    /// Whether a member answers nothing from its own state.
+    #[inline]
+    pub(in crate::consensus::node) fn is_isolated(&self, id: RaftId) -> bool {
+        self.checks.isolate_minority && self.is_in_minority(id)
+    }
+
+    /// Whether a member must not lead, and gets no call that another one can take. Replies can differ
+    /// although the states are equal, so without isolation that waits for a comparison of states.
+    pub(in crate::consensus::node) fn is_avoided(&self, id: RaftId) -> bool {
+        let is_certain = self.checks.isolate_minority
+            || !self.soundness.verdict.is_unconfirmed
+            || self.has_opposed_replay(id);
+        let differs = self.is_in_minority(id) || self.is_copy_of_minority(id);
+        is_certain && differs && !zoo::has(Bug::MinorityIsSource)
+    }
+
+    /// Whether this replica differs, and has sent its state to a member on the operator's order. The
+    /// verdict shows that a moment later, and as the leader that member could not finish its resync.
+    fn is_copy_of_minority(&self, id: RaftId) -> bool {
+        let known = &self.soundness;
+        known.named == Some((self.raft_id(), id))
+            && (known.copied.contains(&id) || !known.verdict.witnesses.contains(&id))
+            && self.is_in_minority(self.raft_id())
+    }
+
+    /// Whether this replica is on one side of a difference, and that member is not known to be.
+    pub(in crate::consensus::node) fn differs_from(&self, other: RaftId) -> bool {
+        let sides = self.sides();
+        let class_of = |id| sides.class_of(id);
+        class_of(self.raft_id()).is_some_and(|own| class_of(other) != Some(own))
+    }
+
+    /// Whether a snapshot may go from one member to another. One of the two is this one.
+    pub(in crate::consensus::node) fn is_source(&self, from: RaftId, to: RaftId) -> bool {
+        let is_named = self.soundness.named == Some((from, to));
+        !self.is_in_minority(from) || is_named || zoo::has(Bug::MinorityIsSource)
+    }
+
+    /// On a leader, an alarm for each running member that needs a snapshot, and gets none because
+    /// of these rules (R62).
+    pub(in crate::consensus::node) fn snapshot_alarms(&self) -> Vec<Alarm> {
+        if !self.is_leader() || !self.soundness.has_difference() {
+            return Vec::new();
+        }
+        let alarm = |member: &Member| {
+            let id = member.raft_id;
+            let node = member.node_id;
+            let peer = &self.peers[id];
+            // After a snapshot that was refused, the engine first probes above it.
+            let is_refused = peer.backoff.failures > 1 && self.matched(id) < self.compacted();
+            let is_behind = is_refused || self.progress(id)?.next_idx <= self.compacted();
+            let (kind, why) = if !is_behind || !self.is_active(id) {
+                return None;
+            } else if !self.is_source(self.raft_id(), id) {
+                (Kind::SnapshotWithheld, "the state of the leader differs from that of a quorum")
+            } else if is_refused && self.sides().class_of(id).is_some() && self.differs_from(id) {
+                (Kind::SnapshotRefused, "its state differs, and it must first write a backup of it")
+            } else {
+                return None;
+            };
+            Some(Alarm { kind, node, detail: format!("node {node} gets no snapshot: {why}") })
+        };
+        self.members().iter().filter_map(alarm).collect()
+    }
+
+    /// Whether the library may remove a member of its own accord: no difference is known, or the
+    /// majority has this leader, and the member holds no other state.
+    pub(in crate::consensus::node) fn may_give_up(&self, id: RaftId) -> bool {
+        let verdict = self.sides();
+        let is_sound = |id| !self.is_in_minority(id);
+        !verdict.has_difference()
+            || (verdict.majority(self).is_some() && is_sound(id) && is_sound(self.raft_id()))
+    }
+
+    /// Whether the operator has given up the old replica of the move, or its node.
+    pub(in crate::consensus::node) fn is_released(&self, from: RaftId) -> bool {
+        from != 0 && (from == self.soundness.released || self.hosting.placement.is_from_lost)
+    }
+
+    /// Whether the move still waits for its old replica, if that is silent.
+    fn may_return(&self, from: RaftId) -> bool {
+        let limit = SILENT_TIMEOUTS * self.limits.election_tick;
+        from != 0 && !self.is_released(from) && self.silent_ticks_as_leader(from) <= limit
+    }
+
+    /// Whether the states were compared for this move. If not, asks for that.
+    pub(in crate::consensus::node) fn is_checked(&mut self, ends: Move) -> bool {
+        let (check, misses) = (self.soundness.check, self.soundness.misses);
+        if self.checks.compare_every.is_none() || check == Check::Done(ends) {
+            return true;
+        }
+        let pauses = misses.of == ends && self.tick < misses.retry_at;
+        let is_away = self.may_return(ends.0) && !self.is_active(ends.0);
+        if check != Check::Running(ends) && !pauses && !is_away {
+            self.soundness.check = Check::Wanted(ends);
+        }
+        zoo::has(Bug::MoveUnchecked)
+    }
+
+    /// A comparison of states has ended. It is repeated if it has left out a replica of the move.
+    pub(super) fn end_check(&mut self, found: &Comparison) {
+        let Check::Running(ends @ (from, to)) = self.soundness.check else { return };
+        // No repetition overcomes these two reasons, and a rollout may need moves.
+        let is_final = |why: &LeftOut| matches!(why, LeftOut::NoDigest | LeftOut::OtherProgram);
+        let missing = |id| {
+            let left_out = found.left_out.iter().find(|(node, _)| *node == self.node_of(id));
+            left_out.map(|(_, why)| *why).filter(|why| !is_final(why))
+        };
+        let misses = Some(self.soundness.misses).filter(|m| m.of == ends).unwrap_or_default();
+        let is_kept = from != 0 && !self.is_released(from);
+        let in_a_row = match missing(from) {
+            None if is_kept => 0,
+            Some(LeftOut::Unreachable) if self.may_return(from) => misses.in_a_row,
+            Some(_) | None => misses.in_a_row.saturating_add(1),
+        };
+        let count = misses.count.saturating_add(1);
+        let (lacks_new, may_retry) = (missing(to).is_some(), in_a_row < MAX_MISSES);
+        // Only a working replica is worth keeping for ever. The round has waited for a slow one.
+        let repeats = match missing(from) {
+            _ if !is_kept => lacks_new && may_retry,
+            None => lacks_new,
+            Some(LeftOut::Unreachable) if self.may_return(from) => true,
+            Some(LeftOut::Unreachable | LeftOut::TooSlow) => lacks_new && may_retry,
+            Some(_) => may_retry,
+        };
+        let pause = 2_u64.saturating_pow(count - 1).min(LONGEST_PAUSE_TIMEOUTS);
+        (self.soundness.check, self.soundness.misses) = match repeats {
+            true => (
+                Check::None,
+                Misses { of: ends, count, in_a_row, retry_at: self.after_timeouts(pause) },
+            ),
+            false => (Check::Done(ends), Misses::default()),
+        };
+    }
+
+    pub(in crate::consensus::node) fn name_source(&mut self, source: NodeId, target: NodeId) {
+        let raft_id = |node| Some(self.membership.as_ref()?.by_node(node)?.raft_id);
+        let named = raft_id(source).zip(raft_id(target));
+        self.soundness.named = named.filter(|_| self.soundness.has_difference());
+    }
+
+    /// Whether the snapshot of this member may replace the state now. If the state must be kept
+    /// first, this begins its backup, and the leader sends the snapshot again.
+    pub(in crate::consensus::node) fn admit_snapshot(&mut self, from: RaftId) -> bool {
+        if !self.is_source(from, self.raft_id()) {
+            return false;
+        }
+        let index = self.store.emitted;
+        let is_volatile = self.config.durability != Durability::Fsync;
+        let is_kept = self.soundness.backup == Backup::Durable(index);
+        if !self.differs_from(from) || is_volatile || is_kept {
+            return true;
+        }
+        let is_idle = !matches!(self.soundness.backup, Backup::Writing(_));
+        let known = self.cache().term_at(index).zip(self.membership.clone());
+        if let Some((term, membership)) = known.filter(|_| is_idle) {
+            self.soundness.backup = Backup::Writing(index);
+            let (position, membership) = (Position { index, term }, Box::new(membership));
+            self.queue_for_store(Effect::Store(Job::Keep { position, membership }));
+        }
+        false
+    }
+
+    /// Writes a changed verdict to the log. The engine must have no Ready (H8).
+    pub(in crate::consensus::node) fn record_verdict(&mut self) {
+        if std::mem::take(&mut self.soundness.is_changed) {
+            self.persist_record();
+        }
+    }
+}
+
+impl super::Comparer {
+    /// Whether the replies of this Store can show that it differs.
+    pub(in crate::consensus::node) fn compares_replies(&self) -> bool {
+        self.history.is_some()
+    }
+}

@@ -1,0 +1,261 @@
+//! Remembers the replies that this replica has given, and checks a replay against them (R57).
+//!
+//! The digests are part of the membership record, so every log stores them, also one that many
+//! groups share. `comparison` reports a difference to the other members, which may clear it.
+//!
+//! Invariants:
+//! - The record keeps the digests of earlier runs until the replay has matched them, or its report
+//!   has ended. So every restart finds the difference again.
+//! - A report that no replay can find again, because a database or a snapshot holds the result,
+//!   stays in the record.
+
+mod spans;
+
+use crate::base::internal::{ChangedReplay, Range, RecordExtension, ReplySpan};
+use crate::base::zoo::{self, Bug};
+use crate::types::Index;
+use crate::types::digest::ReplyDigest;
+
+/// Spans are merged whenever there are this many, and before they are recorded.
+const MERGE_AT: usize = 256;
+
+/// The replies of earlier runs, and those of this one.
+#[derive(Debug, Default)]
+pub(in crate::consensus::node) struct Replies {
+    /// An empty span with the version and the format of this program. None: nothing is remembered.
+    blank: Option<ReplySpan>,
+    /// From earlier runs. Empty once this run's replies have taken their place.
+    given: Vec<ReplySpan>,
+    own: Vec<ReplySpan>,
+    /// These two are as in [`crate::consensus::node::Node::set_past`].
+    pub(in crate::consensus::node) build: u32,
+    pub(in crate::consensus::node) undo_copy: Option<Box<str>>,
+    check: Option<Box<Check>>,
+    pub(in crate::consensus::node) report: Option<Box<ChangedReplay>>,
+    /// Up to this index, the replies are recorded already, or will not be replayed.
+    covered: Index,
+    /// These two are as in the record.
+    program_version: u32,
+    pub(in crate::consensus::node) inherited_through: Index,
+    /// The indices at which the last two snapshots have begun.
+    cuts: [Index; 2],
+    is_unrecorded: bool,
+    /// The first tick at which that was so.
+    unrecorded_since: Option<u64>,
+}
+
+/// The progress of the check.
+#[derive(Debug)]
+struct Check {
+    /// The position in `given` of the span that is being replayed, and its new replies.
+    position: usize,
+    replayed: ReplySpan,
+    /// It has a range once a span has differed.
+    report: ChangedReplay,
+    /// The digest of the new replies in that range.
+    sum: ReplyDigest,
+}
+
+/// What a run begins with.
+pub(in crate::consensus::node) struct Start {
+    /// The Store replays the entries above `floor`, at least up to `commit`.
+    pub(in crate::consensus::node) floor: Index,
+    pub(in crate::consensus::node) commit: Index,
+    pub(in crate::consensus::node) format: u32,
+    /// Identifies the member, the run and the program.
+    pub(in crate::consensus::node) report: ChangedReplay,
+}
+
+impl Replies {
+    pub(in crate::consensus::node) fn recorded(record: RecordExtension) -> Self {
+        Self {
+            given: record.replies,
+            report: record.changed_replay.map(Box::new),
+            program_version: record.program_version,
+            inherited_through: record.inherited_through,
+            ..Self::default()
+        }
+    }
+
+    pub(in crate::consensus::node) fn start(
+        &mut self,
+        Start { floor, commit, format, report }: Start,
+    ) {
+        let report = ChangedReplay { build: self.build, ..report };
+        let version = report.replayed_by;
+        let blank = ReplySpan { version, format, build: self.build, ..ReplySpan::default() };
+        // A span in which a database resumes has no sum to compare with, so it is dropped.
+        let mut end = floor;
+        self.given.retain(|span| {
+            let is_replayed = end < span.first && span.first <= span.last && span.last <= commit;
+            end = if is_replayed { span.last } else { end };
+            is_replayed && !zoo::has(Bug::ReplayUnchecked)
+        });
+        spans::merge(&mut self.given, &[]);
+        self.blank = Some(blank);
+        self.covered = end;
+        if std::mem::replace(&mut self.program_version, blank.version) != blank.version {
+            self.inherited_through = end;
+        }
+        let is_found_again = |old: &ChangedReplay| self.given.iter().any(|s| s.first <= old.first);
+        self.report.take_if(|old| is_found_again(old));
+        // A recovery may have given this directory another raft id.
+        self.report.iter_mut().for_each(|old| old.id = report.id);
+        let check = Check { position: 0, replayed: blank, report, sum: ReplyDigest::default() };
+        self.check = (!self.given.is_empty()).then(|| Box::new(check));
+    }
+
+    #[inline]
+    pub(in crate::consensus::node) fn is_checking(&self) -> bool {
+        self.check.is_some()
+    }
+
+    #[inline]
+    pub(in crate::consensus::node) fn on_replied(&mut self, index: Index, digest: ReplyDigest) {
+        let Some(span) = self.blank.map(|blank| blank.for_entry(index, digest)) else { return };
+        if self.is_checking() {
+            self.add_replayed(span);
+        }
+        self.own.push(span);
+        self.is_unrecorded |= index > self.covered;
+        if self.own.len() >= MERGE_AT {
+            self.merge();
+        }
+    }
+
+    /// Returns whether the check has just ended.
+    pub(in crate::consensus::node) fn on_applied(&mut self, index: Index) -> bool {
+        self.compare_through(index);
+        let Some(check) = self.check.take_if(|check| check.position == self.given.len()) else {
+            return false;
+        };
+        let Check { mut report, sum, .. } = *check;
+        if let Some(range) = &mut report.replayed {
+            range.sums = vec![sum.to_bits()];
+            self.report = Some(Box::new(match self.report.take() {
+                Some(earlier) => combine(*earlier, report),
+                None => report,
+            }));
+        } else {
+            self.given = Vec::new();
+        }
+        true
+    }
+
+    /// Ends the report. The replies of this run count as given from now on.
+    pub(in crate::consensus::node) fn accept(&mut self) {
+        self.given = Vec::new();
+        self.report = None;
+        self.inherited_through = self.covered;
+    }
+
+    /// The state at this index is that of a peer or a backup, so earlier replies no longer matter.
+    pub(in crate::consensus::node) fn on_replaced(&mut self, index: Index) {
+        self.covered = self.covered.max(index);
+        self.given.retain(|span| span.first > index);
+        self.report.take_if(|report| report.first <= index);
+        if let Some((check, blank)) = self.check.as_mut().zip(self.blank) {
+            check.position = 0;
+            check.replayed = blank;
+            check.report.replayed = None;
+            check.sum = ReplyDigest::default();
+        }
+        if self.given.is_empty() {
+            self.check = None;
+        }
+    }
+
+    /// A snapshot or a checkpoint begins at this index, and so may the next replay.
+    pub(in crate::consensus::node) fn cut_at(&mut self, index: Index) {
+        self.cuts = [self.cuts[1], index];
+    }
+
+    /// For how many ticks the record has lacked a reply.
+    pub(in crate::consensus::node) fn unrecorded_ticks(&mut self, tick: u64) -> Option<u64> {
+        self.is_unrecorded.then(|| tick - *self.unrecorded_since.get_or_insert(tick))
+    }
+
+    /// Returns whether the record lacks a reply. The caller must then write it.
+    pub(in crate::consensus::node) fn flush(&mut self, snapshot: Index) -> bool {
+        self.own.retain(|span| span.last > snapshot);
+        self.merge();
+        self.own.shrink_to_fit();
+        self.unrecorded_since = None;
+        std::mem::take(&mut self.is_unrecorded)
+    }
+
+    pub(in crate::consensus::node) fn for_record(&self) -> RecordExtension {
+        let later = self.own.iter().filter(|span| span.first > self.given_through());
+        let mut later = Vec::from_iter(later.copied());
+        spans::merge(&mut later, &self.all_cuts());
+        // A database may commit the changed entry long before the check ends.
+        let early = self.check.as_ref().map(|check| &check.report).filter(|r| r.replayed.is_some());
+        RecordExtension {
+            replies: [&self.given[..], &later].concat(),
+            changed_replay: self.report.as_deref().or(early).cloned(),
+            program_version: self.program_version,
+            inherited_through: self.inherited_through,
+            ..RecordExtension::default()
+        }
+    }
+
+    fn given_through(&self) -> Index {
+        self.given.last().map_or(0, |span| span.last)
+    }
+
+    fn all_cuts(&self) -> [Index; 3] {
+        [self.cuts[0], self.cuts[1], self.covered]
+    }
+
+    #[cold]
+    fn merge(&mut self) {
+        let cuts = self.all_cuts();
+        spans::merge(&mut self.own, &cuts);
+    }
+
+    #[cold]
+    fn add_replayed(&mut self, entry: ReplySpan) {
+        self.compare_through(entry.first.saturating_sub(1));
+        if let Some(check) = &mut self.check
+            && self.given.get(check.position).is_some_and(|given| given.first <= entry.first)
+        {
+            check.replayed.absorb(entry);
+        }
+    }
+
+    /// Compares the spans that end at or below this index.
+    fn compare_through(&mut self, index: Index) {
+        let Some((check, blank)) = self.check.as_mut().zip(self.blank) else { return };
+        while let Some(given) = self.given.get(check.position).filter(|span| span.last <= index) {
+            let replayed = std::mem::replace(&mut check.replayed, blank);
+            let report = &mut check.report;
+            let is_changed = !given.matches(replayed);
+            if is_changed && report.replayed.is_none() {
+                report.is_same_build = true;
+                let entry = given.locate(replayed);
+                report.first = entry.unwrap_or(given.first);
+                report.last = entry.unwrap_or(given.last);
+                report.given_by = given.version;
+                self.is_unrecorded = true;
+                report.replayed = Some(Range { after: given.first - 1, ..Range::default() });
+            }
+            if is_changed && (given.version, given.build) != (blank.version, blank.build) {
+                report.is_same_build = false;
+            }
+            if let Some(range) = &mut report.replayed {
+                range.through = given.last;
+                check.sum = check.sum.plus(replayed.digest());
+            }
+            check.position += 1;
+        }
+    }
+}
+
+/// The one report of a state that results from two changed replays. A report that an earlier deploy
+/// has left gives way, so that the next rollout is judged by itself.
+fn combine(earlier: ChangedReplay, later: ChangedReplay) -> ChangedReplay {
+    let is_next_deploy =
+        !later.is_same_build && (earlier.is_same_build || earlier.replayed_by <= later.replayed_by);
+    // The replies to the earlier entries are gone, so only an equal state clears both.
+    ChangedReplay { replayed: None, ..if is_next_deploy { later } else { earlier } }
+}
