@@ -12,7 +12,7 @@ use super::report::{LogReport, Report, SnapshotFile, TermRange};
 use super::{addresses, refuse};
 use crate::base::protocol::NEWEST;
 use crate::consensus::node::envelope::{self, Envelope};
-use crate::consensus::node::soundness;
+use crate::consensus::node::integrity::soundness;
 use crate::error::{Result, StorageError};
 use crate::storage::log::Recovered;
 use crate::storage::log::wal::examine::{self, Examined, Salvaged};

@@ -26,7 +26,7 @@ use super::report::{Report, unfinished};
 use super::survey::{Survey, nodes};
 use super::{WAL, described, inspect, numbering, random, refuse};
 use crate::base::{pb, protocol};
-use crate::consensus::node::soundness;
+use crate::consensus::node::integrity::soundness;
 use crate::error::Result;
 use crate::storage::log::wal::{Wal, rejoin};
 use crate::storage::log::{LogBatch, LogStorage, Recovered as Log};

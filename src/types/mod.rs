@@ -266,7 +266,7 @@ pub struct Message {
     /// nothing has been recorded in them.
     pub(crate) sessions: Option<Box<sessions::Sessions>>,
     pub(crate) aside: HeartbeatExtra,
-    /// Health data, from protocol version 3 on: see `node::vitals`. Few messages have any, and the
+    /// Health data, from protocol version 3 on: see `node::health::vitals`. Few messages have any, and the
     /// box keeps a message within 256 bytes, above which each move costs twice as much.
     pub(crate) vitals: Option<Box<Bytes>>,
     pub(crate) resume: Resume,

@@ -2,7 +2,7 @@
 //!
 //! The member that is called only starts the resync and waits for it. The *target*, whose state is
 //! replaced, does the work ([`target`]). It downloads a snapshot from the *source* ([`source`]).
-//! [`Service`] answers the requests between them, and `node::resync` makes the decisions.
+//! [`Service`] answers the requests between them, and `node::integrity::resync` makes the decisions.
 
 mod files;
 mod source;

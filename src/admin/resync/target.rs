@@ -28,7 +28,7 @@ use crate::call::reply::reply;
 use crate::call::retry::Retry;
 use crate::config::{Durability, LONGEST_TIMEOUT};
 use crate::consensus::node::event::{Event, Purpose, ResyncStep};
-use crate::consensus::node::resync::sources;
+use crate::consensus::node::integrity::resync::sources;
 use crate::consensus::replica::batch::reason_of;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;

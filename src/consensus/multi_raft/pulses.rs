@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 
 use super::node_of;
 use crate::base::zoo::{self, Bug};
-use crate::consensus::node::failure_detector::UNREACHABLE_TIMEOUTS;
+use crate::consensus::node::health::failure_detector::UNREACHABLE_TIMEOUTS;
 use crate::types::RaftId;
 
 /// The numbers of awake replicas at which the pace grows by one. It stays the same from 750 to

@@ -4,8 +4,8 @@
 use super::Replica;
 use super::held_jobs::HeldJobs;
 use super::input::Input;
-use crate::consensus::node::buffers::Buffers;
 use crate::consensus::node::effect::Effect;
+use crate::consensus::node::hosted::buffers::Buffers;
 
 /// The ticks of one step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

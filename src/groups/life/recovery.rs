@@ -8,7 +8,7 @@ use slog::warn;
 
 use super::{Life, Wanted};
 use crate::base::protocol::GROUP_IDENTITY;
-use crate::consensus::node::soundness;
+use crate::consensus::node::integrity::soundness;
 use crate::error::{Error, Result};
 use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::host::Phase;

@@ -1,6 +1,6 @@
 //! Reads the files of a node in the background, and reports the damaged ones (R36).
 //!
-//! [`crate::consensus::node::scrub`] decides when, and what to do about damage. Invariants:
+//! [`crate::consensus::node::integrity::scrub`] decides when, and what to do about damage. Invariants:
 //! - A task exists only during a pass. It holds one chunk at a time, and no open file between two
 //!   reads. Dropping the [`Scrubber`] ends it.
 //! - The pass of group 0 covers the hosted groups, one at a time, so the rate holds for the node.

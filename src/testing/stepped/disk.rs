@@ -136,7 +136,7 @@ impl Disk {
             store_applied,
             dropped_tail: None,
             sessions: sessions.unwrap_or_else(|e| panic!("R23: its own record: {e}")),
-            soundness: crate::consensus::node::soundness::extension(
+            soundness: crate::consensus::node::integrity::soundness::extension(
                 log.membership.as_deref().unwrap_or_default(),
             ),
             speaks: crate::base::protocol::NEWEST,

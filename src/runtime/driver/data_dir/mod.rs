@@ -17,8 +17,9 @@ use std::sync::Arc;
 
 use crate::base::protocol;
 use crate::base::tasks;
+use crate::consensus::node::Boot;
 use crate::consensus::node::envelope::{self, Envelope};
-use crate::consensus::node::{Boot, soundness};
+use crate::consensus::node::integrity::soundness;
 use crate::error::{Error, Result, StorageError};
 use crate::offline;
 use crate::runtime::driver::replica_handle::Lifetime;
