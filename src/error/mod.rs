@@ -5,6 +5,7 @@
 
 mod codes;
 mod convert;
+mod debug;
 pub(crate) mod legacy;
 mod text;
 
@@ -44,7 +45,7 @@ pub struct Leader {
 }
 
 /// Anything that a call of this crate can fail with.
-#[derive(Debug, thiserror::Error)]
+#[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
     /// The Store refused the command; it counts as applied on every replica. Or it refused a query,
