@@ -1,6 +1,9 @@
-//! Keeps the state of your program on several machines at once. Implement [`StateMachine`] for your state,
-//! call [`Raft::start`] on each machine, and your program is a replicated, durable, linearizable
-//! service.
+//! An embeddable Raft library, built on [raft-rs](https://docs.rs/raft). It keeps the state of your
+//! application on several machines. Implement [`StateMachine`] or [`Store`], call [`Raft::start`] on
+//! each machine, and your application is a replicated, durable, linearizable service.
+//!
+//! **The [manual] explains how to build, deploy and operate such a service.** Begin with the
+//! [tutorial](manual::tutorial) or the [concepts](manual::concepts).
 //!
 //! ```
 //! use raftline::{Config, Context, Raft, Result, StateMachine};
@@ -39,8 +42,8 @@
 //!    has these calls in bytes, and those for health, members and backups.
 //! 5. After an [`Error`], [`Error::outcome`] says whether your write took effect.
 //!
-//! The repository has a manual, whose pages `README.md` lists. `docs/production.md` takes a service
-//! to production.
+//! Then [take the service to production](manual::production). If something goes wrong, see
+//! [troubleshooting](manual::troubleshooting) and the [FAQ](manual::faq).
 //!
 //! # Features
 //!
@@ -69,7 +72,7 @@
 //! | follow what is applied | [`Handle::changes`], [`Mailbox::changes`], [`Cursor`] |
 //! | act at a time, fence, or work on the leader | [`StateMachine::wake`], [`Token`], [`Mailbox::while_leading`] |
 //! | keep your state in another database | [`DurableStore`] |
-//! | take and restore snapshots piece by piece | [`Capture`], [`Snapshot`] |
+//! | stream large snapshots | [`Capture`], [`Snapshot`] |
 //! | see how the cluster is | [`Mailbox::health`], [`Mailbox::members`], [`Status`], [`StatusPage`] |
 //! | check that the replicas are equal | [`Mailbox::compare`], [`Checks`], [`DigestView`] |
 //! | log through `tracing` or `log` | [`tracing_logger`] |
@@ -175,61 +178,65 @@ pub mod engine {
     };
 }
 
-/// The examples of the manual compile, and run where they can.
-#[cfg(doctest)]
-mod manual {
-    #[doc = include_str!("../README.md")]
-    struct Readme;
-    #[doc = include_str!("../docs/tutorial.md")]
-    struct Tutorial;
-    #[cfg(feature = "service")]
-    #[doc = include_str!("../docs/production.md")]
-    struct Production;
-    #[doc = include_str!("../docs/embedding.md")]
-    struct Embedding;
-    #[doc = include_str!("../docs/coming-from.md")]
-    struct ComingFrom;
-    #[doc = include_str!("../docs/stores.md")]
-    struct Stores;
-    #[cfg(feature = "redb")]
-    #[doc = include_str!("../docs/databases.md")]
-    struct Databases;
-    #[cfg(feature = "sqlite")]
-    #[doc = include_str!("../docs/sqlite.md")]
-    struct Sqlite;
-    #[cfg(feature = "archive")]
-    #[doc = include_str!("../docs/archive.md")]
-    struct Archive;
-    #[doc = include_str!("../docs/bootstrap.md")]
-    struct Bootstrap;
-    #[doc = include_str!("../docs/guarantees.md")]
-    struct Guarantees;
-    #[doc = include_str!("../docs/election.md")]
-    struct Election;
-    #[doc = include_str!("../docs/timers.md")]
-    struct Timers;
-    #[doc = include_str!("../docs/watching.md")]
-    struct Watching;
-    #[doc = include_str!("../docs/operations.md")]
-    struct Operations;
-    #[doc = include_str!("../docs/monitoring.md")]
-    struct Monitoring;
-    #[doc = include_str!("../docs/upgrading.md")]
-    struct Upgrading;
-    #[doc = include_str!("../docs/changing.md")]
-    struct Changing;
-    #[doc = include_str!("../docs/recovery.md")]
-    struct Recovery;
-    #[doc = include_str!("../docs/comparing.md")]
-    struct Comparing;
-    #[doc = include_str!("../docs/clients.md")]
-    struct Clients;
-    #[doc = include_str!("../docs/groups.md")]
-    struct Groups;
-    #[doc = include_str!("../docs/tls.md")]
-    struct Certificates;
-    #[doc = include_str!("../docs/testing.md")]
-    struct Testing;
-    #[doc = include_str!("../docs/internals/reliability.md")]
-    struct Reliability;
+// Only rustdoc sees this module, so an edit of a page does not rebuild the library. It shows the
+// copies whose links build.rs has converted, and runs the examples of the originals.
+#[cfg(doc)]
+#[doc = include_str!(concat!(env!("OUT_DIR"), "/manual.md"))]
+pub mod manual {
+    macro_rules! pages {
+        ($($name:ident: $path:literal,)*) => {$(
+            #[cfg(not(doctest))]
+            #[doc = include_str!(concat!(env!("OUT_DIR"), "/", stringify!($name), ".md"))]
+            pub mod $name {}
+
+            // The examples need the features that the package in `tests` turns on.
+            #[cfg(all(doctest, feature = "internal", feature = "cli"))]
+            #[doc = include_str!($path)]
+            mod $name {}
+        )*};
+    }
+
+    pages! {
+        readme: "../README.md",
+        changelog: "../CHANGELOG.md",
+        security: "../SECURITY.md",
+        archive: "../docs/archive.md",
+        backups: "../docs/backups.md",
+        bootstrap: "../docs/bootstrap.md",
+        changing: "../docs/changing.md",
+        clients: "../docs/clients.md",
+        coming_from: "../docs/coming-from.md",
+        comparing: "../docs/comparing.md",
+        concepts: "../docs/concepts.md",
+        databases: "../docs/databases.md",
+        election: "../docs/election.md",
+        embedding: "../docs/embedding.md",
+        faq: "../docs/faq.md",
+        glossary: "../docs/glossary.md",
+        groups: "../docs/groups.md",
+        groups_operations: "../docs/groups-operations.md",
+        guarantees: "../docs/guarantees.md",
+        kubernetes: "../docs/kubernetes.md",
+        monitoring: "../docs/monitoring.md",
+        operations: "../docs/operations.md",
+        outbox: "../docs/outbox.md",
+        performance: "../docs/performance.md",
+        planning: "../docs/planning.md",
+        platforms: "../docs/platforms.md",
+        production: "../docs/production.md",
+        raftctl: "../docs/raftctl.md",
+        recovery: "../docs/recovery.md",
+        settings: "../docs/settings.md",
+        snapshots: "../docs/snapshots.md",
+        splitting: "../docs/splitting.md",
+        sqlite: "../docs/sqlite.md",
+        stores: "../docs/stores.md",
+        testing: "../docs/testing.md",
+        timers: "../docs/timers.md",
+        tls: "../docs/tls.md",
+        troubleshooting: "../docs/troubleshooting.md",
+        tutorial: "../docs/tutorial.md",
+        upgrading: "../docs/upgrading.md",
+        watching: "../docs/watching.md",
+    }
 }

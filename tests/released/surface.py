@@ -96,7 +96,8 @@ class Program:
         for number, paths in sorted(crate.public.items(), key=lambda pair: pair[1]):
             self.path = paths[0]
             self.module = "_".join(self.path.split("::")[1:-1]) or "root"
-            self.checks["paths"] += [f"use {path} as _;" for path in paths]
+            if not self.path.startswith("raftline::manual"):  # Only rustdoc sees the manual.
+                self.checks["paths"] += [f"use {path} as _;" for path in paths]
             if str(number) in crate.index:
                 item, kind, inner = self.take(number)
                 try:
