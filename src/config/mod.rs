@@ -51,6 +51,31 @@ pub enum Durability {
 }
 
 /// The settings of a node. With `Config::default()`, writes are durable and every queue is bounded.
+///
+/// Most applications set only the data directory, the address and [`Config::tls`]. The manual helps
+/// to [choose timeouts](crate::manual::planning#tuning-timeouts).
+///
+/// # Examples
+/// ```
+/// use raftline::Config;
+///
+/// let config = Config {
+///     data_dir: Some("/var/lib/counter".into()),
+///     advertise_addr: Some("node-1.example:5000".into()),
+///     election_tick: 20, // for nodes in distant regions
+///     ..Config::default()
+/// };
+/// assert_eq!(config.election_timeout().as_secs(), 2);
+/// ```
+///
+/// You can also read the settings with serde. Durations and sizes may have units:
+///
+/// ```
+/// let file = r#"{ "request_timeout": "10s", "max_entry_size": "16 MiB" }"#;
+/// let config: raftline::Config = serde_json::from_str(file)?;
+/// assert_eq!(config.max_entry_size, 16 << 20);
+/// # Ok::<(), serde_json::Error>(())
+/// ```
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
@@ -216,8 +241,7 @@ pub struct Config {
     /// Use the same value on every node. A node skips a command once a quorum of the voters has
     /// failed at its entry, and then at every later start, also without this setting. It stops with
     /// [`Error::Config`](crate::Error::Config) if it or another member has applied the entry.
-    /// Entries from before protocol version 3 are skipped whole. See `docs/recovery.md`. Default:
-    /// none.
+    /// The manual has [the procedure](crate::manual::recovery#skip-the-command). Default: none.
     pub skip_apply: Vec<Index>,
     /// The highest protocol version that this node allows its cluster to use. While one member
     /// holds the version back, every member can be downgraded to the release that reads it.

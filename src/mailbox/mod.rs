@@ -90,6 +90,16 @@ impl Mailbox {
     /// If the leader fails or a connection breaks, the node sends the command again until it knows
     /// the outcome or the deadline passes. The command is applied once at most.
     ///
+    /// ```
+    /// # async fn example(mailbox: raftline::Mailbox) -> raftline::Result<()> {
+    /// match mailbox.propose("add 5").await {
+    ///     Ok(reply) => println!("the Store replied {reply:?}"),
+    ///     Err(error) if error.outcome_unknown() => println!("it may still be applied: {error}"),
+    ///     Err(error) => return Err(error),
+    /// }
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Errors
     /// [`Error::outcome`] says whether the command took effect.
     ///
@@ -117,6 +127,14 @@ impl Mailbox {
     /// Generate a new random key for each command. Keep it, with the bytes of the command, until
     /// you have the answer. A key has up to 1024 bytes. The cluster remembers it for 24 hours,
     /// unless 500,000 newer keys evict it.
+    ///
+    /// ```
+    /// # async fn example(mailbox: raftline::Mailbox) -> raftline::Result<()> {
+    /// let first = mailbox.propose_once("payment 7c1f0a52", "add 5").await?;
+    /// let retry = mailbox.propose_once("payment 7c1f0a52", "add 5").await?; // adds nothing
+    /// assert_eq!(first.data, retry.data);
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
     /// As [`Mailbox::propose`]; `ReplyLost` if the command was applied before, and its answer is no
@@ -147,7 +165,7 @@ impl Mailbox {
         self.propose_keyed(key, since, message).await
     }
 
-    /// The same for a command that the Store's `check` accepts.
+    /// As [`Mailbox::propose_since`], for a command that has passed the Store's `check`.
     pub(crate) async fn propose_keyed(
         &self,
         key: &[u8],
@@ -155,19 +173,23 @@ impl Mailbox {
         message: Bytes,
     ) -> Result<Answer> {
         let data = envelope::with_key(key, since, &message).map_err(Error::Invalid)?;
+        // The envelope holds a copy, so the original need not stay in memory during the wait.
         drop(message);
         self.replica.key_tracking.check()?;
         let protocol = if since > 0 { KEY_HORIZON } else { V2 };
+        // Every member must understand the key, or the replicas would diverge on a retry.
         let left = self.await_versions(protocol, self.program_for_keys()).await?;
         let (event, waiter) = self.proposal(data, true)?;
-        // Only the commands of clients have a `since`.
+        // Only the commands of clients have a `since`. Clients send batches, so deferring the
+        // wake-up lets the event loop take a whole batch in one turn.
         match since {
             0 => self.replica.inbox.request(event),
             _ => deferred_wakes::request(&self.replica.inbox, event),
         }
         match self.await_proposal(waiter, left).await {
             Ok(applied) => Ok(applied.into()),
-            // The lost reply may be that rejection. A retry with the key finds out.
+            // The lost reply may be the rejection for a key below the horizon, so the command may
+            // not have run. A retry with the key learns the outcome.
             Err(Error::ReplyLost) if since > 0 => Err(Error::unknown(
                 "the entry was applied, and its reply has not reached this node",
             )),
@@ -193,6 +215,13 @@ impl Mailbox {
 
     /// Asks the local Store, linearizably: the answer sees every write acknowledged before.
     ///
+    /// ```
+    /// # async fn example(mailbox: raftline::Mailbox) -> raftline::Result<()> {
+    /// mailbox.propose("add 5").await?;
+    /// let total = mailbox.query(b"total".to_vec()).await?; // includes the 5, on any node
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Errors
     /// The error of `Store::query`; or `NoLeader`, `NotReady` or `Timeout` if the read could not be
     /// confirmed.
@@ -201,6 +230,14 @@ impl Mailbox {
     }
 
     /// Queries the local Store with this consistency.
+    ///
+    /// ```
+    /// # async fn example(mailbox: raftline::Mailbox) -> raftline::Result<()> {
+    /// let written = mailbox.propose_indexed("add 5").await?;
+    /// let after_my_write = raftline::Consistency::AtLeast(written.index);
+    /// let total = mailbox.query_with(b"total".to_vec(), after_my_write).await?.data;
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
     /// As [`Mailbox::query`].
@@ -221,11 +258,18 @@ impl Mailbox {
 
     /// Returns the current status of this node.
     ///
+    /// ```
+    /// # async fn example(mailbox: raftline::Mailbox) -> raftline::Result<()> {
+    /// let status = mailbox.status().await?;
+    /// println!("node {} leads, and the cluster is {}", status.leader_id, status.health().level);
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Errors
     /// `ShuttingDown` or `Timeout`; before the node starts, its status is that of
     /// [`Role::Starting`].
     pub async fn status(&self) -> Result<Status> {
-        // An idle or joining node has no loop yet that could answer.
+        // An idle or joining node has no event loop yet that could answer.
         if self.replica.status.borrow().role == Role::Starting {
             return Ok(self.replica.status.borrow().clone());
         }
@@ -278,6 +322,7 @@ impl Mailbox {
     /// `Timeout`, or `ShuttingDown` when the node ended first.
     pub async fn wait_for(&self, mut wanted: impl FnMut(&Status) -> bool) -> Result<Status> {
         let mut watch = self.watch();
+        // The channel outlives the node, so only the role shows that no further status will come.
         let found = watch.wait_for(|s| wanted(s) || s.role == Role::Stopped);
         let status = match clock::timeout(self.timeout, found).await {
             Some(Ok(status)) => status.clone(),
@@ -287,7 +332,7 @@ impl Mailbox {
         if wanted(&status) { Ok(status) } else { Err(Error::ShuttingDown) }
     }
 
-    /// Hands leadership to this voter, or with None to the most up-to-date one.
+    /// Transfers leadership to this voter, or with None to the most up-to-date voter.
     ///
     /// # Errors
     /// `Membership` when it is not a voter, cannot lead (it is behind, its disk is nearly full, or
@@ -314,9 +359,16 @@ impl Mailbox {
         self.ask(|reply| Event::Resign { reply }).await
     }
 
-    /// Stops the node: refuses new requests, hands leadership over, answers waiting callers,
+    /// Stops the node: refuses new requests, transfers leadership, answers waiting callers,
     /// seals the log. Returns when its threads, listener and directory lock are released. If the
     /// Store of this node calls it, it starts the shutdown and returns at once.
+    ///
+    /// ```
+    /// # async fn example(mailbox: raftline::Mailbox) -> raftline::Result<()> {
+    /// tokio::signal::ctrl_c().await?;
+    /// mailbox.shutdown().await?; // `start`, `lead` or `join` then returns
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
     /// Currently none. An error that stopped the node is returned by `start`, `lead` or `join`.
@@ -324,10 +376,12 @@ impl Mailbox {
         let host = &self.replica.host;
         let idle = host.phase() == Phase::Idle;
         host.enter(Phase::Stopping);
+        // A node that was never started has no event loop that could fail the queued calls.
         if idle {
             self.replica.inbox.close();
             return Ok(());
         }
+        // The shutdown waits for the Store, so a Store that waited here would deadlock.
         if !reentry::is_store(&self.replica.inbox) {
             host.reached(Phase::Ended).await;
         }
@@ -380,10 +434,12 @@ impl Mailbox {
         let admitted = self.admit(&data);
         let (reply, waiter) =
             admitted.inspect_err(|e| self.replica.metrics().proposal_ended(Some(e)))?;
+        // Replicas skip duplicates, so the node may resend the command to a new leader (R23).
         let proposal = Proposal { data, keyed, reply, again: Again::Allowed };
         Ok((Event::Propose(proposal), waiter))
     }
 
+    /// Reserves room for a command within the limits on pending requests, or refuses the command.
     fn admit(&self, data: &Bytes) -> Result<(Reply<Applied>, Waiter<Applied>)> {
         self.check_caller()?;
         let share = self.admit_to_share(data.len())?;
@@ -410,8 +466,10 @@ impl Mailbox {
     ) -> Result<Applied> {
         self.check_caller()?;
         let needs_leader = freshness == Freshness::Linearizable;
+        // The block catches a refusal by `post_read`, so that the metrics count refusals, too.
         let read = async { self.post_read(query, freshness)?.wait(self.timeout).await }.await;
         self.replica.metrics().read_ended(read.as_ref().err());
+        // A local read proves nothing about the quorum, and a missing leader is not its problem.
         if !needs_leader {
             return read;
         }
@@ -456,6 +514,7 @@ impl Mailbox {
         })
     }
 
+    /// Posts an event to the event loop, and waits for the reply until the deadline.
     pub(crate) async fn ask<T>(&self, event: impl FnOnce(Reply<T>) -> Event) -> Result<T> {
         let share = self.admit_to_share(0)?;
         self.located(self.replica.ask(self.timeout, |reply| event(reply.holding(share))).await)

@@ -55,7 +55,7 @@ impl Raft<()> {
     /// [`Raft::with_transport`].
     ///
     /// It is started, stopped and replaced as any other. [`Mailbox::leader_changes`] reports the
-    /// leader, [`Mailbox::resign`] hands leadership over, [`Config::min_members`] delays the first
+    /// leader, [`Mailbox::resign`] transfers leadership, [`Config::min_members`] delays the first
     /// election until there are enough members.
     ///
     /// # Fencing
@@ -88,6 +88,7 @@ impl<S: Store> Raft<S> {
         logger: Logger,
         config: Config,
     ) -> Result<Self> {
+        // `Unstarted` is not generic, so a node is compiled once, with the library.
         let addrs = listen.to_socket_addrs().map(Iterator::collect);
         Unstarted::listening(addrs, Program::new(store, logger, config)).map(Self::of)
     }
@@ -165,7 +166,8 @@ impl<S: Store> Raft<S> {
     /// directory of this file layer.
     #[must_use]
     pub fn with_log(mut self, log: Box<dyn LogStorage>, vfs: Arc<dyn Vfs>) -> Self {
-        (self.node.log, self.node.vfs) = (Some(log.into()), vfs);
+        self.node.log = Some(log.into());
+        self.node.vfs = vfs;
         self
     }
 
@@ -193,7 +195,8 @@ impl<S: Store> Raft<S> {
     /// as stable across restarts.
     #[cfg(any(test, feature = "internal"))]
     pub(crate) fn on_disk(mut self, vfs: Arc<dyn Vfs>) -> Self {
-        (self.node.vfs, self.node.is_known) = (vfs, true);
+        self.node.vfs = vfs;
+        self.node.is_known = true;
         self
     }
 
@@ -259,8 +262,16 @@ impl<S: Store> Raft<S> {
     /// the first nodes to reach that number bootstrap the cluster.
     ///
     /// Any number of nodes may be started at once, in any order, killed and started again at any
-    /// moment: there is never more than one cluster. A node that has lost its disk waits for the
-    /// other initial members, so it never bootstraps again while one of them still has its data.
+    /// moment. If every node lists all members and `bootstrap_expect` is not set, they form exactly
+    /// one cluster: a node that has lost its disk waits for all listed nodes before it bootstraps.
+    ///
+    /// Nodes that have lost their disks can [create a second cluster](crate::manual::bootstrap)
+    /// (a split brain) while the members with data are unreachable, in these cases:
+    /// - The list names no member that still has data, for example because the list is empty.
+    /// - `bootstrap_expect` is set with a list of seeds, and a majority of the initial members have
+    ///   lost their disks.
+    /// - `bootstrap_expect` is set with one name for all nodes, and all initial members have lost
+    ///   their disks.
     ///
     /// # Errors
     /// `Config` when the nodes were given different lists, when two have the same id, or when the
@@ -345,7 +356,7 @@ impl<S: Store> Raft<S> {
         leader_id: Option<NodeId>,
         leader_addr: String,
     ) -> impl Future<Output = Result<()>> + Send + 'static {
-        // The address is enough to find the leader.
+        // Any member names the current leader, so the address is enough.
         let _ = leader_id;
         let mode = self.node.join_mode(leader_addr);
         self.node.run(id, Some(addr), mode)
@@ -358,8 +369,10 @@ pub(crate) async fn beside<T>(
     node: impl Future<Output = Result<()>>,
     program: impl Future<Output = Result<T>>,
 ) -> Result<T> {
-    let (mut node, mut program) = (pin!(node), pin!(program));
+    let mut node = pin!(node);
+    let mut program = pin!(program);
     let result = tokio::select! {
+        // The node comes first: its error is the cause if calls of the program fail, too.
         biased;
         ended = &mut node => {
             ended?;
@@ -367,6 +380,7 @@ pub(crate) async fn beside<T>(
         }
         result = &mut program => result,
     };
+    // The node's future carries out the shutdown, so both futures must be polled.
     let (stopped, ended) = tokio::join!(mailbox.shutdown(), node);
     ended.and(stopped).and(result)
 }

@@ -65,15 +65,15 @@ pub struct Command<'a> {
     /// Store that persists its own state receives it: see [`Store::remembers_answers`].
     pub key: Option<&'a [u8]>,
     /// For a client's command, an index that was committed before its first attempt. Otherwise 0.
-    /// Its highest bit can mark the key as short-lived (R65).
+    /// The highest bit can mark the key as short-lived (R65).
     pub(crate) since: Index,
     pub(crate) handling: Handling,
-    /// Its position in an entry that is skipped in part or split, from 1. Otherwise 0.
+    /// The position, from 1, in an entry that is split or partly skipped. Otherwise 0.
     pub(crate) position: u32,
-    /// It has no data, and only brings the agreed time to a typed layer whose deadline is due.
+    /// The command has no data, and only brings the agreed time to a typed layer whose timer is due.
     pub(crate) is_no_op: bool,
     pub(crate) room: Room,
-    /// It is refused `skipping::UNDER_KEY`, so a typed database only records that.
+    /// The command is refused `skipping::UNDER_KEY`, so a typed database only records the refusal.
     pub(crate) is_refused: bool,
     /// How the wake before its entry is handled.
     pub(crate) waking: Handling,
@@ -128,10 +128,12 @@ impl<'a> Command<'a> {
 /// | simple | when you need more |
 /// | --- | --- |
 /// | [`apply`](Self::apply): one command | [`apply_commands`](Self::apply_commands): many, with index and agreed time |
-/// | [`snapshot`](Self::snapshot): all bytes in memory | [`capture`](Self::capture): piece by piece |
-/// | [`restore`](Self::restore): all bytes in memory | [`restore_from`](Self::restore_from): piece by piece |
+/// | [`snapshot`](Self::snapshot): all bytes in memory | [`capture`](Self::capture): as a stream |
+/// | [`restore`](Self::restore): all bytes in memory | [`restore_from`](Self::restore_from): as a stream |
 ///
 /// If your state is in a database, implement [`DurableStore`](crate::DurableStore) instead.
+///
+#[doc = include_str!("example.md")]
 #[doc(alias = "FSM")]
 #[async_trait]
 pub trait Store: Send + Sync + 'static {
@@ -265,6 +267,7 @@ pub trait Store: Send + Sync + 'static {
     /// [`Store::apply`] hold.
     async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
         match batch {
+            // A single command is common, and needs no allocation.
             [lone] => self.apply_batch(&[lone.committed()]).await,
             _ => self.apply_batch(&Vec::from_iter(batch.iter().map(Command::committed))).await,
         }
@@ -276,8 +279,10 @@ pub trait Store: Send + Sync + 'static {
         let mut replies = Vec::with_capacity(batch.len());
         for proposal in batch {
             progress::begin_command();
+            // Catching the panic here keeps the earlier replies, and identifies the failed command.
             let reply = AssertUnwindSafe(self.apply(proposal.data)).catch_unwind().await;
             let reply = reply.unwrap_or_else(|panic| Err(Panicked::error(&*panic)));
+            // After a fatal error the state may be inconsistent, so no further command may run.
             let stop = !matches!(reply, Ok(_) | Err(Error::Rejected(_)));
             replies.push(reply);
             if stop {
