@@ -265,7 +265,12 @@ step_features() {
   "${clippy[@]}" --all-targets -- -D warnings
 }
 
-step_docs() { RUSTDOCFLAGS='-D warnings' cargo doc --locked --no-deps -p raftline --features archive,client,groups,redb,service,sqlite; }
+step_docs() {
+  install python3 python3
+  RAFTLINE_WATCH_MANUAL=1 RUSTDOCFLAGS='-D warnings' \
+    cargo doc --locked --no-deps -p raftline --features archive,client,groups,redb,service,sqlite
+  python3 .ci/doc_links.py "$target/doc/raftline"
+}
 
 # Without the patch, as in a dependent program.
 step_lowest() { env -u PROTOC cargo check --locked --manifest-path .ci/lowest/Cargo.toml --target-dir "$target/lowest"; }

@@ -27,7 +27,7 @@ use crate::types::{ClusterId, ConfState, Membership, Position};
 
 /// Writes the contents of a Store to the new file `backup`, without a node.
 /// [`offline::restore_backup`](crate::offline::restore_backup) or `raftctl restore` then makes that
-/// the first state of a cluster, and `Kind::create_from` that of a group. `docs/coming-from.md` has
+/// the first state of a cluster, and `Kind::create_from` that of a group. [`manual::coming_from`](crate::manual::coming_from) has
 /// the steps.
 ///
 /// Pass a [`Store`], `Durable::new(store)?` for a [`DurableStore`](crate::DurableStore), or

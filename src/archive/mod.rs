@@ -1,4 +1,4 @@
-//! Backups that take themselves, and restores to a point in time. See `docs/archive.md`.
+//! Backups that take themselves, and restores to a point in time. See [`manual::archive`](crate::manual::archive).
 //!
 //! [`Raft::with_archive`] turns it on, and [`Mailbox::history`](crate::Mailbox::history) reads and
 //! restores it. The archive never delays a write: if its destination fails for too long, the

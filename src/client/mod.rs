@@ -49,7 +49,7 @@ use nodes::Nodes;
 pub use serve::{ClientCall, ClientOperation, ServeOptions};
 
 /// Calls a cluster from a program that is not a member. The nodes must call
-/// [`Handle::serve_clients`](crate::typed::Handle::serve_clients). See `docs/clients.md`.
+/// [`Handle::serve_clients`](crate::typed::Handle::serve_clients). See [`manual::clients`](crate::manual::clients).
 /// For nodes with many groups, use a `Client<Groups>`, and its method `kind`.
 ///
 /// It finds the members, follows their changes, and retries on another node until the timeout of a

@@ -245,7 +245,7 @@ pub struct Config {
     pub skip_apply: Vec<Index>,
     /// The highest protocol version that this node allows its cluster to use. While one member
     /// holds the version back, every member can be downgraded to the release that reads it.
-    /// Default: the newest that this release supports. `docs/upgrading.md` lists the versions.
+    /// Default: the newest that this release supports. [`manual::upgrading`](crate::manual::upgrading) lists the versions.
     pub max_protocol: Option<u32>,
     /// The version of your program. To change a rule, raise it above
     /// [`Status::program_version`](crate::Status::program_version), and put the rule behind

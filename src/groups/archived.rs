@@ -33,7 +33,7 @@ const SPARE_IDS: u64 = i64::MAX as u64;
 const CONSENT: Consent = Consent { foreign: true, drop_failed: false };
 
 impl Groups {
-    /// Archives the history of all groups. Call it once on every node. See `docs/archive.md`.
+    /// Archives the history of all groups. Call it once on every node. See [`manual::archive`](crate::manual::archive).
     ///
     /// A past state is rebuilt in a Store of its kind, with a [`Replica`] that has an id and a
     /// directory of its own. **That Store must share nothing with the live one of that name.**

@@ -2,7 +2,7 @@
 //!
 //! A [`Groups`] is a node. It has [`Kind`]s of groups, such as "account". A kind opens a [`Group`] by
 //! its name, on any node, and creates it if it is new. Each group has its own leader and its own
-//! state, and sleeps while it has nothing to do. `docs/groups.md` says what a group costs.
+//! state, and sleeps while it has nothing to do. [`manual::groups`](crate::manual::groups) says what a group costs.
 //!
 //! ```
 //! use raftline::{Config, Context, Groups, Queries, Result, StateMachine};

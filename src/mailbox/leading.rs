@@ -10,7 +10,7 @@ impl Mailbox {
     /// that finishes is not started again in the same term. Returns when the node has stopped.
     ///
     /// **For a moment, two nodes may run their tasks**, because a leader that is paused or cut off
-    /// finds out late. Send the term along as a fencing token: see `docs/election.md`. Tasks that
+    /// finds out late. Send the term along as a fencing token: see [`manual::election`](crate::manual::election). Tasks that
     /// the future has spawned are not cancelled, unless it holds them in a `JoinSet`.
     ///
     /// ```no_run

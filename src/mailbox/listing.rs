@@ -47,7 +47,7 @@ pub struct Members<'a> {
     list: Call<'a, Vec<Member>>,
 }
 
-/// The protocol versions of a member. `docs/upgrading.md` explains them.
+/// The protocol versions of a member. [`manual::upgrading`](crate::manual::upgrading) explains them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Versions {

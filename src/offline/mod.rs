@@ -16,7 +16,7 @@
 //!
 //! Each call locks every directory that it reads or writes, and refuses a directory that a node is
 //! using. All calls block on the disk. `raftctl` is a program with these calls, and
-//! `docs/recovery.md` explains when to use which.
+//! [`manual::recovery`](crate::manual::recovery) explains when to use which.
 //!
 //! Only [`inspect`] and [`set_addresses`] accept the directory of a node with many groups. With the
 //! feature `groups`, `inspect_group` and `group_entries` read one of its groups.

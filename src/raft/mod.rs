@@ -181,7 +181,7 @@ impl<S: Store> Raft<S> {
 
     /// Sets whether this node transfers leadership before it takes a snapshot of a `StateMachine`
     /// that is larger than 8 MiB and has no `view`. Default: true. With false, the
-    /// leader changes less often, and all writes wait meanwhile. See `docs/snapshots.md`.
+    /// leader changes less often, and all writes wait meanwhile. See [`manual::snapshots`](crate::manual::snapshots).
     #[must_use]
     pub fn with_snapshot_handover(self, enabled: bool) -> Self {
         self.mailbox()
@@ -339,7 +339,7 @@ impl<S: Store> Raft<S> {
     ///
     /// Contents with which the Store begins are kept as a backup before the state of the cluster
     /// replaces them. If the cluster is only about to be created, by a `lead` with smaller contents,
-    /// this node creates it instead. See `docs/bootstrap.md`.
+    /// this node creates it instead. See [`manual::bootstrap`](crate::manual::bootstrap).
     ///
     /// # Errors
     /// `Membership` when the cluster refuses it permanently, as when a running member has its id or

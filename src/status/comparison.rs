@@ -22,7 +22,7 @@ pub struct Comparison {
     /// The members that did not take part. Nothing is known about their state.
     pub left_out: Vec<(NodeId, LeftOut)>,
     /// Whether the states were compared only partly, because the order within some value cannot be
-    /// judged. `docs/comparing.md` says how a state supplies a digest of its own.
+    /// judged. [`manual::comparing`](crate::manual::comparing) says how a state supplies a digest of its own.
     pub is_partial: bool,
     /// [`Difference::majority`] after this comparison. None without a difference, and from a leader
     /// of release 0.3.

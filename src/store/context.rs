@@ -98,7 +98,7 @@ impl Context {
     ///
     /// It is 0 until the first rise, while the cluster uses protocol version 1, for entries that
     /// release 0.4 has archived, and in a change that a node before release 0.6 has sent to a
-    /// watcher. See `docs/changing.md`.
+    /// watcher. See [`manual::changing`](crate::manual::changing).
     pub fn program_version(&self) -> u32 {
         self.program
     }
@@ -128,7 +128,7 @@ impl Context {
     /// When to wake in order to notice an outage before `end`, the end of the earliest lease: after
     /// a quarter of the remaining time or a second, whichever is more, but not after `end`. Keep it
     /// in the state, include it in `next_wake`, and pass it to [`Context::outage_since`] in `wake`.
-    /// See `docs/timers.md`.
+    /// See [`manual::timers`](crate::manual::timers).
     ///
     /// It is `None` for an entry from before protocol version 4. So a program that begins to use it
     /// when it leaves release 0.3 agrees with its old nodes and its old log.
@@ -173,7 +173,7 @@ impl Context {
     /// ```
     ///
     /// - This example scans all sessions at each entry. With thousands of them, also keep their
-    ///   ends sorted, as `docs/timers.md` does.
+    ///   ends sorted, as [`manual::timers`](crate::manual::timers) does.
     /// - A leader that has lost its quorum goes on for up to two election timeouts, which are not
     ///   given back.
     /// - A full disk, the time between a backup and its restore, and a jump of the agreed time

@@ -80,7 +80,7 @@ impl Mailbox {
     ///
     /// Before that, every member checks the backup with
     /// [`Store::check_snapshot`](crate::Store::check_snapshot). If a Store passes that check and
-    /// then cannot restore the backup, its node stops; `docs/recovery.md` says how to get the old
+    /// then cannot restore the backup, its node stops; [`manual::backups`](crate::manual::backups) says how to get the old
     /// state back.
     ///
     /// # Errors

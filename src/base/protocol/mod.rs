@@ -2,7 +2,7 @@
 //!
 //! A release reads every version up to [`NEWEST`]. The version that a cluster uses is part of its
 //! replicated membership. It rises by itself once every member can read the next one, and never
-//! falls. Until then, newer releases write what the oldest member can read. `docs/upgrading.md`
+//! falls. Until then, newer releases write what the oldest member can read. [`manual::upgrading`](crate::manual::upgrading)
 //! says what each version has brought, and how to hold one back.
 
 pub(crate) mod needed;

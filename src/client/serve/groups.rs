@@ -37,7 +37,7 @@ impl Groups {
     /// Unless [`ServeOptions::authorize`] refuses it, a client can create, list and delete the groups
     /// of these kinds, propose, query and watch the changes, which the node then keeps. Other kinds
     /// are out of its reach. TLS and the limits are as for
-    /// [`Handle::serve_clients`](crate::typed::Handle::serve_clients). See `docs/clients.md`.
+    /// [`Handle::serve_clients`](crate::typed::Handle::serve_clients). See [`manual::clients`](crate::manual::clients).
     ///
     /// # Errors
     /// As [`Handle::serve_clients`](crate::typed::Handle::serve_clients); `Config` if a kind is not

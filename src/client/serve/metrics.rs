@@ -1,4 +1,4 @@
-//! The metrics of the service for clients. `docs/clients.md` explains each.
+//! The metrics of the service for clients. [`manual::clients`](crate::manual::clients) explains each.
 
 use metrics::{Counter, Gauge};
 

@@ -134,7 +134,7 @@ impl<M: Queryable, C: Codec> Handle<M, C> {
     /// Clients can make every call that [`ServeOptions::authorize`] admits. With `Config::tls`
     /// they need a secret for clients, or a certificate from
     /// [`Tls::client_ca`](crate::Tls::client_ca).
-    /// See `docs/clients.md`.
+    /// See [`manual::clients`](crate::manual::clients).
     ///
     /// # Errors
     /// `Listen` if the address cannot be bound. `Config` if an option is out of range, the node has

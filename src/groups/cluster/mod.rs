@@ -1,7 +1,7 @@
 //! The operator's view of a cluster with many groups, and the calls that change it.
 //!
 //! The library places the groups by itself: start a node, and they spread. These calls are for what
-//! it cannot decide. `raftctl` has a command for each, and `docs/groups-operations.md` says when to
+//! it cannot decide. `raftctl` has a command for each, and [`manual::groups_operations`](crate::manual::groups_operations) says when to
 //! use which. A group is named with its kind here, as in `account/shop-17`.
 
 mod may_stop;

@@ -8,7 +8,7 @@ use crate::state::typed::database::{self, OldState};
 
 /// Turns the backup `from` of a state in memory into the new backup `to` for `machine`, from which
 /// [`offline::restore_backup`](crate::offline::restore_backup) starts a cluster. The idempotency keys
-/// come along, and tokens, the agreed time and the program version continue. See `docs/databases.md`.
+/// come along, and tokens, the agreed time and the program version continue. See [`manual::databases`](crate::manual::databases).
 ///
 /// `fill` writes the rows into a temporary database beside `to`. The call blocks, and needs no node.
 ///

@@ -3,7 +3,7 @@
 //!
 //! Implement [`StateMachine`], and create the node with [`Raft::redb`]. The library takes care of
 //! snapshots, restores, syncs, idempotency keys and the comparison of replicas.
-//! `docs/databases.md` is the manual, and `examples/jobs` a complete program.
+//! [`manual::databases`](crate::manual::databases) is the manual, and `examples/jobs` a complete program.
 
 mod backend;
 mod convert;

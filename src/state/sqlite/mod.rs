@@ -33,7 +33,7 @@
 //! }
 //! ```
 //!
-//! Add `rusqlite` to your own dependencies, usually with its feature `bundled`. `docs/sqlite.md` is
+//! Add `rusqlite` to your own dependencies, usually with its feature `bundled`. [`manual::sqlite`](crate::manual::sqlite) is
 //! the manual.
 
 mod agreement;

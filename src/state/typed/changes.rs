@@ -61,7 +61,7 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
     /// The node keeps the last 16 MiB of changes in memory, from the first call of this method or
     /// of [`Mailbox::keep_changes`](crate::Mailbox::keep_changes) on. If it lacks one, the last
     /// item is [`Missed`]: call `read_indexed`, and continue from its index. See
-    /// `docs/watching.md`.
+    /// [`manual::watching`](crate::manual::watching).
     #[doc(alias = "watch", alias = "subscribe")]
     pub fn changes<P: Into<Cursor>>(
         &self,

@@ -119,7 +119,7 @@ const UNKNOWN_COMMAND: &str = "The command was proposed by another program, or b
 /// implement [`Store`](crate::Store).
 ///
 /// # New versions of your types
-/// Fields and variants are stored by name. `docs/changing.md` has the steps for each change.
+/// Fields and variants are stored by name. [`manual::changing`](crate::manual::changing) has the steps for each change.
 /// - To change what a command does, put the new rule behind [`Context::program_version`].
 /// - To rename a field or variant, keep its stored name with `#[serde(rename = "old name")]`. Do
 ///   not use `default`, which loses the stored value, or `alias`, which writes a name that nodes
@@ -200,7 +200,7 @@ pub trait StateMachine: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// Called on every node once the agreed time has reached [`StateMachine::next_wake`], before
     /// the commands of that time, and also if nobody proposes any. Handle everything that is due at
     /// [`Context::time`], so that the next deadline is later. A reply goes to [`Handle::changes`].
-    /// The rules of [`StateMachine::apply`] hold. See `docs/timers.md`.
+    /// The rules of [`StateMachine::apply`] hold. See [`manual::timers`](crate::manual::timers).
     fn wake(&mut self, context: &Context) -> Option<Self::Reply> {
         let _ = context;
         None

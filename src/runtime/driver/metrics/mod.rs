@@ -1,4 +1,4 @@
-//! Names the metrics of a node, and counts the calls of its mailbox. `docs/monitoring.md` explains
+//! Names the metrics of a node, and counts the calls of its mailbox. [`manual::monitoring`](crate::manual::monitoring) explains
 //! each.
 //!
 //! All metrics go to the recorder of the crate `metrics`. Invariant: a handle is registered once,
