@@ -13,6 +13,7 @@
 
 // What goes in and out, and the state that all components share.
 mod core;
+mod dispatch;
 pub(crate) mod effect;
 pub(crate) mod event;
 mod invariants;
@@ -58,12 +59,11 @@ mod tests;
 
 use self::core::Core;
 use crate::base::zoo::{self, Bug};
-use crate::call::reply::Reply;
 use crate::error::Leader;
 use crate::types::{Index, Message, RaftId};
 use effect::{Effect, Forward, Job, Spares};
-use event::{Applied, Event, Read};
-use flow::{backpressure, commit_notices};
+use event::{Event, Read};
+use flow::commit_notices;
 use health::{apply_progress, failure_detector, report, vitals};
 #[cfg(feature = "groups")]
 pub(crate) use hosting::Placement;
@@ -72,7 +72,7 @@ use leadership::failover;
 pub(crate) use membership::versions;
 use snapshots::log_eviction;
 pub(crate) use start::Boot;
-use time::{clocks, timers};
+use time::timers;
 
 /// One member of a Raft group.
 pub(crate) struct Node {
@@ -117,69 +117,54 @@ impl Node {
     /// Takes one event. [`Node::poll`] returns its effects.
     pub(crate) fn handle(&mut self, event: Event) {
         use Event as E;
-        // These events write a commit index. After a crash, the log must not end before it (H8).
-        if let E::Installed { .. } | E::SnapshotBuilt { .. } | E::Synced { .. } | E::Stop = event {
+        // After a crash, the log must not end before its commit index. So the entries that the
+        // engine still holds are queued for the disk first (H8).
+        if event.writes_commit_index() {
             self.drain();
         }
-        let Self { core, proposals, leadership, snapshots, comparer, .. } = self;
+        let Self { core, proposals, leadership, snapshots, .. } = self;
         match event {
             _ if core.failed => return,
             _ if core.stopping && event.is_dropped_when_stopping() => {}
+
+            // Requests of callers. Proposals and reads are only queued here, so that `poll` can
+            // put many of them into one entry or one ReadIndex round.
+            E::Propose(proposal) => proposals.propose(core, proposal),
+            E::ProposeAll(all) => all.into_iter().for_each(|p| proposals.propose(core, p)),
+            E::Read(read) => self.on_read(read),
+            E::Change { change, reply } => self.changes.push(change, reply, core.tick),
+            E::Transfer { to, reply } => leadership.transfer(core, to, reply),
+            E::Resign { reply } => leadership.resign(core, reply),
+            E::HandOver { reply } => leadership.resign_now(core, reply),
+            E::Status { reply } => reply.send(Ok(self.condition())),
+            E::Stop => self.on_stop(),
+
+            // The clock and the network.
             E::Tick => self.on_tick(),
             #[cfg(any(test, feature = "internal"))]
             E::Message { from, message } => return self.receive(from, *message),
             E::Unreachable { peer } => core.raw.report_unreachable(peer),
             E::PeerExited { peer } => self.on_exited(peer),
             E::PeerStarted { peer } => self.on_started(peer),
-            E::Links(links) => self.vitals.links = links,
-            E::Watched(is_watched) => self.notices.is_watched = is_watched,
-            E::Database(database) => database::on_changed(core, database),
+
+            // The log and the Store, which complete the effects of earlier polls.
             E::Persisted { number } => self.on_persisted(number),
-            E::Applied { index } => self.on_applied(index),
-            E::Replied { index, digest } => comparer.on_replied(core, index, digest),
-            E::Deadline(deadline) => self.timers.on_deadline(deadline),
-            E::HasNoCommands { after, through, reply } => self.on_gap(after, through, reply),
-            E::Digested { round, digested } => comparer.on_digested(core, round, digested),
-            E::Compare { reply } => comparer.request(core, reply),
-            E::Kept(is_kept) => core.soundness.on_kept(is_kept),
-            E::StoreFailed { first, last } => vitals::announce_failure(core, first..last + 1),
-            E::StoreWaits(wait) => backpressure::on_store_waits(core, wait),
-            E::Decide(decision) => backpressure::append_decision(core, decision),
             E::LogRead(from, read) => self.eviction.on_log_read(core, from, read),
-            E::FreeSpace(space) => backpressure::on_log_measured(core, space),
-            E::Resources(resources) => self.on_resources(resources),
+            E::Applied { index } => self.on_applied(index),
             E::Installed { index } => self.on_installed(index),
-            E::SnapshotBuilt { meta } => snapshots.on_built(core, *meta),
-            E::SnapshotFailed { reason } => self.on_snapshot_failed(reason),
-            E::CaptureReplaced => snapshots.on_capture_replaced(),
-            E::CaptureDeclined => snapshots.on_capture_declined(core),
-            E::StoreLent => self.apply_progress.on_lent(core),
-            E::StoreBusy => self.apply_progress.on_busy(core),
-            E::CaptureTurn => snapshots.on_capture_turn(),
-            E::Synced { position } => snapshots.on_checkpoint(core, position),
-            E::SyncDeclined => snapshots.on_checkpoint_declined(core),
-            E::SnapshotSent { to, how } => snapshots.on_sent(core, to, how),
-            E::SnapshotProgress { to, percent } => snapshots::on_send_progress(core, to, percent),
-            E::SnapshotReceiving { from, percent } => snapshots.on_receiving(core, from, percent),
-            E::SnapshotLacksSpace => core.disk.snapshot_dropped_after = Some(core.last_index()),
-            E::SnapshotUnreadable { position } => snapshots::on_unreadable(core, position),
-            E::Scrub(report) => self.scrub.on_report(core, snapshots, report),
-            E::Snapshot { purpose, reply } => snapshots.request(core, purpose, reply),
-            E::Propose(proposal) => proposals.propose(core, proposal),
-            E::ProposeAll(all) => all.into_iter().for_each(|p| proposals.propose(core, p)),
-            E::Read(read) => self.on_read(read),
-            E::Change { change, reply } => self.changes.push(change, reply, core.tick),
-            E::ReplaceState { backup, reply } => {
-                self.changes.replace_state(core, leadership, proposals, backup, reply);
-            }
-            E::Transfer { to, reply } => leadership.transfer(core, to, reply),
-            E::Resign { reply } => leadership.resign(core, reply),
-            E::HandOver { reply } => leadership.resign_now(core, reply),
+            E::Snapshot(event) => self.on_snapshot_event(event),
+
+            // What raftline adds to Raft.
+            E::Comparison(event) => self.on_comparison_event(event),
+            E::Store(event) => self.on_store_event(event),
+            E::Disk(event) => self.on_disk_event(event),
+            E::Time(event) => self.on_time_event(event),
+            E::Feed(event) => self.on_feed_event(event),
+            E::Restore(event) => self.on_restore_event(event),
             E::Resync(step) => self.on_resync(step),
-            E::RaiseTerm { term } => core.raise_term(term),
-            E::ResetTime { reply } => self.reset_time(reply),
-            E::Status { reply } => reply.send(Ok(self.condition())),
-            E::Stop => self.on_stop(),
+            E::Scrub(report) => self.scrub.on_report(core, snapshots, report),
+            E::Links(links) => self.vitals.links = links,
+            E::Database(database) => database::on_changed(core, database),
         }
         self.observe_role();
     }
@@ -230,9 +215,7 @@ impl Node {
                 core.record_verdict();
                 self.publish();
             }
-            if !self.comparer.finished.is_empty() {
-                self.core.out.append(&mut self.comparer.finished);
-            }
+            self.comparer.answer_callers(&mut self.core);
             self.checked.check(&mut self.core);
         }
         self.core.take_effects(out);
@@ -261,10 +244,6 @@ impl Node {
         }
     }
 
-    fn on_gap(&self, after: Index, through: Index, reply: Reply<bool>) {
-        reply.send(Ok(self.core.sessions.has_no_commands(after, through)));
-    }
-
     fn on_installed(&mut self, index: Index) {
         snapshots::on_installed(&mut self.core, index);
         self.comparer.on_installed(&mut self.core, index);
@@ -277,33 +256,6 @@ impl Node {
             read.reply.send(Err(crate::error::Error::NotReady { reason }));
         } else if let Some(now) = self.reads.push(read, core.store.emitted) {
             core.queue_for_store(Effect::Store(Job::Query(vec![now])));
-        }
-    }
-
-    fn on_snapshot_failed(&mut self, reason: String) {
-        self.snapshots.on_failed(&mut self.core, reason);
-        self.scrub.withhold(&mut self.core);
-    }
-
-    fn on_resync(&mut self, step: event::ResyncStep) {
-        if let event::ResyncStep::Install { source, meta, .. } = &step {
-            self.comparer.expect_snapshot(meta.position.index, *source);
-        }
-        self.resync.handle(&mut self.core, step);
-    }
-
-    fn on_resources(&mut self, resources: disk_space::Resources) {
-        if self.core.disk.out_of_files() && !resources.out_of_files {
-            self.snapshots.retry_deletion();
-        }
-        backpressure::on_resources_measured(&mut self.core, resources);
-    }
-
-    fn reset_time(&mut self, reply: Reply<Applied>) {
-        let index = self.core.store.emitted;
-        match clocks::reset_time(&self.core) {
-            Ok(Some(entry)) => _ = self.proposals.append_control(&mut self.core, entry, reply),
-            done => reply.send(done.map(|_| Applied { index, data: Vec::new() })),
         }
     }
 

@@ -321,7 +321,7 @@ fn apply_entry(
         Envelope::Replace(backup) => {
             let changed = replacement::apply(core, index, backup);
             if changed && backup.names_a_file() {
-                core.soundness.replaced = (index, 0);
+                core.soundness.on_state_replaced(index);
             }
             Content { backup: Some(backup), is_control: true, ..membership(changed) }
         }
@@ -396,7 +396,7 @@ fn queue_commands(core: &mut Core, items: &mut Vec<Committed>) {
 
 /// The batch that replaces the log by a snapshot that is being installed.
 fn install_batch(core: &mut Core, meta: &SnapshotMeta, sessions: &Sessions) -> LogBatch {
-    core.soundness.replaced = (meta.position.index, 0);
+    core.soundness.on_state_replaced(meta.position.index);
     let record = sessions::record(&meta.membership, [(meta.position.index, sessions)]);
     LogBatch {
         reset: Some(meta.position),

@@ -256,8 +256,7 @@ impl Node {
     /// Sets what the check of the replay needs beside the log (R57): the identity of the executable,
     /// and the advice about an undo copy of release 0.5. Call it before [`Node::with_checks`].
     pub(crate) fn set_past(&mut self, build: u32, undo_copy: Option<&str>) {
-        self.core.soundness.replies.build = build;
-        self.core.soundness.replies.undo_copy = undo_copy.map(Box::from);
+        self.core.soundness.set_past(build, undo_copy);
     }
 
     /// Sets how this node compares its replica with the others (R33).

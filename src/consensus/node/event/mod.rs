@@ -47,72 +47,81 @@ pub(crate) enum Event {
     /// Like `Resign`, but before a shutdown: any reachable voter may take over, even one that lags,
     /// because that is faster than waiting for an election timeout.
     HandOver { reply: Reply<()> },
-    /// Set the replicated clock (the agreed time) back to the quorum's clocks, if it is ahead of
-    /// them. Only a leader does this.
-    ResetTime { reply: Reply<Applied> },
-    /// The connectivity problems of this node have changed.
-    Links(Links),
-    /// The changes of this replica have got their first subscriber, or have lost their last one.
-    Watched(bool),
     /// Every batch up to this number is durable.
     Persisted { number: u64 },
     /// The Store has applied everything up to this index.
     Applied { index: Index },
-    /// The digest of the Store's replies to this entry. It comes before the `Applied` of the entry.
-    Replied { index: Index, digest: ReplyDigest },
-    /// The Store is next to be woken at this agreed time, in milliseconds since 1970. It comes
-    /// before the `Applied` or `Installed` of the state that has this deadline.
-    Deadline(Option<u64>),
-    /// A query holds the state, and its caller still waits for the answer.
-    StoreLent,
-    /// The Store does not hang, although it has not finished its batch.
-    StoreBusy,
-    /// Asks whether it is certain that no entry above `after` and up to `through` has a command.
-    HasNoCommands { after: Index, through: Index, reply: Reply<bool> },
-    /// The result of a `Job::Digest`.
-    Digested { round: RoundId, digested: Digested },
-    /// The result of a `Job::Keep`: whether the backup is durable.
-    Kept(bool),
-    /// The Store has failed at one of these entries, and the node is about to stop.
-    StoreFailed { first: Index, last: Index },
-    /// The wait of the Store for disk space has begun, changed or ended.
-    StoreWaits(super::disk_space::StoreWait),
-    /// A member wants this decision in the log. Only a leader acts on it, and the member repeats it.
-    Decide(super::envelope::Decision),
-    /// Asks the leader to compare the states of all members.
-    Compare { reply: Reply<Comparison> },
     /// The Store has restored the snapshot at this index.
     Installed { index: Index },
-    /// A snapshot of this node's Store is a durable file now.
-    SnapshotBuilt { meta: Box<SnapshotMeta> },
-    /// No snapshot of this node's Store could be taken. The node tries again later.
-    SnapshotFailed { reason: String },
-    /// The Store holds everything up to this position on its own disk.
-    Synced { position: Position },
-    /// The Store declined a `Job::Sync`: it cannot make its state durable on demand.
-    SyncDeclined,
-    /// Replace the state of all members by a backup that each of them holds.
-    ReplaceState { backup: BackupId, reply: Reply<Applied> },
-    /// A step of replacing one member's state by that of another.
-    Resync(ResyncStep),
-    /// Sent before a backup is restored. A leader whose term is lower steps down and adopts this
-    /// term, so that later terms exceed those of the cluster that the backup came from.
-    RaiseTerm { term: Term },
     /// The entries that were read back from this index on, or why there are none.
     LogRead(Index, Result<Vec<Entry>, String>),
-    /// The free space on the log's disk.
-    FreeSpace(FreeSpace),
-    /// The driver has measured the disks of the Store and of the snapshots, and the file
-    /// descriptors.
-    Resources(super::disk_space::Resources),
-    /// A transfer of a snapshot ended.
-    SnapshotSent { to: RaftId, how: Transferred },
-    /// This percentage of a snapshot has been sent to a peer.
-    SnapshotProgress { to: RaftId, percent: u8 },
-    /// This percentage of a snapshot has arrived from a peer. None: the transfer has ended.
-    SnapshotReceiving { from: RaftId, percent: Option<u8> },
-    /// A snapshot from a peer does not fit on the disk.
-    SnapshotLacksSpace,
+    /// Asks for the current status.
+    Status { reply: Reply<Condition> },
+    /// The node will stop: it takes no new requests.
+    Stop,
+    /// Taking, sending and receiving snapshots, and the checkpoints of a durable Store.
+    Snapshot(SnapshotEvent),
+
+    // The remaining events serve what raftline adds to Raft.
+    /// The comparison of replicas, and the check of a replay (R33, R57).
+    Comparison(ComparisonEvent),
+    /// A Store that is slow, has failed, or lacks disk space.
+    Store(StoreEvent),
+    /// Measurements of free disk space and file descriptors (R19).
+    Disk(DiskEvent),
+    /// The agreed time and the timers (R29, R38).
+    Time(TimeEvent),
+    /// The feed of changes that subscribers watch.
+    Feed(FeedEvent),
+    /// Restoring a backup into a running cluster (R27).
+    Restore(RestoreEvent),
+    /// A step of replacing one member's state by that of another.
+    Resync(ResyncStep),
+    /// A result of the verification of files.
+    Scrub(super::scrub_io::Report),
+    /// The connectivity problems of this node have changed.
+    Links(Links),
+    /// The state is in SQLite, and its migrations have come this far.
+    #[cfg_attr(not(any(test, feature = "sqlite")), expect(dead_code, reason = "only for SQLite"))]
+    Database(Database),
+}
+
+impl Event {
+    /// Whether a node that is stopping drops the event, which sends its caller an error.
+    pub(super) fn is_dropped_when_stopping(&self) -> bool {
+        matches!(
+            self,
+            Self::Read(_)
+                | Self::Change { .. }
+                | Self::Snapshot(SnapshotEvent::Take { .. })
+                | Self::Comparison(ComparisonEvent::Compare { .. })
+                | Self::Time(TimeEvent::Reset { .. })
+                | Self::Restore(RestoreEvent::ReplaceState { .. })
+                | Self::Store(StoreEvent::Decide(_))
+        )
+    }
+
+    /// Whether handling the event may write the commit index to the log, outside of a Ready.
+    #[inline]
+    pub(super) fn writes_commit_index(&self) -> bool {
+        matches!(
+            self,
+            Self::Installed { .. }
+                | Self::Snapshot(SnapshotEvent::Built { .. } | SnapshotEvent::Synced { .. })
+                | Self::Stop
+        )
+    }
+}
+
+/// Taking, sending and receiving snapshots, and the checkpoints of a durable Store.
+#[derive(Debug)]
+pub(crate) enum SnapshotEvent {
+    /// Asks for a snapshot that holds everything that the Store has been given until now.
+    Take { purpose: Purpose, reply: Reply<SnapshotMeta> },
+    /// A snapshot of this node's Store is a durable file now.
+    Built { meta: Box<SnapshotMeta> },
+    /// No snapshot of this node's Store could be taken. The node tries again later.
+    Failed { reason: String },
     /// A snapshot of this node's Store was not taken, because a newer one from a peer arrived
     /// first.
     CaptureReplaced,
@@ -121,35 +130,88 @@ pub(crate) enum Event {
     /// A snapshot of this node's Store was not taken, because too many other groups were writing
     /// theirs. A turn is now reserved for it.
     CaptureTurn,
-    /// Asks for a snapshot that holds everything that the Store has been given until now.
-    Snapshot { purpose: Purpose, reply: Reply<SnapshotMeta> },
+    /// The Store holds everything up to this position on its own disk.
+    Synced { position: Position },
+    /// The Store declined a `Job::Sync`: it cannot make its state durable on demand.
+    SyncDeclined,
+    /// A transfer of a snapshot ended.
+    Sent { to: RaftId, how: Transferred },
+    /// This percentage of a snapshot has been sent to a peer.
+    Progress { to: RaftId, percent: u8 },
+    /// This percentage of a snapshot has arrived from a peer. None: the transfer has ended.
+    Receiving { from: RaftId, percent: Option<u8> },
+    /// A snapshot from a peer does not fit on the disk.
+    LacksSpace,
     /// The file of the snapshot at this position cannot be read.
-    SnapshotUnreadable { position: Position },
-    /// A result of the verification of files.
-    Scrub(super::scrub_io::Report),
-    /// The state is in SQLite, and its migrations have come this far.
-    #[cfg_attr(not(any(test, feature = "sqlite")), expect(dead_code, reason = "only for SQLite"))]
-    Database(Database),
-    /// Asks for the current status.
-    Status { reply: Reply<Condition> },
-    /// The node will stop: it takes no new requests.
-    Stop,
+    Unreadable { position: Position },
 }
 
-impl Event {
-    /// Whether a node that is stopping drops it, which sends its caller an error.
-    pub(super) fn is_dropped_when_stopping(&self) -> bool {
-        matches!(
-            self,
-            Self::Read(_)
-                | Self::Change { .. }
-                | Self::Snapshot { .. }
-                | Self::Compare { .. }
-                | Self::ResetTime { .. }
-                | Self::ReplaceState { .. }
-                | Self::Decide(_)
-        )
-    }
+/// The comparison of replicas, and the check of a replay (R33, R57).
+#[derive(Debug)]
+pub(crate) enum ComparisonEvent {
+    /// The digest of the Store's replies to this entry. It comes before the `Applied` of the entry.
+    Replied { index: Index, digest: ReplyDigest },
+    /// The result of a `Job::Digest`.
+    Digested { round: RoundId, digested: Digested },
+    /// The result of a `Job::Keep`: whether the backup is durable.
+    Kept(bool),
+    /// Asks the leader to compare the states of all members.
+    Compare { reply: Reply<Comparison> },
+}
+
+/// A Store that is slow, has failed, or lacks disk space.
+#[derive(Debug)]
+pub(crate) enum StoreEvent {
+    /// A query holds the state, and its caller still waits for the answer.
+    Lent,
+    /// The Store does not hang, although it has not finished its batch.
+    Busy,
+    /// The Store has failed at one of these entries, and the node is about to stop.
+    Failed { first: Index, last: Index },
+    /// The wait of the Store for disk space has begun, changed or ended.
+    Waits(super::disk_space::StoreWait),
+    /// A member wants this decision in the log. Only a leader acts on it, and the member repeats it.
+    Decide(super::envelope::Decision),
+}
+
+/// Measurements of free disk space and file descriptors (R19).
+#[derive(Debug)]
+pub(crate) enum DiskEvent {
+    /// The free space on the log's disk.
+    FreeSpace(FreeSpace),
+    /// The driver has measured the disks of the Store and of the snapshots, and the file
+    /// descriptors.
+    Resources(super::disk_space::Resources),
+}
+
+/// The agreed time and the timers (R29, R38).
+#[derive(Debug)]
+pub(crate) enum TimeEvent {
+    /// The Store is next to be woken at this agreed time, in milliseconds since 1970. It comes
+    /// before the `Applied` or `Installed` of the state that has this deadline.
+    Deadline(Option<u64>),
+    /// Set the replicated clock (the agreed time) back to the quorum's clocks, if it is ahead of
+    /// them. Only a leader does this.
+    Reset { reply: Reply<Applied> },
+}
+
+/// The feed of changes that subscribers watch.
+#[derive(Debug)]
+pub(crate) enum FeedEvent {
+    /// The changes of this replica have got their first subscriber, or have lost their last one.
+    Watched(bool),
+    /// Asks whether it is certain that no entry above `after` and up to `through` has a command.
+    HasNoCommands { after: Index, through: Index, reply: Reply<bool> },
+}
+
+/// Restoring a backup into a running cluster (R27).
+#[derive(Debug)]
+pub(crate) enum RestoreEvent {
+    /// Replace the state of all members by a backup that each of them holds.
+    ReplaceState { backup: BackupId, reply: Reply<Applied> },
+    /// Sent before a backup is restored. A leader whose term is lower steps down and adopts this
+    /// term, so that later terms exceed those of the cluster that the backup came from.
+    RaiseTerm { term: Term },
 }
 
 /// Why a caller asks for a snapshot.
@@ -349,5 +411,25 @@ impl Changed {
             None => Progress::Done,
         };
         Self { membership: membership.clone(), progress }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each proposal is moved as an event, so no optional part may make events larger.
+    #[test]
+    fn no_nested_event_decides_the_size_of_an_event() {
+        let nested = [
+            size_of::<SnapshotEvent>(),
+            size_of::<ComparisonEvent>(),
+            size_of::<StoreEvent>(),
+            size_of::<DiskEvent>(),
+            size_of::<TimeEvent>(),
+            size_of::<FeedEvent>(),
+            size_of::<RestoreEvent>(),
+        ];
+        assert!(nested.iter().all(|size| *size < size_of::<(Change, Reply<Changed>)>()));
     }
 }

@@ -10,7 +10,7 @@ use crate::consensus::node::{Node, versions};
 use crate::status::alarm::Alarm;
 use crate::status::comparison::Replicas;
 use crate::status::{
-    Audience, Condition, Level, MemberStatus, Replication, Role, Status, Uncompared, VotingRole,
+    Audience, Condition, Level, MemberStatus, Replication, Role, Status, VotingRole,
 };
 use crate::types::{Index, Member, MemberRole, Membership, RaftId};
 
@@ -89,18 +89,11 @@ impl Node {
     pub(in crate::consensus::node) fn replicas(&self) -> Replicas {
         let core = &self.core;
         let compared = self.comparer.replicas(core);
-        let uncompared = match () {
-            () if core.members().len() < 2 || core.hosting.is_catalogue => None,
-            () if core.soundness.has_digest == Some(false) => Some(Uncompared::NoDigest),
-            () if core.checks.compare_every.is_none() => Some(Uncompared::TurnedOff),
-            () if core.soundness.has_digest.is_some() || compared.compared_at > 0 => None,
-            () => (!self.comparer.compares_replies()).then_some(Uncompared::SoFar),
-        };
         let mut reports = core.peers.iter().filter_map(|(_, peer)| peer.report.as_ref());
         let mesh = self.leadership.bridge.mesh.as_ref();
         Replicas {
-            uncompared,
-            is_only_in_replay: core.soundness.verdict.is_only_in_replay(),
+            uncompared: self.comparer.why_uncompared(core, &compared),
+            is_only_in_replay: core.differs_only_in_replay(),
             replay_hold: core.replay_hold(),
             // A member of an earlier release may have passed on an outdated one.
             restored_at: match core.protocol() >= RESTORE_RECORDS {

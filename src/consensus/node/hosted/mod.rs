@@ -34,9 +34,7 @@ impl Node {
     /// Sets what the catalogue wants of the group.
     pub(crate) fn set_placement(&mut self, placement: Placement) {
         self.core.hosting.order.iter_mut().for_each(|(first, _)| *first = placement.leader);
-        if self.core.soundness.released != placement.from {
-            self.core.soundness.released = 0;
-        }
+        self.core.soundness.on_placement(placement.from);
         self.core.hosting.placement = placement;
     }
 
@@ -161,7 +159,7 @@ impl Node {
         if !may_write {
             return None;
         }
-        let has_replies = core.soundness.replies.flush(self.snapshots.newest());
+        let has_replies = core.soundness.flush_replies(self.snapshots.newest());
         let membership = if has_replies { core.record(&[core.compacted()]) } else { None };
         (has_replies || now.commit > core.logged.commit).then(|| {
             core.logged = now;
@@ -218,7 +216,7 @@ impl Node {
         let core = &self.core;
         let is_current = self.vitals.leader_health(core) == Some(Level::Healthy);
         // Otherwise its node could be ready for a moment before a changed replay counts (R57).
-        let is_checked = !core.soundness.replies.is_checking() && core.is_replay_judged();
+        let is_checked = !core.soundness.is_checking_replay() && core.is_replay_judged();
         !(is_checked && (core.is_leader() || (self.is_voter() && is_current)))
     }
 

@@ -57,7 +57,7 @@ struct Pause {
 }
 
 impl Resync {
-    pub(in crate::consensus::node) fn handle(&mut self, core: &mut Core, step: Step) {
+    pub(super) fn handle(&mut self, core: &mut Core, step: Step) {
         match step {
             Step::Advance { above, reply } => reply.send(advance(core, above)),
             Step::Sessions { index, reply } => reply.send(sessions_at(core, index)),

@@ -14,7 +14,7 @@ pub(in crate::consensus::node) type Move = (RaftId, RaftId);
 
 /// The comparison of states before a move gives up a replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(in crate::consensus::node) enum Check {
+pub(super) enum Check {
     #[default]
     None,
     Wanted(Move),
@@ -24,18 +24,18 @@ pub(in crate::consensus::node) enum Check {
 
 /// The comparisons for a move that have left out one of its two replicas.
 #[derive(Clone, Copy, Debug, Default)]
-pub(in crate::consensus::node) struct Misses {
-    pub(in crate::consensus::node) of: Move,
-    pub(in crate::consensus::node) count: u32,
+pub(super) struct Misses {
+    pub(super) of: Move,
+    pub(super) count: u32,
     /// How many of them have come since the old replica last gave a digest.
-    pub(in crate::consensus::node) in_a_row: u32,
+    pub(super) in_a_row: u32,
     /// The next one does not begin before this tick.
-    pub(in crate::consensus::node) retry_at: u64,
+    pub(super) retry_at: u64,
 }
 
 /// The backup of this state, which has applied the log up to an index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(in crate::consensus::node) enum Backup {
+pub(super) enum Backup {
     #[default]
     None,
     Writing(Index),
@@ -45,28 +45,28 @@ pub(in crate::consensus::node) enum Backup {
 /// The verdict, and what the operator has decided about it.
 #[derive(Debug, Default)]
 pub(in crate::consensus::node) struct Soundness {
-    pub(in crate::consensus::node) verdict: Verdict,
-    pub(in crate::consensus::node) replies: Replies,
+    pub(super) verdict: Verdict,
+    pub(super) replies: Replies,
     /// Whether the log's record holds the verdict. It also holds the end of a difference, so that a
     /// member which has missed that cannot bring it back, and the last agreement, after which a copy
     /// is no second opinion.
     is_recorded: bool,
     /// Whether that record is out of date.
-    pub(in crate::consensus::node) is_changed: bool,
+    pub(super) is_changed: bool,
     /// `Origin::replaced_at` and `Origin::source` for the next start. They are recorded in the batch
     /// that makes the installation of a snapshot irrevocable.
-    pub(in crate::consensus::node) replaced: (Index, NodeId),
+    pub(super) replaced: (Index, NodeId),
     /// The source and the target of a resync whose source the operator has named.
-    pub(in crate::consensus::node) named: Option<(RaftId, RaftId)>,
+    pub(super) named: Option<(RaftId, RaftId)>,
     /// The replica that the operator has given up, for the current move; 0: none.
-    pub(in crate::consensus::node) released: RaftId,
+    pub(super) released: RaftId,
     /// The members that this leader has sent a snapshot since it last changed the verdict.
-    pub(in crate::consensus::node) copied: Vec<RaftId>,
+    pub(super) copied: Vec<RaftId>,
     /// Whether the Store gives a digest of its state. None until it was asked for one.
-    pub(in crate::consensus::node) has_digest: Option<bool>,
-    pub(in crate::consensus::node) check: Check,
-    pub(in crate::consensus::node) misses: Misses,
-    pub(in crate::consensus::node) backup: Backup,
+    pub(super) has_digest: Option<bool>,
+    pub(super) check: Check,
+    pub(super) misses: Misses,
+    pub(super) backup: Backup,
 }
 
 /// What [`Soundness::extend`] has added to a membership record.
@@ -99,7 +99,7 @@ impl Soundness {
     }
 
     /// Replaces the verdict by a newer one.
-    pub(in crate::consensus::node) fn adopt(&mut self, verdict: Verdict) {
+    pub(super) fn adopt(&mut self, verdict: Verdict) {
         self.is_changed |= verdict.agreed_at > self.verdict.agreed_at;
         self.is_changed |= verdict.opposed_nodes != self.verdict.opposed_nodes;
         let differed = std::mem::replace(&mut self.verdict, verdict).has_findings();
@@ -127,10 +127,67 @@ impl Soundness {
         self.copied.extend(self.has_difference().then_some(to));
     }
 
-    pub(in crate::consensus::node) fn on_kept(&mut self, is_kept: bool) {
+    pub(super) fn on_kept(&mut self, is_kept: bool) {
         self.backup = match self.backup {
             Backup::Writing(index) if is_kept => Backup::Durable(index),
             Backup::None | Backup::Writing(_) | Backup::Durable(_) => Backup::None,
         };
+    }
+}
+
+/// What the rest of the node asks and reports.
+impl Soundness {
+    /// Whether the Store still replays entries whose replies are checked against those that callers
+    /// got before the restart (R57).
+    #[inline]
+    pub(in crate::consensus::node) fn is_checking_replay(&self) -> bool {
+        self.replies.is_checking()
+    }
+
+    /// See [`crate::consensus::node::Node::set_past`].
+    pub(in crate::consensus::node) fn set_past(&mut self, build: u32, undo_copy: Option<&str>) {
+        self.replies.build = build;
+        self.replies.undo_copy = undo_copy.map(Box::from);
+    }
+
+    /// A snapshot or a checkpoint begins at this index, and so may the next replay.
+    pub(in crate::consensus::node) fn on_capture(&mut self, index: Index) {
+        self.replies.cut_at(index);
+    }
+
+    /// A backup or the leader's snapshot replaces the state at this index.
+    pub(in crate::consensus::node) fn on_state_replaced(&mut self, index: Index) {
+        self.replaced = (index, 0);
+    }
+
+    /// Forgets the comparison that was made for a move, so that the next move needs its own.
+    pub(in crate::consensus::node) fn forget_move_check(&mut self) {
+        self.check = Check::None;
+    }
+
+    /// The current move removes the replica `from`. The operator's consent to give up any other
+    /// replica expires.
+    #[cfg(feature = "groups")]
+    pub(in crate::consensus::node) fn on_placement(&mut self, from: RaftId) {
+        if self.released != from {
+            self.released = 0;
+        }
+    }
+
+    /// Returns whether the membership record lacks the digest of a reply. The caller must then write
+    /// the record. `snapshot` is the index of the newest snapshot.
+    #[cfg(feature = "groups")]
+    pub(in crate::consensus::node) fn flush_replies(&mut self, snapshot: Index) -> bool {
+        self.replies.flush(snapshot)
+    }
+
+    #[cfg(test)]
+    pub(in crate::consensus::node) fn verdict(&self) -> &Verdict {
+        &self.verdict
+    }
+
+    #[cfg(test)]
+    pub(in crate::consensus::node) fn reports_changed_replay(&self) -> bool {
+        self.replies.report.is_some()
     }
 }

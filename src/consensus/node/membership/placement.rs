@@ -18,7 +18,6 @@ use crate::base::sort::Sort;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::hosting::Placement;
-use crate::consensus::node::integrity::soundness::Check;
 use crate::consensus::node::leadership::Leadership;
 use crate::types::{Member, Membership, RaftId};
 
@@ -33,7 +32,7 @@ pub(super) fn follow(core: &mut Core, leadership: &mut Leadership) -> bool {
         placement.fence().filter(|_| is_listed && !core.is_released(placement.from))
     {
         // A later removal of the same replica needs a comparison of its own.
-        core.soundness.check = Check::None;
+        core.soundness.forget_move_check();
         let change = pb::MembershipChange { upsert: Vec::new(), next_raft_id: fence };
         return propose(core, Plan::Record(change)).is_ok();
     }

@@ -33,7 +33,7 @@ pub(in crate::consensus::node) fn of(core: &Core, id: RaftId) -> Option<Versions
 pub(in crate::consensus::node) fn offered_program(core: &Core) -> u32 {
     // Below that version, each group raises its own, and would run ahead of the catalogue (R51).
     let waits_for_groups = core.hold_of_groups().is_some() && core.protocol() >= GROUP_IDENTITY;
-    match core.soundness.replies.is_checking() || core.keeps_history() || waits_for_groups {
+    match core.soundness.is_checking_replay() || core.keeps_history() || waits_for_groups {
         true => core.limits.program.min(core.sessions.current.program()),
         false => core.limits.program,
     }

@@ -60,7 +60,7 @@ impl Snapshots {
             return self.refuse_requests("the disk of the Store is full: free some space");
         }
         // The old snapshot and the log are the only way back to the results that callers got (R57).
-        if core.soundness.replies.is_checking() {
+        if core.soundness.is_checking_replay() {
             return;
         }
         if core.keeps_history() {
@@ -123,7 +123,7 @@ impl Snapshots {
             self.schedule.replace_after = core.after_timeouts(RETRY_TIMEOUTS);
         }
         self.delete_old_snapshots(core);
-        core.soundness.replies.cut_at(position.index);
+        core.soundness.on_capture(position.index);
         core.sessions.save_for_snapshot(position.index);
         core.queue_for_store(Effect::Store(job));
     }

@@ -3,7 +3,7 @@
 use super::cluster::Cluster;
 use crate::call::reply::reply;
 use crate::config::Checks;
-use crate::consensus::node::event::{Event, Purpose};
+use crate::consensus::node::event::{Event, Purpose, SnapshotEvent};
 use crate::error::Result;
 use crate::status::comparison::ReplayHold;
 use crate::types::{Index, NodeId, SnapshotMeta};
@@ -53,7 +53,7 @@ fn snapshot(c: &mut Cluster, id: NodeId) -> Result<()> {
 
 fn file_for(c: &mut Cluster, id: NodeId, purpose: Purpose) -> Result<SnapshotMeta> {
     let (reply, mut waiter) = reply(None);
-    c.event(id, Event::Snapshot { purpose, reply });
+    c.event(id, Event::Snapshot(SnapshotEvent::Take { purpose, reply }));
     waiter.answer().expect("an answer")
 }
 
@@ -180,8 +180,8 @@ fn r57_two_wrong_versions_do_not_clear_each_other() {
         run(&mut c, id, version, "delete");
         c.tick_all(100);
     }
-    assert!(c.core(2).soundness.replies.report.is_some());
-    assert!(c.core(3).soundness.replies.report.is_some());
+    assert!(c.core(2).soundness.reports_changed_replay());
+    assert!(c.core(3).soundness.reports_changed_replay());
 }
 
 #[test]

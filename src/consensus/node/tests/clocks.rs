@@ -2,7 +2,7 @@
 
 use super::cluster::Cluster;
 use crate::call::reply::reply;
-use crate::consensus::node::event::{Applied, Event};
+use crate::consensus::node::event::{Applied, Event, TimeEvent};
 use crate::error::Result;
 use crate::status::Level;
 use crate::types::NodeId;
@@ -34,7 +34,7 @@ fn time_after_a_command(c: &mut Cluster) -> u64 {
 /// Resets the agreed time through node 1.
 fn reset_time(c: &mut Cluster) -> Result<Applied> {
     let (reply, mut waiter) = reply(None);
-    c.event(1, Event::ResetTime { reply });
+    c.event(1, Event::Time(TimeEvent::Reset { reply }));
     c.tick_all(5);
     waiter.answer().expect("an answer")
 }

@@ -14,7 +14,7 @@ use crate::consensus::node::Node;
 use crate::consensus::node::core::Core;
 use crate::consensus::node::effect::{Effect, Job};
 use crate::consensus::node::envelope;
-use crate::consensus::node::event::{Event, Transferred};
+use crate::consensus::node::event::{Event, SnapshotEvent, Transferred};
 use crate::consensus::node::inspect::NodeState;
 use crate::consensus::replica::forward::Forwarding;
 use crate::error::Result;
@@ -302,7 +302,7 @@ impl Cluster {
             }
             None => Transferred::Broken,
         };
-        self.push(id, Event::SnapshotSent { to, how });
+        self.push(id, Event::Snapshot(SnapshotEvent::Sent { to, how }));
     }
 
     /// Damages the newest snapshot file of a node, so that it cannot be sent.
@@ -334,7 +334,10 @@ impl Cluster {
                 // R11: the file is complete and durable before the message is stepped.
                 self.at(to).disk.add_file(*file);
                 self.push(to, Event::Message { from: message.from(), message: Box::new(message) });
-                self.push(from, Event::SnapshotSent { to: raft_id, how: Transferred::Arrived });
+                self.push(
+                    from,
+                    Event::Snapshot(SnapshotEvent::Sent { to: raft_id, how: Transferred::Arrived }),
+                );
             }
             Load::Forward(number, request) => self.serve(to, number, request),
         }
@@ -345,7 +348,13 @@ impl Cluster {
         match load {
             Load::Raft(message) => self.push(from, Event::Unreachable { peer: message.to() }),
             Load::Snapshot(message, _) => {
-                self.push(from, Event::SnapshotSent { to: message.to(), how: Transferred::Broken });
+                self.push(
+                    from,
+                    Event::Snapshot(SnapshotEvent::Sent {
+                        to: message.to(),
+                        how: Transferred::Broken,
+                    }),
+                );
             }
             Load::Forward(number, _) => self.break_call(number),
         }

@@ -1,7 +1,7 @@
 //! R64: a follower on which something waits learns of a commit without a heartbeat.
 
 use super::cluster::Cluster;
-use crate::consensus::node::event::{Event, Freshness};
+use crate::consensus::node::event::{Event, FeedEvent, Freshness};
 
 /// Whether the nodes 2 and 3 have the commit index of node 1.
 fn informed(c: &mut Cluster) -> [bool; 2] {
@@ -15,11 +15,11 @@ fn r64_a_follower_gets_each_commit_only_while_it_is_watched() {
     let mut c = Cluster::new(1).led(3);
     c.write(1);
     assert_eq!(informed(&mut c), [false, false]);
-    c.event(3, Event::Watched(true));
+    c.event(3, Event::Feed(FeedEvent::Watched(true)));
     assert_eq!(informed(&mut c), [false, true], "the watcher came after the acknowledgement");
     c.write(2);
     assert_eq!(informed(&mut c), [false, true]);
-    c.event(3, Event::Watched(false));
+    c.event(3, Event::Feed(FeedEvent::Watched(false)));
     c.write(2);
     assert_eq!(informed(&mut c), [false, false]);
 }

@@ -2,14 +2,14 @@
 
 use super::cluster::{Cluster, Load};
 use crate::call::reply::reply;
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{ComparisonEvent, Event};
 use crate::status::comparison::{Comparison, LeftOut};
 use crate::types::NodeId;
 
 /// Asks node 1 for a comparison, and calls `tick` until it has ended.
 pub(super) fn compare(c: &mut Cluster, mut tick: impl FnMut(&mut Cluster)) -> Comparison {
     let (reply, mut waiter) = reply(None);
-    c.event(1, Event::Compare { reply });
+    c.event(1, Event::Comparison(ComparisonEvent::Compare { reply }));
     let answer = (0..1000).find_map(|_| {
         tick(c);
         waiter.answer()

@@ -1,7 +1,7 @@
 //! R40: elections that do not wait for the election timeout. No test lets one pass.
 
 use super::cluster::Cluster;
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{DiskEvent, Event};
 use crate::storage::log::FreeSpace;
 use crate::types::NodeId;
 
@@ -74,7 +74,7 @@ fn r40_the_next_survivor_campaigns_if_the_first_is_down() {
 #[test]
 fn r40_a_survivor_with_a_full_disk_leaves_its_turn_to_the_next() {
     let mut c = Cluster::new(1).led(3);
-    c.event(2, Event::FreeSpace(FreeSpace { free: 900_000, reserve: 1_000_000 }));
+    c.event(2, Event::Disk(DiskEvent::FreeSpace(FreeSpace { free: 900_000, reserve: 1_000_000 })));
     c.crash(1);
     report(&mut c, &[2, 3]);
     c.tick_all(2);

@@ -2,7 +2,7 @@
 
 use super::calls::join;
 use super::cluster::Cluster;
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{Event, SnapshotEvent};
 use crate::consensus::node::snapshots::pins;
 use crate::testing::stepped::disk::incarnation;
 use crate::types::{Index, NodeId};
@@ -37,7 +37,7 @@ fn restoring() -> (Cluster, Index) {
     c.add(4, 4, incarnation(4, 0), true);
     c.at(4).store_held = true;
     let (index, packet) = c.next_snapshot();
-    c.event(1, Event::SnapshotProgress { to: 4, percent: 50 });
+    c.event(1, Event::Snapshot(SnapshotEvent::Progress { to: 4, percent: 50 }));
     c.net.push_back(packet);
     write(&mut c, "b", WRITES.1);
     (c, index)

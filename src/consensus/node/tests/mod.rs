@@ -52,7 +52,7 @@ mod weights;
 
 use std::collections::BTreeSet;
 
-use crate::consensus::node::event::{Event, Transferred};
+use crate::consensus::node::event::{Event, SnapshotEvent, Transferred};
 use crate::testing::stepped::disk::{Write, incarnation};
 use crate::types::{Index, Message, RaftId, Term, eraftpb};
 use cluster::{Cluster, Load};
@@ -236,7 +236,10 @@ fn h7_a_late_report_condemns_no_later_snapshot() {
     for packet in sent {
         let Load::Snapshot(message, file) = packet.load else { unreachable!() };
         let (to, position) = (message.to(), file.meta.position);
-        c.event(1, Event::SnapshotSent { to, how: Transferred::Unreadable(position) });
+        c.event(
+            1,
+            Event::Snapshot(SnapshotEvent::Sent { to, how: Transferred::Unreadable(position) }),
+        );
         assert_eq!(captures(&mut c), before + 1, "one takes its place, and stays");
     }
     c.tick_all(10);

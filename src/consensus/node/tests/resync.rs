@@ -2,7 +2,7 @@
 
 use super::cluster::Cluster;
 use crate::call::reply::{Reply, Waiter, reply};
-use crate::consensus::node::event::{Event, Freshness, Purpose, ResyncStep};
+use crate::consensus::node::event::{Event, Freshness, Purpose, ResyncStep, SnapshotEvent};
 use crate::consensus::node::integrity::resync::sources;
 use crate::error::{Error, Result};
 use crate::status::comparison::Difference;
@@ -32,8 +32,10 @@ fn differing(durable: bool) -> Cluster {
     c.elect(1);
     write(&mut c, "a");
     c.at(3).store.state = vec!["wrong".to_owned()];
-    ask(&mut c, 3, |reply| Event::Snapshot { purpose: Purpose::Resync, reply })
-        .expect("a snapshot");
+    ask(&mut c, 3, |reply| {
+        Event::Snapshot(SnapshotEvent::Take { purpose: Purpose::Resync, reply })
+    })
+    .expect("a snapshot");
     c
 }
 
@@ -44,9 +46,10 @@ fn pause(c: &mut Cluster) -> (Index, Waiter<()>) {
 }
 
 fn offer(c: &mut Cluster) -> (File, Sessions) {
-    let position = ask(c, 2, |reply| Event::Snapshot { purpose: Purpose::Resync, reply })
-        .expect("a snapshot")
-        .position;
+    let position =
+        ask(c, 2, |reply| Event::Snapshot(SnapshotEvent::Take { purpose: Purpose::Resync, reply }))
+            .expect("a snapshot")
+            .position;
     let step = |reply| Event::Resync(ResyncStep::Sessions { index: position.index, reply });
     let sessions = ask(c, 2, step).expect("its sessions");
     (c.at(2).disk.file(position).expect("its file").clone(), sessions)

@@ -6,7 +6,7 @@ use raft_rs::Storage as _;
 use super::cluster::{Cluster, Load};
 use crate::consensus::node::Node;
 use crate::consensus::node::effect::Job;
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{Event, SnapshotEvent};
 
 /// The engine asks for a snapshot while the last one is being written. That one is enough.
 #[test]
@@ -67,7 +67,7 @@ fn a_snapshot_is_expected_until_the_logs_are_known_to_meet() {
 fn a_snapshot_that_has_waited_for_its_turn_is_taken_although_none_is_due_any_more() {
     let mut c = Cluster::new(1).led(3);
     c.write(2);
-    c.event(1, Event::CaptureTurn);
+    c.event(1, Event::Snapshot(SnapshotEvent::CaptureTurn));
     let newest = c.core(1).cache().snapshot_meta().map(|meta| meta.position.index);
     assert_eq!(newest, Some(c.core(1).store.emitted));
 }

@@ -11,7 +11,7 @@ use std::mem::take;
 use super::calls::Answer;
 use super::cluster::{Cluster, Load, Packet};
 use super::text;
-use crate::consensus::node::event::{Change, Event, Freshness};
+use crate::consensus::node::event::{Change, DiskEvent, Event, Freshness, SnapshotEvent};
 use crate::storage::log::FreeSpace;
 use crate::testing::stepped::disk::{addr, incarnation};
 use crate::types::{NodeId, Progress};
@@ -183,9 +183,14 @@ impl Script {
             "sync" => c.at(id).sync(count()),
             "apply" => c.run_store(id, count()),
             "rot" => c.rot(id),
-            "room" => c.push(id, Event::FreeSpace(space())),
+            "room" => c.push(id, Event::Disk(DiskEvent::FreeSpace(space()))),
             "snapshot-fails" => {
-                c.push(id, Event::SnapshotFailed { reason: "no space left on device".to_owned() });
+                c.push(
+                    id,
+                    Event::Snapshot(SnapshotEvent::Failed {
+                        reason: "no space left on device".to_owned(),
+                    }),
+                );
             }
             _ => c.change(id, change(words), command),
         }

@@ -2,7 +2,7 @@
 
 use super::cluster::Cluster;
 use crate::call::reply::reply;
-use crate::consensus::node::event::{Event, Purpose};
+use crate::consensus::node::event::{Event, Purpose, SnapshotEvent};
 use crate::consensus::node::scrub_io::{FileId, Report};
 use crate::consensus::node::snapshots::readable;
 use crate::testing::stepped::Machine;
@@ -12,11 +12,11 @@ fn r36_a_damaged_snapshot_is_withheld_without_waiting_for_a_tick() {
     let mut c = Cluster::new(1).led(3);
     c.write(2);
     let (reply, _waiter) = reply(None);
-    c.event(1, Event::Snapshot { purpose: Purpose::Backup, reply });
+    c.event(1, Event::Snapshot(SnapshotEvent::Take { purpose: Purpose::Backup, reply }));
     let file = FileId::Snapshot(readable(c.core(1)).expect("a snapshot").position);
     let damaged = Report::Damaged { file, missing: false, what: "a flipped bit".to_owned() };
     // A failed snapshot makes the node offer an unreadable one again, but not a damaged one.
-    let failed = Event::SnapshotFailed { reason: "no space".to_owned() };
+    let failed = Event::Snapshot(SnapshotEvent::Failed { reason: "no space".to_owned() });
     for event in [Event::Scrub(damaged), failed] {
         c.push(1, event);
         c.step(1, Machine::step);

@@ -4,7 +4,7 @@ use super::calls::{Answer, join};
 use super::cluster::Cluster;
 use crate::call::reply::reply;
 use crate::consensus::node::effect::Job;
-use crate::consensus::node::event::{Event, Purpose, ResyncStep};
+use crate::consensus::node::event::{DiskEvent, Event, Purpose, ResyncStep, SnapshotEvent};
 use crate::storage::log::FreeSpace;
 use crate::types::{Index, NodeId};
 
@@ -53,7 +53,10 @@ fn hold_in_snapshot(c: &mut Cluster, id: NodeId) {
 
 fn fill_disks(c: &mut Cluster, ids: &[NodeId]) {
     for id in ids {
-        c.event(*id, Event::FreeSpace(FreeSpace { free: 900_000, reserve: 1_000_000 }));
+        c.event(
+            *id,
+            Event::Disk(DiskEvent::FreeSpace(FreeSpace { free: 900_000, reserve: 1_000_000 })),
+        );
     }
     c.tick_all(5);
 }
@@ -182,7 +185,7 @@ fn r41_the_source_of_a_resync_hands_over_but_never_to_the_target() {
         c.event(2, Event::Resync(ResyncStep::Pause { ticket: 7, outcome, reply: paused }));
         write(&mut c, 1);
         let (taken, _waiter) = reply(None);
-        c.event(1, Event::Snapshot { purpose: Purpose::Resync, reply: taken });
+        c.event(1, Event::Snapshot(SnapshotEvent::Take { purpose: Purpose::Resync, reply: taken }));
         let (ticks, leader) = await_snapshot(&mut c, 1);
         assert!(ticks < 40, "{ticks}");
         assert_eq!(leader, Some(expected));
@@ -208,7 +211,7 @@ fn r41_a_leader_of_three_takes_the_snapshot_of_a_caller_as_a_follower() {
         let mut c = led(nodes, &[1]);
         write(&mut c, 1);
         let (reply, mut waiter) = reply(None);
-        c.event(1, Event::Snapshot { purpose: Purpose::Backup, reply });
+        c.event(1, Event::Snapshot(SnapshotEvent::Take { purpose: Purpose::Backup, reply }));
         assert_eq!(newest(&mut c, 1) > 0, leader == 1);
         c.tick_all(10);
         assert!(matches!(waiter.answer(), Some(Ok(_))));

@@ -8,7 +8,7 @@ use crate::call::reply::reply;
 use crate::config::Config;
 use crate::consensus::node::disk_space::Resources;
 use crate::consensus::node::effect::Job;
-use crate::consensus::node::event::{Change, Event, Purpose};
+use crate::consensus::node::event::{Change, DiskEvent, Event, Purpose, SnapshotEvent};
 use crate::consensus::node::snapshots::{RESUME_WITHIN, pins};
 use crate::storage::log::FreeSpace;
 use crate::testing::stepped::disk::{addr, incarnation};
@@ -54,7 +54,7 @@ fn members_take_snapshots_after_different_numbers_of_bytes() {
 
 fn snapshot_now(c: &mut Cluster) -> Index {
     let (reply, _waiter) = reply(None);
-    c.event(1, Event::Snapshot { purpose: Purpose::Backup, reply });
+    c.event(1, Event::Snapshot(SnapshotEvent::Take { purpose: Purpose::Backup, reply }));
     newest(c, 1)
 }
 
@@ -67,7 +67,7 @@ fn broken_off() -> (Cluster, Index) {
     let meta = c.core(1).cache().snapshot_meta().cloned().expect("a snapshot");
     c.core(1).raw.mut_store().set_snapshot(SnapshotMeta { size: 2000, ..meta });
     let (index, packet) = c.next_snapshot();
-    c.event(1, Event::SnapshotProgress { to: 3, percent: 50 });
+    c.event(1, Event::Snapshot(SnapshotEvent::Progress { to: 3, percent: 50 }));
     c.isolate(3);
     c.lose(packet);
     (c, index)
@@ -120,7 +120,7 @@ fn r24_a_leader_keeps_a_snapshot_for_a_peer_only_within_bounds() {
         },
         |c| c.write(70),
         |c| c.tick_all(c.config.ticks(RESUME_WITHIN) as usize),
-        |c| c.event(1, Event::FreeSpace(FreeSpace { free: 2900, reserve: 1000 })),
+        |c| c.event(1, Event::Disk(DiskEvent::FreeSpace(FreeSpace { free: 2900, reserve: 1000 }))),
         |c| c.change(1, Change::Remove { node_id: 3 }, "remove"),
         |c| c.transfer(1, Some(2), "transfer"),
     ];
@@ -279,7 +279,10 @@ fn at_most_two_snapshots_exist_although_the_log_is_not_compacted() {
 fn the_older_snapshot_is_removed_when_free_space_is_short() {
     let mut c = uncompacted();
     let taken = back_up(&mut c, 2);
-    c.event(1, Event::Resources(Resources { disk_free: Some(3), ..Resources::default() }));
+    c.event(
+        1,
+        Event::Disk(DiskEvent::Resources(Resources { disk_free: Some(3), ..Resources::default() })),
+    );
     c.tick_leader(1);
     assert_eq!(files(&mut c), taken[1..]);
 }
@@ -323,9 +326,9 @@ fn the_log_is_compacted_through_a_skipped_entry_at_once() {
 
 /// The Store of a node has this many bytes free. The reserve is 1000 bytes, and the log has plenty.
 fn leave_to_store(c: &mut Cluster, id: NodeId, free: u64) {
-    c.event(id, Event::FreeSpace(FreeSpace { free: 1 << 30, reserve: 1000 }));
+    c.event(id, Event::Disk(DiskEvent::FreeSpace(FreeSpace { free: 1 << 30, reserve: 1000 })));
     let store = Some(FreeSpace { free, reserve: 1000 });
-    c.event(id, Event::Resources(Resources { store, ..Resources::default() }));
+    c.event(id, Event::Disk(DiskEvent::Resources(Resources { store, ..Resources::default() })));
 }
 
 #[test]
@@ -367,7 +370,10 @@ fn a_store_on_a_full_disk_is_not_asked_to_write() {
 fn a_leader_without_file_descriptors_refuses_proposals_until_it_has_some() {
     let mut c = led(1, |_| {});
     for (out_of_files, applied) in [(true, 0), (false, 1)] {
-        c.event(1, Event::Resources(Resources { out_of_files, ..Resources::default() }));
+        c.event(
+            1,
+            Event::Disk(DiskEvent::Resources(Resources { out_of_files, ..Resources::default() })),
+        );
         c.write(1);
         assert_eq!(c.at(1).store.state.len(), applied);
     }

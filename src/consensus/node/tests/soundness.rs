@@ -3,7 +3,7 @@
 use super::cluster::Cluster;
 use super::comparison::compare;
 use crate::consensus::node::disk_space::Resources;
-use crate::consensus::node::event::{Change, Event, ResyncStep};
+use crate::consensus::node::event::{Change, DiskEvent, Event, ResyncStep};
 use crate::consensus::node::hosting::Placement;
 use crate::status::alarm::Kind;
 use crate::types::NodeId;
@@ -50,7 +50,13 @@ fn a_leader_that_differs_sends_its_snapshot_only_if_it_is_named() {
     c.at(1).store.state.push("wrong".to_owned());
     // So it has no successor.
     for id in [2, 3] {
-        c.event(id, Event::Resources(Resources { out_of_files: true, ..Resources::default() }));
+        c.event(
+            id,
+            Event::Disk(DiskEvent::Resources(Resources {
+                out_of_files: true,
+                ..Resources::default()
+            })),
+        );
     }
     c.tick_all(4);
     assert_eq!(compare(&mut c, |c| c.tick_all(1)).groups, [vec![2, 3], vec![1]]);

@@ -1,7 +1,7 @@
 //! What a node reports in cases that a script cannot produce or show.
 
 use super::cluster::{Cluster, Load};
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{Event, SnapshotEvent};
 use crate::status::{Level, MemberStatus, Replication};
 use crate::types::MessageType;
 
@@ -51,7 +51,7 @@ fn a_leader_reports_how_much_of_a_snapshot_was_sent() {
     let before = third(&mut c);
     assert_eq!((before.replication, before.snapshot_percent), (Some(Replication::Snapshot), None));
     assert!(before.lag > Some(4), "{before:?}");
-    c.event(1, Event::SnapshotProgress { to: 3, percent: 40 });
+    c.event(1, Event::Snapshot(SnapshotEvent::Progress { to: 3, percent: 40 }));
     assert_eq!(third(&mut c).snapshot_percent, Some(40));
     let health = c.node(1).status().health();
     assert_eq!((health.level, health.spare), (Level::AtRisk, Some(0)));
@@ -59,7 +59,7 @@ fn a_leader_reports_how_much_of_a_snapshot_was_sent() {
     c.deliver(packet);
     c.stabilize();
     c.tick_all(3);
-    c.event(1, Event::SnapshotProgress { to: 3, percent: 90 });
+    c.event(1, Event::Snapshot(SnapshotEvent::Progress { to: 3, percent: 90 }));
     let after = third(&mut c);
     assert_eq!((after.replication, after.snapshot_percent), (Some(Replication::Replicate), None));
     assert_eq!(after.lag, Some(0));

@@ -3,7 +3,7 @@
 
 use super::cluster::Cluster;
 use crate::consensus::node::disk_space::StoreWait;
-use crate::consensus::node::event::{Event, Freshness};
+use crate::consensus::node::event::{DiskEvent, Event, Freshness, SnapshotEvent, StoreEvent};
 use crate::storage::log::FreeSpace;
 use crate::types::NodeId;
 
@@ -22,7 +22,7 @@ fn databases(mut c: Cluster) -> Cluster {
 
 fn set_free(c: &mut Cluster, ids: &[NodeId], free: u64) {
     for id in ids {
-        c.event(*id, Event::FreeSpace(FreeSpace { free, reserve: RESERVE }));
+        c.event(*id, Event::Disk(DiskEvent::FreeSpace(FreeSpace { free, reserve: RESERVE })));
     }
 }
 
@@ -97,7 +97,7 @@ fn r19_reads_name_the_end_at_which_a_snapshot_does_not_fit() {
     c.start(3).unwrap();
     c.tick_all(10);
     assert_read_at_3_fails(&mut c, "the leader cannot write to its disk (injected failure)");
-    c.event(3, Event::SnapshotLacksSpace);
+    c.event(3, Event::Snapshot(SnapshotEvent::LacksSpace));
     assert_read_at_3_fails(&mut c, "the disk of node 3 is full");
     c.at(1).store.captures_fail = false;
     c.tick_all(70);
@@ -112,6 +112,9 @@ fn r58_reads_name_the_disk_of_a_store_whose_backlog_stops_appends() {
     c.core(3).config.max_apply_lag = 1500;
     c.at(3).store_held = true;
     write(&mut c, 6);
-    c.event(3, Event::StoreWaits(StoreWait { has_reported: false, is_overdue: true }));
+    c.event(
+        3,
+        Event::Store(StoreEvent::Waits(StoreWait { has_reported: false, is_overdue: true })),
+    );
     assert_read_at_3_fails(&mut c, "the disk of node 3 is full");
 }

@@ -2,7 +2,7 @@
 
 use super::cluster::Cluster;
 use crate::call::reply::reply;
-use crate::consensus::node::event::{Event, Links};
+use crate::consensus::node::event::{DiskEvent, Event, Links, StoreEvent};
 use crate::status::StoreState;
 use crate::storage::log::FreeSpace;
 use crate::types::{NodeId, RaftId};
@@ -14,7 +14,7 @@ fn led_by_one(nodes: u64) -> Cluster {
 }
 
 fn fill_disk(c: &mut Cluster, id: NodeId) {
-    c.event(id, Event::FreeSpace(FreeSpace { free: 900_000, reserve: 1_000_000 }));
+    c.event(id, Event::Disk(DiskEvent::FreeSpace(FreeSpace { free: 900_000, reserve: 1_000_000 })));
     c.tick_all(5);
 }
 
@@ -161,7 +161,7 @@ fn r39_a_leader_keeps_leading_while_its_store_waits_for_a_query() {
     c.at(1).store_held = true;
     c.propose(1, "a");
     for _ in 0..150 {
-        c.event(1, Event::StoreLent);
+        c.event(1, Event::Store(StoreEvent::Lent));
         c.tick_all(1);
     }
     assert_eq!(c.leader(), Some(1));
@@ -175,7 +175,7 @@ fn a_busy_store_is_behind_and_hangs_only_once_it_stops() {
     c.at(1).store_held = true;
     c.propose(1, "a");
     for _ in 0..150 {
-        c.event(1, Event::StoreBusy);
+        c.event(1, Event::Store(StoreEvent::Busy));
         c.tick_all(1);
     }
     assert_eq!(c.node(1).status().store, StoreState::Behind);

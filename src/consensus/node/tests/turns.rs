@@ -54,7 +54,7 @@ fn r41_routine_comparisons_move_no_leader_and_every_third_includes_it() {
         compare_routinely(&mut c);
         for round in 1..=6 {
             assert_eq!(pauses(&c), round / 3);
-            assert_eq!(c.core(1).soundness.verdict.is_partial, round % 3 != 0);
+            assert_eq!(c.core(1).soundness.verdict().is_partial, round % 3 != 0);
             c.tick_all(PERIOD);
         }
         assert_eq!(c.core(1).term(), term);
@@ -101,7 +101,7 @@ fn r41_the_changed_replays_of_all_members_are_settled_with_one_pause() {
     }
     c.elect(1);
     c.tick_all(PERIOD);
-    let reports = c.core(1).soundness.verdict.changed_replays.iter();
+    let reports = c.core(1).soundness.verdict().changed_replays.iter();
     assert_eq!(reports.filter(|report| report.is_settled).count(), 3);
     assert_eq!(pauses(&c), 1);
 }
@@ -120,13 +120,13 @@ fn r41_a_changed_replay_is_cleared_at_once_whichever_member_leads() {
         for id in reporters {
             c.at(*id).store.reworded = "delete";
             c.restart(*id);
-            assert!(c.core(*id).soundness.replies.report.is_some());
+            assert!(c.core(*id).soundness.reports_changed_replay());
         }
         if leader_reports {
             c.elect(1);
         }
         c.tick_all(30);
-        let reports = [1, 2, 3].map(|id| c.core(id).soundness.replies.report.is_some());
+        let reports = [1, 2, 3].map(|id| c.core(id).soundness.reports_changed_replay());
         assert_eq!(reports, [false, leader_reports, false], "{reporters:?}");
         assert_eq!((pauses(&c) > 0, c.leader()), (reporters.len() > 1, Some(1)), "{reporters:?}");
     }
@@ -156,7 +156,7 @@ fn r41_a_rolling_restart_is_compared_without_a_pause_at_any_pace() {
         }
         c.tick_all(400);
         assert_eq!(pauses(&c), 0, "{ticks}");
-        assert!(c.core(1).soundness.verdict.compared_at > 0, "{ticks}");
+        assert!(c.core(1).soundness.verdict().compared_at > 0, "{ticks}");
     }
 }
 

@@ -4,7 +4,7 @@ use super::calls::join;
 use super::cluster::Cluster;
 use crate::base::protocol::{NEWEST, OLDEST};
 use crate::consensus::node::envelope::{self, Envelope};
-use crate::consensus::node::event::{Database, Event};
+use crate::consensus::node::event::{Database, Event, TimeEvent};
 use crate::testing::stepped::disk::incarnation;
 use crate::types::{EntryKind, NodeId};
 
@@ -98,7 +98,7 @@ fn r22_the_first_wake_waits_like_a_command() {
     c.elect(1);
     // The Stores of this harness cannot apply a wake.
     (1..=3).for_each(|id| c.at(id).store_held = true);
-    c.event(1, Event::Deadline(Some(0)));
+    c.event(1, Event::Time(TimeEvent::Deadline(Some(0))));
     c.tick_all(4);
     assert_eq!(seen(&mut c).first(), Some(&2));
 }

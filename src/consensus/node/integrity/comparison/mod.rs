@@ -74,7 +74,7 @@ pub(in crate::consensus::node) struct Comparer {
     /// the term, because a leader may be a follower only between two rounds.
     left_out_since: Option<u64>,
     /// The results for callers, until the status is published.
-    pub(in crate::consensus::node) finished: Vec<Effect>,
+    finished: Vec<Effect>,
 }
 
 impl Comparer {
@@ -109,12 +109,7 @@ impl Comparer {
         core.start_replay_check(self.origin.run, self.history.as_ref().map(|h| h.after));
     }
 
-    pub(in crate::consensus::node) fn on_replied(
-        &mut self,
-        core: &mut Core,
-        index: Index,
-        digest: ReplyDigest,
-    ) {
+    pub(super) fn on_replied(&mut self, core: &mut Core, index: Index, digest: ReplyDigest) {
         let Some(history) = &mut self.history else { return };
         // The digest of a resumed entry lacks its first replies.
         if index > history.after {
@@ -141,7 +136,7 @@ impl Comparer {
     }
 
     /// A resync has received a snapshot from this member, which need not be the leader.
-    pub(in crate::consensus::node) fn expect_snapshot(&mut self, index: Index, source: NodeId) {
+    pub(super) fn expect_snapshot(&mut self, index: Index, source: NodeId) {
         self.resync = Some((index, source));
     }
 
@@ -168,12 +163,7 @@ impl Comparer {
         }
     }
 
-    pub(in crate::consensus::node) fn on_digested(
-        &mut self,
-        core: &mut Core,
-        round: RoundId,
-        digested: Digested,
-    ) {
+    pub(super) fn on_digested(&mut self, core: &mut Core, round: RoundId, digested: Digested) {
         let Some((task, began)) = self.task.as_mut().filter(|(task, _)| task.round == round) else {
             return;
         };
@@ -265,11 +255,7 @@ impl Comparer {
     }
 
     /// A caller asks for a comparison of states.
-    pub(in crate::consensus::node) fn request(
-        &mut self,
-        core: &mut Core,
-        reply: Reply<Comparison>,
-    ) {
+    pub(super) fn request(&mut self, core: &mut Core, reply: Reply<Comparison>) {
         let Some(leader) = &mut self.leader else {
             return reply.send(Err(Error::NotLeader { leader: core.leader() }));
         };
@@ -284,6 +270,14 @@ impl Comparer {
             core.soundness.check = Check::None;
         }
         self.leader = self.leader.take().or(term.map(Leader::new));
+    }
+
+    /// Sends callers the results of their comparisons. The status must be published first.
+    #[inline]
+    pub(in crate::consensus::node) fn answer_callers(&mut self, core: &mut Core) {
+        if !self.finished.is_empty() {
+            core.out.append(&mut self.finished);
+        }
     }
 
     /// Answers the callers, so that a comparison does not delay the shutdown.

@@ -33,7 +33,7 @@ impl Verdict {
     }
 
     /// Whether a replay is reported, and no comparison of states has confirmed a difference.
-    pub(in crate::consensus::node) fn is_only_in_replay(&self) -> bool {
+    pub(super) fn is_only_in_replay(&self) -> bool {
         !self.changed_replays.is_empty() && (self.is_unconfirmed || !self.has_difference())
     }
 

@@ -13,8 +13,9 @@ use crate::config::Durability;
 use crate::consensus::node::core::Core;
 use crate::consensus::node::effect::{Effect, Job};
 use crate::consensus::node::integrity::soundness::{Backup, Check, Misses, Move};
+use crate::status::Uncompared;
 use crate::status::alarm::{Alarm, Kind};
-use crate::status::comparison::{Comparison, LeftOut};
+use crate::status::comparison::{Comparison, LeftOut, Replicas};
 use crate::types::{Member, NodeId, Position, RaftId};
 
 /// A move waits this many election timeouts for an old replica that is silent, because its node may
@@ -29,6 +30,11 @@ impl Core {
     /// Whether the members are on several sides. A replay that is only reported makes no side.
     pub(in crate::consensus::node) fn is_divided(&self) -> bool {
         self.soundness.verdict.has_difference() || self.opposed_replays().next().is_some()
+    }
+
+    /// Whether changed replays are the only known difference (R57).
+    pub(in crate::consensus::node) fn differs_only_in_replay(&self) -> bool {
+        self.soundness.verdict.is_only_in_replay()
     }
 
     /// Whether a member is known to differ from the majority.
@@ -209,8 +215,18 @@ impl Core {
 }
 
 impl super::Comparer {
-    /// Whether the replies of this Store can show that it differs.
-    pub(in crate::consensus::node) fn compares_replies(&self) -> bool {
-        self.history.is_some()
+    /// Why a divergence of this replica would go unnoticed. None if it would be found.
+    pub(in crate::consensus::node) fn why_uncompared(
+        &self,
+        core: &Core,
+        compared: &Replicas,
+    ) -> Option<Uncompared> {
+        match () {
+            () if core.members().len() < 2 || core.hosting.is_catalogue => None,
+            () if core.soundness.has_digest == Some(false) => Some(Uncompared::NoDigest),
+            () if core.checks.compare_every.is_none() => Some(Uncompared::TurnedOff),
+            () if core.soundness.has_digest.is_some() || compared.compared_at > 0 => None,
+            () => self.history.is_none().then_some(Uncompared::SoFar),
+        }
     }
 }

@@ -21,22 +21,22 @@ const MERGE_AT: usize = 256;
 
 /// The replies of earlier runs, and those of this one.
 #[derive(Debug, Default)]
-pub(in crate::consensus::node) struct Replies {
+pub(super) struct Replies {
     /// An empty span with the version and the format of this program. None: nothing is remembered.
     blank: Option<ReplySpan>,
     /// From earlier runs. Empty once this run's replies have taken their place.
     given: Vec<ReplySpan>,
     own: Vec<ReplySpan>,
     /// These two are as in [`crate::consensus::node::Node::set_past`].
-    pub(in crate::consensus::node) build: u32,
-    pub(in crate::consensus::node) undo_copy: Option<Box<str>>,
+    pub(super) build: u32,
+    pub(super) undo_copy: Option<Box<str>>,
     check: Option<Box<Check>>,
-    pub(in crate::consensus::node) report: Option<Box<ChangedReplay>>,
+    pub(super) report: Option<Box<ChangedReplay>>,
     /// Up to this index, the replies are recorded already, or will not be replayed.
     covered: Index,
     /// These two are as in the record.
     program_version: u32,
-    pub(in crate::consensus::node) inherited_through: Index,
+    pub(super) inherited_through: Index,
     /// The indices at which the last two snapshots have begun.
     cuts: [Index; 2],
     is_unrecorded: bool,
@@ -57,17 +57,17 @@ struct Check {
 }
 
 /// What a run begins with.
-pub(in crate::consensus::node) struct Start {
+pub(super) struct Start {
     /// The Store replays the entries above `floor`, at least up to `commit`.
-    pub(in crate::consensus::node) floor: Index,
-    pub(in crate::consensus::node) commit: Index,
-    pub(in crate::consensus::node) format: u32,
+    pub(super) floor: Index,
+    pub(super) commit: Index,
+    pub(super) format: u32,
     /// Identifies the member, the run and the program.
-    pub(in crate::consensus::node) report: ChangedReplay,
+    pub(super) report: ChangedReplay,
 }
 
 impl Replies {
-    pub(in crate::consensus::node) fn recorded(record: RecordExtension) -> Self {
+    pub(super) fn recorded(record: RecordExtension) -> Self {
         Self {
             given: record.replies,
             report: record.changed_replay.map(Box::new),
@@ -77,10 +77,7 @@ impl Replies {
         }
     }
 
-    pub(in crate::consensus::node) fn start(
-        &mut self,
-        Start { floor, commit, format, report }: Start,
-    ) {
+    pub(super) fn start(&mut self, Start { floor, commit, format, report }: Start) {
         let report = ChangedReplay { build: self.build, ..report };
         let version = report.replayed_by;
         let blank = ReplySpan { version, format, build: self.build, ..ReplySpan::default() };
@@ -106,12 +103,12 @@ impl Replies {
     }
 
     #[inline]
-    pub(in crate::consensus::node) fn is_checking(&self) -> bool {
+    pub(super) fn is_checking(&self) -> bool {
         self.check.is_some()
     }
 
     #[inline]
-    pub(in crate::consensus::node) fn on_replied(&mut self, index: Index, digest: ReplyDigest) {
+    pub(super) fn on_replied(&mut self, index: Index, digest: ReplyDigest) {
         let Some(span) = self.blank.map(|blank| blank.for_entry(index, digest)) else { return };
         if self.is_checking() {
             self.add_replayed(span);
@@ -124,7 +121,7 @@ impl Replies {
     }
 
     /// Returns whether the check has just ended.
-    pub(in crate::consensus::node) fn on_applied(&mut self, index: Index) -> bool {
+    pub(super) fn on_applied(&mut self, index: Index) -> bool {
         self.compare_through(index);
         let Some(check) = self.check.take_if(|check| check.position == self.given.len()) else {
             return false;
@@ -143,14 +140,14 @@ impl Replies {
     }
 
     /// Ends the report. The replies of this run count as given from now on.
-    pub(in crate::consensus::node) fn accept(&mut self) {
+    pub(super) fn accept(&mut self) {
         self.given = Vec::new();
         self.report = None;
         self.inherited_through = self.covered;
     }
 
     /// The state at this index is that of a peer or a backup, so earlier replies no longer matter.
-    pub(in crate::consensus::node) fn on_replaced(&mut self, index: Index) {
+    pub(super) fn on_replaced(&mut self, index: Index) {
         self.covered = self.covered.max(index);
         self.given.retain(|span| span.first > index);
         self.report.take_if(|report| report.first <= index);
@@ -166,17 +163,17 @@ impl Replies {
     }
 
     /// A snapshot or a checkpoint begins at this index, and so may the next replay.
-    pub(in crate::consensus::node) fn cut_at(&mut self, index: Index) {
+    pub(super) fn cut_at(&mut self, index: Index) {
         self.cuts = [self.cuts[1], index];
     }
 
     /// For how many ticks the record has lacked a reply.
-    pub(in crate::consensus::node) fn unrecorded_ticks(&mut self, tick: u64) -> Option<u64> {
+    pub(super) fn unrecorded_ticks(&mut self, tick: u64) -> Option<u64> {
         self.is_unrecorded.then(|| tick - *self.unrecorded_since.get_or_insert(tick))
     }
 
     /// Returns whether the record lacks a reply. The caller must then write it.
-    pub(in crate::consensus::node) fn flush(&mut self, snapshot: Index) -> bool {
+    pub(super) fn flush(&mut self, snapshot: Index) -> bool {
         self.own.retain(|span| span.last > snapshot);
         self.merge();
         self.own.shrink_to_fit();
@@ -184,7 +181,7 @@ impl Replies {
         std::mem::take(&mut self.is_unrecorded)
     }
 
-    pub(in crate::consensus::node) fn for_record(&self) -> RecordExtension {
+    pub(super) fn for_record(&self) -> RecordExtension {
         let later = self.own.iter().filter(|span| span.first > self.given_through());
         let mut later = Vec::from_iter(later.copied());
         spans::merge(&mut later, &self.all_cuts());
