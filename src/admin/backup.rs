@@ -8,7 +8,7 @@ use crate::base::internal::BackupLabel;
 use crate::base::lock::lock;
 use crate::call::retry::Retry;
 use crate::config::LONGEST_TIMEOUT;
-use crate::consensus::node::event::{Event, Purpose, ResyncStep};
+use crate::consensus::node::event::{Event, Purpose, ResyncStep, SnapshotEvent};
 use crate::error::{Error, Result};
 use crate::mailbox::{Call, Mailbox};
 use crate::offline::Backup;
@@ -98,7 +98,7 @@ impl Mailbox {
 
     async fn take_snapshot(&self, purpose: Purpose) -> Result<SnapshotMeta> {
         self.check_caller()?;
-        self.ask(|reply| Event::Snapshot { purpose, reply }).await
+        self.ask(|reply| Event::Snapshot(SnapshotEvent::Take { purpose, reply })).await
     }
 
     /// A verified snapshot that holds every acknowledged write. If the newest one is damaged or
@@ -155,7 +155,7 @@ impl Mailbox {
                 end => return Ok(end?.with_label(self.label())),
             }
             // NB: the node ignores this event if it has a newer snapshot by now.
-            self.replica.inbox.complete(Event::SnapshotUnreadable { position });
+            self.replica.inbox.complete(Event::Snapshot(SnapshotEvent::Unreadable { position }));
         }
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::base::lock::lock;
 use crate::base::pb::{self, refused::Code, response::Kind as Answer};
 use crate::call::retry::Retry;
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{ComparisonEvent, Event};
 use crate::consensus::node::integrity::comparison::wire;
 use crate::consensus::replica::outcomes;
 use crate::error::{Error, Result};
@@ -49,7 +49,10 @@ impl Mailbox {
         Box::pin(async move {
             let leader = self.replica.leader().filter(|_| !self.replica.leads());
             let Some(leader) = leader else {
-                return self.replica.ask(timeout, |reply| Event::Compare { reply }).await;
+                return self
+                    .replica
+                    .ask(timeout, |reply| Event::Comparison(ComparisonEvent::Compare { reply }))
+                    .await;
             };
             let order = format!("{COMPARE}{}", timeout.as_millis()).into();
             let request = pb::Request { order, ..pb::Request::default() };

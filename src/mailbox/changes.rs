@@ -7,7 +7,7 @@ use futures::stream::{self, Stream, StreamExt, TryStreamExt};
 use super::Mailbox;
 use crate::call::reply::Waiter;
 use crate::call::retry::Retry;
-use crate::consensus::node::event::{Applied, Event, Freshness};
+use crate::consensus::node::event::{Applied, Event, FeedEvent, Freshness};
 use crate::error::Result;
 use crate::store::cursor::Cursor;
 #[cfg(feature = "groups")]
@@ -173,7 +173,9 @@ impl Mailbox {
 
     /// False also if the node does not answer: the subscriber then begins again, which is safe.
     async fn is_empty_gap(&self, after: Cursor, through: Index) -> bool {
-        let ask = |reply| Event::HasNoCommands { after: after.whole_entries(), through, reply };
+        let ask = |reply| {
+            Event::Feed(FeedEvent::HasNoCommands { after: after.whole_entries(), through, reply })
+        };
         after.index() < through && matches!(self.ask(ask).await, Ok(true))
     }
 
@@ -210,8 +212,14 @@ mod tests {
         let mailbox = Mailbox::new(replica.clone());
         let first = mailbox.changes(0);
         drop(mailbox.changes(0));
-        assert!(matches!(replica.posted().completions[..], [Event::Watched(true)]));
+        assert!(matches!(
+            replica.posted().completions[..],
+            [Event::Feed(FeedEvent::Watched(true))]
+        ));
         drop(first);
-        assert!(matches!(replica.posted().completions[..], [Event::Watched(false)]));
+        assert!(matches!(
+            replica.posted().completions[..],
+            [Event::Feed(FeedEvent::Watched(false))]
+        ));
     }
 }

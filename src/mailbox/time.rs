@@ -3,7 +3,7 @@
 use super::Mailbox;
 use crate::base::pb::{self, response::Kind as Answer};
 use crate::base::protocol::VITALS;
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{Event, TimeEvent};
 use crate::consensus::replica::outcomes;
 use crate::error::{Error, Result};
 use crate::runtime::driver::requests::handler::RESET_TIME;
@@ -25,7 +25,7 @@ impl Mailbox {
         // earlier leaders.
         self.read_index().await?;
         if self.replica.leads() {
-            return self.ask(|reply| Event::ResetTime { reply }).await.map(drop);
+            return self.ask(|reply| Event::Time(TimeEvent::Reset { reply })).await.map(drop);
         }
         let leader = self.replica.leader().ok_or(Error::NoLeader)?;
         let request = pb::Request { order: RESET_TIME.into(), ..pb::Request::default() };

@@ -16,7 +16,7 @@ use super::waiting::Keys;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::Node;
 use crate::consensus::node::effect::Effect;
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{DiskEvent, Event};
 use crate::consensus::node::hosted::deferral::Deferrable;
 use crate::consensus::replica::Replica;
 use crate::consensus::replica::hosted::{Applies, StepTicks};
@@ -280,8 +280,12 @@ impl Slot {
         }
         input.completions.extend(self.durable.take().map(|number| Event::Persisted { number }));
         if self.measured.replace(common.measured.version) != self.measured {
-            input.completions.extend(common.measured.resources(self.volume).map(Event::Resources));
-            input.completions.extend(common.measured.space().map(Event::FreeSpace));
+            input.completions.extend(
+                common.measured.resources(self.volume).map(DiskEvent::Resources).map(Event::Disk),
+            );
+            input
+                .completions
+                .extend(common.measured.space().map(DiskEvent::FreeSpace).map(Event::Disk));
         }
         common.waiting.drain(&mut self.messages, |m| input.messages.push((m.from(), m)));
         input.messages.iter().for_each(|(_, message)| self.back.on_message(message));

@@ -11,7 +11,7 @@ use std::mem;
 use super::batch::{MAX_BATCH, MAX_BATCH_BYTES};
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::effect::{Committed, Job};
-use crate::consensus::node::event::{Digested, Event};
+use crate::consensus::node::event::{ComparisonEvent, Digested, Event, SnapshotEvent};
 use crate::types::Index;
 
 /// The queue of one Store.
@@ -104,11 +104,16 @@ impl Superseded {
         for job in self.jobs {
             match job {
                 Job::Apply(entries) => skip_covered(entries),
-                Job::Capture { .. } | Job::Sync { .. } => report(Event::CaptureReplaced),
-                Job::Digest { round, .. } => {
-                    report(Event::Digested { round, digested: Digested::Superseded });
+                Job::Capture { .. } | Job::Sync { .. } => {
+                    report(Event::Snapshot(SnapshotEvent::CaptureReplaced))
                 }
-                Job::Keep { .. } => report(Event::Kept(false)),
+                Job::Digest { round, .. } => {
+                    report(Event::Comparison(ComparisonEvent::Digested {
+                        round,
+                        digested: Digested::Superseded,
+                    }));
+                }
+                Job::Keep { .. } => report(Event::Comparison(ComparisonEvent::Kept(false))),
                 Job::Install { .. } => keep_from = Some(self.by),
                 Job::Query(_) | Job::Replace { .. } | Job::DropBackups { .. } => {}
             }

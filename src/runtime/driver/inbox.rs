@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::base::lock::lock;
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{ComparisonEvent, Event, FeedEvent, TimeEvent};
 use crate::consensus::replica::forward::Retry;
 use crate::consensus::replica::input::{Input, Stop};
 use crate::types::digest::ReplyDigest;
@@ -47,8 +47,8 @@ struct State {
 impl State {
     /// Replaces an earlier event, so that none pile up while the loop does not run.
     fn set_watched(&mut self, is_watched: bool) {
-        self.input.completions.retain(|event| !matches!(event, Event::Watched(_)));
-        self.input.completions.push(Event::Watched(is_watched));
+        self.input.completions.retain(|event| !matches!(event, Event::Feed(FeedEvent::Watched(_))));
+        self.input.completions.push(Event::Feed(FeedEvent::Watched(is_watched)));
     }
 }
 
@@ -88,7 +88,9 @@ impl Inbox {
     /// it wakes the loop only during the replay after a start, for which commands wait.
     pub(crate) fn applied(&self, index: Index, digests: &[(Index, ReplyDigest)]) {
         let put = |state: &mut State| {
-            let replied = digests.iter().map(|&(index, digest)| Event::Replied { index, digest });
+            let replied = digests.iter().map(|&(index, digest)| {
+                Event::Comparison(ComparisonEvent::Replied { index, digest })
+            });
             state.input.completions.extend(replied);
             state.input.completions.push(Event::Applied { index });
         };
@@ -100,7 +102,7 @@ impl Inbox {
 
     /// Posts the deadline of the Store without waking the loop, which looks at it only in a tick.
     pub(crate) fn deadline(&self, deadline: Option<u64>) {
-        lock(&self.state).input.completions.push(Event::Deadline(deadline));
+        lock(&self.state).input.completions.push(Event::Time(TimeEvent::Deadline(deadline)));
     }
 
     /// Records that the node has replayed its log, so a new applied index no longer wakes the loop.

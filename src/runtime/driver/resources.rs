@@ -14,7 +14,7 @@ use slog::{info, warn};
 use super::replica_handle::ReplicaHandle;
 use crate::base::lock::lock;
 use crate::consensus::node::disk_space::Resources;
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{DiskEvent, Event};
 use crate::status::alarm::Kind;
 use crate::storage::log::FreeSpace;
 use crate::storage::snapshot::dir::SnapshotDir;
@@ -165,7 +165,7 @@ impl Monitor {
         // For a Store, even an unchanged value is reported: it shows that the entries applied since
         // the last report used no space.
         if resources != before || store.is_some() {
-            inbox.complete(Event::Resources(resources));
+            inbox.complete(Event::Disk(DiskEvent::Resources(resources)));
         }
         if resources.out_of_files != before.out_of_files {
             match &files {

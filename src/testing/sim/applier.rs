@@ -15,7 +15,7 @@ use super::subject::{DIGEST, mix};
 use super::world::{What, World};
 use crate::base::rng::Rng;
 use crate::consensus::node::effect::{Committed, Job};
-use crate::consensus::node::event::{Applied, Event, Read};
+use crate::consensus::node::event::{Applied, ComparisonEvent, Event, Read, SnapshotEvent};
 use crate::consensus::replica::batch::{Answers, Batch, Panic, answer, examine};
 use crate::consensus::replica::job_queue::skip_covered;
 use crate::consensus::replica::whole_state::{check_restore, check_sync};
@@ -87,7 +87,7 @@ impl World {
                 Ok(())
             }
             Some(Job::Keep { .. }) => {
-                self.complete(id, epoch, Event::Kept(true));
+                self.complete(id, epoch, Event::Comparison(ComparisonEvent::Kept(true)));
                 Ok(())
             }
             Some(Job::DropBackups { below }) => {
@@ -194,7 +194,7 @@ impl World {
     ) -> Ended {
         let epoch = self.at(id).epoch;
         if self.declines_capture(id, may_decline) {
-            self.complete(id, epoch, Event::CaptureDeclined);
+            self.complete(id, epoch, Event::Snapshot(SnapshotEvent::CaptureDeclined));
             return Ok(());
         }
         self.oracle.captured(position, &membership);
@@ -208,7 +208,11 @@ impl World {
                 let view = Box::new(View(position, membership, capture));
                 self.schedule.after(delay, What::Captured(id, epoch, view));
             }
-            Err(e) => self.complete(id, epoch, Event::SnapshotFailed { reason: e.to_string() }),
+            Err(e) => self.complete(
+                id,
+                epoch,
+                Event::Snapshot(SnapshotEvent::Failed { reason: e.to_string() }),
+            ),
         }
         Ok(())
     }
@@ -221,9 +225,9 @@ impl World {
         let synced = check_sync(position.index, Ok(synced.map(|done| (done, r.store.applied()))));
         let noted = synced.map_err(|e| Cause::Store(e, None))?.then(|| r.snapshots.mark_in_store());
         let event = match noted {
-            None => Event::SyncDeclined,
-            Some(Ok(())) => Event::Synced { position },
-            Some(Err(e)) => Event::SnapshotFailed { reason: e.to_string() },
+            None => Event::Snapshot(SnapshotEvent::SyncDeclined),
+            Some(Ok(())) => Event::Snapshot(SnapshotEvent::Synced { position }),
+            Some(Err(e)) => Event::Snapshot(SnapshotEvent::Failed { reason: e.to_string() }),
         };
         self.complete(id, epoch, event);
         Ok(())
@@ -261,10 +265,10 @@ impl World {
         let Some(r) = self.alive(id, epoch) else { return };
         r.captures -= 1;
         let event = match write_snapshot(&r.snapshots, position, membership, capture, |_| Ok(())) {
-            Ok(meta) => Event::SnapshotBuilt { meta: Box::new(meta) },
+            Ok(meta) => Event::Snapshot(SnapshotEvent::Built { meta: Box::new(meta) }),
             Err(e) => {
                 self.hit(Mark::SnapshotFailed);
-                Event::SnapshotFailed { reason: e.to_string() }
+                Event::Snapshot(SnapshotEvent::Failed { reason: e.to_string() })
             }
         };
         self.complete(id, epoch, event);

@@ -9,7 +9,7 @@ use super::schedule::SECOND;
 use super::stopping::Cause;
 use super::world::{What, World};
 use crate::call::reply::reply;
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{Event, RestoreEvent};
 use crate::consensus::replica::whole_state::{check_backup_index, check_restore};
 use crate::store::skipping::resumes;
 use crate::store::stream::Snapshot;
@@ -59,7 +59,10 @@ impl World {
 
     pub(super) fn ask_to_replace(&mut self, backup: BackupId) {
         if let Some(leader) = self.leader().filter(|_| !self.healed) {
-            self.request(leader, Event::ReplaceState { backup, reply: reply(None).0 });
+            self.request(
+                leader,
+                Event::Restore(RestoreEvent::ReplaceState { backup, reply: reply(None).0 }),
+            );
         }
     }
 

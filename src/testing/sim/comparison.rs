@@ -16,7 +16,7 @@ use super::subject::{Act, DIGEST, Op, mix};
 use super::world::World;
 use crate::call::reply::reply;
 use crate::config::Checks;
-use crate::consensus::node::event::{Digested, Event};
+use crate::consensus::node::event::{ComparisonEvent, Digested, Event};
 use crate::status::comparison::{Comparison, Replicas};
 use crate::store::digest::{of_last_batch, program};
 use crate::store::{Command, Store};
@@ -67,9 +67,11 @@ pub(super) fn checks(speaks: u32, store: &dyn Store) -> (Checks, Program) {
 
 /// The digests of the last batch, as the program of this release computes them.
 pub(super) fn replied(speaks: u32, store: &dyn Store) -> Vec<Event> {
-    let event = |&(index, digest): &(Index, ReplyDigest)| Event::Replied {
-        index,
-        digest: ReplyDigest { content: digest.content ^ speaks, ..digest },
+    let event = |&(index, digest): &(Index, ReplyDigest)| {
+        Event::Comparison(ComparisonEvent::Replied {
+            index,
+            digest: ReplyDigest { content: digest.content ^ speaks, ..digest },
+        })
     };
     of_last_batch(store).iter().map(event).collect()
 }
@@ -79,7 +81,11 @@ impl World {
         // Also in the healed cluster, where a leader that has gone wrong must still be found (R41).
         if may_decline && self.plan.get(Knob::SlowCapture) > 0 {
             let digested = Digested::Declined;
-            return self.complete(id, epoch, Event::Digested { round, digested });
+            return self.complete(
+                id,
+                epoch,
+                Event::Comparison(ComparisonEvent::Digested { round, digested }),
+            );
         }
         let Some(r) = self.machines[&id].process() else { return };
         let compute = async { r.store.digest().await?.map(|view| view.compute()).transpose() };
@@ -91,7 +97,7 @@ impl World {
             Ok(None) => Digested::Unsupported,
             Err(error) => Digested::Failed(error.to_string()),
         };
-        self.complete(id, epoch, Event::Digested { round, digested });
+        self.complete(id, epoch, Event::Comparison(ComparisonEvent::Digested { round, digested }));
     }
 
     pub(super) fn publish_replicas(&mut self, id: NodeId, replicas: Replicas) {
@@ -223,7 +229,7 @@ impl World {
     /// Asks the leader for a comparison. None if it loses its leadership first.
     fn compare(&mut self) -> Option<Comparison> {
         let (reply, mut waiter) = reply(None);
-        self.request(self.leader()?, Event::Compare { reply });
+        self.request(self.leader()?, Event::Comparison(ComparisonEvent::Compare { reply }));
         let end = self.now() + NAMED_WITHIN;
         loop {
             self.run_until(self.now() + 100 * MS);

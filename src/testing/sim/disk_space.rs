@@ -2,7 +2,7 @@
 
 use super::schedule::{SECOND, Time};
 use super::world::{What, World};
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{DiskEvent, Event};
 use crate::storage::log::FreeSpace;
 use crate::types::NodeId;
 
@@ -15,13 +15,21 @@ impl World {
         let Some(id) = self.leader_or_any() else { return };
         let free = self.chance.fault.pick(&[RESERVE - 1, 0]);
         let epoch = self.at(id).epoch;
-        self.complete(id, epoch, Event::FreeSpace(FreeSpace { free, reserve: RESERVE }));
+        self.complete(
+            id,
+            epoch,
+            Event::Disk(DiskEvent::FreeSpace(FreeSpace { free, reserve: RESERVE })),
+        );
         let lasts: Time = SECOND + self.chance.fault.below(5 * SECOND);
         self.schedule.after(lasts, What::FreeDisk(id, epoch));
     }
 
     /// Frees space on the disk.
     pub(super) fn free_disk(&mut self, id: NodeId, epoch: u64) {
-        self.complete(id, epoch, Event::FreeSpace(FreeSpace { free: PLENTY, reserve: RESERVE }));
+        self.complete(
+            id,
+            epoch,
+            Event::Disk(DiskEvent::FreeSpace(FreeSpace { free: PLENTY, reserve: RESERVE })),
+        );
     }
 }

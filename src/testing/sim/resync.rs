@@ -7,7 +7,7 @@ use super::schedule::{MS, SECOND, Time};
 use super::world::{What, World};
 use crate::base::protocol::VITALS;
 use crate::call::reply::{Reply, Waiter, reply};
-use crate::consensus::node::event::{Event, Purpose, ResyncStep};
+use crate::consensus::node::event::{Event, Purpose, ResyncStep, SnapshotEvent};
 use crate::types::sessions::Sessions;
 use crate::types::{Index, NodeId, SnapshotMeta};
 
@@ -93,7 +93,10 @@ impl World {
             Stage::Apply(index) if self.at(source).running()?.applied < *index => return Some(()),
             Stage::Apply(_) => {
                 let (reply, taken) = reply(None);
-                self.request(source, Event::Snapshot { purpose: Purpose::Resync, reply });
+                self.request(
+                    source,
+                    Event::Snapshot(SnapshotEvent::Take { purpose: Purpose::Resync, reply }),
+                );
                 Stage::Snapshot(taken)
             }
             Stage::Snapshot(taken) => {

@@ -8,7 +8,7 @@ use super::schedule::{MS, SECOND, Time};
 use super::subject::{self, Subject};
 use super::world::World;
 use crate::base::protocol::WAKES;
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{Event, TimeEvent};
 use crate::store::{Command, wake};
 use crate::types::{Index, NodeId};
 
@@ -59,7 +59,9 @@ impl World {
         // A run without deadlines gets no such event, which would change what its seed does.
         let has_deadlines = !self.timers.deadlines.is_empty();
         if let Some(r) = self.at(id).running().filter(|_| has_deadlines) {
-            r.input.completions.push(Event::Deadline(found.map(|(_, deadline)| deadline)));
+            r.input
+                .completions
+                .push(Event::Time(TimeEvent::Deadline(found.map(|(_, deadline)| deadline))));
         }
     }
 

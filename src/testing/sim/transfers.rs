@@ -9,7 +9,7 @@ use super::marks::Mark;
 use super::plan::Knob;
 use super::schedule::Time;
 use super::world::{What, World};
-use crate::consensus::node::event::{Event, Transferred};
+use crate::consensus::node::event::{Event, SnapshotEvent, Transferred};
 use crate::consensus::replica::transfer::{self, Receiver, Receiving};
 use crate::error::StorageError;
 use crate::storage::snapshot::SnapshotReader;
@@ -84,7 +84,7 @@ impl World {
         if let (Transferred::Unreadable(position), Some(r)) = (how, self.alive(id, epoch)) {
             r.snapshots.forget_number(position);
         }
-        self.complete(id, epoch, Event::SnapshotSent { to, how });
+        self.complete(id, epoch, Event::Snapshot(SnapshotEvent::Sent { to, how }));
     }
 
     fn open_transfer(
@@ -180,7 +180,11 @@ impl World {
         let chunk = t.reader.next_chunk(CHUNK).map_err(unreadable)?;
         if !t.has_file() {
             // One report is enough for the sender to pin the snapshot (R24).
-            self.complete(t.from, t.from_epoch, Event::SnapshotProgress { to: t.peer, percent: 1 });
+            self.complete(
+                t.from,
+                t.from_epoch,
+                Event::Snapshot(SnapshotEvent::Progress { to: t.peer, percent: 1 }),
+            );
         }
         self.take_chunk(t, chunk).ok_or(Transferred::Broken)
     }

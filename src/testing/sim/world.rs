@@ -28,7 +28,7 @@ use super::transfers::Transfers;
 use crate::base::rng::Rng;
 use crate::config::Config;
 use crate::consensus::node::effect::{Effect, Job};
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{Event, SnapshotEvent};
 use crate::consensus::replica::Now;
 
 use crate::testing::watch;
@@ -324,7 +324,8 @@ impl World {
     /// check.
     fn has_unreported_transfer(&self, id: NodeId, peer: RaftId) -> bool {
         let Life::Running(r) = &self.machines[&id].life else { return false };
-        let ended = |e: &Event| matches!(e, Event::SnapshotSent { to, .. } if *to == peer);
+        let ended =
+            |e: &Event| matches!(e, Event::Snapshot(SnapshotEvent::Sent { to, .. }) if *to == peer);
         r.input.completions.iter().any(ended)
     }
 

@@ -6,7 +6,9 @@ use super::Machine;
 use super::disk::File;
 use crate::consensus::node::effect::{Committed, Job};
 use crate::consensus::node::envelope::{self, Envelope};
-use crate::consensus::node::event::{Applied, Digested, Event, Freshness, Read};
+use crate::consensus::node::event::{
+    Applied, ComparisonEvent, Digested, Event, Freshness, Read, SnapshotEvent,
+};
 use crate::consensus::replica::batch::{self, Batch};
 use crate::types::digest::{StateDigest, mix_bytes};
 use crate::types::{EntryKind, Index, Membership, Position, SnapshotMeta};
@@ -73,34 +75,39 @@ impl Machine {
         let event = match job {
             Job::Apply(entries) => self.apply(entries),
             Job::Query(reads) => return reads.into_iter().for_each(|read| self.store.query(read)),
-            Job::Capture { may_decline: true, .. } if self.store.is_slow => Event::CaptureDeclined,
+            Job::Capture { may_decline: true, .. } if self.store.is_slow => {
+                Event::Snapshot(SnapshotEvent::CaptureDeclined)
+            }
             Job::Capture { position, membership, .. } => self.capture(position, *membership),
             Job::Install { meta } => self.install(meta.position),
             Job::Sync { position } if self.store.syncs => {
                 self.disk.synced = position.index;
-                Event::Synced { position }
+                Event::Snapshot(SnapshotEvent::Synced { position })
             }
-            Job::Sync { .. } => Event::SyncDeclined,
+            Job::Sync { .. } => Event::Snapshot(SnapshotEvent::SyncDeclined),
             Job::Replace { index, .. } => {
                 self.store.applied = index;
                 Event::Applied { index }
             }
             Job::Digest { round, may_decline: true } if self.store.is_slow => {
-                Event::Digested { round, digested: Digested::Declined }
+                Event::Comparison(ComparisonEvent::Digested { round, digested: Digested::Declined })
             }
             Job::Digest { round, .. } if self.store.digests_fail => {
-                Event::Digested { round, digested: Digested::Failed("injected failure".to_owned()) }
+                Event::Comparison(ComparisonEvent::Digested {
+                    round,
+                    digested: Digested::Failed("injected failure".to_owned()),
+                })
             }
             Job::Digest { round, .. } => {
                 self.store.hashed_as_leader +=
                     u32::from(self.node().is_some_and(|n| n.is_leader()));
                 let value = mix_bytes(0, self.store.state.join(" ").as_bytes());
                 let digested = Digested::Digest(StateDigest { value, is_partial: false });
-                Event::Digested { round, digested }
+                Event::Comparison(ComparisonEvent::Digested { round, digested })
             }
             Job::Keep { .. } => {
                 self.store.kept.push(self.store.state.clone());
-                Event::Kept(true)
+                Event::Comparison(ComparisonEvent::Kept(true))
             }
             Job::DropBackups { .. } => return,
         };
@@ -126,7 +133,7 @@ impl Machine {
             }
             if self.store.checks.is_some() {
                 for &(index, digest) in digests.entries() {
-                    self.push(Event::Replied { index, digest });
+                    self.push(Event::Comparison(ComparisonEvent::Replied { index, digest }));
                 }
             }
             self.store.applied = last;
@@ -156,13 +163,15 @@ impl Machine {
         assert_eq!(position.index, self.store.index(), "a snapshot of another index");
         assert!(membership.index <= position.index, "a snapshot with a newer membership");
         if self.store.captures_fail {
-            return Event::SnapshotFailed { reason: "injected failure".to_owned() };
+            return Event::Snapshot(SnapshotEvent::Failed {
+                reason: "injected failure".to_owned(),
+            });
         }
         let body = self.store.state.clone();
         let size = body.concat().len() as u64;
         let meta = SnapshotMeta { position, membership, size, crc32: 0 };
         self.disk.add_file(File { meta: meta.clone(), body });
-        Event::SnapshotBuilt { meta: Box::new(meta) }
+        Event::Snapshot(SnapshotEvent::Built { meta: Box::new(meta) })
     }
 
     fn install(&mut self, position: Position) -> Event {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::base::pb::{self, response::Kind as Answer, restore::Step};
 use crate::base::tasks;
 use crate::config::Config;
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{Event, RestoreEvent};
 use crate::consensus::replica::outcomes;
 use crate::error::legacy::NO_SPACE_FOR_BACKUP;
 use crate::error::{Error, Result};
@@ -141,11 +141,14 @@ async fn commit(replica: &Arc<ReplicaHandle>, backup: BackupId) -> Result<Index>
         };
         trial.passed(timeout / 2).await?;
         if replica.status.borrow().term < term {
-            replica.inbox.complete(Event::RaiseTerm { term });
+            replica.inbox.complete(Event::Restore(RestoreEvent::RaiseTerm { term }));
             return Err(Error::NotLeader { leader: None });
         }
     }
-    Ok(replica.ask(timeout, |reply| Event::ReplaceState { backup, reply }).await?.index)
+    Ok(replica
+        .ask(timeout, |reply| Event::Restore(RestoreEvent::ReplaceState { backup, reply }))
+        .await?
+        .index)
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use crate::base::lock::lock;
 use crate::call::reply::{Waiter, reply};
 use crate::consensus::node::Node;
 use crate::consensus::node::effect::{Effect, Job};
-use crate::consensus::node::event::{Again, Applied, Event, Proposal};
+use crate::consensus::node::event::{Again, Applied, Event, Proposal, SnapshotEvent};
 use crate::consensus::node::scrub_io::{FileId, Report};
 use crate::consensus::replica::input::Input;
 use crate::storage::log::Repair;
@@ -57,7 +57,7 @@ impl Port for TestPort {
         assert!(!matches!(effect, Effect::Fatal(_)), "{effect:?}");
         seen.snapshots += usize::from(matches!(effect, Effect::Store(Job::Capture { .. })));
         if let Effect::Store(Job::Sync { position }) = effect {
-            seen.inbox.completions.push(Event::Synced { position });
+            seen.inbox.completions.push(Event::Snapshot(SnapshotEvent::Synced { position }));
         }
         if let Effect::Publish(status) = &effect {
             let silent = status.facts.members.iter().filter(|m| m.reachable == Some(false));

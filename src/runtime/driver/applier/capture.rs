@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 use crate::base::lock::lock;
 use crate::base::zoo::{self, Bug};
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{Event, SnapshotEvent};
 use crate::consensus::replica::batch::{panicked, reason_of};
 use crate::error::{Error, Result, StorageError};
 use crate::runtime::driver::replica_handle::ReplicaHandle;
@@ -55,12 +55,12 @@ impl Drop for Pending {
             Ok(meta) => {
                 info!(self.replica.logger, "snapshot taken"; "index" => index, "term" => term,
                     "bytes" => meta.size);
-                Event::SnapshotBuilt { meta: Box::new(meta) }
+                Event::Snapshot(SnapshotEvent::Built { meta: Box::new(meta) })
             }
             Err(reason) => {
                 warn!(self.replica.logger, "the snapshot could not be written; it will be tried again";
                     "index" => index, "error" => &reason);
-                Event::SnapshotFailed { reason }
+                Event::Snapshot(SnapshotEvent::Failed { reason })
             }
         });
     }

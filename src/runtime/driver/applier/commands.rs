@@ -10,7 +10,7 @@ use super::slow_calls::APPLY;
 use super::{Applier, Task, still_shared};
 use crate::consensus::node::disk_space::GROWTH;
 use crate::consensus::node::effect::Committed;
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{Event, StoreEvent};
 use crate::consensus::replica::batch::{Answers, Batch, Failed, MAX_BATCH, answer, examine};
 use crate::consensus::replica::job_queue::skip_covered;
 use crate::consensus::replica::skip::{self, BY_COMMAND};
@@ -174,7 +174,7 @@ impl<S: Store> Task<S> {
     /// Returns the error that ends the task.
     async fn report_failed_batch(&mut self, failed: Failed) -> Error {
         let Failure { first, last, .. } = failed.failure;
-        self.shared.replica.inbox.complete(Event::StoreFailed { first, last });
+        self.shared.replica.inbox.complete(Event::Store(StoreEvent::Failed { first, last }));
         let remedy = self.note_failure(failed.failure).await;
         failed.into_error(remedy)
     }

@@ -1,7 +1,7 @@
 //! Computes the digest of the Store's state on a blocking thread, while applies continue (R33).
 //!
 //! Invariants:
-//! - each `Job::Digest` produces exactly one `Event::Digested`, unless its view hangs;
+//! - each `Job::Digest` produces exactly one `ComparisonEvent::Digested`, unless its view hangs;
 //! - a new job cancels the previous one. Views that hang hold at most [`MAX_RUNNING`] threads;
 //! - a state without a view is hashed in place. That ends with the term of its round, so that no
 //!   write waits for it on a new leader (R41).
@@ -18,7 +18,7 @@ use tokio::sync::Semaphore;
 use super::Task;
 use crate::base::lock::lock;
 use crate::call::reply::clock;
-use crate::consensus::node::event::{Digested, Event};
+use crate::consensus::node::event::{ComparisonEvent, Digested, Event};
 use crate::consensus::replica::batch::{panicked, reason_of};
 use crate::error::Error;
 use crate::runtime::host::pace::Pace;
@@ -57,21 +57,32 @@ impl<S: Store> Task<S> {
         let is_slow = self.is_slow_to_read();
         if is_slow && may_decline {
             let digested = Digested::Declined;
-            return self.shared.replica.inbox.complete(Event::Digested { round, digested });
+            return self
+                .shared
+                .replica
+                .inbox
+                .complete(Event::Comparison(ComparisonEvent::Digested { round, digested }));
         }
         // The view must be of this index, so commands wait meanwhile.
         let turn = OptionFuture::from(self.view_turns().map(Semaphore::acquire_owned));
         let Some(turn) = clock::timeout(MAX_WAIT, turn).await else {
             // A busy node is no fault of this replica.
             let digested = Digested::Superseded;
-            return self.shared.replica.inbox.complete(Event::Digested { round, digested });
+            return self
+                .shared
+                .replica
+                .inbox
+                .complete(Event::Comparison(ComparisonEvent::Digested { round, digested }));
         };
-        let view = match self.view(round, is_slow).await {
-            Ok(view) => view,
-            Err(digested) => {
-                return self.shared.replica.inbox.complete(Event::Digested { round, digested });
-            }
-        };
+        let view =
+            match self.view(round, is_slow).await {
+                Ok(view) => view,
+                Err(digested) => {
+                    return self.shared.replica.inbox.complete(Event::Comparison(
+                        ComparisonEvent::Digested { round, digested },
+                    ));
+                }
+            };
         let number = self.digests.cancel();
         let latest = self.digests.0.clone();
         let pace = Pace::new(lock(&self.shared.replica.checks).compare_bytes_per_second());
@@ -88,7 +99,9 @@ impl<S: Store> Task<S> {
                 Err(panic) => Digested::Failed(panicked("the Store's view", &*panic)),
             };
             drop(turn);
-            replica.inbox.complete(Event::Digested { round, digested });
+            replica
+                .inbox
+                .complete(Event::Comparison(ComparisonEvent::Digested { round, digested }));
         });
     }
 

@@ -1,6 +1,6 @@
 //! Keeps the state as a backup, before the snapshot of a member that differs replaces it (R49).
 //!
-//! Invariant: each `Job::Keep` produces exactly one `Event::Kept`, unless the Store's view hangs.
+//! Invariant: each `Job::Keep` produces exactly one `ComparisonEvent::Kept`, unless the Store's view hangs.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use slog::{error, warn};
 
 use super::Task;
 use super::capture::write_view;
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{ComparisonEvent, Event};
 use crate::consensus::replica::batch::{panicked, reason_of};
 use crate::error::{Error, Result};
 use crate::runtime::driver::data_dir::random_number;
@@ -53,5 +53,5 @@ fn report(replica: &ReplicaHandle, kept: Result<PathBuf, String>) {
             In a group, `raftctl resync` rebuilds the replica without a backup";
             "error" => reason),
     }
-    replica.inbox.complete(Event::Kept(kept.is_ok()));
+    replica.inbox.complete(Event::Comparison(ComparisonEvent::Kept(kept.is_ok())));
 }

@@ -57,7 +57,7 @@ use crate::base::logger::Throttle;
 use crate::base::tasks;
 use crate::consensus::node::Boot;
 use crate::consensus::node::effect::{Committed, Job};
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{Event, StoreEvent};
 use crate::consensus::replica::skip::{BY_COMMAND, Held, Skips};
 use crate::consensus::replica::suspects::Suspects;
 use crate::error::{Error, Result};
@@ -240,7 +240,7 @@ impl Applier {
     /// cannot block.
     pub(crate) fn check_progress(self: &Arc<Self>) {
         if self.slow_calls.sample_batch() || self.is_asking.load(Ordering::Relaxed) {
-            self.replica.inbox.complete(Event::StoreBusy);
+            self.replica.inbox.complete(Event::Store(StoreEvent::Busy));
         }
         // A wait for a thread of the pool is caused by other Stores, and not by the runtime.
         let waits_since =
@@ -248,7 +248,7 @@ impl Applier {
         self.slow_calls.check_progress(waits_since);
         self.slot.check_progress();
         if self.replica.loans.is_in_time(|| self.slow_calls.elapsed().unwrap_or(Duration::MAX)) {
-            self.replica.inbox.complete(Event::StoreLent);
+            self.replica.inbox.complete(Event::Store(StoreEvent::Lent));
         }
         #[cfg(feature = "sqlite")]
         self.check_hang();

@@ -15,7 +15,7 @@ use crate::base::lock::lock;
 use crate::call::reply::clock;
 use crate::consensus::node::disk_space::StoreWait;
 use crate::consensus::node::effect::Job;
-use crate::consensus::node::event::{Event, Freshness, Read};
+use crate::consensus::node::event::{Event, Freshness, Read, StoreEvent};
 use crate::error::{Error, Result};
 use crate::runtime::driver::resources::RETRY;
 use crate::status::alarm::Kind;
@@ -200,7 +200,7 @@ impl<S: Store> Task<S> {
 
     fn set_wait(&mut self, wait: StoreWait) {
         if mem::replace(&mut self.space.reported, wait) != wait {
-            self.shared.replica.inbox.complete(Event::StoreWaits(wait));
+            self.shared.replica.inbox.complete(Event::Store(StoreEvent::Waits(wait)));
         }
     }
 }

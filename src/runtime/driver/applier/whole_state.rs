@@ -15,7 +15,7 @@ use super::shortage::Shortage;
 use super::{Applier, Task, still_shared};
 use crate::base::lock::lock;
 use crate::base::tasks;
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{Event, SnapshotEvent};
 use crate::consensus::replica::batch::{Panic, panicked, reason_of};
 use crate::consensus::replica::suspects::{Culprit, Failure};
 use crate::consensus::replica::whole_state::{
@@ -52,7 +52,7 @@ impl<S: Store> Task<S> {
         let ticket = lock(&slot.ticket).take();
         let is_slow = self.is_slow_to_read();
         if is_slow && may_decline && replica.snapshot_handover.load(Ordering::Relaxed) {
-            return replica.inbox.complete(Event::CaptureDeclined);
+            return replica.inbox.complete(Event::Snapshot(SnapshotEvent::CaptureDeclined));
         }
         let turns = self.view_turns().unwrap_or_else(|| replica.host.rates.capture_turns.clone());
         let Some(turn) = Ticket::redeem(ticket, &turns) else { return self.await_turn(turns) };
@@ -86,7 +86,9 @@ impl<S: Store> Task<S> {
         while self.writes.try_join_next().is_some() {}
         let Applier { replica, slot, .. } = &*self.shared;
         let inbox = replica.inbox.clone();
-        let (ticket, wait) = Ticket::queue(turns, move || inbox.complete(Event::CaptureTurn));
+        let (ticket, wait) = Ticket::queue(turns, move || {
+            inbox.complete(Event::Snapshot(SnapshotEvent::CaptureTurn))
+        });
         *lock(&slot.ticket) = Some(ticket);
         self.writes.spawn(wait.boxed());
     }
@@ -117,8 +119,14 @@ impl<S: Store> Task<S> {
     pub(super) async fn sync(&mut self, position: Position) -> Result<()> {
         match self.sync_store(position.index).await? {
             Ok(true) => self.report_sync(position),
-            Ok(false) => self.shared.replica.inbox.complete(Event::SyncDeclined),
-            Err(reason) => self.shared.replica.inbox.complete(Event::SnapshotFailed { reason }),
+            Ok(false) => {
+                self.shared.replica.inbox.complete(Event::Snapshot(SnapshotEvent::SyncDeclined))
+            }
+            Err(reason) => self
+                .shared
+                .replica
+                .inbox
+                .complete(Event::Snapshot(SnapshotEvent::Failed { reason })),
         }
         Ok(())
     }
@@ -147,10 +155,10 @@ impl<S: Store> Task<S> {
 
     fn report_sync(&mut self, position: Position) {
         self.in_background(move |dir, replica| match dir.mark_in_store() {
-            Ok(()) => replica.inbox.complete(Event::Synced { position }),
+            Ok(()) => replica.inbox.complete(Event::Snapshot(SnapshotEvent::Synced { position })),
             Err(error) => {
                 warn!(replica.logger, "the log cannot be compacted; it will be tried again"; "error" => %error);
-                replica.inbox.complete(Event::SnapshotFailed { reason: error.to_string() });
+                replica.inbox.complete(Event::Snapshot(SnapshotEvent::Failed { reason: error.to_string() }));
             }
         });
     }

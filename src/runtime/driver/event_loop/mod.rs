@@ -25,7 +25,7 @@ use crate::base::system;
 use crate::base::tasks;
 use crate::consensus::node::Node;
 use crate::consensus::node::effect::{Effect, Job};
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{Event, StoreEvent};
 use crate::consensus::replica::input::{Input, Stop};
 use crate::consensus::replica::{Now, Replica, Uptime};
 use crate::error::Error;
@@ -155,7 +155,9 @@ impl EventLoop {
 
     /// A failure of the Store may arrive together with the stop that it causes.
     fn announce_failure(&mut self, now: Now) -> Result<(), Error> {
-        self.input.completions.retain(|event| matches!(event, Event::StoreFailed { .. }));
+        self.input
+            .completions
+            .retain(|event| matches!(event, Event::Store(StoreEvent::Failed { .. })));
         if self.input.completions.is_empty() {
             return Ok(());
         }

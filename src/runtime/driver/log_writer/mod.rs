@@ -38,7 +38,7 @@ use crate::base::system;
 use crate::base::tasks;
 use crate::config::Durability;
 use crate::consensus::node::effect::Batch;
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{DiskEvent, Event};
 use crate::error::{Error, StorageError};
 use crate::storage::log::{FileCheck, FreeSpace, LogStorage};
 use crate::storage::vfs;
@@ -370,7 +370,7 @@ impl LogQueue {
 
     fn report(&self, room: Option<FreeSpace>) {
         let Some(room) = room else { return };
-        self.replica.inbox.complete(Event::FreeSpace(room));
+        self.replica.inbox.complete(Event::Disk(DiskEvent::FreeSpace(room)));
         if room.is_low() {
             // Space is low: wake the log thread, so that it polls more often from now on.
             self.wake.notify_one();

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::*;
 use crate::config::Config;
+use crate::consensus::node::event::DiskEvent;
 use crate::runtime::driver::tests::replica;
 use crate::storage::log::memory::MemoryLog;
 use crate::storage::log::{LogBatch, MAX_WRITE_BYTES, Recovered, SnapshotRecord};
@@ -202,7 +203,8 @@ fn an_abandoned_log_is_neither_written_nor_sealed() {
 /// Waits for a report of free space that satisfies the predicate.
 fn wait_for_room(world: &World, wanted: impl Fn(FreeSpace) -> bool) {
     let start = Instant::now();
-    let is_wanted = |event: &Event| matches!(event, Event::FreeSpace(room) if wanted(*room));
+    let is_wanted =
+        |event: &Event| matches!(event, Event::Disk(DiskEvent::FreeSpace(room)) if wanted(*room));
     while !world.queue.replica.posted().completions.iter().any(is_wanted) {
         assert!(start.elapsed() < Duration::from_secs(60), "it was not reported");
         std::thread::yield_now();

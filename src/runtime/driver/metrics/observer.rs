@@ -10,7 +10,7 @@ use litemap::LiteMap;
 use super::Metrics;
 use crate::consensus::node::Node;
 use crate::consensus::node::effect::{Effect, Job};
-use crate::consensus::node::event::{Event, Transferred};
+use crate::consensus::node::event::{Event, SnapshotEvent, Transferred};
 use crate::status::{Role, Status};
 use crate::types::{Index, Message, NodeId, RaftId, Term};
 
@@ -57,11 +57,13 @@ impl Metrics {
     pub(crate) fn completed(&self, event: &Event) {
         let [taken, synced, failed, sent, send_failed, restored] = &self.snapshots;
         match event {
-            Event::SnapshotBuilt { .. } => taken.increment(1),
-            Event::Synced { .. } => synced.increment(1),
-            Event::SnapshotFailed { .. } => failed.increment(1),
-            Event::SnapshotSent { how: Transferred::Arrived, .. } => sent.increment(1),
-            Event::SnapshotSent { .. } => send_failed.increment(1),
+            Event::Snapshot(SnapshotEvent::Built { .. }) => taken.increment(1),
+            Event::Snapshot(SnapshotEvent::Synced { .. }) => synced.increment(1),
+            Event::Snapshot(SnapshotEvent::Failed { .. }) => failed.increment(1),
+            Event::Snapshot(SnapshotEvent::Sent { how: Transferred::Arrived, .. }) => {
+                sent.increment(1)
+            }
+            Event::Snapshot(SnapshotEvent::Sent { .. }) => send_failed.increment(1),
             Event::Installed { .. } => restored.increment(1),
             // No other event is counted.
             _ => {}

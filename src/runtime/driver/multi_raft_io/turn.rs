@@ -16,7 +16,7 @@ use crate::consensus::multi_raft::pulses::Readiness;
 use crate::consensus::multi_raft::queue::CALLS_PER_TURN;
 use crate::consensus::multi_raft::{MultiRaft, Output};
 use crate::consensus::node::Node;
-use crate::consensus::node::event::{Change, Event};
+use crate::consensus::node::event::{Change, DiskEvent, Event};
 use crate::consensus::replica::input::Input;
 use crate::consensus::replica::{Now, Uptime};
 use crate::error::Error;
@@ -104,9 +104,9 @@ impl HostedReplicas {
     ) {
         self.multi.set_clock(now.wall_millis);
         for event in &input.completions {
-            if let Event::FreeSpace(space) = event {
+            if let Event::Disk(DiskEvent::FreeSpace(space)) = event {
                 self.multi.on_free_space(*space);
-            } else if let Event::Resources(resources) = event {
+            } else if let Event::Disk(DiskEvent::Resources(resources)) = event {
                 self.multi.on_resources(*resources);
             } else if let Event::Unreachable { peer } = event {
                 self.out.lost.push(*peer);

@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use super::ReplicaHandle;
 use crate::base::lock::lock;
 use crate::consensus::node::envelope::Decision;
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{Event, StoreEvent};
 use crate::consensus::replica::skip::Skips;
 use crate::consensus::replica::skip::refusal::Decisions;
 use crate::types::{Index, Membership, NodeId, RaftId};
@@ -62,7 +62,7 @@ impl ReplicaHandle {
     /// If this replica leads, it appends the decision, unless that round is decided.
     pub(crate) fn propose_decision(&self, decision: Decision) {
         if lock(&self.failures.log).decisions.of(decision.index, decision.round).is_none() {
-            self.inbox.complete(Event::Decide(decision));
+            self.inbox.complete(Event::Store(StoreEvent::Decide(decision)));
         }
     }
 

@@ -144,14 +144,17 @@ impl Slot {
 /// Reports a lack of space to the node, so that its reads name the cause (R19).
 fn reported<T>(inbox: &Inbox, result: Result<T, StorageError>) -> Result<T, StorageError> {
     if result.as_ref().is_err_and(|error| lacks_space(error)) {
-        inbox.complete(Event::SnapshotLacksSpace);
+        inbox.complete(Event::Snapshot(SnapshotEvent::LacksSpace));
     }
     result
 }
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        self.inbox.complete(Event::SnapshotReceiving { from: self.transfer.from, percent: None });
+        self.inbox.complete(Event::Snapshot(SnapshotEvent::Receiving {
+            from: self.transfer.from,
+            percent: None,
+        }));
         if lock(&self.incoming.receiver).release(&mut self.transfer) {
             self.incoming.kept.notify_one();
         }

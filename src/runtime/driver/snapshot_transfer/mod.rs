@@ -28,7 +28,7 @@ use super::replica_handle::link::Link;
 use crate::base::lock::lock;
 use crate::base::tasks;
 use crate::consensus::node::effect::Obsolete;
-use crate::consensus::node::event::{Event, Transferred};
+use crate::consensus::node::event::{Event, SnapshotEvent, Transferred};
 use crate::consensus::replica::transfer;
 use crate::error::StorageError;
 use crate::storage::snapshot::dir::SnapshotDir;
@@ -98,7 +98,7 @@ impl Snapshotter {
             return self
                 .replica
                 .inbox
-                .complete(Event::SnapshotSent { to, how: Transferred::Broken });
+                .complete(Event::Snapshot(SnapshotEvent::Sent { to, how: Transferred::Broken }));
         };
         lock(&self.in_use).push(meta.position.index);
         let (snapshotter, node, position) = (self.clone(), node_of(meta, to), meta.position);
@@ -140,7 +140,10 @@ impl Snapshotter {
             if is_long && percent.is_multiple_of(10) {
                 info!(self.replica.logger, "receiving snapshot"; "from" => sender, "percent" => percent);
             }
-            self.replica.inbox.complete(Event::SnapshotReceiving { from, percent: Some(percent) });
+            self.replica.inbox.complete(Event::Snapshot(SnapshotEvent::Receiving {
+                from,
+                percent: Some(percent),
+            }));
         });
         let stored = slot.store(self.snapshots.clone(), displaced, body).await;
         let message = stored.inspect_err(|refusal| {
@@ -222,7 +225,7 @@ impl Drop for Sending {
     fn drop(&mut self) {
         let Snapshotter { replica, in_use, .. } = &*self.snapshotter;
         lock(in_use).extract_if(.., |index| *index == self.position.index).next();
-        replica.inbox.complete(Event::SnapshotSent { to: self.to, how: self.how });
+        replica.inbox.complete(Event::Snapshot(SnapshotEvent::Sent { to: self.to, how: self.how }));
     }
 }
 
@@ -268,7 +271,9 @@ impl Sending {
                 }
             }
             let (offset, inbox) = (message.resume.offset, replica.inbox.clone());
-            let report = move |percent| inbox.complete(Event::SnapshotProgress { to, percent });
+            let report = move |percent| {
+                inbox.complete(Event::Snapshot(SnapshotEvent::Progress { to, percent }))
+            };
             let body = pace.limit(body_of(reader, chunk, reading.clone()));
             let body = with_progress(body, offset, size, report).boxed();
             link.send_snapshot(message, body).await.map(|()| size - offset)

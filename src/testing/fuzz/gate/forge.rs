@@ -8,7 +8,7 @@ use super::start::{OURS, membership};
 use super::world::World;
 use crate::base::pb;
 use crate::consensus::node::context::ReadContext;
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{Event, SnapshotEvent};
 use crate::status::Role;
 use crate::testing::fuzz::input::Input;
 use crate::testing::stepped::disk::voters;
@@ -164,7 +164,7 @@ impl World {
             let position =
                 cut.map_or(Position::default(), |s| Position { index: s.index, term: s.term });
             let how = super::ended(choice & 32 == 0, choice & 128 != 0, position);
-            self.machine.push(Event::SnapshotSent { to: sent.to, how });
+            self.machine.push(Event::Snapshot(SnapshotEvent::Sent { to: sent.to, how }));
         }
         let Some(mut answer) = honest_answer(&sent) else { return };
         if choice & 64 != 0 && answer.msg_type != kind::READ_ANSWER {

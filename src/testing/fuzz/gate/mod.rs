@@ -11,7 +11,9 @@ mod start;
 mod world;
 
 use super::input::Input;
-use crate::consensus::node::event::{Again, Change, Event, Freshness, Proposal, Read, Transferred};
+use crate::consensus::node::event::{
+    Again, Change, Event, Freshness, Proposal, Read, SnapshotEvent, Transferred,
+};
 use crate::testing::stepped::disk::addr;
 use crate::types::{Incarnation, Position};
 use world::World;
@@ -79,8 +81,10 @@ fn step(w: &mut World, input: &mut Input<'_>) {
         27 => {
             let (to, choice) = (input.below(9) as u64, input.byte());
             let at = Position { index: u64::from(choice >> 3), term: 1 };
-            w.machine
-                .push(Event::SnapshotSent { to, how: ended(choice & 1 != 0, choice & 6 == 6, at) });
+            w.machine.push(Event::Snapshot(SnapshotEvent::Sent {
+                to,
+                how: ended(choice & 1 != 0, choice & 6 == 6, at),
+            }));
         }
         28 => w.crash_and_start(input.below(6)),
         29 => w.drive(),

@@ -1,6 +1,7 @@
 //! Batches, answers, and Stores that break.
 
 use super::*;
+use crate::consensus::node::event::StoreEvent;
 
 #[tokio::test(start_paused = true)]
 async fn waiting_entries_become_one_batch_and_are_answered_in_order() {
@@ -77,7 +78,7 @@ async fn a_panic_or_fatal_error_ends_the_node_and_names_the_index() {
         assert_unknown(bad.into_iter().chain(c)).await;
         assert!(matches!(read.wait(LONG).await.unwrap_err(), Error::ShuttingDown));
         let posted = rig.applier.replica.posted().completions;
-        let is_failure = matches!(posted[..], [Event::StoreFailed { first: 7, .. }]);
+        let is_failure = matches!(posted[..], [Event::Store(StoreEvent::Failed { first: 7, .. })]);
         assert!(is_failure, "the batch does not count as applied: {posted:?}");
         let error = rig.fatal().await;
         let Error::StoreFailed { index, reason, remedy } = error else { panic!("{error}") };

@@ -3,6 +3,7 @@
 use super::applies::Plain;
 use super::ends::logged_replica;
 use super::*;
+use crate::consensus::node::event::StoreEvent;
 
 /// Lets ticks of 100 ms pass, and returns at how many the Store was reported as busy.
 async fn busy_ticks(applier: &Arc<Applier>, ticks: usize) -> usize {
@@ -11,7 +12,7 @@ async fn busy_ticks(applier: &Arc<Applier>, ticks: usize) -> usize {
         applier.check_progress();
     }
     let posted = applier.replica.posted().completions;
-    posted.iter().filter(|event| matches!(event, Event::StoreBusy)).count()
+    posted.iter().filter(|event| matches!(event, Event::Store(StoreEvent::Busy))).count()
 }
 
 #[tokio::test(start_paused = true)]

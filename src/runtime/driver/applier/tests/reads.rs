@@ -1,6 +1,7 @@
 //! Queries, snapshots and restores, at their place in the order.
 
 use super::*;
+use crate::consensus::node::event::SnapshotEvent;
 
 #[tokio::test(start_paused = true)]
 async fn queries_run_beside_each_other_and_applies_wait_for_them() {
@@ -69,7 +70,9 @@ async fn a_snapshot_is_one_cut_while_applies_go_on() {
     assert_eq!(reply_of(read).await, (4, "a,b,c".into()));
     assert_eq!((applied(rig.event().await), applied(rig.event().await)), (2, 4));
     rig.disk.hold(false);
-    let Event::SnapshotBuilt { meta } = rig.event().await else { panic!("not built") };
+    let Event::Snapshot(SnapshotEvent::Built { meta }) = rig.event().await else {
+        panic!("not built")
+    };
     assert_eq!((meta.position, &meta.membership), (at(3), &membership(1, &[1])));
     let file = rig.applier.snapshots.open_snapshot(meta.position).unwrap();
     assert_eq!(file.meta(), &*meta);
@@ -81,13 +84,13 @@ async fn a_snapshot_that_fails_is_told_and_the_node_goes_on() {
     for reason in ["panic", "out of memory"] {
         let mut rig = Rig::new(Scripted { snapshot: Some(reason), ..Scripted::default() });
         rig.capture(2);
-        assert!(matches!(rig.event().await, Event::SnapshotFailed { .. }));
+        assert!(matches!(rig.event().await, Event::Snapshot(SnapshotEvent::Failed { .. })));
         assert_eq!(answers(rig.apply(3, &["a"])).await.len(), 1);
     }
     let mut rig = Rig::new(Scripted::default());
     rig.disk.fail(Some(Failing::Sync));
     rig.capture(2);
-    assert!(matches!(rig.event().await, Event::SnapshotFailed { .. }));
+    assert!(matches!(rig.event().await, Event::Snapshot(SnapshotEvent::Failed { .. })));
     assert!(rig.disk.names().is_empty());
     assert!(!rig.sink().is_reported());
 }

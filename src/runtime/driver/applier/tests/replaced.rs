@@ -1,6 +1,7 @@
 //! What becomes of work that waits for the Store when a newer snapshot comes from a peer.
 
 use super::*;
+use crate::consensus::node::event::SnapshotEvent;
 
 fn job(rig: &Rig, index: Index) -> Job {
     Job::Install { meta: Box::new(rig.snapshot(index, b"s")) }
@@ -21,7 +22,7 @@ async fn a_newer_snapshot_takes_the_place_of_what_the_store_has_not_begun() {
     let above = rig.apply(10, &["d"]);
     assert_eq!(rig.applier.push([job(&rig, 12)]), Some(12), "it takes the place of the one at 9");
     assert_reply_lost(above).await;
-    assert!(matches!(rig.event().await, Event::CaptureReplaced));
+    assert!(matches!(rig.event().await, Event::Snapshot(SnapshotEvent::CaptureReplaced)));
     store.gate.notify_one();
     assert_eq!(answers(begun).await, [(2, "gated=1".into())], "what was begun is not cancelled");
     assert_eq!(applied(rig.event().await), 2);

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use super::*;
+use crate::consensus::node::event::SnapshotEvent;
 use crate::store::stream::{BoxError, Capture};
 
 /// What a view does when it is written.
@@ -129,7 +130,9 @@ fn write(view: &[u8], writing: Writing, out: &mut dyn Write) -> Result<(), BoxEr
 }
 
 pub(super) fn reason(event: Event) -> String {
-    let Event::SnapshotFailed { reason } = event else { panic!("{event:?} is no failure") };
+    let Event::Snapshot(SnapshotEvent::Failed { reason }) = event else {
+        panic!("{event:?} is no failure")
+    };
     reason
 }
 
@@ -147,7 +150,9 @@ async fn r20_a_view_is_written_as_it_was_while_the_store_goes_on() {
     assert_eq!(answers(rig.apply(3, &["later"])).await.len(), 1);
     assert_eq!((applied(rig.event().await), applied(rig.event().await)), (2, 3));
     drop(open);
-    let Event::SnapshotBuilt { meta } = rig.event().await else { panic!("not built") };
+    let Event::Snapshot(SnapshotEvent::Built { meta }) = rig.event().await else {
+        panic!("not built")
+    };
     assert_eq!(rig.applier.snapshots.body(meta.position), large(b'a').into_bytes());
 }
 
@@ -202,7 +207,7 @@ async fn a_view_never_takes_the_room_that_the_log_keeps() {
         assert!(rig.disk.names().is_empty());
         rig.disk.set_capacity(Some(2 << 20));
         rig.capture(2);
-        assert!(matches!(rig.event().await, Event::SnapshotBuilt { .. }));
+        assert!(matches!(rig.event().await, Event::Snapshot(SnapshotEvent::Built { .. })));
     }
 }
 
@@ -231,8 +236,8 @@ async fn a_view_that_hangs_is_given_up_and_is_the_only_one() {
     let meta = loop {
         rig.capture(3);
         match rig.event().await {
-            Event::SnapshotBuilt { meta } => break meta,
-            Event::SnapshotFailed { .. } => tokio::task::yield_now().await,
+            Event::Snapshot(SnapshotEvent::Built { meta }) => break meta,
+            Event::Snapshot(SnapshotEvent::Failed { .. }) => tokio::task::yield_now().await,
             other => panic!("{other:?}"),
         }
     };
@@ -272,7 +277,7 @@ async fn a_store_that_blocks_has_a_thread_for_all_its_calls_and_its_end() {
     assert_eq!(rig.apply(10, &["a"]).remove(0).wait(LONG).await.unwrap().index, 10);
     assert_eq!(reply_of(rig.query(Some("state"))).await, (10, "9xa".into()));
     rig.capture(10);
-    while !matches!(rig.event().await, Event::SnapshotBuilt { .. }) {}
+    while !matches!(rig.event().await, Event::Snapshot(SnapshotEvent::Built { .. })) {}
     assert!(rig.finish().await.is_none(), "it ends where it ran");
     assert!(dropped.load(Ordering::SeqCst), "the task is not over before the Store is gone");
     let threads = threads.lock().unwrap();

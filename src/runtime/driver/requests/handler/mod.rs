@@ -28,7 +28,7 @@ use crate::base::protocol;
 use crate::base::zoo::{self, Bug};
 use crate::call::reply::Reply;
 use crate::config::LONGEST_TIMEOUT;
-use crate::consensus::node::event::{Applied, Change, Changed, Event};
+use crate::consensus::node::event::{Applied, Change, Changed, ComparisonEvent, Event, TimeEvent};
 use crate::consensus::node::integrity::comparison::wire;
 use crate::consensus::node::versions;
 use crate::consensus::replica::{changes, outcomes};
@@ -42,7 +42,7 @@ use crate::transport::{Handler, Held, Peer, Peers, Refusal, SnapshotStream, newe
 use crate::types::{ClusterId, Incarnation, Membership, Message, RaftId};
 
 /// The command with which a member asks the leader to reset the cluster's agreed time to the system
-/// clocks ([`Event::ResetTime`]).
+/// clocks ([`crate::consensus::node::event::TimeEvent::Reset`]).
 pub(crate) const RESET_TIME: &str = "reset-time";
 
 /// The command with which a member asks the leader to compare the replicas. Its timeout follows, in
@@ -129,7 +129,10 @@ impl PeerHandler {
     async fn compare(&self, millis: &[u8]) -> Result<Answer> {
         let millis = std::str::from_utf8(millis).ok().and_then(|millis| millis.parse().ok());
         let timeout = Duration::from_millis(millis.unwrap_or(0)).min(LONGEST_TIMEOUT);
-        let comparison = self.replica.ask(timeout, |reply| Event::Compare { reply }).await?;
+        let comparison = self
+            .replica
+            .ask(timeout, |reply| Event::Comparison(ComparisonEvent::Compare { reply }))
+            .await?;
         let report = Applied { index: comparison.index, data: wire::encode(comparison) };
         Ok(Answer::Proposed(pb::Proposed { outcomes: vec![outcomes::outcome(Ok(report), None)] }))
     }
@@ -163,7 +166,8 @@ impl PeerHandler {
         self.check_request(&request, &self.replica.view())?;
         if request.order == RESET_TIME && !request.cluster_id.is_empty() {
             // The sender ends the request at its caller's deadline.
-            let reset = self.replica.ask(LONGEST_TIMEOUT, |reply| Event::ResetTime { reply });
+            let reset =
+                self.replica.ask(LONGEST_TIMEOUT, |reply| Event::Time(TimeEvent::Reset { reply }));
             let Applied { index, .. } = reset.await?;
             return Ok(Answer::Done(pb::Done { index, waits: None }));
         }

@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 
 use super::*;
 use crate::config::Config;
+use crate::consensus::node::event::SnapshotEvent;
 use crate::consensus::replica::input::Input;
 use crate::consensus::replica::transfer::tests::{at, message, meta_of};
 use crate::runtime::driver::tests::{FakeTransport, Wire, membership, replica};
@@ -72,8 +73,12 @@ impl Rig {
             let reported = || Some(self.take().completions).filter(|c| !c.is_empty());
             for event in wait_for("the outcome of a transfer", reported).await {
                 match event {
-                    Event::SnapshotProgress { to, percent } => self.progress.push((to, percent)),
-                    Event::SnapshotSent { to, how } => self.sent.push_back((to, how)),
+                    Event::Snapshot(SnapshotEvent::Progress { to, percent }) => {
+                        self.progress.push((to, percent))
+                    }
+                    Event::Snapshot(SnapshotEvent::Sent { to, how }) => {
+                        self.sent.push_back((to, how))
+                    }
                     _ => panic!("{event:?}"),
                 }
             }
@@ -215,7 +220,7 @@ async fn a_received_snapshot_is_durable_before_the_node_hears_of_it() {
     let Input { messages, completions, .. } = rig.take();
     assert_eq!(messages, [(2, message(meta_of(9, b"some state")))]);
     let reported = completions.iter().filter_map(|event| match event {
-        Event::SnapshotReceiving { from: 2, percent } => Some(*percent),
+        Event::Snapshot(SnapshotEvent::Receiving { from: 2, percent }) => Some(*percent),
         _ => None,
     });
     assert_eq!(Vec::from_iter(reported), [Some(40), Some(50), Some(100), None]);

@@ -4,6 +4,7 @@ use std::io::ErrorKind::{ConnectionReset, InvalidData, UnexpectedEof};
 use std::pin::pin;
 
 use super::*;
+use crate::consensus::node::event::SnapshotEvent;
 use crate::consensus::node::snapshots::RESUME_WITHIN;
 use crate::consensus::replica::transfer::tests::part;
 
@@ -59,7 +60,7 @@ async fn r24_a_transfer_and_its_progress_resume_where_it_was_interrupted() {
     assert_eq!(pair.sender.progress, [25, 50, 75, 100].map(|percent| (3, percent)));
     let Input { messages, completions, .. } = pair.receiver.take();
     let reported = completions.iter().filter_map(|event| match event {
-        Event::SnapshotReceiving { percent, .. } => *percent,
+        Event::Snapshot(SnapshotEvent::Receiving { percent, .. }) => *percent,
         _ => None,
     });
     assert_eq!((reported.collect::<Vec<_>>(), messages.len()), (vec![25, 50, 75, 100], 1));
@@ -108,7 +109,8 @@ async fn r24_a_disk_that_is_full_or_fails_keeps_nothing() {
         assert!(disk.names().is_empty());
         let events = pair.receiver.take().completions;
         assert!(
-            capacity.is_none() || events.iter().any(|e| matches!(e, Event::SnapshotLacksSpace))
+            capacity.is_none()
+                || events.iter().any(|e| matches!(e, Event::Snapshot(SnapshotEvent::LacksSpace)))
         );
         disk.set_capacity(None);
         disk.fail(None);
