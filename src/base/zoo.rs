@@ -30,8 +30,8 @@ macro_rules! bugs {
 
 #[cfg(any(test, feature = "internal"))]
 use Layer::{
-    Archive, CrashStates, Flawed, Flips, Groups, IoFaults, Lean, Lifecycle, NoSpace, Plain,
-    Planner, SharedLog, Sim, Skips, Tenants,
+    Archive, CrashStates, Failures, Flawed, Flips, Groups, IoFaults, Lean, Lifecycle, NoSpace,
+    Plain, Planner, SharedLog, Sim, Skips, Tenants,
 };
 
 /// The knobs with which a run begins by killing its leader.
@@ -107,7 +107,13 @@ bugs! {
     RefusedWithoutAll "refused-without-all" "R58" NoSpace(1000), "a command is refused although a member does not answer";
     ReportNotBinding "report-not-binding" "R58" NoSpace(1000), "a member that has reported tries again before the log has decided";
     ReplayRefused "replay-refused" "R58" NoSpace(1000), "a member reports an entry that it may have applied before a crash";
+    SilentLeftOut "silent-left-out" "R58" Failures(200), "the apply task forgets the members that have not answered its question";
+    RefusalUnrecorded "refusal-unrecorded" "R58" Failures(200), "a refusal is not recorded, so a replay applies the command";
+    RefusalAsRejection "refusal-as-rejection" "R58" Failures(200), "the caller of a refused command gets the rejection of a skipped one";
+
     // Skipping a command.
+    SkipUnrecorded "skip-unrecorded" "R32" Failures(200), "a skip is not recorded, so a replay without the setting applies the command";
+    NeighboursSkipped "neighbours-skipped" "R35" Failures(200), "the whole entry of a failing command is skipped";
     SkipWithoutQuorum "skip-without-quorum" "R35" Skips(500), "a command is skipped although only a minority has failed at it";
     AppliedSkipped "applied-skipped" "R35" Skips(5000), "a command is skipped that a running member has applied";
     FailedAppliesAtOnce "failed-applies-at-once" "R35" Skips(500), "a node that has failed at an entry applies it without waiting for the members";
@@ -297,6 +303,8 @@ pub enum Layer {
     Lifecycle(u64),
     /// Likewise, with the program that calls `find_leader_info`, and then `join` or `lead`.
     Plain(u64),
+    /// Likewise, with Stores that fail at a command or lack the space for it.
+    Failures(u64),
     /// The simulation of nodes with many groups, within so many seeds.
     Groups(u64),
     /// Likewise, with Stores that differ, fail and hang.

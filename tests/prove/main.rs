@@ -27,8 +27,8 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use raftline::testing::crash_states::{flips, io_faults};
-use raftline::testing::sim::lifecycle::groups::{flawed, tenants, tenants::archive};
-use raftline::testing::sim::lifecycle::{self as nodes, groups, plain};
+use raftline::testing::sim::lifecycle::groups::{flawed, flawed::skips, tenants, tenants::archive};
+use raftline::testing::sim::lifecycle::{self as nodes, failures, groups, plain};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -41,6 +41,8 @@ Examples:
   whole nodes that bootstrap, join, move and leave; and one seed with its trace:
     cargo test --release --test prove -- lifecycle --seeds 1000
     cargo test --release --test prove -- lifecycle --only 7
+  whole nodes that skip a failing command, or refuse one that does not fit:
+    cargo test --release --test prove -- failures --seeds 1000
   whole nodes with many groups that sleep, wake, move and are deleted:
     cargo test --release --test prove -- groups --seeds 1000
   the same with Stores that differ, fail, hang and restore slowly:
@@ -81,10 +83,14 @@ enum Check {
     Lifecycle(lifecycle::Args),
     /// Simulates whole nodes that call find_leader_info, and then join or lead.
     Plain(lifecycle::Args),
+    /// Simulates whole nodes whose Stores fail at a command, or lack the space for it.
+    Failures(lifecycle::Args),
     /// Simulates whole nodes with many groups, with many seeds.
     Groups(lifecycle::Args),
     /// Likewise, with Stores that differ, fail, hang and restore slowly.
     Flawed(lifecycle::Args),
+    /// Likewise, with a command that fails on all replicas, and that the operator skips.
+    GroupSkips(lifecycle::Args),
     /// Likewise, judged by name, with rollouts, restores, timers and full disks.
     Tenants(lifecycle::Args),
     /// Likewise, with an archive whose destination fails.
@@ -109,8 +115,12 @@ fn main() -> ExitCode {
         Check::Sim(args) => sim::run(&args),
         Check::Lifecycle(args) => lifecycle::run(&args, "lifecycle", nodes::check, nodes::trace),
         Check::Plain(args) => lifecycle::run(&args, "plain", plain::check, plain::trace),
+        Check::Failures(args) => {
+            lifecycle::run(&args, "failures", failures::check, failures::trace)
+        }
         Check::Groups(args) => lifecycle::run(&args, "groups", groups::check, groups::trace),
         Check::Flawed(args) => lifecycle::run(&args, "flawed", flawed::check, flawed::trace),
+        Check::GroupSkips(args) => lifecycle::run(&args, "group-skips", skips::check, skips::trace),
         Check::Tenants(args) => lifecycle::run(&args, "tenants", tenants::check, tenants::trace),
         Check::Archive(args) => lifecycle::run(&args, "archive", archive::check, archive::trace),
         Check::Planner(args) => planner::run(&args),

@@ -3,6 +3,7 @@
 //! defect.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::Mutex;
 use std::sync::mpsc::RecvTimeoutError;
@@ -96,6 +97,7 @@ fn budget(layer: Layer) -> String {
         Layer::Lean(seeds, _) => format!("sim leaning, {seeds} seeds"),
         Layer::Lifecycle(seeds) => format!("lifecycle, {seeds} seeds"),
         Layer::Plain(seeds) => format!("plain, {seeds} seeds"),
+        Layer::Failures(seeds) => format!("failures, {seeds} seeds"),
         Layer::Groups(seeds) => format!("groups, {seeds} seeds"),
         Layer::Tenants(seeds) => format!("tenants, {seeds} seeds"),
         Layer::Archive(seeds) => format!("archive, {seeds} seeds"),
@@ -136,7 +138,10 @@ fn weight(layer: Layer) -> u64 {
         | Layer::NoSpace(cases)
         | Layer::Planner(cases) => cases,
         Layer::SharedLog(cases) | Layer::Groups(cases) | Layer::Plain(cases) => cases * 100,
-        Layer::Flawed(seeds) | Layer::Tenants(seeds) | Layer::Archive(seeds) => seeds * 100,
+        Layer::Failures(seeds)
+        | Layer::Flawed(seeds)
+        | Layer::Tenants(seeds)
+        | Layer::Archive(seeds) => seeds * 100,
         Layer::IoFaults | Layer::Flips => u64::MAX,
     }
 }
@@ -240,34 +245,22 @@ fn child(name: &str, first: u64) -> ExitCode {
     // Violations are caught panics. Silence the hook, because their text is printed below.
     std::panic::set_hook(Box::new(|_| {}));
     let options = Options { jobs: 1, ..Options::default() };
+    let whole_nodes = |check: fn(Range<u64>, usize, bool) -> Report, seeds: u64| {
+        let report = check(first..first + seeds, 1, false);
+        (report.cases, first_line(report))
+    };
     let (cases, found) = match entry.layer {
         Layer::Sim(seeds) => simulate(first, seeds, ""),
         Layer::Lean(seeds, knobs) => simulate(first, seeds, knobs),
-        Layer::Lifecycle(seeds) => {
-            let report = sim::lifecycle::check(first..first + seeds, 1, false);
-            (report.cases, first_line(report))
-        }
-        Layer::Plain(seeds) => {
-            let report = sim::lifecycle::plain::check(first..first + seeds, 1, false);
-            (report.cases, first_line(report))
-        }
-        Layer::Groups(seeds) => {
-            let report = sim::lifecycle::groups::check(first..first + seeds, 1, false);
-            (report.cases, first_line(report))
-        }
-        Layer::Flawed(seeds) => {
-            let report = sim::lifecycle::groups::flawed::check(first..first + seeds, 1, false);
-            (report.cases, first_line(report))
-        }
+        Layer::Lifecycle(seeds) => whole_nodes(sim::lifecycle::check, seeds),
+        Layer::Plain(seeds) => whole_nodes(sim::lifecycle::plain::check, seeds),
+        Layer::Failures(seeds) => whole_nodes(sim::lifecycle::failures::check, seeds),
+        Layer::Groups(seeds) => whole_nodes(sim::lifecycle::groups::check, seeds),
+        Layer::Flawed(seeds) => whole_nodes(sim::lifecycle::groups::flawed::check, seeds),
         Layer::Archive(seeds) => {
-            let report =
-                sim::lifecycle::groups::tenants::archive::check(first..first + seeds, 1, false);
-            (report.cases, first_line(report))
+            whole_nodes(sim::lifecycle::groups::tenants::archive::check, seeds)
         }
-        Layer::Tenants(seeds) => {
-            let report = sim::lifecycle::groups::tenants::check(first..first + seeds, 1, false);
-            (report.cases, first_line(report))
-        }
+        Layer::Tenants(seeds) => whole_nodes(sim::lifecycle::groups::tenants::check, seeds),
         Layer::Planner(seeds) => {
             let report = sim::planner::check(first..first + seeds, 1);
             (report.cases, first_line(report))

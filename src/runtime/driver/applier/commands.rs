@@ -2,9 +2,9 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::time::Instant;
 
 use futures::FutureExt;
+use tokio::time::Instant;
 
 use super::slow_calls::APPLY;
 use super::{Applier, Task, still_shared};

@@ -13,6 +13,7 @@ use super::skipping::{ask, name_of};
 use crate::base::lock::lock;
 use crate::base::protocol::REFUSALS;
 use crate::base::tasks::join_all;
+use crate::base::zoo::{self, Bug};
 use crate::consensus::node::envelope::Decision;
 use crate::consensus::replica::batch::Answers;
 use crate::consensus::replica::skip::ALL;
@@ -46,7 +47,10 @@ async fn poll(replica: &ReplicaHandle, index: Index, proposed: Option<Decision>)
     let members = lock(&replica.failures.log).members_at(index);
     let knows_members = members.is_some();
     let members = members.unwrap_or_else(|| asked.iter().map(|m| (m.raft_id, m.node_id)).collect());
-    let others = members.into_iter().filter(|(id, _)| *id != own).map(answer).collect();
+    let mut others: Vec<_> = members.into_iter().filter(|(id, _)| *id != own).map(answer).collect();
+    if zoo::has(Bug::SilentLeftOut) {
+        others.retain(|(_, answer)| answer.is_some());
+    }
     Situation { others, knows_members, ..Situation::default() }
 }
 
@@ -108,7 +112,9 @@ impl<S: Store> Task<S> {
         self.shared.queue.begin_overtaking();
         let refused = self.negotiate(index, protocol < REFUSALS).await?;
         self.end_overtaking().await;
-        if let Some(position) = refused {
+        if let Some(position) = refused
+            && !zoo::has(Bug::RefusalUnrecorded)
+        {
             let compacted = lock(&self.shared.replica.failures.log).compacted.min(self.applied);
             let obsolete = self.skips.refusals.take_compacted(compacted);
             self.write_notes(vec![Note::Refused { index, position }], obsolete).await?;
@@ -171,7 +177,7 @@ impl<S: Store> Task<S> {
     pub(super) fn explain_withheld(&self, batch: &[Command<'_>], answers: &mut Answers) {
         let reserve = self.shared.replica.config.disk_reserve;
         for (command, answer) in batch.iter().zip(answers) {
-            if command.handling == Handling::Refused {
+            if command.handling == Handling::Refused && !zoo::has(Bug::RefusalAsRejection) {
                 *answer = Err(Error::DiskFull { node: 0, free: self.shared.free_space(), reserve });
             }
             #[cfg(feature = "sqlite")]

@@ -17,6 +17,7 @@ use super::{Applier, Task};
 use crate::base::lock::lock;
 use crate::base::pb::{self, outcome, response};
 use crate::base::tasks::join_all;
+use crate::base::zoo::{self, Bug};
 use crate::call::reply::clock::sleep;
 use crate::consensus::node::envelope::Decision;
 use crate::consensus::replica::outcomes;
@@ -133,7 +134,7 @@ impl<S: Store> Task<S> {
         self.shared.replica.set_alarm(Kind::CommandHangs, None);
         let Some(positions) = verdict? else { return Ok(false) };
         let new = &positions - &self.skips.recorded(index);
-        let note = |position: &u32| match is_whole {
+        let note = |position: &u32| match is_whole || zoo::has(Bug::NeighboursSkipped) {
             true => Note::Skipped(index),
             false => Note::SkippedCommand { index, position: *position },
         };
@@ -143,7 +144,9 @@ impl<S: Store> Task<S> {
             // If the Store applies the entry, the next start must refuse the setting.
             self.write_notes(Vec::new(), vec![Note::Listed(index)]).await?;
         } else if !new.is_empty() {
-            self.write_notes(new.iter().map(note).collect(), Vec::new()).await?;
+            if !zoo::has(Bug::SkipUnrecorded) {
+                self.write_notes(new.iter().map(note).collect(), Vec::new()).await?;
+            }
             new.iter().for_each(|position| self.skips.record(note(position)));
             self.publish_skips();
         }

@@ -12,6 +12,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 use super::network::Network;
+use super::obstacles::Obstacle;
 use crate::base::lock::lock;
 use crate::base::tasks;
 use crate::config::{Checks, Config};
@@ -20,7 +21,7 @@ use crate::mailbox::Mailbox;
 use crate::raft::Raft;
 use crate::status::{Role, Status};
 use crate::store::stream::Snapshot;
-use crate::store::{Committed, Store};
+use crate::store::{Command, Store};
 use crate::testing::vfs::{Fault, FaultyVfs};
 use crate::types::{Index, NodeId};
 
@@ -73,6 +74,10 @@ pub(super) struct Machine {
     pub(super) has_restored: Arc<AtomicBool>,
     /// The node is not started before this time.
     pub(super) starts_at: Instant,
+    /// None in the scenarios whose Stores can apply every write.
+    pub(super) obstacle: Option<Arc<Mutex<Obstacle>>>,
+    /// Whether `Config::skip_apply` is a mistake that the node has not refused yet.
+    pub(super) must_refuse_skip: bool,
 }
 
 pub(super) struct Process {
@@ -103,6 +108,8 @@ impl Machine {
             restore: Restore::Works,
             has_restored: Arc::default(),
             starts_at: Instant::now(),
+            obstacle: None,
+            must_refuse_skip: false,
         }
     }
 
@@ -125,6 +132,9 @@ impl Machine {
         if let Some(database) = &self.database {
             state = lock(database).get_or_insert((state, 0)).0.clone();
         }
+        if let Some(obstacle) = &self.obstacle {
+            lock(obstacle).has_failed = false;
+        }
         let store = Writes {
             id,
             state,
@@ -132,6 +142,7 @@ impl Machine {
             strays: self.strays.clone(),
             restore: self.restore,
             has_restored: self.has_restored.clone(),
+            obstacle: self.obstacle.clone(),
         };
         let raft = Raft::with_transport(transport, &addr, store, logger, config);
         let raft = raft.expect("a valid configuration").on_disk(Arc::new(self.disk.clone()));
@@ -178,6 +189,10 @@ impl Machine {
         happened.map(|(_, fault)| fault).or(self.earlier_fault)
     }
 
+    pub(super) fn has_failed_store(&self) -> bool {
+        self.obstacle.as_ref().is_some_and(|obstacle| lock(obstacle).has_failed)
+    }
+
     pub(super) fn mailbox(&self) -> Option<Mailbox> {
         self.process.as_ref().map(|process| process.mailbox.clone())
     }
@@ -206,6 +221,7 @@ struct Writes {
     strays: Arc<AtomicBool>,
     restore: Restore,
     has_restored: Arc<AtomicBool>,
+    obstacle: Option<Arc<Mutex<Obstacle>>>,
 }
 
 impl Writes {
@@ -218,15 +234,31 @@ impl Writes {
 
 #[async_trait]
 impl Store for Writes {
-    async fn apply_batch(&mut self, batch: &[Committed<'_>]) -> Vec<Result<Vec<u8>>> {
+    async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
+        let met = self.obstacle.as_ref().and_then(|obstacle| lock(obstacle).meet(batch));
+        let (batch, error) = match met {
+            // A database rolls the whole batch back.
+            Some((_, error)) if self.database.is_some() => return vec![Err(error)],
+            Some((at, error)) => (&batch[..at], Some(error)),
+            None => (batch, None),
+        };
         for command in batch {
             self.state.extend(command.data);
             if self.strays.swap(false, Ordering::Relaxed) {
                 self.state.extend(stray(self.id).to_be_bytes());
             }
-            self.commit(command.index);
+            self.commit(command.context.index);
         }
-        batch.iter().map(|_| Ok(Vec::new())).collect()
+        batch.iter().map(|_| Ok(Vec::new())).chain(error.map(Err)).collect()
+    }
+
+    fn allows_split_entries(&self) -> bool {
+        self.obstacle.is_some() && self.database.is_none()
+    }
+
+    /// The apply task repeats a call after `OutOfSpace` only if this returns a number.
+    fn applied_commands(&self) -> Option<u32> {
+        (self.obstacle.is_some() && self.database.is_some()).then_some(0)
     }
 
     fn applied(&self) -> Option<Index> {

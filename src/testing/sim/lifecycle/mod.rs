@@ -26,12 +26,14 @@
 //! | R62 | if health says that a node may fail, or `may_stop` agrees, writes go on without that node |
 
 mod contents;
+pub mod failures;
 mod forks;
 #[cfg(feature = "groups")]
 pub mod groups;
 mod machine;
 mod mistakes;
 mod network;
+mod obstacles;
 mod operations;
 pub mod plain;
 mod promises;

@@ -56,9 +56,9 @@ pub(super) struct World {
     /// One in this many ticks has a fault. None: no tick has one, and no node stays down.
     calm: Option<u64>,
     /// The writes that were reported as not applied.
-    refused: BTreeSet<u64>,
+    pub(super) refused: BTreeSet<u64>,
     /// The writes since the last operation, which are numbered in order.
-    proposed: Vec<(u64, oneshot::Receiver<Result<Vec<u8>>>)>,
+    pub(super) proposed: Vec<(u64, oneshot::Receiver<Result<Vec<u8>>>)>,
 }
 
 impl World {
@@ -154,7 +154,14 @@ impl World {
             self.inject_fault().await;
         }
         let id = self.any();
-        if let Some(mailbox) = self.at(id).mailbox().filter(|_| self.writes) {
+        if self.writes {
+            self.write_through(id);
+        }
+    }
+
+    /// Proposes the next write through this node, unless the node is down.
+    pub(super) fn write_through(&mut self, id: NodeId) {
+        if let Some(mailbox) = self.at(id).mailbox() {
             let number = self.counts.of("writes");
             self.counts.add("writes", 1);
             let write = async move { mailbox.propose(number.to_be_bytes().to_vec()).await };
@@ -208,6 +215,7 @@ impl World {
         let checks = self.checks;
         let machine = self.at(id);
         let failed_disk = machine.failed_disk();
+        let has_failed_store = machine.has_failed_store();
         let Some(process) = &mut machine.process else {
             if starts && machine.starts_at <= Instant::now() {
                 machine.checks = checks;
@@ -223,6 +231,13 @@ impl World {
             Ok(Ok(()) | Err(Error::Removed { .. })) if machine.is_leaving => !machine.config.rejoin,
             Ok(Err(e)) if failed_disk.is_some() && is_disk_error(&e) => false,
             Ok(Err(Error::StoreFailed { .. })) if matches!(machine.restore, Restore::Fails(_)) => {
+                false
+            }
+            Ok(Err(Error::StoreFailed { .. })) if has_failed_store => false,
+            Ok(Err(Error::Config { field: "skip_apply", .. })) if machine.must_refuse_skip => {
+                // The operator follows the advice of the error.
+                machine.config.skip_apply.clear();
+                machine.must_refuse_skip = false;
                 false
             }
             ended => panic!("L2: node {id} ends with {ended:?}"),

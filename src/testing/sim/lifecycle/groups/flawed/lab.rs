@@ -12,10 +12,10 @@ use crate::base::lock::lock;
 use crate::error::{Error, Result};
 use crate::groups::{Replica, StoreFactory};
 use crate::storage::log::shared::GroupId;
-use crate::store::Store;
 use crate::store::digest::DigestView;
 use crate::store::stream::Capture;
-use crate::types::NodeId;
+use crate::store::{Command, Committed, Store};
+use crate::types::{Index, NodeId};
 
 pub(in super::super) const KIND: &str = "sample";
 
@@ -59,6 +59,8 @@ pub(super) struct State {
     pub(super) restores: BTreeMap<NodeId, Restores>,
     /// Every Store fails at these commands.
     pub(super) poison: BTreeSet<u64>,
+    /// The entries in which a Store has met such a command.
+    pub(super) poisoned_entries: BTreeSet<Index>,
     /// The commands that some Store has applied.
     pub(super) applied: BTreeSet<u64>,
     /// The replicas that have restored the snapshot of another, as they were before, and the new taint.
@@ -130,6 +132,20 @@ impl Sample {
 
 #[async_trait]
 impl Store for Sample {
+    async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
+        let batch = Vec::from_iter(
+            batch.iter().map(|c| Committed { index: c.context.index, data: c.data }),
+        );
+        for command in &batch {
+            let [number] = decode(command.data);
+            let mut state = self.lab.state();
+            if state.poison.contains(&number) {
+                state.poisoned_entries.insert(command.index);
+            }
+        }
+        self.apply_batch(&batch).await
+    }
+
     async fn apply(&mut self, command: &[u8]) -> Result<Vec<u8>> {
         while self.truth().fault == Some(Fault::Hangs) {
             sleep(Duration::from_millis(200)).await;

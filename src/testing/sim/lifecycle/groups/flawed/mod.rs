@@ -20,6 +20,7 @@
 mod checks;
 pub(super) mod lab;
 mod repair;
+pub mod skips;
 
 use std::collections::BTreeMap;
 use std::ops::Range;

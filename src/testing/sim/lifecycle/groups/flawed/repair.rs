@@ -137,7 +137,7 @@ impl Flawed {
         }
     }
 
-    fn check_rest(&self) -> Result<(), String> {
+    pub(super) fn check_rest(&self) -> Result<(), String> {
         let require = |holds: bool, what: String| holds.then_some(()).ok_or(what);
         let nodes = self.world.machines.len();
         require(self.world.active().len() == nodes, "a node is drained".to_owned())?;
