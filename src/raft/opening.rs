@@ -15,7 +15,7 @@ use crate::config::{Config, Durability};
 use crate::error::{Error, Result};
 use crate::offline;
 use crate::runtime::cluster::rejoin::Reopen;
-use crate::runtime::driver::applier::notes::Notes;
+use crate::runtime::driver::applier::failures::notes::Notes;
 use crate::runtime::driver::data_dir::founding::Founding;
 use crate::runtime::driver::data_dir::{Opened, Storage};
 use crate::runtime::driver::replica_handle::{Lifetime, ReplicaHandle};

@@ -9,7 +9,7 @@ use slog::warn;
 use super::kept_state;
 use crate::consensus::node::Boot;
 use crate::error::Result;
-use crate::runtime::driver::applier::notes::Notes;
+use crate::runtime::driver::applier::failures::notes::Notes;
 use crate::runtime::driver::applier::thread::lend;
 use crate::runtime::driver::applier::{Origin, reentry};
 use crate::runtime::driver::data_dir::{BOOTSTRAP, Opened, Storage};

@@ -11,7 +11,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::panic::AssertUnwindSafe;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use futures::FutureExt;
 use sha2::{Digest as _, Sha256};
@@ -19,6 +19,7 @@ use sha2::{Digest as _, Sha256};
 use super::space::OutOfSpace;
 use super::{Command, Panicked, Store, wake};
 use crate::base::pb;
+use crate::base::protocol::KEY_TTL;
 use crate::error::{Error, Result};
 use crate::types::Index;
 
@@ -28,8 +29,6 @@ const SKIPPED: &str = "the command is skipped by Config::skip_apply, and was not
 const APPLIED_EARLIER: &str = "the command was applied before a restart, and its reply is lost";
 const PART_REMEDY: &str =
     "When the other members run, empty the Store and the data directory of this node";
-/// For how long a skipped key is rejected, in milliseconds of agreed time: as long as other keys.
-const KEY_TTL: u64 = 24 * 3600 * 1000;
 /// In a snapshot, the key of a [`SkippedKey`] is this and its hash.
 const KEY_PREFIX: &[u8] = b"\x9d\x3a\xe1\x7cskipped:";
 /// In place of the hash of a [`SkippedKey`]: a wake, whose fingerprint is in place of the time.
@@ -312,7 +311,7 @@ impl SkippedKeys {
         let is_retry = |SkippedKey { hash, index, time }| {
             let lowest = SkippedKey { hash, index: 0, time: 0 };
             let mut earlier = self.keys.range(lowest..=SkippedKey { hash, index, time: u64::MAX });
-            earlier.any(|key| time.saturating_sub(key.time) <= KEY_TTL)
+            earlier.any(|key| Duration::from_millis(time.saturating_sub(key.time)) <= KEY_TTL)
         };
         let screened = |command: &Command<'b>| {
             let is_skipped = SkippedKey::of(command).is_some_and(is_retry);

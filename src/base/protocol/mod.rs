@@ -7,11 +7,21 @@
 
 pub(crate) mod needed;
 
+use std::time::Duration;
+
 /// The newest version that this release reads and writes.
 pub(crate) const NEWEST: u32 = 6;
 
 /// The oldest protocol version. It is assumed when data or a peer specifies no version.
 pub(crate) const OLDEST: u32 = 1;
+
+/// The lifetime of an idempotency key in agreed time, also if its command was skipped. All replicas
+/// must expire keys alike, so it is part of the protocol. Documented in docs/guarantees.md.
+pub(crate) const KEY_TTL: Duration = Duration::from_secs(24 * 3600);
+
+/// The first protocol version in which a single command can be skipped. An older entry can only be
+/// skipped whole (R35).
+pub(crate) const SKIPS_BY_COMMAND: u32 = 3;
 
 /// The first protocol version in which members report their clocks and the state of their
 /// connections, and in which the agreed time can be set back.

@@ -10,9 +10,10 @@ use std::{io, iter, mem};
 
 use smallvec::SmallVec;
 
-use super::skip::{ALL, BY_COMMAND, Positions};
+use super::skip::{ALL, Positions};
 use super::suspects::{Cause, Culprit, Failure};
 use crate::base::buffers;
+use crate::base::protocol::SKIPS_BY_COMMAND;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::effect::Committed;
 use crate::consensus::node::envelope;
@@ -94,7 +95,7 @@ impl<'a> Batch<'a> {
             return;
         }
         for command in
-            self.proposals.iter_mut().filter(|c| split && c.context.protocol >= BY_COMMAND)
+            self.proposals.iter_mut().filter(|c| split && c.context.protocol >= SKIPS_BY_COMMAND)
         {
             command.handling = Handling::Alone;
         }
@@ -199,7 +200,7 @@ impl Failed {
         let position = at as u32 + 1;
         let Context { index, protocol, .. } = command.context;
         let mut reason = format!("{reason} ({})", describe(command, position, entry.len()));
-        if protocol < BY_COMMAND && entry.len() > 1 {
+        if protocol < SKIPS_BY_COMMAND && entry.len() > 1 {
             reason += "; with the protocol version of this entry, a skip drops all its commands";
         }
         let failure = Failure { first: index, last: index, cause, culprit: culprit(position) };
@@ -216,7 +217,9 @@ impl Failed {
                 (Culprit::Unknown, format!("in the batch of entries {first} to {last}"))
             }
             [(at, _)] => return Self::named(entries, at, Culprit::Command, cause, reason),
-            [(_, c), ..] if c.handling == Handling::Batched && c.context.protocol >= BY_COMMAND => {
+            [(_, c), ..]
+                if c.handling == Handling::Batched && c.context.protocol >= SKIPS_BY_COMMAND =>
+            {
                 (Culprit::Unknown, format!("at one of the {} commands of the entry", entries.len()))
             }
             _ => {

@@ -6,7 +6,8 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use super::applier::{Applier, Origin, notes};
+use super::applier::failures::notes;
+use super::applier::{Applier, Origin};
 use super::data_dir::{Storage, random_number};
 use super::log_writer::LogQueue;
 use super::replica_handle::ReplicaHandle;

@@ -20,14 +20,13 @@ use super::skipping::{is_fatal, only_reply};
 use super::space::OutOfSpace;
 use super::stream::{BoxError, Capture, Snapshot};
 use super::{Command, Context, Store, progress};
+use crate::base::protocol::SKIPS_BY_COMMAND;
 use crate::base::zoo::{self, Bug};
 use crate::error::{Error, Result};
 use crate::types::{Incarnation, Index};
 pub use mark::Mark;
 pub(crate) use mark::Marks;
 
-/// Entries below this protocol version can only be skipped whole (R35).
-const SKIPS_BY_COMMAND: u32 = 3;
 const NO_SKIP: &str = "Fix the Store and restart. Do not skip this entry: with its protocol version \
     it is skipped whole, and its first commands are committed";
 

@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use crate::base::protocol::{GENERATED_KEYS, SHORT_KEYS};
+use crate::base::protocol::{GENERATED_KEYS, KEY_TTL, SHORT_KEYS};
 use crate::store::Command;
 use crate::types::generated_key::{self, is_generated};
 
@@ -22,9 +22,7 @@ pub(crate) const QUEUES: usize = 3;
 /// The number of the first key in each queue.
 pub(crate) const FIRST: [u64; QUEUES] = [0, 0b10 << 62, 0b11 << 62];
 
-/// Lifetime of a key, in agreed time. Documented in docs/guarantees.md.
-pub(crate) const KEY_TTL: Duration = Duration::from_secs(24 * 3600);
-/// The same for a short-lived key. All replicas must expire alike, so it is no setting.
+/// The lifetime of a short-lived key. All replicas must expire alike, so it is no setting.
 pub(crate) const SHORT_TTL: Duration = Duration::from_secs(15 * 60);
 
 /// Returns the key for a new command. It uses no counter, because a copy of the process, such as a

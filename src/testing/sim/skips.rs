@@ -7,8 +7,9 @@
 
 use std::ops::Range;
 
+use crate::base::protocol::SKIPS_BY_COMMAND;
 use crate::base::rng::Rng;
-use crate::consensus::replica::skip::{BY_COMMAND, Held, Poll, Positions, Skips, Verdict};
+use crate::consensus::replica::skip::{Held, Poll, Positions, Skips, Verdict};
 use crate::consensus::replica::suspects::{Cause, Culprit, Failure, Note, Suspects};
 use crate::types::{Index, NodeId};
 
@@ -129,7 +130,7 @@ impl World {
             floor: if member.stored.is_some() { ENTRY } else { ENTRY - 2 },
             seen: if member.has_seen && !self.is_durable { ENTRY } else { 0 },
             last: ENTRY,
-            protocol: BY_COMMAND,
+            protocol: SKIPS_BY_COMMAND,
         };
         let skips = Skips::new(is_listed.then_some(ENTRY).as_slice(), &member.notes, held);
         let Ok((add, remove)) = skips.admit() else { return };

@@ -22,6 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::suspects::{Culprit, Note};
 pub(crate) use crate::base::internal::Standing;
+use crate::base::protocol::SKIPS_BY_COMMAND;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::effect::Committed;
 use crate::error::{Error, Result};
@@ -29,8 +30,6 @@ use crate::store::skipping::command_at;
 use crate::types::{Index, NodeId};
 use refusal::Refusals;
 
-/// The first protocol version whose entries every member can skip in part.
-pub(crate) const BY_COMMAND: u32 = 3;
 /// In place of a position: every command of the entry.
 pub(crate) const ALL: u32 = u32::MAX;
 
@@ -171,7 +170,7 @@ impl Skips {
         let new: Vec<Index> =
             self.listed.difference(&self.accepted).filter(is_new).copied().collect();
         if let Some(index) = new.iter().find(|index| self.is_covered(**index))
-            && self.held.protocol >= BY_COMMAND
+            && self.held.protocol >= SKIPS_BY_COMMAND
         {
             return Err(refusal(*index, "the state of this node includes it"));
         }
@@ -320,7 +319,7 @@ impl Skips {
             });
         }
         // A snapshot does not show whether its entries were skipped, nor does a state of 0.2.
-        let trusts_state = skipped.is_empty() && self.held.protocol >= BY_COMMAND;
+        let trusts_state = skipped.is_empty() && self.held.protocol >= SKIPS_BY_COMMAND;
         let has_applied = |s: &Standing| match s.skipped.is_empty() {
             true => s.has_applied || (s.is_covered && !s.is_listed && trusts_state),
             false => {

@@ -16,6 +16,7 @@ use futures::future::OptionFuture;
 use tokio::sync::Semaphore;
 
 use super::Task;
+use super::failures::shortage::lack_in;
 use crate::base::lock::lock;
 use crate::call::reply::clock;
 use crate::consensus::node::event::{ComparisonEvent, Digested, Event};
@@ -125,7 +126,7 @@ impl<S: Store> Task<S> {
         });
         match self.shared.slow_calls.watch("digest", round.index, 0, call).await {
             Ok(Ok(view)) => view.ok_or(Digested::Unsupported),
-            Ok(Err(error)) if is_outdated() || self.lack_in(&error).is_some() => {
+            Ok(Err(error)) if is_outdated() || lack_in(&*self.store, &error).is_some() => {
                 Err(Digested::Superseded)
             }
             // That lack has an alarm of its own, too.

@@ -6,7 +6,7 @@
 //!
 //! Invariants:
 //! - jobs run in the order they were pushed, except those that a newer snapshot from a peer
-//!   supersedes before they start ([`StoreQueue`]). An `apply` is never cancelled, timed out or
+//!   supersedes before they start ([`ApplyQueue`]). An `apply` is never cancelled, timed out or
 //!   repeated, except that a replica which stops interrupts SQL that hangs, and that one which was
 //!   rolled back for lack of space is repeated (R58);
 //! - the Store is not called again after it has otherwise failed to apply, restore or sync;
@@ -25,20 +25,14 @@
 pub(crate) mod capture;
 mod commands;
 mod digest;
-#[cfg(feature = "sqlite")]
-mod hangs;
+pub(crate) mod failures;
 mod keep;
-pub(crate) mod notes;
 #[cfg(feature = "groups")]
 pub(crate) mod pool;
 mod queries;
 pub(crate) mod queue;
-mod recording;
 pub(crate) mod reentry;
-mod refusing;
 mod replay;
-mod shortage;
-pub(crate) mod skipping;
 mod slow_calls;
 pub(crate) mod thread;
 mod whole_state;
@@ -53,20 +47,21 @@ use tokio::task::{JoinHandle, JoinSet};
 
 use super::replica_handle::ReplicaHandle;
 use super::resources::StoreDisk;
-use crate::base::logger::Throttle;
+use crate::base::protocol::SKIPS_BY_COMMAND;
 use crate::base::tasks;
 use crate::consensus::node::Boot;
 use crate::consensus::node::effect::{Committed, Job};
 use crate::consensus::node::event::{Event, StoreEvent};
-use crate::consensus::replica::skip::{BY_COMMAND, Held, Skips};
-use crate::consensus::replica::suspects::Suspects;
+use crate::consensus::replica::skip::{Held, Skips};
 use crate::error::{Error, Result};
 use crate::storage::snapshot::dir::SnapshotDir;
 use crate::store::{Store, wake};
 use crate::types::Index;
 use capture::SnapshotSlot;
-use notes::{Note, Notes};
-use queue::StoreQueue;
+use failures::notes::{Note, Notes};
+use failures::{Failures, Watchdog};
+use queries::Reader;
+use queue::ApplyQueue;
 use slow_calls::SlowCallMonitor;
 
 /// The task yields to its runtime after this many proposals and queries.
@@ -106,7 +101,7 @@ impl Origin {
             floor: applied.max(snapshot).max(boot.compacted.index),
             seen: if boot.store_applied.is_some() { 0 } else { boot.hard_state.commit },
             last,
-            protocol: boot.membership.as_ref().map_or(BY_COMMAND, |m| m.protocol),
+            protocol: boot.membership.as_ref().map_or(SKIPS_BY_COMMAND, |m| m.protocol),
         };
         let (add, remove) = Skips::new(skip_apply, &found, held).admit()?;
         notes.change(&add, &remove)?;
@@ -120,16 +115,12 @@ pub(crate) struct Applier {
     replica: Arc<ReplicaHandle>,
     snapshots: SnapshotDir,
     disk: StoreDisk,
-    queue: StoreQueue,
+    queue: ApplyQueue,
     slow_calls: SlowCallMonitor,
     slot: Arc<SnapshotSlot>,
     /// Whether the task shares its threads with those of other groups.
     is_pooled: AtomicBool,
-    /// Whether the task asks the members about an entry that is not listed for a skip. That ends by
-    /// itself, so it is no hang.
-    is_asking: AtomicBool,
-    #[cfg(feature = "sqlite")]
-    hangs: hangs::Hangs,
+    watchdog: Watchdog,
 }
 
 impl Applier {
@@ -145,13 +136,11 @@ impl Applier {
             replica,
             snapshots,
             disk,
-            queue: StoreQueue::default(),
+            queue: ApplyQueue::default(),
             slow_calls,
             slot,
             is_pooled: AtomicBool::new(false),
-            is_asking: AtomicBool::new(false),
-            #[cfg(feature = "sqlite")]
-            hangs: hangs::Hangs::default(),
+            watchdog: Watchdog::default(),
         })
     }
 
@@ -177,35 +166,22 @@ impl Applier {
         origin: Origin,
         holds: mpsc::Sender<()>,
     ) -> BoxFuture<'static, Option<S>> {
-        let Origin { applied, last, notes, found, held, .. } = origin;
-        let replica = &self.replica;
-        // With many groups, the notes of a replay would cost each replica a directory and a sync.
-        let suspects = match Suspects::new(&found, last) {
-            suspects if replica.is_hosted() => suspects.without_replay_notes(),
-            suspects => suspects,
-        };
-        #[cfg(feature = "sqlite")]
-        self.hangs.notes.get_or_init(|| notes.clone());
         #[cfg(feature = "archive")]
-        if let Some(archive) = replica.archiving() {
+        if let Some(archive) = self.replica.archiving() {
+            let replica = &self.replica;
             let program = crate::store::digest::program(replica.config.program_version, &store);
-            archive.started(replica, last, program.id);
+            archive.started(replica, origin.last, program.id);
         }
         // Created outside the task, so that it also reports a runtime that never polls the task.
         let exit = ExitGuard { applier: self.clone(), finished: false };
         let blocks = store.blocks();
         let task = Task {
-            is_durable: store.applied().is_some(),
+            replay: replay::Replay::new(origin.held.floor, origin.last),
+            applied: origin.applied,
+            failures: Failures::new(self.clone(), origin, store.applied().is_some()),
             store: Arc::new(store),
             blocks,
-            applied,
             deadline: None,
-            skips: Skips::new(&replica.config.skip_apply, &found, held),
-            suspects,
-            replay: replay::Replay::new(held.floor, last),
-            space: shortage::Space::default(),
-            notes,
-            note_warnings: Throttle::default(),
             queries: JoinSet::new(),
             writes: JoinSet::new(),
             digests: digest::Latest::default(),
@@ -239,7 +215,7 @@ impl Applier {
     /// long, and cancels a stalled snapshot. Call it on each tick, from a thread that the Store
     /// cannot block.
     pub(crate) fn check_progress(self: &Arc<Self>) {
-        if self.slow_calls.sample_batch() || self.is_asking.load(Ordering::Relaxed) {
+        if self.slow_calls.sample_batch() || self.watchdog.is_asking() {
             self.replica.inbox.complete(Event::Store(StoreEvent::Busy));
         }
         // A wait for a thread of the pool is caused by other Stores, and not by the runtime.
@@ -296,7 +272,7 @@ async fn supervise<S: Store>(mut task: Task<S>, mut exit: ExitGuard) -> Option<S
     };
     let ran = ran.map_err(|error| fatal.report(error));
     if ran.is_ok() {
-        task.drain_queries().await;
+        task.reader().drain_queries().await;
     }
     // Background file writes must end before the data directory is unlocked.
     task.shared.slot.cancel("the node ends");
@@ -311,17 +287,11 @@ struct Task<S> {
     /// The Store, shared with running queries. Once they have finished, this is the only reference.
     store: Arc<S>,
     blocks: bool,
-    is_durable: bool,
     applied: Index,
     /// The deadline that was last reported to the node.
     deadline: Option<u64>,
-    skips: Skips,
-    suspects: Suspects,
+    failures: Failures,
     replay: replay::Replay,
-    space: shortage::Space,
-    notes: Notes,
-    /// Rate-limits the warning that a note (a marker file for later runs) cannot be written.
-    note_warnings: Throttle,
     /// Queries that did not complete on their first poll.
     queries: JoinSet<()>,
     /// Background file operations, such as writing a snapshot.
@@ -336,13 +306,12 @@ struct Task<S> {
 
 impl<S: Store> Task<S> {
     async fn run(&mut self) -> Result<()> {
-        self.report_interrupted();
-        self.publish_skips();
+        self.failures.on_start();
         self.report_deadline()?;
         while let Some(job) = self.shared.queue.next().await {
             match job {
                 Job::Apply(entries) => self.apply(entries).await?,
-                Job::Query(reads) => self.query(reads).await,
+                Job::Query(reads) => self.reader().query(reads).await,
                 Job::Capture { position, membership, may_decline } => {
                     self.capture(position, *membership, may_decline).await;
                 }
@@ -371,12 +340,29 @@ impl<S: Store> Task<S> {
         Ok(())
     }
 
-    /// Yields to the user's runtime after [`WORK_PER_TURN`] proposals and queries.
-    async fn yield_if_busy(&mut self) {
-        if self.work >= WORK_PER_TURN {
-            self.work = 0;
-            tokio::task::yield_now().await;
-        }
+    fn reader(&mut self) -> Reader<'_, S> {
+        self.failures_and_reader().1
+    }
+
+    fn failures_and_reader(&mut self) -> (&mut Failures, Reader<'_, S>) {
+        let reader = Reader {
+            shared: &self.shared,
+            store: &self.store,
+            blocks: self.blocks,
+            applied: self.applied,
+            queries: &mut self.queries,
+            work: &mut self.work,
+        };
+        (&mut self.failures, reader)
+    }
+}
+
+/// Yields to the user's runtime after [`WORK_PER_TURN`] proposals and queries. A Store whose calls
+/// are always ready would otherwise keep its thread for as long as jobs arrive.
+async fn yield_if_busy(work: &mut usize) {
+    if *work >= WORK_PER_TURN {
+        *work = 0;
+        tokio::task::yield_now().await;
     }
 }
 

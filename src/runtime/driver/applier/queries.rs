@@ -1,12 +1,14 @@
 //! Runs the queries of the apply task, concurrently and between two applies.
 
 use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
 use std::task::Poll;
 
 use futures::FutureExt;
 use tokio::runtime::Handle;
+use tokio::task::JoinSet;
 
-use super::{Task, reentry};
+use super::{Applier, reentry, yield_if_busy};
 use crate::call::reply::{Reply, clock};
 use crate::consensus::node::event::{Applied, Read};
 use crate::consensus::replica::batch::{Panic, panicked};
@@ -14,15 +16,28 @@ use crate::error::{Error, Result};
 use crate::store::Store;
 use crate::types::Index;
 
-impl<S: Store> Task<S> {
+/// The parts of the apply task that answer queries. They are borrowed apart from the rest, so that
+/// queries can also be answered while a write waits for disk space.
+pub(super) struct Reader<'a, S> {
+    pub(super) shared: &'a Arc<Applier>,
+    pub(super) store: &'a Arc<S>,
+    pub(super) blocks: bool,
+    pub(super) applied: Index,
+    pub(super) queries: &'a mut JoinSet<()>,
+    pub(super) work: &'a mut usize,
+}
+
+impl<S: Store> Reader<'_, S> {
+    /// Starts these reads. The node has queued them behind the entries that they must see, so the
+    /// present state is recent enough (R15).
     pub(super) async fn query(&mut self, reads: Vec<Read>) {
         while self.queries.try_join_next().is_some() {}
         for read in reads {
             if !read.reply.is_closed() {
                 self.start_query(read);
             }
-            self.work += 1;
-            self.yield_if_busy().await;
+            *self.work += 1;
+            yield_if_busy(self.work).await;
         }
     }
 
@@ -59,6 +74,7 @@ impl<S: Store> Task<S> {
         }
     }
 
+    /// Waits for the running queries. Afterwards the task has the only reference to the Store.
     pub(super) async fn drain_queries(&mut self) {
         let count = self.queries.len();
         if count > 0 {

@@ -1,7 +1,7 @@
 //! Shares a [`JobQueue`] between the event loop, which pushes, and the apply task, which takes.
 //!
 //! Pushing never blocks, and wakes the task only if the queue was empty. Jobs that are pushed after
-//! [`StoreQueue::close`] are dropped; the task still takes the earlier ones.
+//! [`ApplyQueue::close`] are dropped; the task still takes the earlier ones.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -20,7 +20,7 @@ use crate::types::Index;
 const MAX_SPARE: usize = 4;
 
 #[derive(Debug, Default)]
-pub(crate) struct StoreQueue {
+pub(crate) struct ApplyQueue {
     state: Mutex<State>,
 }
 
@@ -49,7 +49,7 @@ fn wake(mut state: MutexGuard<'_, State>) {
     }
 }
 
-impl StoreQueue {
+impl ApplyQueue {
     /// Queues jobs, unless the queue is closed. Returns the jobs that a snapshot has made obsolete
     /// (see [`JobQueue::push`]).
     pub(crate) fn push(&self, jobs: impl IntoIterator<Item = Job>) -> Superseded {
@@ -58,7 +58,7 @@ impl StoreQueue {
         superseded
     }
 
-    /// As [`StoreQueue::push`], but returns the waker of the task, which the caller must wake.
+    /// As [`ApplyQueue::push`], but returns the waker of the task, which the caller must wake.
     #[inline]
     pub(crate) fn push_quietly(
         &self,
@@ -116,7 +116,7 @@ impl StoreQueue {
         })
     }
 
-    /// From now on, only [`StoreQueue::next_query`] returns queries.
+    /// From now on, only [`ApplyQueue::next_query`] returns queries.
     pub(super) fn begin_overtaking(&self) {
         let mut state = lock(&self.state);
         state.overtaking = Some(state.jobs.take_queries());
@@ -150,7 +150,7 @@ impl StoreQueue {
         lock(&self.state).since
     }
 
-    /// As [`StoreQueue::waits_since`], but None during a job, which may wait for the disk or for
+    /// As [`ApplyQueue::waits_since`], but None during a job, which may wait for the disk or for
     /// other members.
     pub(super) fn unattended_since(&self) -> Option<Instant> {
         let state = lock(&self.state);
@@ -167,7 +167,8 @@ impl StoreQueue {
     /// Closes the queue, and returns the jobs that will never be done.
     pub(crate) fn close_and_clear(&self) -> JobQueue {
         let mut state = lock(&self.state);
-        (state.closed, state.since) = (true, None);
+        state.closed = true;
+        state.since = None;
         mem::take(&mut state.jobs)
     }
 

@@ -3,15 +3,15 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use slog::{info, warn};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
-use super::shortage::Shortage;
+use super::failures::shortage::{Shortage, lack_in};
 use super::{Applier, Task, still_shared};
 use crate::base::lock::lock;
 use crate::base::tasks;
@@ -133,7 +133,7 @@ impl<S: Store> Task<S> {
 
     /// Returns whether the Store has synced, or why it has no space for that.
     async fn sync_store(&mut self, index: Index) -> Result<Result<bool, String>> {
-        self.drain_queries().await;
+        self.reader().drain_queries().await;
         // Fail instead of waiting for disk space, which would block the queries behind this job.
         if let Some(reason) = self.shared.disk.lack() {
             return Ok(Err(reason));
@@ -146,7 +146,7 @@ impl<S: Store> Task<S> {
         #[cfg(feature = "sqlite")]
         self.shared.settle_hang()?;
         if let Ok(Err(error)) = &synced
-            && let Some(lack) = self.lack_in(error)
+            && let Some(lack) = lack_in(&*self.store, error)
         {
             return Ok(Err(self.shared.disk.describe(lack.needed)));
         }
@@ -187,9 +187,7 @@ impl<S: Store> Task<S> {
 
     pub(super) async fn install(&mut self, meta: SnapshotMeta) -> Result<()> {
         let position @ Position { index, term } = meta.position;
-        self.skips.restore(index);
-        self.publish_skips();
-        self.forget_lacks(index).await?;
+        self.failures.before_install(index).await?;
         let open = move |dir: &SnapshotDir| dir.open_snapshot(position)?.verified();
         match self.restore(index, open, Snapshot::of_replica).await? {
             Restored::Whole(size) => {
@@ -208,15 +206,15 @@ impl<S: Store> Task<S> {
     }
 
     pub(super) async fn replace(&mut self, index: Index, backup: BackupId) -> Result<()> {
-        if self.skips.concerns(index) && !self.settle(index, true).await? {
+        if self.failures.skips().concerns(index) && !self.failures.settle(index, true).await? {
             return Ok(());
         }
         #[cfg(feature = "archive")]
         if let Some(archive) = self.shared.replica.archiving() {
             archive.replaced(self.shared.replica.group_id, index);
         }
-        self.note_call(index, index).await;
-        if self.skips.whole.contains(&index) {
+        self.failures.note_call(index, index).await;
+        if self.failures.skips().whole.contains(&index) {
             warn!(self.shared.replica.logger, "Config::skip_apply skips the restore of a backup, so the \
                 old state stays. Any node that has already restored the backup now has a different \
                 state: delete that node's data directory and Store"; "index" => index);
@@ -232,7 +230,7 @@ impl<S: Store> Task<S> {
                         cause: failed.cause,
                         culprit: Culprit::Entry,
                     };
-                    return Err(failed.of_backup(self.note_failure(failure).await));
+                    return Err(failed.of_backup(self.failures.note_failure(failure).await));
                 }
             };
             check_backup_index(index, self.store.applied())?;
@@ -240,7 +238,7 @@ impl<S: Store> Task<S> {
         }
         self.applied = index;
         self.shared.replica.inbox.applied(index, &[]);
-        self.note_success().await;
+        self.failures.note_success(self.applied).await;
         Ok(())
     }
 
@@ -251,13 +249,14 @@ impl<S: Store> Task<S> {
         open: impl Fn(&SnapshotDir) -> Result<SnapshotReader, StorageError> + Copy + Send + 'static,
         label: fn(Snapshot) -> Snapshot,
     ) -> Result<Restored> {
-        self.drain_queries().await;
+        self.reader().drain_queries().await;
         loop {
             match self.try_restore(index, open, label).await? {
                 Ok(restored) => return Ok(restored),
                 Err(shortage) => {
                     let cause = "It has to restore a snapshot or a backup";
-                    Box::pin(self.await_room(index, shortage, cause)).await?;
+                    let (failures, mut reader) = self.failures_and_reader();
+                    Box::pin(failures.await_room(index, shortage, cause, &mut reader)).await?;
                 }
             }
             if self.shared.queue.covers(index) {
@@ -298,14 +297,14 @@ impl<S: Store> Task<S> {
         #[cfg(feature = "sqlite")]
         self.shared.settle_hang()?;
         if let Ok(Err(error)) = &restored
-            && let Some(lack) = self.lack_in(error)
+            && let Some(lack) = lack_in(&*self.store, error)
         {
             return Ok(Err(self.shared.shortage_after(begin.elapsed(), lack.needed)));
         }
         if let Err(failed) = check_restore(&snapshot, restored) {
             return Ok(Ok(Restored::Failed(failed)));
         }
-        self.end_wait();
+        self.failures.end_wait();
         self.applied = index;
         self.report_deadline()?;
         let dropped = self.store.internals().and_then(|internals| internals.dropped_fields());

@@ -16,7 +16,7 @@ use crate::types::{Index, Membership, NodeId, RaftId};
 const MAX_MEMBERSHIPS: usize = 16;
 
 #[derive(Default)]
-pub(crate) struct Failures {
+pub(crate) struct FailureFacts {
     /// What the apply task knows about skipped entries. None until it runs.
     pub(crate) skips: Mutex<Option<Skips>>,
     pub(crate) log: Mutex<LogFacts>,

@@ -91,7 +91,7 @@ pub(crate) struct ReplicaHandle {
     pub(crate) unkept_at: AtomicU64,
     /// The snapshot directory. None until the node runs.
     pub(crate) snapshots: OnceLock<SnapshotDir>,
-    pub(crate) failures: failures::Failures,
+    pub(crate) failures: failures::FailureFacts,
     pub(crate) staging: Staging,
     #[cfg(feature = "archive")]
     pub(crate) archive: OnceLock<Arc<dyn archiving::Archiving>>,
@@ -147,7 +147,7 @@ impl ReplicaHandle {
             checks: Mutex::default(),
             snapshot_handover: AtomicBool::new(true),
             snapshots: OnceLock::new(),
-            failures: failures::Failures::default(),
+            failures: failures::FailureFacts::default(),
             capture_failed: AtomicBool::new(false),
             unkept_at: AtomicU64::new(0),
             staging: Staging::default(),

@@ -39,17 +39,17 @@ const OPERATIONS: usize = 3;
 /// Runs these seeds on `jobs` threads, until one fails. With `twice`, it also checks that a second
 /// run of each seed sends the same messages at the same times.
 pub fn check(seeds: Range<u64>, jobs: usize, twice: bool) -> Report {
-    super::check_of::<Failures>(seeds, jobs, twice)
+    super::check_of::<FailingStores>(seeds, jobs, twice)
 }
 
 /// The operations and log lines of one seed.
 pub fn trace(seed: u64) -> String {
-    super::trace_of::<Failures>(seed)
+    super::trace_of::<FailingStores>(seed)
 }
 
-struct Failures(World);
+struct FailingStores(World);
 
-impl Scenario for Failures {
+impl Scenario for FailingStores {
     fn new(seed: u64, trace: Trace) -> Self {
         let mut world = World::new(seed, trace);
         // Only a database can lack space.

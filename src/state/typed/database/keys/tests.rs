@@ -1,9 +1,9 @@
 use std::collections::BTreeMap;
 
 use super::*;
+use crate::base::protocol::KEY_TTL;
 use crate::base::rng::Rng;
 use crate::store::Context;
-use crate::store::idempotency::generated::KEY_TTL;
 use crate::store::idempotency::lifetimes::{self, Step, Verdict};
 use crate::types::generated_key::{SHORT_LIVED, chained, key_at};
 

@@ -11,12 +11,12 @@ use std::time::Duration;
 
 use slog::warn;
 
-use super::Applier;
 use super::notes::{Note, Notes};
 use crate::base::lock::lock;
 use crate::base::tasks;
 use crate::consensus::replica::suspects::Culprit;
 use crate::error::Result;
+use crate::runtime::driver::applier::Applier;
 use crate::runtime::driver::replica_handle::database::calls::Call;
 use crate::status::alarm::Kind;
 
@@ -45,20 +45,24 @@ impl Applier {
     }
 
     /// Never blocks; must be called in the node's runtime.
-    pub(super) fn check_hang(self: &Arc<Self>) {
-        let Ok(reported) = self.hangs.reported.try_lock().map(|call| *call) else { return };
-        if reported != self.hanging() && !self.hangs.is_report_queued.swap(true, Ordering::AcqRel) {
+    pub(crate) fn check_hang(self: &Arc<Self>) {
+        let Ok(reported) = self.watchdog.hangs.reported.try_lock().map(|call| *call) else {
+            return;
+        };
+        if reported != self.hanging()
+            && !self.watchdog.hangs.is_report_queued.swap(true, Ordering::AcqRel)
+        {
             let applier = self.clone();
             let report = move || {
                 applier.report_hang();
-                applier.hangs.is_report_queued.store(false, Ordering::Release);
+                applier.watchdog.hangs.is_report_queued.store(false, Ordering::Release);
             };
             tasks::spawn(async move { drop(tasks::blocking(report).await) });
         }
     }
 
     /// The replica stops, so it does not wait for a call that hangs.
-    pub(super) fn interrupt_hang(&self) {
+    pub(crate) fn interrupt_hang(&self) {
         if let Some(calls) = self.replica.database.calls() {
             calls.stop(self.patience());
         }
@@ -68,7 +72,7 @@ impl Applier {
     ///
     /// # Errors
     /// `ShuttingDown` if that was interrupted.
-    pub(super) fn settle_hang(&self) -> Result<()> {
+    pub(crate) fn settle_hang(&self) -> Result<()> {
         let Some(calls) = self.replica.database.calls() else { return Ok(()) };
         self.report_hang();
         calls.check()
@@ -76,7 +80,7 @@ impl Applier {
 
     /// Brings the note and the alarm up to date. It may block on the disk.
     fn report_hang(&self) {
-        let mut reported = lock(&self.hangs.reported);
+        let mut reported = lock(&self.watchdog.hangs.reported);
         let hanging = self.hanging();
         let before = std::mem::replace(&mut *reported, hanging);
         if before == hanging {
@@ -84,7 +88,7 @@ impl Applier {
         }
         let add = hanging.and_then(note);
         let remove = before.and_then(note);
-        if let Some(notes) = self.hangs.notes.get().filter(|_| add != remove)
+        if let Some(notes) = self.watchdog.hangs.notes.get().filter(|_| add != remove)
             && let Err(error) = notes.change(add.as_slice(), remove.as_slice())
         {
             warn!(self.replica.logger, "cannot record in the data directory which command hangs, \

@@ -12,8 +12,8 @@ use prost::Message as _;
 use slog::{info, warn};
 use tokio::time::Instant;
 
+use super::Failures;
 use super::notes::Note;
-use super::{Applier, Task};
 use crate::base::lock::lock;
 use crate::base::pb::{self, outcome, response};
 use crate::base::tasks::join_all;
@@ -23,9 +23,9 @@ use crate::consensus::node::envelope::Decision;
 use crate::consensus::replica::outcomes;
 use crate::consensus::replica::skip::{ALL, Poll, Positions, Skips, Standing, Verdict};
 use crate::error::{Error, Leader, Result};
+use crate::runtime::driver::applier::Applier;
 use crate::runtime::driver::replica_handle::{ReplicaHandle, wrong_receiver};
 use crate::status::alarm::Kind;
-use crate::store::Store;
 use crate::store::skipping::WAKE;
 use crate::types::{Index, Member, MemberRole};
 
@@ -115,7 +115,7 @@ pub(super) fn name_of(position: u32) -> String {
     }
 }
 
-impl<S: Store> Task<S> {
+impl Failures {
     /// Lets the node answer questions with the current state of `self.skips`.
     pub(super) fn publish_skips(&self) {
         *lock(&self.shared.replica.failures.skips) = Some(self.skips.clone());
@@ -127,10 +127,10 @@ impl<S: Store> Task<S> {
     /// # Errors
     /// `Config` if the setting is refused; `Storage` if a skip cannot be made durable, and nothing
     /// is skipped then; `ShuttingDown` if the node stops before the verdict.
-    pub(super) async fn settle(&mut self, index: Index, is_whole: bool) -> Result<bool> {
-        self.shared.is_asking.store(!self.skips.is_listed(index), Ordering::Relaxed);
+    pub(crate) async fn settle(&mut self, index: Index, is_whole: bool) -> Result<bool> {
+        self.shared.watchdog.is_asking.store(!self.skips.is_listed(index), Ordering::Relaxed);
         let verdict = self.verdict(index, is_whole).await;
-        self.shared.is_asking.store(false, Ordering::Relaxed);
+        self.shared.watchdog.is_asking.store(false, Ordering::Relaxed);
         self.shared.replica.set_alarm(Kind::CommandHangs, None);
         let Some(positions) = verdict? else { return Ok(false) };
         let new = &positions - &self.skips.recorded(index);

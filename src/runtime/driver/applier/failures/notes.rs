@@ -129,7 +129,7 @@ impl Notes {
     ///
     /// # Errors
     /// `Io`.
-    pub(super) fn change(&self, add: &[Note], remove: &[Note]) -> Result<(), StorageError> {
+    pub(crate) fn change(&self, add: &[Note], remove: &[Note]) -> Result<(), StorageError> {
         add.iter().try_for_each(|note| self.add(*note))?;
         remove.iter().try_for_each(|note| self.remove(*note))?;
         if add.is_empty() && remove.is_empty() { Ok(()) } else { self.sync() }
@@ -147,7 +147,7 @@ impl Notes {
     }
 
     /// Adds a note. It survives a process crash, and after [`Notes::sync`] also a power loss.
-    pub(super) fn add(&self, note: Note) -> Result<(), StorageError> {
+    pub(crate) fn add(&self, note: Note) -> Result<(), StorageError> {
         let path = self.dir.join(note.name());
         let created = self.vfs.open(&path, OpenMode::Create).map(drop);
         unless(created, ErrorKind::AlreadyExists).map_err(StorageError::io("create", &path))

@@ -5,7 +5,7 @@ use std::time::UNIX_EPOCH;
 
 use slog::warn;
 
-use super::Task;
+use super::Failures;
 use super::notes::Note;
 use super::recording::on_disk;
 use super::shortage::Shortage;
@@ -19,6 +19,7 @@ use crate::consensus::replica::batch::Answers;
 use crate::consensus::replica::skip::ALL;
 use crate::consensus::replica::skip::refusal::{Lack, Situation, Step};
 use crate::error::{Error, Result};
+use crate::runtime::driver::applier::queries::Reader;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::store::skipping::{Handling, WAKE, command_at};
 use crate::store::space::Room;
@@ -54,13 +55,16 @@ async fn poll(replica: &ReplicaHandle, index: Index, proposed: Option<Decision>)
     Situation { others, knows_members, ..Situation::default() }
 }
 
-impl<S: Store> Task<S> {
+impl Failures {
     /// The Store has had no space for these commands, and has perhaps named the position of the cause.
-    pub(super) async fn on_shortage(
+    /// `deadline` is the time at which the Store wants to be woken.
+    pub(crate) async fn on_shortage(
         &mut self,
         rest: &[Command<'_>],
         named: Option<u32>,
         shortage: Shortage,
+        store: &impl Store,
+        deadline: Option<u64>,
     ) {
         let Some((first, last)) = rest.first().zip(rest.last()) else { return };
         if first.room == Room::Ample {
@@ -68,7 +72,7 @@ impl<S: Store> Task<S> {
             return;
         }
         let index = first.context.index;
-        let done = self.store.applied_commands().unwrap_or(0);
+        let done = store.applied_commands().unwrap_or(0);
         let due = rest.iter().find(|c| c.context.offset > done && !c.handling.is_withheld());
         let is_due = |millis| {
             first
@@ -77,8 +81,7 @@ impl<S: Store> Task<S> {
                 .duration_since(UNIX_EPOCH)
                 .is_ok_and(|now| now.as_millis() >= u128::from(millis))
         };
-        let has_woken =
-            done == 0 && !first.waking.is_withheld() && self.deadline.is_some_and(is_due);
+        let has_woken = done == 0 && !first.waking.is_withheld() && deadline.is_some_and(is_due);
         let position = match due {
             // The wake may have taken the reserve from a delete.
             Some(_) if has_woken && first.room == Room::Reserve => WAKE,
@@ -107,15 +110,20 @@ impl<S: Store> Task<S> {
     ///
     /// # Errors
     /// `ShuttingDown`; `Storage` if a refusal cannot be recorded.
-    pub(super) async fn await_decision(&mut self, index: Index, protocol: u32) -> Result<()> {
+    pub(super) async fn await_decision(
+        &mut self,
+        index: Index,
+        protocol: u32,
+        reader: &mut Reader<'_, impl Store>,
+    ) -> Result<()> {
         self.space.tight_through = self.space.tight_through.max(index);
         self.shared.queue.begin_overtaking();
-        let refused = self.negotiate(index, protocol < REFUSALS).await?;
-        self.end_overtaking().await;
+        let refused = self.negotiate(index, protocol < REFUSALS, reader).await?;
+        self.end_overtaking(reader).await;
         if let Some(position) = refused
             && !zoo::has(Bug::RefusalUnrecorded)
         {
-            let compacted = lock(&self.shared.replica.failures.log).compacted.min(self.applied);
+            let compacted = lock(&self.shared.replica.failures.log).compacted.min(reader.applied);
             let obsolete = self.skips.refusals.take_compacted(compacted);
             self.write_notes(vec![Note::Refused { index, position }], obsolete).await?;
             warn!(self.shared.replica.logger, "a command fits on the disk of no replica, and is refused";
@@ -127,12 +135,17 @@ impl<S: Store> Task<S> {
     }
 
     /// Returns the position that the log has refused, if any.
-    async fn negotiate(&mut self, index: Index, is_old: bool) -> Result<Option<u32>> {
+    async fn negotiate(
+        &mut self,
+        index: Index,
+        is_old: bool,
+        reader: &mut Reader<'_, impl Store>,
+    ) -> Result<Option<u32>> {
         let shared = self.shared.clone();
         let mut proposed = None;
         while !shared.queue.covers(index) {
             let asking = Box::pin(poll(&shared.replica, index, proposed));
-            let mut situation = self.reading_during(asking).await?;
+            let mut situation = self.reading_during(asking, reader).await?;
             situation.is_old = is_old;
             let gains_reserve = self.space.obligatory < index
                 && situation.is_obligatory(self.skips.refusals.lack(index));
@@ -168,13 +181,13 @@ impl<S: Store> Task<S> {
                 has_reported,
                 &format!("Entry {index} is not refused, because {why}"),
             );
-            self.pause().await?;
+            self.pause(reader).await?;
         }
         Ok(None)
     }
 
     /// Gives the callers of refused commands their error, and reports a withheld migration.
-    pub(super) fn explain_withheld(&self, batch: &[Command<'_>], answers: &mut Answers) {
+    pub(crate) fn explain_withheld(&self, batch: &[Command<'_>], answers: &mut Answers) {
         let reserve = self.shared.replica.config.disk_reserve;
         for (command, answer) in batch.iter().zip(answers) {
             if command.handling == Handling::Refused && !zoo::has(Bug::RefusalAsRejection) {

@@ -4,21 +4,21 @@ use std::io::ErrorKind::{QuotaExceeded, StorageFull};
 
 use slog::warn;
 
+use super::Failures;
 use super::notes::Note;
-use super::{Applier, Task};
 use crate::base::tasks;
 use crate::call::reply::clock;
 use crate::consensus::replica::suspects::{Cause, Failure};
 use crate::error::{Error, Result, StorageError};
+use crate::runtime::driver::applier::Applier;
 use crate::runtime::driver::resources;
-use crate::store::Store;
 use crate::types::Index;
 
 /// With less free space than this, or than `Config::disk_reserve`, a full disk is the likely cause
 /// of any failure.
 const LOW_SPACE: u64 = 1 << 20;
 
-impl<S: Store> Task<S> {
+impl Failures {
     /// Warns if the last run ended inside a call of the Store: an abort leaves no other trace.
     pub(super) fn report_interrupted(&self) {
         for note in &self.suspects.notes {
@@ -32,18 +32,18 @@ impl<S: Store> Task<S> {
 
     /// Before the Store is called with these entries, records in the data directory that they are
     /// being applied, if that is needed.
-    pub(super) async fn note_call(&mut self, first: Index, last: Index) {
+    pub(crate) async fn note_call(&mut self, first: Index, last: Index) {
         if let Some(wanted) = self.suspects.during(first, last) {
             self.replace_notes(wanted).await;
         }
     }
 
     /// Removes the notes that are obsolete after successful calls of the Store.
-    pub(super) async fn note_success(&mut self) {
-        if self.suspects.is_cleared_at(self.applied) {
+    pub(crate) async fn note_success(&mut self, applied: Index) {
+        if self.suspects.is_cleared_at(applied) {
             self.replace_notes(Vec::new()).await;
         }
-        let settled = self.skips.take_settled(self.applied);
+        let settled = self.skips.take_settled(applied);
         if settled.is_empty() {
             return;
         }
@@ -56,7 +56,7 @@ impl<S: Store> Task<S> {
 
     /// Records a failure of the Store for the next run. Returns the advice for the error message,
     /// or None if the operator may skip the entry (`Config::skip_apply`).
-    pub(super) async fn note_failure(&mut self, mut failure: Failure) -> Option<&'static str> {
+    pub(crate) async fn note_failure(&mut self, mut failure: Failure) -> Option<&'static str> {
         let notes = self.notes.clone();
         let low = self.shared.replica.config.disk_reserve.max(LOW_SPACE);
         if matches!(on_disk(move || Ok(notes.free_space())).await, Ok(Some(free)) if free < low) {
@@ -94,7 +94,7 @@ impl<S: Store> Task<S> {
 impl Applier {
     /// Runs work on a blocking thread. While the process has no free file descriptor, or the disk no
     /// space, it is retried until the node stops.
-    pub(super) async fn on_disk_with_retry<T: Send + 'static>(
+    pub(crate) async fn on_disk_with_retry<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T, StorageError> + Clone + Send + 'static,
     ) -> Result<T> {

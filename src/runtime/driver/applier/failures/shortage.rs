@@ -10,13 +10,15 @@ use std::time::Duration;
 use futures::future::{BoxFuture, Either, select};
 use tokio::time::Instant;
 
-use super::{Applier, Task};
+use super::Failures;
 use crate::base::lock::lock;
 use crate::call::reply::clock;
 use crate::consensus::node::disk_space::StoreWait;
 use crate::consensus::node::effect::Job;
 use crate::consensus::node::event::{Event, Freshness, Read, StoreEvent};
 use crate::error::{Error, Result};
+use crate::runtime::driver::applier::Applier;
+use crate::runtime::driver::applier::queries::Reader;
 use crate::runtime::driver::resources::RETRY;
 use crate::status::alarm::Kind;
 use crate::store::Store;
@@ -32,7 +34,7 @@ const PAUSE_TIMEOUTS: u32 = 3;
 
 /// A write that has not fitted. The default stands for one of an earlier run, which is repeated at once.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Shortage {
+pub(crate) struct Shortage {
     /// The bytes that it was expected to write.
     expected: u64,
     /// The free bytes that it needs at least, and those that were left after it.
@@ -57,16 +59,10 @@ pub(super) struct Space {
     deferred: Vec<Read>,
 }
 
-impl Space {
-    pub(super) fn room(&self, index: Index, frees_space: impl FnOnce() -> bool) -> Room {
-        if index > self.tight_through {
-            Room::Ample
-        } else if index == self.obligatory || frees_space() {
-            Room::Reserve
-        } else {
-            Room::Tight
-        }
-    }
+/// The lack of space in an error of this Store, if the call can be repeated. Only a Store with marks
+/// shows how far a call has come.
+pub(crate) fn lack_in<'a>(store: &impl Store, error: &'a Error) -> Option<&'a OutOfSpace> {
+    OutOfSpace::find(error).filter(|_| store.applied_commands().is_some())
 }
 
 impl Applier {
@@ -75,13 +71,13 @@ impl Applier {
     }
 
     /// The shortage, if the Store must not be asked to write this many bytes now.
-    pub(super) fn predict_shortage(&self, expected: u64) -> Option<Shortage> {
+    pub(crate) fn predict_shortage(&self, expected: u64) -> Option<Shortage> {
         let needed = self.disk.needed_for(expected)?;
         Some(Shortage { expected, needed, free: self.free_space(), retry_at: None })
     }
 
     /// The shortage of an attempt that has failed after this time.
-    pub(super) fn shortage_after(&self, took: Duration, needed: u64) -> Shortage {
+    pub(crate) fn shortage_after(&self, took: Duration, needed: u64) -> Shortage {
         let pause = took * PAUSE_FACTOR + self.replica.config.election_timeout() * PAUSE_TIMEOUTS;
         let retry_at = Some(Instant::now() + pause);
         Shortage { expected: 0, needed, free: self.free_space(), retry_at }
@@ -99,51 +95,62 @@ impl Applier {
     }
 }
 
-impl<S: Store> Task<S> {
-    /// Only a Store with marks shows how far a call has come, so only its calls can be repeated.
-    pub(super) fn lack_in<'a>(&self, error: &'a Error) -> Option<&'a OutOfSpace> {
-        OutOfSpace::find(error).filter(|_| self.store.applied_commands().is_some())
+impl Failures {
+    /// How a database treats its disk space for the entry at this index.
+    pub(crate) fn room(&self, index: Index, frees_space: impl FnOnce() -> bool) -> Room {
+        if index > self.space.tight_through {
+            Room::Ample
+        } else if index == self.space.obligatory || frees_space() {
+            Room::Reserve
+        } else {
+            Room::Tight
+        }
     }
 
     /// Waits until the write at this index is worth another attempt, or is superseded.
     ///
     /// # Errors
     /// `ShuttingDown`.
-    pub(super) async fn await_room(
+    pub(crate) async fn await_room(
         &mut self,
         index: Index,
         shortage: Shortage,
         cause: &str,
+        reader: &mut Reader<'_, impl Store>,
     ) -> Result<()> {
         self.space.shortage = shortage;
         self.shared.queue.begin_overtaking();
         while !self.shared.has_room(shortage) && !self.shared.queue.covers(index) {
             self.report_wait(index, false, cause);
-            self.pause().await?;
+            self.pause(reader).await?;
         }
-        self.end_overtaking().await;
+        self.end_overtaking(reader).await;
         Ok(())
     }
 
-    pub(super) async fn end_overtaking(&mut self) {
+    pub(super) async fn end_overtaking(&mut self, reader: &mut Reader<'_, impl Store>) {
         self.shared.queue.end_overtaking(Job::Query(mem::take(&mut self.space.deferred)));
         self.set_wait(StoreWait { has_reported: false, ..self.space.reported });
-        self.drain_queries().await;
+        reader.drain_queries().await;
     }
 
     /// The pause between two checks. It is short while a refusal may be on its way.
-    pub(super) async fn pause(&mut self) -> Result<()> {
+    pub(super) async fn pause(&mut self, reader: &mut Reader<'_, impl Store>) -> Result<()> {
         let heartbeat = self.shared.replica.config.heartbeat;
         let time =
             if self.space.reported.is_overdue { RETRY.max(heartbeat) } else { heartbeat / 4 };
-        self.reading_during(Box::pin(clock::sleep(time))).await
+        self.reading_during(Box::pin(clock::sleep(time)), reader).await
     }
 
     /// Answers reads until `work` is done.
     ///
     /// # Errors
     /// `ShuttingDown`.
-    pub(super) async fn reading_during<T>(&mut self, mut work: BoxFuture<'_, T>) -> Result<T> {
+    pub(super) async fn reading_during<T>(
+        &mut self,
+        mut work: BoxFuture<'_, T>,
+        reader: &mut Reader<'_, impl Store>,
+    ) -> Result<T> {
         let shared = self.shared.clone();
         loop {
             let reads = match select(&mut work, pin!(shared.queue.next_query())).await {
@@ -154,7 +161,7 @@ impl<S: Store> Task<S> {
             let (possible, later): (Vec<_>, Vec<_>) =
                 reads.into_iter().partition(|read| match read.freshness {
                     Freshness::Stale => true,
-                    Freshness::AtLeast(index) => index <= self.applied,
+                    Freshness::AtLeast(index) => index <= reader.applied,
                     Freshness::Linearizable => false,
                 });
             self.space.deferred.extend(later);
@@ -162,7 +169,7 @@ impl<S: Store> Task<S> {
             if !shared.has_room(self.space.shortage) {
                 self.fail_deferred();
             }
-            self.query(possible).await;
+            reader.query(possible).await;
         }
     }
 
@@ -188,7 +195,8 @@ impl<S: Store> Task<S> {
     }
 
     /// Call it whenever the Store has made progress.
-    pub(super) fn end_wait(&mut self) {
+    #[inline]
+    pub(crate) fn end_wait(&mut self) {
         if self.space.since.take().is_none() {
             return;
         }
