@@ -1,5 +1,9 @@
 //! Collects the [`Input`] of the event loop from other tasks and threads, and wakes the loop once
 //! for all of it (R13). Posting never blocks.
+//!
+//! Callers post requests, the transport posts the messages of peers, and the log writer and the
+//! apply task post completions. The loop takes everything at once, so that the requests which arrive
+//! during one turn share the messages and the log write of the next turn.
 
 use std::future::poll_fn;
 use std::mem;
@@ -29,6 +33,7 @@ const GATHER_FOR: Duration = Duration::from_millis(1);
 #[derive(Debug, Default)]
 pub(crate) struct Inbox {
     state: Mutex<State>,
+    /// Whether the Store has applied the log that the node found at its start.
     replayed: AtomicBool,
 }
 
@@ -37,9 +42,10 @@ struct State {
     input: Input,
     refuses_requests: bool,
     refuses_retries: bool,
+    /// The number of [`Watcher`]s.
     watchers: usize,
     /// The loop must wake up for something in `input`.
-    news: bool,
+    has_news: bool,
     /// Wakes the loop, while it waits.
     waker: Option<Waker>,
 }
@@ -52,7 +58,7 @@ impl State {
     }
 }
 
-/// While one exists, the replica asks its leader for each commit at once (R64).
+/// While a watcher exists, the replica asks its leader for each commit at once (R64).
 #[derive(Debug)]
 pub(crate) struct Watcher(Arc<Inbox>);
 
@@ -60,7 +66,7 @@ impl Drop for Watcher {
     fn drop(&mut self) {
         let mut state = lock(&self.0.state);
         state.watchers -= 1;
-        // This needs no wake-up: it matters only for the next append.
+        // The loop is not woken, because the event matters only for the next append.
         if state.watchers == 0 {
             state.set_watched(false);
         }
@@ -81,7 +87,7 @@ impl Inbox {
 
     /// Posts an event that reports finished work, such as a log write, to the event loop.
     pub(crate) fn complete(&self, event: Event) {
-        self.post(|c| c.input.completions.push(event));
+        self.post(|state| state.input.completions.push(event));
     }
 
     /// Posts the applied index and the digests of the replies. A wake-up per batch is too costly, so
@@ -114,19 +120,20 @@ impl Inbox {
 
     /// Posts messages of an admitted peer. Returns false if the size limit dropped them.
     pub(crate) fn deliver(&self, from: RaftId, messages: &mut Vec<Message>) -> bool {
-        self.post(|c| c.input.deliver(from, messages, MAX_MESSAGE_BYTES))
+        // Raft tolerates lost messages, so dropping them is a safe way to bound the memory.
+        self.post(|state| state.input.deliver(from, messages, MAX_MESSAGE_BYTES))
     }
 
     /// Posts a caller's request. After [`Inbox::close`] it is dropped, which answers its caller.
     pub(crate) fn request(&self, event: Event) {
-        // A refused request stays here, and is dropped outside of the lock.
+        // Dropping a request wakes its caller, so a refused request is dropped outside of the lock.
         let mut event = Some(event);
-        self.post(|c| c.input.requests.extend(event.take_if(|_| !c.refuses_requests)));
+        self.post(|state| state.input.requests.extend(event.take_if(|_| !state.refuses_requests)));
     }
 
     /// As [`Inbox::request`]. The caller must [`Inbox::nudge`] the loop afterwards.
     pub(super) fn request_without_wake(&self, event: Event) {
-        // A refused request is dropped after the guard.
+        // Parameters are dropped after locals, so a refused request is dropped outside of the lock.
         let mut state = lock(&self.state);
         if !state.refuses_requests {
             state.input.requests.push(event);
@@ -137,36 +144,36 @@ impl Inbox {
     /// [`Inbox::close`] they are dropped.
     pub(crate) fn retry(&self, retry: Retry) {
         let mut retry = Some(retry);
-        self.post(|c| c.input.retries.extend(retry.take_if(|_| !c.refuses_retries)));
+        self.post(|state| state.input.retries.extend(retry.take_if(|_| !state.refuses_retries)));
     }
 
     /// Refuses further requests, and drops those that wait. Retries are still accepted: the node
     /// holds a second reply handle for some of them, so dropping one would not answer its caller.
     pub(crate) fn refuse_requests(&self) {
-        drop(self.post(|c| {
-            c.refuses_requests = true;
-            mem::take(&mut c.input.requests)
+        drop(self.post(|state| {
+            state.refuses_requests = true;
+            mem::take(&mut state.input.requests)
         }));
     }
 
     /// Refuses and drops requests and retries, which answers their callers.
     pub(crate) fn close(&self) {
         self.refuse_requests();
-        drop(self.post(|c| {
-            c.refuses_retries = true;
-            mem::take(&mut c.input.retries)
+        drop(self.post(|state| {
+            state.refuses_retries = true;
+            mem::take(&mut state.input.retries)
         }));
     }
 
     /// Asks the loop to stop. The more urgent [`Stop`] wins.
     pub(crate) fn stop(&self, how: Stop) {
-        self.post(|c| c.input.stop = c.input.stop.max(Some(how)));
+        self.post(|state| state.input.stop = state.input.stop.max(Some(how)));
     }
 
     /// Waits for input or the deadline. If there is input already, or the loop has work left
     /// (`busy`), it only yields once, so that every ready socket is read before the next turn.
     pub(crate) async fn turn(&self, deadline: impl Future<Output = ()>, busy: bool) {
-        if busy || lock(&self.state).news {
+        if busy || lock(&self.state).has_news {
             tokio::task::yield_now().await;
             return;
         }
@@ -182,6 +189,7 @@ impl Inbox {
         let began = Instant::now();
         for _ in 0..GATHERINGS {
             let count = lock(&self.state).input.requests.len();
+            // A yield that has brought no new request shows that no further caller is ready.
             if mem::replace(&mut seen, count) == count || began.elapsed() > GATHER_FOR {
                 return;
             }
@@ -189,21 +197,22 @@ impl Inbox {
         }
     }
 
-    /// If there are none, the next post wakes this task.
+    /// Whether input is waiting. If not, the next post wakes the task of this context.
     fn has_news(&self, cx: &Context<'_>) -> bool {
         let mut state = lock(&self.state);
-        if !state.news {
+        if !state.has_news {
             state.waker = Some(cx.waker().clone());
         }
-        state.news
+        state.has_news
     }
 
     /// Exchanges everything that was posted for an empty input, whose vectors are reused.
     pub(crate) fn take(&self, empty: &mut Input) {
         let mut state = lock(&self.state);
         mem::swap(&mut state.input, empty);
-        state.news = false;
-        // After a deadline it is still there, and would cut the next yield short (H15).
+        state.has_news = false;
+        // If the deadline has ended the wait, the waker is still registered. A post would then cut
+        // the next yield short, before the sockets are read (H15).
         state.waker = None;
     }
 
@@ -211,7 +220,8 @@ impl Inbox {
     pub(crate) fn take_completions(&self, empty: &mut Vec<Event>) {
         let mut state = lock(&self.state);
         mem::swap(&mut state.input.completions, empty);
-        state.news = state.input.has_more_than_completions();
+        // Messages and requests stay behind, and must still keep the loop from sleeping.
+        state.has_news = state.input.has_more_than_completions();
     }
 
     /// Moves what was posted for one of many groups to `empty`. The next post calls `waker`.
@@ -245,11 +255,13 @@ impl Inbox {
     }
 
     fn post<R>(&self, put: impl FnOnce(&mut State) -> R) -> R {
-        let mut c = lock(&self.state);
-        let result = put(&mut c);
-        c.news = true;
-        let waker = c.waker.take();
-        drop(c);
+        let mut state = lock(&self.state);
+        let result = put(&mut state);
+        state.has_news = true;
+        // Only the first post of a turn finds the waker, so a burst costs one wake-up.
+        let waker = state.waker.take();
+        // The loop may resume at once on another thread, and must not find the lock held.
+        drop(state);
         if let Some(waker) = waker {
             waker.wake();
         }

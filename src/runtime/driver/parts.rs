@@ -1,7 +1,7 @@
-//! Builds a replica, and carries out its effects. It is the same for every group.
+//! Builds a replica, and carries out its effects. The code is the same for every group.
 //!
-//! The event loop takes the effects on what all groups share: the network, the log, and the order
-//! in which Stores are woken. [`Parts::carry_out`] takes every other one.
+//! The event loop handles the effects on what all groups share: the network, the log, and the order
+//! in which Stores are woken. [`Parts::carry_out`] handles all other effects.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -31,12 +31,14 @@ use crate::types::Index;
 /// What a replica is started from.
 pub(crate) struct Start {
     pub(crate) store: IdempotentStore<dyn Store>,
+    /// The Raft state that was read from the data directory.
     pub(crate) boot: Boot,
     pub(crate) storage: Storage,
     pub(crate) origin: Origin,
 }
 
-/// Builds the node of a replica. `window` is that of `Node::with_window`.
+/// Builds the node of a replica. `window` is the number of bytes of applied entries that stay in
+/// memory, if the log can read entries back. `adapt` configures the new node before its first use.
 ///
 /// # Errors
 /// If its state is inconsistent, or too new for this program.
@@ -47,8 +49,11 @@ pub(super) fn node(
     adapt: impl FnOnce(&mut Node),
 ) -> Result<Node> {
     let mut config = Config::clone(&replica.config);
+    // A skipped entry must leave the log, even if the setting no longer lists it (R32).
     config.skip_apply.extend(notes::skipped(&origin.found));
+    // With equal seeds, all groups of a node would draw the same election timeouts.
     let seed = config.seed.map_or_else(random_number, |seed| Ok(seed ^ replica.group_id))?;
+    // raft-rs panics on an inconsistent state, and no panic may reach the application.
     let node = catch_unwind(AssertUnwindSafe(|| Node::new(&config, boot, seed, &replica.logger)));
     let mut node =
         node.map_err(|e| Error::Internal { part: "node", reason: panic_text(&*e) })??;
@@ -65,16 +70,18 @@ pub(super) fn node(
     Ok(node.with_window(window).with_link_probes().with_checks(*lock(&replica.checks), program))
 }
 
-/// What carries out the effects of a replica. Dropping it ends the apply task after the jobs that
-/// it has.
+/// The components that carry out the effects of one replica. Dropping them ends the apply task after
+/// its queued jobs.
 #[derive(Debug)]
 pub(super) struct Parts {
     pub(super) replica: Arc<ReplicaHandle>,
     pub(super) apply: Arc<Applier>,
     pub(super) snapshotter: Arc<Snapshotter>,
+    /// Sends the requests of local callers to the leader.
     forwarder: Forwarder,
+    /// Verifies the files in the background.
     scrubber: Scrubber,
-    /// Of a hosted group: its files, which are in memory while they are small.
+    /// The files of a hosted group, which are in memory while they are small.
     pub(super) files: Option<Arc<dyn Vfs>>,
 }
 
@@ -96,7 +103,7 @@ impl Parts {
         }
     }
 
-    /// Never blocks; must be called in the node's runtime.
+    /// Starts the work of an effect. It never blocks, and must be called in the node's runtime.
     ///
     /// # Errors
     /// The error that stops the replica.
@@ -108,6 +115,8 @@ impl Parts {
                 lock(&replica.failures.log).on_compaction(through.index);
                 self.retain_snapshots(keep_snapshot);
             }
+            // The apply task waits at an earlier entry for this decision, so the decision cannot
+            // travel through the queue of jobs (R58).
             Effect::Decided(decision) => lock(&replica.failures.log).decisions.record(decision),
             Effect::DropSnapshots(obsolete) => self.remove_snapshots(obsolete),
             Effect::Scrub(order) => self.scrubber.carry_out(order, replica, log),
@@ -131,6 +140,7 @@ impl Parts {
             }
             Effect::Compared(reply, comparison) => reply.send(Ok(*comparison)),
             Effect::Fatal(error) => return Err(error),
+            // The event loop handles these effects itself.
             Effect::Send(_)
             | Effect::Persist { .. }
             | Effect::UseProtocol(_)
@@ -150,7 +160,7 @@ impl Parts {
 
     fn remove_snapshots(&self, obsolete: Obsolete) {
         match self.files.as_ref().is_some_and(|files| files.is_in_memory()) {
-            // A small snapshot is in the log, so no older one is needed as a fallback.
+            // A small snapshot is in the log, so no older snapshot is needed as a fallback.
             true => self.snapshotter.removal(Obsolete { spare: false, ..obsolete })(),
             false => self.snapshotter.remove(obsolete),
         }

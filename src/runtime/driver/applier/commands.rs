@@ -71,7 +71,7 @@ impl<S: Store> Task<S> {
 
     /// Applies one batch from the front of `entries`, and returns how many entries are done.
     async fn apply_batch(&mut self, entries: &mut [Committed]) -> Result<usize> {
-        // 1. Decode the commands.
+        // 1. Decode the commands. One entry may hold the commands of several callers.
         let group = self.shared.replica.group_id;
         let mut batch = Batch::new(entries, &self.failures.skips().whole, self.applied, group)?;
         let first = entries.first().map_or(batch.last, |first| first.index);
@@ -80,7 +80,8 @@ impl<S: Store> Task<S> {
         let Batch { mut proposals, counts, last, bytes } = { batch };
         self.set_room(first, &mut proposals);
 
-        // 2. Call the Store. The note comes first, because the call may end the process.
+        // 2. Call the Store. During a replay, a note on the disk first names the entries,
+        // because the call may abort the process.
         self.failures.note_call(first, last).await;
         let (mut answers, ended) = self.call_store(&proposals, bytes).await?;
         if exceptions.has_withheld {
@@ -89,7 +90,8 @@ impl<S: Store> Task<S> {
         self.work += proposals.len();
         drop(proposals);
 
-        // 3. Answer the proposers. Even after a failure, the entries before it are applied.
+        // 3. Answer the proposers. Even after a failure, the earlier entries count as applied.
+        // An entry carries reply handles only on the nodes where a caller waits for it.
         let unapplied = ended.first_unapplied();
         let count = unapplied.map_or(counts.len(), |at| entries.partition_point(|e| e.index < at));
         let has_digests = !answers.is_empty() && !matches!(ended, Ended::Failed(_));
@@ -116,12 +118,12 @@ impl<S: Store> Task<S> {
         Ok(count)
     }
 
-    /// Call it before the proposers are answered.
+    /// Passes applied entries to the archive. Call it before the proposers are answered.
     #[cfg(feature = "archive")]
     fn archive_applied(&self, entries: &[Committed], has_digests: bool, is_split: bool) {
         let replica = &self.shared.replica;
         let Some(archive) = replica.archive.get() else { return };
-        // The digests of a split entry may cover only a part of it.
+        // The digests of a split entry may cover only some of its commands.
         let digests = if has_digests && !is_split { of_last_batch(&*self.store) } else { &[] };
         archive.applied(replica.group_id, entries, self.failures.skips(), digests);
     }
@@ -148,6 +150,7 @@ impl<S: Store> Task<S> {
         !command.is_no_op && catch_unwind(is_marked).unwrap_or(false)
     }
 
+    /// Tells a database how much of its disk these commands may use.
     fn set_room(&self, index: Index, batch: &mut [Command<'_>]) {
         // The view of a comparison would keep a delete from freeing space.
         if self.digests.is_running()
@@ -172,6 +175,7 @@ impl<S: Store> Task<S> {
         let Some(first) = batch.first().map(|first| first.context.index) else {
             return Ok((Vec::new(), Ended::Applied));
         };
+        // The node learns of a full disk late, so the space is checked again before the write.
         if let Some(shortage) = self.shared.predict_shortage(GROWTH.saturating_mul(bytes as u64))
             && !batch.iter().all(|command| command.handling.is_withheld())
         {
@@ -179,6 +183,7 @@ impl<S: Store> Task<S> {
             return Ok((Vec::new(), Ended::NoSpace(first)));
         }
         let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
+        // A panic of the Store stops the node with an error, and never reaches the application.
         let call = AssertUnwindSafe(async { store.apply_commands(batch).await }).catch_unwind();
         let Applier { replica, slow_calls, .. } = &*self.shared;
         let begin = Instant::now();
@@ -187,6 +192,7 @@ impl<S: Store> Task<S> {
         replica.metrics().history.applied(batch.len());
         #[cfg(feature = "sqlite")]
         self.shared.settle_hang()?;
+        // A lack of space is the only error after which the Store is called again (R58).
         if let Ok(answers) = &mut answers
             && let Some((Err(error), before)) = answers.split_last()
             && let Some(&OutOfSpace { needed, position, .. }) = lack_in(&*self.store, error)

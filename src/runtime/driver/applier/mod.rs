@@ -4,11 +4,14 @@
 //! neither stall heartbeats nor crash the node. It replies to callers directly, and reports only
 //! its progress to the event loop.
 //!
+//! `Task::run` takes the jobs from the queue. A write continues in `commands`, a read in `queries`,
+//! and a snapshot in `whole_state`. The folder `failures` has the exceptions.
+//!
 //! Invariants:
 //! - jobs run in the order they were pushed, except those that a newer snapshot from a peer
 //!   supersedes before they start ([`ApplyQueue`]). An `apply` is never cancelled, timed out or
-//!   repeated, except that a replica which stops interrupts SQL that hangs, and that one which was
-//!   rolled back for lack of space is repeated (R58);
+//!   repeated, except that a replica which stops interrupts SQL that hangs, and that an apply which
+//!   was rolled back for lack of space is repeated (R58);
 //! - the Store is not called again after it has otherwise failed to apply, restore or sync;
 //! - a command is skipped only after the skip is recorded durably, and then in every later run;
 //! - a batch holds whole log entries. An entry counts as applied, and its proposers get their
@@ -77,6 +80,7 @@ pub(crate) struct Origin {
     pub(crate) notes: Notes,
     /// The notes (skipped entries and Store failures) that earlier runs left in the data directory.
     pub(crate) found: Vec<Note>,
+    /// What the state and the log hold, against which `Config::skip_apply` is checked.
     pub(crate) held: Held,
     /// The advice about an undo copy that release 0.5 has left.
     pub(crate) undo_copy: Option<String>,
@@ -93,6 +97,7 @@ impl Origin {
         undo_copy: Option<String>,
         skip_apply: &[Index],
     ) -> Result<Self> {
+        // A Store in memory starts empty. The node then sends it the snapshot and the log.
         let applied = boot.store_applied.unwrap_or(0);
         let found = notes.read()?;
         let last = boot.entries.last().map_or(boot.compacted.index, |entry| entry.index);
@@ -172,7 +177,7 @@ impl Applier {
             let program = crate::store::digest::program(replica.config.program_version, &store);
             archive.started(replica, origin.last, program.id);
         }
-        // Created outside the task, so that it also reports a runtime that never polls the task.
+        // The guard is created here, so that it also reports a runtime that never polls the task.
         let exit = ExitGuard { applier: self.clone(), finished: false };
         let blocks = store.blocks();
         let task = Task {
@@ -258,11 +263,13 @@ impl Drop for ExitGuard {
             };
             replica.fatal.report(Error::Internal { part: "applier", reason: reason.to_owned() });
         }
+        // Dropping the jobs fails their callers, who would otherwise wait for their timeouts.
         drop(queue.close_and_clear());
         slot.cancel("the node has ended");
     }
 }
 
+/// Runs the task, reports its failure, and waits for its background work.
 async fn supervise<S: Store>(mut task: Task<S>, mut exit: ExitGuard) -> Option<S> {
     let fatal = exit.applier.replica.fatal.clone();
     let ran = match task.run().await {
@@ -283,12 +290,15 @@ async fn supervise<S: Store>(mut task: Task<S>, mut exit: ExitGuard) -> Option<S
     Arc::try_unwrap(task.store).map_err(|_| fatal.report(still_shared())).ok()
 }
 
+/// The state that only the apply task uses.
 struct Task<S> {
     /// The Store, shared with running queries. Once they have finished, this is the only reference.
     store: Arc<S>,
+    /// [`Store::blocks`].
     blocks: bool,
+    /// The Store holds everything up to this index.
     applied: Index,
-    /// The deadline that was last reported to the node.
+    /// When the Store wants to be woken, as last reported to the node.
     deadline: Option<u64>,
     failures: Failures,
     replay: replay::Replay,
@@ -300,7 +310,7 @@ struct Task<S> {
     /// Proposals and queries since the task last yielded.
     work: usize,
     shared: Arc<Applier>,
-    /// Dropping it tells the host that the Store is gone, so it must be the last field.
+    /// Dropping this sender tells the host that the Store is gone, so it must be the last field.
     _holds: mpsc::Sender<()>,
 }
 
@@ -308,6 +318,7 @@ impl<S: Store> Task<S> {
     async fn run(&mut self) -> Result<()> {
         self.failures.on_start();
         self.report_deadline()?;
+        // One queue orders all jobs, so a query sees every entry that was queued before it.
         while let Some(job) = self.shared.queue.next().await {
             match job {
                 Job::Apply(entries) => self.apply(entries).await?,

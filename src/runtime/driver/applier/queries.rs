@@ -31,8 +31,10 @@ impl<S: Store> Reader<'_, S> {
     /// Starts these reads. The node has queued them behind the entries that they must see, so the
     /// present state is recent enough (R15).
     pub(super) async fn query(&mut self, reads: Vec<Read>) {
+        // A `JoinSet` keeps its finished tasks until they are joined.
         while self.queries.try_join_next().is_some() {}
         for read in reads {
+            // A caller that has given up needs no reply.
             if !read.reply.is_closed() {
                 self.start_query(read);
             }
@@ -44,19 +46,22 @@ impl<S: Store> Reader<'_, S> {
     /// Polls a query once, and spawns a task for it only if it is not ready.
     fn start_query(&mut self, Read { query, reply, .. }: Read) {
         let index = self.applied;
+        // `Mailbox::read_index` has no query, and only waits for this point in the queue.
         let Some(query) = query else {
             return reply.send(Ok(Applied { index, data: Vec::new() }));
         };
         let store = self.store.clone();
         let call = AssertUnwindSafe(async move { store.query(&query).await }).catch_unwind();
+        // Within this scope, a call from the Store to its own node fails and cannot deadlock.
         let mut call = Box::pin(reentry::scope(self.shared.replica.inbox.clone(), call));
-        // A no-op waker is enough: the next poll registers the real one.
+        // A no-op waker is enough: the next poll registers the real waker.
         let mut context = std::task::Context::from_waker(std::task::Waker::noop());
         if let Poll::Ready(answer) = call.as_mut().poll(&mut context) {
             return send_query_answer(reply, index, answer);
         }
         let shared = self.shared.clone();
         let query = async move {
+            // The next apply waits for this query, so the query must not run without a limit.
             let limit = shared.replica.config.request_timeout;
             match clock::timeout(limit, call).await {
                 Some(answer) => send_query_answer(reply, index, answer),
@@ -66,6 +71,7 @@ impl<S: Store> Reader<'_, S> {
                 }
             }
         };
+        // A query that blocks must not occupy the thread of the apply task.
         if self.blocks {
             let runtime = Handle::current();
             self.queries.spawn_blocking(move || runtime.block_on(query));
@@ -85,7 +91,7 @@ impl<S: Store> Reader<'_, S> {
 }
 
 fn send_query_answer(reply: Reply<Applied>, index: Index, answer: Result<Result<Vec<u8>>, Panic>) {
-    // A query changes nothing, so a panic in it fails only its caller.
+    // A query changes nothing, so a panic fails only the caller of the query.
     let answer = answer.unwrap_or_else(|panic| Err(Error::Invalid(panicked("query", &*panic))));
     reply.send(answer.map(|data| Applied { index, data }));
 }

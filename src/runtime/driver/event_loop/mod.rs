@@ -1,6 +1,11 @@
 //! The event loop: waits for input, steps the [`Replica`], and carries out its effects.
 //!
-//! It shares a thread with the transport's tasks ([`super::host_thread`]). Invariants:
+//! A write passes through the loop of the leader several times. The proposal makes the replica ask
+//! for messages to the followers and for a log write. The responses and the end of that write come
+//! back as input. Once a quorum has the entry, the replica asks for a job of the apply task, which
+//! replies to the caller.
+//!
+//! The loop shares a thread with the transport's tasks ([`super::host_thread`]). Invariants:
 //! - it awaits only the inbox, until the replica's deadline at the latest (R13), and yields once
 //!   between handing messages to the network and waking the log and the Store;
 //! - it awaits no effect. It writes the log inline only while no other work is pending (R12: a
@@ -47,18 +52,20 @@ impl Drop for Ports {
     }
 }
 
-/// Owns the replica.
+/// Owns the replica, so that the Raft state needs no lock.
 pub(crate) struct EventLoop {
     replica: Replica,
     /// When the replica started. Its uptime is measured from here.
     started: Instant,
     /// The longest time for which the user's runtime may keep the loop waiting without a warning.
     patience: Duration,
+    /// What callers and other tasks share with the loop, such as the inbox and the status.
     handle: Arc<ReplicaHandle>,
     ports: Ports,
     /// The replicas of the hosted groups. None on a node with one group.
     #[cfg(feature = "groups")]
     hosted: Option<Box<HostedReplicas>>,
+    /// Derives the metrics from the input and the effects.
     observer: Observer,
     input: Input,
     effects: Vec<Effect>,
@@ -66,7 +73,7 @@ pub(crate) struct EventLoop {
     jobs: Vec<Job>,
     /// Other tasks on this thread have been given work, and run when the loop yields.
     sent: bool,
-    /// The last batch for a log that keeps nothing, until the replica is told that it is written.
+    /// With a log that keeps nothing: the number of the last batch, until it is reported as written.
     discarded: Option<u64>,
 }
 
@@ -109,6 +116,8 @@ impl EventLoop {
         let handle = self.handle.clone();
         // If closing the staging area fails, the next start removes the partial backup.
         let _ = tasks::blocking(move || handle.staging.close()).await;
+        // A seal tells the next start that the last write is complete, so that damage at the end of
+        // the log is not mistaken for a torn write.
         if end == Ok(Stop::Drain) {
             self.ports.log.close(Close::Seal);
         }
@@ -122,13 +131,16 @@ impl EventLoop {
             let mut now = read_clock(uptime);
             self.step(now)?;
             let mut wrote_log = false;
+            // A write that finishes on this thread is reported within the same turn. The report may
+            // commit entries and so cause further work, which is why this is a loop.
             while self.discarded.is_some() || self.start_work(wrote_log).await? {
-                // The write may concern any group, so it takes a whole turn to report it.
+                // The write may concern any group, and only a whole turn steps all groups.
                 #[cfg(feature = "groups")]
                 if self.hosted.is_some() {
                     self.wake_store();
                     break;
                 }
+                // Only a write to a disk takes long enough to be worth reading the clock again.
                 if !self.ports.log.in_memory {
                     now = read_clock(self.started.elapsed());
                 }
@@ -165,6 +177,7 @@ impl EventLoop {
         self.carry_out_effects()
     }
 
+    /// Gives all input of this turn to the replica, and carries out the resulting effects.
     fn step(&mut self, now: Now) -> Result<(), Error> {
         #[cfg(feature = "groups")]
         if let Some(hosted) = &mut self.hosted {
@@ -172,7 +185,9 @@ impl EventLoop {
         }
         self.input.completions.iter().for_each(|event| self.observer.completed(event));
         self.input.messages.iter().for_each(|(from, message)| self.observer.heard(*from, message));
-        if self.replica.step(now, &mut self.input, &mut self.effects) {
+        let has_ticked = self.replica.step(now, &mut self.input, &mut self.effects);
+        // A Store that hangs cannot report itself, so the loop checks the apply task.
+        if has_ticked {
             self.ports.parts.apply.check_progress();
         }
         self.carry_out_effects()?;
@@ -201,6 +216,7 @@ impl EventLoop {
         if self.effects.is_empty() {
             return Ok(());
         }
+        // `carry_out` borrows all of `self`. The list is put back to keep its capacity.
         let mut effects = std::mem::take(&mut self.effects);
         for effect in effects.drain(..) {
             self.observer.ordered(&effect, self.replica.node());
@@ -218,11 +234,14 @@ impl EventLoop {
         // If a tick is due already, the loop first yields, so that the transport can read waiting
         // messages before the tick triggers an election (H15).
         let busy = until <= now;
-        let is_crowded = self.handle.admission.in_flight().0 > 1;
+        let (requests, _) = self.handle.admission.in_flight();
+        let is_crowded = requests > 1;
         self.handle.inbox.turn(poll_fn(|cx| timer.poll(until, cx)), busy).await;
+        // On its own thread, the loop has no callers to yield to, and no user code delays it.
         if self.handle.config.own_thread {
             return self.started.elapsed();
         }
+        // A lone caller has no other requests to share a batch with, and would only be delayed.
         if is_crowded && !busy {
             self.handle.inbox.gather().await;
         }
@@ -247,6 +266,7 @@ impl EventLoop {
     async fn start_work(&mut self, wrote_log: bool) -> Result<bool, Error> {
         let sent = std::mem::take(&mut self.sent);
         let has_log = !self.ports.log.is_void;
+        // The tasks of the transport share this thread, and send only when the loop yields.
         if sent && (!self.jobs.is_empty() || (has_log && self.ports.log.is_asleep())) {
             let due = (!self.handle.config.own_thread).then(Instant::now);
             tasks::give_way().await;
@@ -254,6 +274,8 @@ impl EventLoop {
                 self.warn_if_late(due.elapsed());
             }
         }
+        // On a leader, callers wait for these jobs. On a follower, the acknowledgement of the log
+        // write is more urgent, because the leader waits for it.
         if self.replica.node().is_leader() || wrote_log || !has_log {
             self.wake_store();
         }
@@ -262,7 +284,8 @@ impl EventLoop {
         if !has_log {
             return Ok(false);
         }
-        // A thread of the caller's runtime must not wait for a disk.
+        // A thread of the caller's runtime must not wait for a disk. Neither must a loop that has
+        // messages to send, or whose followers expect heartbeats (R12).
         let may_wait =
             self.handle.config.own_thread && !sent && !self.replica.node().leads_others();
         let wrote = self.ports.log.write_inline(may_wait)?;
@@ -273,22 +296,26 @@ impl EventLoop {
         Ok(wrote)
     }
 
+    /// Passes the collected jobs to the apply task.
     fn wake_store(&mut self) {
         if self.jobs.is_empty() {
             return;
         }
+        // A newer snapshot may supersede a queued restore, whose file is then obsolete.
         if let Some(keep_from) = self.ports.parts.apply.push(self.jobs.drain(..)) {
             self.ports.parts.retain_snapshots(keep_from);
         }
         self.replica.spares().committed.put(self.ports.parts.apply.spare());
     }
 
+    /// Queues the work of an effect. [`EventLoop::start_work`] then wakes the log and the Store.
     fn carry_out(&mut self, effect: Effect) -> Result<(), Error> {
         let ports = &mut self.ports;
         match effect {
             Effect::Send(mut messages) => {
                 self.sent = true;
                 ports.transport.send_drained(&mut messages);
+                // Emptied lists go back to the replica, which saves allocations in the next turn.
                 self.replica.spares().messages.put(messages);
             }
             Effect::Persist { number, batch } if ports.log.is_void => {
@@ -296,6 +323,8 @@ impl EventLoop {
                 self.replica.spares().entries.put(batch.entries);
             }
             Effect::Persist { number, batch } => {
+                // The writer posts `Event::Persisted` with this number once the batch is durable.
+                // Until then, the node holds back the messages that depend on the batch (R2).
                 let written = ports.log.append(number, batch);
                 self.replica.spares().entries.put(written);
             }
@@ -311,6 +340,7 @@ impl EventLoop {
                 self.set_peers();
             }
             effect => {
+                // Tasks on this thread carry out these two effects, so they count as network work.
                 self.sent |= matches!(effect, Effect::SendSnapshot { .. } | Effect::Forward { .. });
                 ports.parts.carry_out(effect, &ports.log)?;
             }
@@ -318,14 +348,12 @@ impl EventLoop {
         Ok(())
     }
 
-    /// The members of group 0 are the nodes.
+    /// Gives the transport the current members. With many groups, this loop's own replica is that of
+    /// group 0, whose members are all nodes.
     fn set_peers(&self) {
         let view = self.handle.view();
-        if view
-            .cluster()
-            .zip(view.membership.as_ref())
-            .is_some_and(|((_, me), m)| m.was_removed(me))
-        {
+        let cluster = view.cluster().zip(view.membership.as_ref());
+        if cluster.is_some_and(|((_, own_id), membership)| membership.was_removed(own_id)) {
             self.handle.host.departure.notify_one();
         }
         if let Some(peers) = view.peers() {

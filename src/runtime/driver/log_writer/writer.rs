@@ -1,6 +1,6 @@
 //! Runs the jobs of the log in order, with as few syncs as possible.
 //!
-//! Invariant: a job that fails stays the next one, so that a retry skips and repeats nothing.
+//! Invariant: a job that fails stays first in the queue, so that a retry skips and repeats nothing.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -22,11 +22,13 @@ pub(super) struct Writer {
     pub(super) log: Box<dyn LogStorage>,
     inbox: Arc<Inbox>,
     jobs: VecDeque<Job>,
-    /// The next write: its batches, their cost, and the number of the last one.
+    /// The batches of the next write.
     batches: Vec<LogBatch>,
+    /// The size of the next write.
     bytes: usize,
+    /// The number of the last batch in the next write.
     last: Option<u64>,
-    /// The list of entries of a batch that is written.
+    /// The emptied list of entries of a written batch, which the node reuses.
     pub(super) spare: Spare<Entry>,
     /// The part of the next write that belongs to hosted groups.
     #[cfg(feature = "groups")]
@@ -35,15 +37,14 @@ pub(super) struct Writer {
 
 impl Writer {
     pub(super) fn new(log: Box<dyn LogStorage>, inbox: Arc<Inbox>) -> Self {
-        let (jobs, batches, spare) = Default::default();
         Self {
             log,
             inbox,
-            jobs,
-            batches,
+            jobs: VecDeque::new(),
+            batches: Vec::new(),
             bytes: 0,
             last: None,
-            spare,
+            spare: Spare::default(),
             #[cfg(feature = "groups")]
             shared: Default::default(),
         }
@@ -55,17 +56,21 @@ impl Writer {
         let start = Instant::now();
         let mut wrote = false;
         match self.jobs.is_empty() {
+            // Exchanging the two buffers avoids a copy, and keeps the capacity of both.
             true => *jobs = mem::replace(&mut self.jobs, mem::take(jobs).into()).into(),
             false => self.jobs.extend(jobs.drain(..)),
         }
         while let Some(next) = self.jobs.front() {
+            // A compaction or a new protocol version must not overtake the earlier batches.
             let follows_write = matches!(next, Job::Compact(_) | Job::UseProtocol(_));
             if follows_write || self.bytes as u64 >= MAX_WRITE_BYTES {
                 wrote |= self.flush()?;
             }
             match self.jobs.pop_front() {
+                // Batches are only collected here, so that all waiting batches share one sync.
                 Some(Job::Append { number, batch, cost }) => {
                     let batch = LogBatch::from(batch);
+                    // An empty batch needs no write, but the node still waits for its number.
                     self.last = Some(number);
                     self.bytes += cost;
                     if !batch.is_empty() {
@@ -77,7 +82,7 @@ impl Writer {
                     compacted.inspect_err(|_| self.jobs.push_front(Job::Compact(through)))?;
                 }
                 Some(Job::Read(from)) => self.read(from),
-                // The send fails only if the pass was cancelled.
+                // The send fails only if the scrub was cancelled.
                 Some(Job::FileChecks(reply)) => drop(reply.send(self.log.file_checks())),
                 Some(Job::Repair(id)) => {
                     let state = self.log.repair(id);
@@ -110,12 +115,15 @@ impl Writer {
 
     /// Writes the collected batches. Returns whether there were any.
     fn flush(&mut self) -> Result<bool, StorageError> {
+        // If hosted groups have something to write, their write includes these batches.
         #[cfg(feature = "groups")]
         let is_written = self.shared.flush(&mut *self.log, &self.batches)?;
         #[cfg(not(feature = "groups"))]
         let is_written = false;
         let wrote = is_written || !self.batches.is_empty();
         if wrote && !is_written {
+            // The call returns once the batches are durable (R1). After an error they stay
+            // collected, for the retry.
             self.log.append(&self.batches)?;
             if let Some(batch) = self.batches.last_mut() {
                 self.spare.put(mem::take(&mut batch.entries));
@@ -123,6 +131,7 @@ impl Writer {
         }
         self.batches.clear();
         self.bytes = 0;
+        // Batches are written in order, so the last number also reports all earlier batches.
         if let Some(number) = self.last.take() {
             self.inbox.complete(Event::Persisted { number });
         }
