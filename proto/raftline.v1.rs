@@ -327,7 +327,9 @@ pub struct Request {
     /// In place of a kind. Programs match on the kinds, so these get no more.
     #[prost(message, optional, boxed, tag = "9")]
     pub restore: ::core::option::Option<::prost::alloc::boxed::Box<Restore>>,
-    /// A text command of raftctl (src/admin/remote/mod.rs). Answered by Proposed with one reply, or by Refused.
+    /// A request that has no kind of its own, or an addition to Info: a text command of raftctl, or a
+    /// prefix and a body from another node. src/runtime/host/peer_request/mod.rs has all forms and their
+    /// answers. A transport passes these bytes on unchanged.
     #[prost(bytes = "bytes", tag = "10")]
     pub order: ::prost::bytes::Bytes,
     #[prost(oneof = "request::Kind", tags = "2, 3, 4, 5, 6, 7")]
@@ -600,6 +602,7 @@ pub mod response {
         Refused(super::Refused),
     }
 }
+/// Some fields have a second use, mostly before there is a cluster: src/runtime/host/peer_request/info.rs.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct InfoAnswer {
     #[prost(uint64, tag = "1")]
@@ -617,7 +620,7 @@ pub struct InfoAnswer {
     /// no cluster yet: it takes part in a bootstrap
     #[prost(message, optional, tag = "6")]
     pub founder: ::core::option::Option<Founder>,
-    /// why it does not agree to what was proposed
+    /// how far the start of the node is, as words of the form key=value
     #[prost(string, tag = "7")]
     pub reason: ::prost::alloc::string::String,
     /// where members may be, beside their addresses in the membership

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use crate::base::lock::lock;
-use crate::base::pb::{self, refused::Code, response::Kind as Answer};
+use crate::base::pb::{refused::Code, response::Kind as Answer};
 use crate::call::retry::Retry;
 use crate::consensus::node::event::{ComparisonEvent, Event};
 use crate::consensus::node::integrity::comparison::wire;
 use crate::consensus::replica::outcomes;
 use crate::error::{Error, Result};
 use crate::mailbox::{Call, Mailbox};
-use crate::runtime::driver::requests::handler::COMPARE;
+use crate::runtime::host::peer_request::{Question, reply_in};
 use crate::status::comparison::{Comparison, Difference};
 
 impl Mailbox {
@@ -54,21 +54,18 @@ impl Mailbox {
                     .ask(timeout, |reply| Event::Comparison(ComparisonEvent::Compare { reply }))
                     .await;
             };
-            let order = format!("{COMPARE}{}", timeout.as_millis()).into();
-            let request = pb::Request { order, ..pb::Request::default() };
+            let request = Question::Compare(timeout).encode();
             let answer = match self.replica.send(&leader, request, timeout).await {
                 // A comparison changes nothing, so a lost request is repeated.
                 Err(Error::Unknown { .. }) => return Err(Error::NotLeader { leader: None }),
                 answer => answer?,
             };
-            let outcome = match answer {
+            let report = match answer {
                 Answer::Refused(refused) if refused.code == i32::from(Code::Invalid) => None,
                 Answer::Refused(refused) => return Err(outcomes::error(&refused, 0, 0)),
-                Answer::Proposed(mut proposed) => proposed.outcomes.pop(),
-                _ => None,
+                other => reply_in(other),
             };
-            let report = outcome.and_then(|outcome| outcomes::applied(outcome, 0, 0).ok());
-            report.and_then(|report| wire::decode(&report.data)).ok_or_else(|| Error::NotReady {
+            report.and_then(|report| wire::decode(&report)).ok_or_else(|| Error::NotReady {
                 reason: format!(
                     "the leader, node {}, runs a release that cannot compare replicas: upgrade \
                      it, or transfer leadership",

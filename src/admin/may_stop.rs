@@ -10,11 +10,12 @@ use bytes::Bytes;
 
 use super::wire::{Command, NOT_UNDERSTOOD};
 use crate::base::lock::lock;
-use crate::base::pb::{self, outcome, response};
+use crate::base::pb::response;
 use crate::base::tasks::join_all;
 use crate::config::Durability;
 use crate::error::{Error, Leader, Result};
 use crate::mailbox::Mailbox;
+use crate::runtime::host::peer_request::{PeerRequest, reply_in};
 use crate::status::comparison::Replicas;
 use crate::status::quorum::{Fitness, Stop};
 use crate::status::{MemberStatus, Status, StoreState, has_caught_up, is_fit, quorum_of};
@@ -155,14 +156,13 @@ impl Mailbox {
         command: Command,
         limit: Duration,
     ) -> Result<Option<Bytes>> {
-        let request = pb::Request { order: command.encode(), ..pb::Request::default() };
-        let outcome = match self.replica.send(peer, request, limit).await? {
-            response::Kind::Proposed(mut answer) => answer.outcomes.pop().and_then(|o| o.kind),
+        let request = PeerRequest::Raftctl(command.encode()).encode();
+        let reply = match self.replica.send(peer, request, limit).await? {
             response::Kind::Refused(no) if no.message.ends_with(NOT_UNDERSTOOD) => return Ok(None),
             response::Kind::Refused(no) => return refuse(no.message),
-            _ => None,
+            other => reply_in(other),
         };
-        let Some(outcome::Kind::Reply(reply)) = outcome else {
+        let Some(reply) = reply else {
             return refuse("it has sent an unexpected response");
         };
         Ok(Some(reply))

@@ -85,9 +85,9 @@ impl Archiving for Member {
         *time = now().max(*time + 1);
     }
 
-    fn respond(self: Arc<Self>, order: &[u8]) -> Option<Result<Bytes>> {
-        let request = Request::decode(order.strip_prefix(archiver::ORDER)?).map_err(|_| unknown());
-        Some(request.and_then(|request| Ok(self.answer(request)?.encode_to_vec().into())))
+    fn respond(self: Arc<Self>, poll: &[u8]) -> Result<Bytes> {
+        let request = Request::decode(poll).map_err(|_| unknown())?;
+        Ok(self.answer(request)?.encode_to_vec().into())
     }
 
     async fn execute(self: Arc<Self>, command: OnArchive) -> Result<Bytes> {

@@ -1,12 +1,12 @@
 //! Sets the agreed time back.
 
 use super::Mailbox;
-use crate::base::pb::{self, response::Kind as Answer};
+use crate::base::pb::response::Kind as Answer;
 use crate::base::protocol::VITALS;
 use crate::consensus::node::event::{Event, TimeEvent};
 use crate::consensus::replica::outcomes;
 use crate::error::{Error, Result};
-use crate::runtime::driver::requests::handler::RESET_TIME;
+use crate::runtime::host::peer_request::Question;
 
 impl Mailbox {
     /// Sets the [agreed time](crate::Context::time) back to the clocks of the quorum, if it is more
@@ -28,8 +28,7 @@ impl Mailbox {
             return self.ask(|reply| Event::Time(TimeEvent::Reset { reply })).await.map(drop);
         }
         let leader = self.replica.leader().ok_or(Error::NoLeader)?;
-        let request = pb::Request { order: RESET_TIME.into(), ..pb::Request::default() };
-        match self.replica.send(&leader, request, left).await? {
+        match self.replica.send(&leader, Question::ResetTime.encode(), left).await? {
             Answer::Done(_) => Ok(()),
             Answer::Refused(refused) => self.located(Err(outcomes::error(&refused, 0, 0))),
             _ => Err(Error::unknown("the leader sent an unexpected response")),

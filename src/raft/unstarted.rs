@@ -163,7 +163,7 @@ impl Unstarted {
         replica.store_type = Some(store_type);
         let (replica, store) = replica.with_store(store, check_snapshot);
         let mut handler = PeerHandler::new(replica.clone());
-        handler.orders = Some(Box::new(Remote::new(Mailbox::new(replica.clone()), own_listener)));
+        handler.admin = Some(Box::new(Remote::new(Mailbox::new(replica.clone()), own_listener)));
         let vfs = opening::file_layer(&replica.config);
         let driver = Driver::new(replica, transport, handler);
         Self {

@@ -16,11 +16,12 @@ use slog::info;
 use super::overview::json;
 use super::wire::{Action, Command, NOT_UNDERSTOOD, OnState};
 use crate::base::logger::ALWAYS;
-use crate::base::pb::{self, outcome, refused::Code, response};
+use crate::base::pb::{self, refused::Code, response};
 use crate::config::LONGEST_TIMEOUT;
 use crate::error::{Error, Leader, Result};
 use crate::mailbox::Mailbox;
-use crate::runtime::driver::requests::handler::Orders;
+use crate::runtime::driver::requests::handler::Admin;
+use crate::runtime::host::peer_request::{self, PeerRequest};
 use crate::types::NodeId;
 use transfer::{Transfers, upload};
 
@@ -53,13 +54,6 @@ impl Remote {
     }
 
     async fn execute(&self, order: &[u8]) -> Result<response::Kind> {
-        // The archiver is a member, and must name the cluster.
-        #[cfg(feature = "archive")]
-        if let Some(reply) =
-            self.mailbox.replica.archive.get().and_then(|a| a.clone().respond(order))
-        {
-            return reply.map(answer);
-        }
         let (command, node) = (Command::parse(order).ok_or_else(unknown)?, &self.mailbox);
         // The receiver of a relayed command sees the certificate of this node, so both check it.
         let relayed = if let Command::Relay(.., inner) = &command {
@@ -111,7 +105,7 @@ impl Remote {
         let member =
             member.ok_or_else(|| Error::Membership(format!("node {id} is not a member")))?;
         let to = view.reach(Leader { id, addr: member.addr.clone() });
-        let request = pb::Request { order, ..pb::Request::default() };
+        let request = PeerRequest::Raftctl(order).encode();
         node.send(&to, request, limit.min(LONGEST_TIMEOUT)).await
     }
 
@@ -148,8 +142,13 @@ impl Remote {
 }
 
 fn answer(reply: Bytes) -> response::Kind {
-    let outcome = pb::Outcome { index: 0, kind: Some(outcome::Kind::Reply(reply)) };
-    response::Kind::Proposed(pb::Proposed { outcomes: vec![outcome] })
+    peer_request::reply(0, reply)
+}
+
+fn refusal(error: Error) -> response::Kind {
+    let code = if error.outcome_unknown() { Code::UnknownOutcome } else { Code::Invalid };
+    let message = error.to_string();
+    response::Kind::Refused(pb::Refused { code: code.into(), message, ..pb::Refused::default() })
 }
 
 pub(crate) fn no_archive() -> Error {
@@ -161,24 +160,27 @@ pub(crate) fn unknown() -> Error {
 }
 
 #[async_trait]
-impl Orders for Remote {
+impl Admin for Remote {
     async fn restore(&self, step: pb::Restore) -> response::Kind {
         super::restore::member::respond(&self.mailbox.replica, step).await
     }
 
-    async fn carry_out(&self, order: &[u8]) -> response::Kind {
-        // These come from members, like the steps of a restore, and must name the cluster.
-        if order.starts_with(super::resync::ORDER) {
-            return self.resyncs.respond(&self.mailbox, order).await;
-        }
-        match self.execute(order).await {
-            Ok(answer) => answer,
-            Err(error) => {
-                let code =
-                    if error.outcome_unknown() { Code::UnknownOutcome } else { Code::Invalid };
-                let (code, message) = (code.into(), error.to_string());
-                response::Kind::Refused(pb::Refused { code, message, ..pb::Refused::default() })
-            }
-        }
+    async fn resync(&self, step: &[u8]) -> response::Kind {
+        self.resyncs.respond(&self.mailbox, step).await
+    }
+
+    #[cfg(feature = "archive")]
+    fn archive(&self, poll: &[u8]) -> response::Kind {
+        let Some(archive) = self.mailbox.replica.archive.get() else { return refusal(unknown()) };
+        archive.clone().respond(poll).map_or_else(refusal, answer)
+    }
+
+    #[cfg(not(feature = "archive"))]
+    fn archive(&self, _: &[u8]) -> response::Kind {
+        refusal(unknown())
+    }
+
+    async fn raftctl(&self, command: &[u8]) -> response::Kind {
+        self.execute(command).await.unwrap_or_else(refusal)
     }
 }

@@ -27,7 +27,6 @@ use crate::mailbox::Mailbox;
 use crate::runtime::driver::data_dir::random_number;
 use crate::status::Status;
 use crate::types::{Index, NodeId};
-pub(super) use wire::ORDER;
 use wire::{Open, Polls, Request, Response, Session, Step};
 
 /// The result of [`Mailbox::resync`].
@@ -168,13 +167,13 @@ pub(super) struct Service {
 }
 
 impl Service {
-    /// Executes the request in an order that begins with [`ORDER`].
-    pub(super) async fn respond(&self, mailbox: &Mailbox, order: &[u8]) -> Answer {
-        wire::encode_result(self.serve(mailbox, order).await)
+    /// Executes an encoded [`Request`].
+    pub(super) async fn respond(&self, mailbox: &Mailbox, request: &[u8]) -> Answer {
+        wire::encode_result(self.serve(mailbox, request).await)
     }
 
-    async fn serve(&self, mailbox: &Mailbox, order: &[u8]) -> Result<Response> {
-        let Request { number, step, .. } = wire::decode_request(&mailbox.replica, order)?;
+    async fn serve(&self, mailbox: &Mailbox, request: &[u8]) -> Result<Response> {
+        let Request { number, step, .. } = wire::decode_request(&mailbox.replica, request)?;
         let running = || lock(&self.resync).clone().filter(|s| s.number == number);
         let offer = || lock(&self.offers).values().find(|s| s.number == number).cloned();
         match step.ok_or_else(|| Error::Invalid("unknown step of a resync: upgrade".to_owned()))? {

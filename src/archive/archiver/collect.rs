@@ -18,13 +18,12 @@ use crate::archive::format::{
     Answer, Fetch, Fetched, Group, Kind, Offer, Piece, Poll, Request, Segment, Want, reason,
 };
 use crate::archive::point::{Point, now};
-use crate::base::pb::{self, outcome, response};
+use crate::base::pb::response;
 use crate::base::tasks::join_all;
 use crate::error::{Error, Leader, Result};
+use crate::runtime::host::peer_request::{PeerRequest, reply_in};
 use crate::types::NodeId;
 
-/// What precedes a [`Request`] on the port for members.
-pub(in crate::archive) const ORDER: &[u8] = b"archiver\n";
 /// A segment ends with the answer that brings it to this many bytes.
 pub(super) const MAX_SEGMENT: usize = 8 << 20;
 /// A member that takes longer is left out of this round.
@@ -66,21 +65,10 @@ impl Archiver {
             return self.member.answer(request);
         }
         let peer = Leader { id: to, addr: self.root.replica.view().addr_of(to) };
-        let order = [ORDER, &request.encode_to_vec()].concat().into();
-        let reply = match self
-            .root
-            .replica
-            .send(&peer, pb::Request { order, ..Default::default() }, limit)
-            .await?
-        {
-            response::Kind::Proposed(mut answer) => answer.outcomes.pop().and_then(|o| o.kind),
+        let request = PeerRequest::Archive(request.encode_to_vec().into()).encode();
+        let answer = match self.root.replica.send(&peer, request, limit).await? {
             response::Kind::Refused(refused) => return Err(Error::Invalid(refused.message)),
-            _ => None,
-        };
-        let answer = if let Some(outcome::Kind::Reply(bytes)) = reply {
-            Answer::decode(bytes).ok()
-        } else {
-            None
+            other => reply_in(other).and_then(|bytes| Answer::decode(bytes).ok()),
         };
         answer.ok_or_else(|| Error::Invalid("its answer is malformed".to_owned()))
     }

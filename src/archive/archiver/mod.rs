@@ -36,7 +36,6 @@ use crate::base::zoo::{self, Bug};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::types::{NodeId, Term};
-pub(super) use collect::ORDER;
 
 /// A chapter ends after this many segments or pieces. A reader reads each segment of the last one.
 const MAX_SEGMENTS: u64 = 256;

@@ -9,13 +9,13 @@ use std::sync::Mutex;
 use tokio::time::sleep;
 
 use crate::base::lock::lock;
-use crate::base::pb::{self, response::Kind as Answer};
+use crate::base::pb::response::Kind as Answer;
 use crate::base::sort::Sort;
 use crate::base::tasks::join_all;
 use crate::client::wire;
 use crate::error::Leader;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
-use crate::runtime::driver::requests::handler::CLIENT_ADDR;
+use crate::runtime::host::peer_request::{Question, info};
 use crate::transport::Peer;
 use crate::types::RaftId;
 
@@ -60,13 +60,13 @@ impl Addresses {
     /// Keeps the last address if the peer does not answer.
     async fn ask(&self, replica: &ReplicaHandle, peer: &Peer) {
         let to = Leader { id: peer.node_id, addr: peer.addr.clone() };
-        let request = pb::Request { order: CLIENT_ADDR.into(), ..pb::Request::default() };
         let timeout = replica.config.election_timeout();
-        let addr = match replica.send(&to, request, timeout).await {
-            Ok(Answer::Info(info)) if info.node_id == peer.node_id => info.addr,
-            // It runs an earlier release, or has not joined yet.
-            Ok(_) | Err(_) => return,
-        };
-        lock(&self.0).insert(peer.raft_id, addr);
+        let answer = replica.send(&to, Question::ClientAddr.encode(), timeout).await;
+        // A peer refuses if it runs an earlier release, or has not joined yet.
+        if let Ok(Answer::Info(answer)) = answer
+            && let Some(addr) = info::client_addr_in(answer, peer.node_id)
+        {
+            lock(&self.0).insert(peer.raft_id, addr);
+        }
     }
 }

@@ -126,9 +126,10 @@ async fn start_now(life: &Life, recovery: RaftId, took_backup: &mut bool) -> Res
     let store =
         start::prepare(&replica, store, &origin, opener.may_keep_state().then(kept), ()).await?;
     let mailbox = Mailbox::new(replica.clone());
-    let (service, orders) = (serve(mailbox.clone()), Box::new(Remote::new(mailbox, false)));
+    let service = serve(mailbox.clone());
+    let admin = Box::new(Remote::new(mailbox, false));
     let (first, counts) = (life.about.first, tally.counts.clone());
-    let placed = Placed { id, first, replica, service, orders, files, counts };
+    let placed = Placed { id, first, replica, service, admin, files, counts };
     shared.hub.start(&life.place.attached, placed, Start { store, boot, storage, origin })
 }
 

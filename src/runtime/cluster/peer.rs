@@ -2,6 +2,7 @@
 
 use crate::base::pb::InfoAnswer;
 use crate::base::zoo::{self, Bug};
+use crate::runtime::host::peer_request::info::{has_claim, may_hold_data};
 use crate::runtime::host::standing::{Contents, Standing};
 use crate::types::{ClusterId, Membership, NodeId};
 
@@ -81,10 +82,10 @@ impl Peer {
         }
         let state = match info.node_id {
             0 if zoo::has(Bug::UnopenedIsEmpty) => State::Empty,
-            0 if info.boot > 0 => State::Unopened,
+            0 if may_hold_data(info) => State::Unopened,
             0 if !standing.is_measured => State::Paused,
             _ if !standing.is_measured => State::Measures,
-            _ if info.leader_id != 0 && !zoo::has(Bug::ClaimIgnored) => State::Claims,
+            _ if has_claim(info) && !zoo::has(Bug::ClaimIgnored) => State::Claims,
             _ => State::Empty,
         };
         Self { state, list: info.places.iter().take(standing.listed).cloned().collect(), ..peer }

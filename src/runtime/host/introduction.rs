@@ -2,18 +2,16 @@
 //!
 //! Peer lists need not be symmetric, so the asked node may not know the sender. From an
 //! introduction it learns where to look before it bootstraps a cluster, or that there is a second
-//! cluster. It is the `order` of an `Info` request, which earlier releases ignore.
+//! cluster. The introduction is part of an `Info` request, and earlier releases ignore it.
 
 use bytes::Bytes;
-use prost::Message as _;
 use slog::warn;
 
+use super::peer_request::PeerRequest;
 use super::{Host, View};
 pub(crate) use crate::base::internal::Introduction;
 use crate::base::pb;
-use crate::types::{self, ClusterId};
-
-const PREFIX: &[u8] = b"introduction ";
+use crate::types::ClusterId;
 
 /// The most addresses that a node without a cluster learns from its peers.
 pub(crate) const MAX_LEARNED: usize = 256;
@@ -40,17 +38,7 @@ impl Introduction {
             addr: view.addr.clone(),
             cluster_id: cluster_id.unwrap_or_default(),
         };
-        pb::Request {
-            kind: Some(pb::request::Kind::Info(pb::Info {})),
-            order: [PREFIX, &introduction.encode_to_vec()].concat().into(),
-            ..pb::Request::default()
-        }
-    }
-
-    /// The introduction in the `order` of a request. None if there is no valid one.
-    pub(crate) fn read(order: &[u8]) -> Option<Self> {
-        let introduction = Self::decode(order.strip_prefix(PREFIX)?).ok();
-        introduction.filter(|from| types::check_addr(&from.addr).is_ok())
+        PeerRequest::Info(Some(introduction)).encode()
     }
 }
 
@@ -81,29 +69,15 @@ impl Host {
 }
 
 #[cfg(test)]
-#[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;
     use crate::config::Config;
-
-    fn from(addr: &str) -> Option<Introduction> {
-        let view = View { addr: addr.to_owned(), ..View::default() };
-        Introduction::read(&Introduction::request(&view).order)
-    }
-
-    #[test]
-    fn a_malformed_introduction_counts_as_none() {
-        assert!(from("n1:1").is_some());
-        assert_eq!(from("<b>\n:1"), None);
-        assert_eq!(Introduction::read(b""), None);
-        assert_eq!(Introduction::read(b"introduction \xff"), None);
-    }
 
     #[test]
     fn a_node_remembers_only_the_latest_senders() {
         let host = Host::new(Config::default(), slog::Logger::root(slog::Discard, slog::o!()));
         for n in (1..=10 * MAX_LEARNED).flat_map(|n| [n, n]) {
-            host.meet(from(&format!("n{n}:1")).unwrap());
+            host.meet(Introduction { addr: format!("n{n}:1"), ..Introduction::default() });
         }
         let met = &host.view().entering.met;
         assert_eq!(met.len(), MAX_LEARNED);

@@ -12,6 +12,7 @@ pub(crate) mod fatal;
 pub(crate) mod introduction;
 pub(crate) mod pace;
 pub(crate) mod peer_reports;
+pub(crate) mod peer_request;
 mod scope;
 pub(crate) mod standing;
 mod view;

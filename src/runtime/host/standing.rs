@@ -1,14 +1,6 @@
-//! What a node reports about its start, beside the fields of an `InfoAnswer`.
-//!
-//! That message is released and can get no field, so this travels as words in its `reason`, which no
-//! release reads. A reader ignores the words that it does not know.
+//! What a node reports about its start. `peer_request::info` encodes the report.
 
 use std::fmt;
-
-use crate::base::pb::InfoAnswer;
-
-/// The first word.
-const PREFIX: &str = "standing";
 
 /// A fingerprint of what a Store holds before the log has changed it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -55,6 +47,22 @@ impl fmt::Display for Contents {
     }
 }
 
+/// A fingerprint of the state with which a Store begins, in the form that 0.4 reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct InitialState {
+    /// The bytes of its snapshot.
+    pub(crate) size: u64,
+    pub(crate) hash: u32,
+    /// Identifies the program. Only the hashes of one program are comparable (R33).
+    pub(crate) program: u32,
+}
+
+impl From<Contents> for InitialState {
+    fn from(Contents { size, digest, program, .. }: Contents) -> Self {
+        Self { size, hash: digest as u32, program: program as u32 }
+    }
+}
+
 /// How far the start of a node is, and what it brings along.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Standing {
@@ -75,64 +83,4 @@ pub(crate) struct Standing {
     pub(crate) listed: usize,
     /// Whether the address of the node that has asked is on its list.
     pub(crate) lists_sender: bool,
-}
-
-impl Standing {
-    /// The standing in an answer. None if the node runs a release before 0.5.
-    pub(crate) fn of(info: &InfoAnswer) -> Option<Self> {
-        let words = info.reason.strip_prefix(PREFIX)?;
-        let value =
-            |name| words.split(' ').find_map(|word| word.strip_prefix(name)?.strip_prefix('='));
-        let is_set = |name| value(name) == Some("true");
-        Some(Self {
-            is_measured: is_set("measured"),
-            is_settled: is_set("settled"),
-            own: value("own").and_then(Contents::parse),
-            initial: value("initial").and_then(Contents::parse),
-            is_durable: is_set("durable"),
-            is_learner: is_set("learner"),
-            listed: value("listed").and_then(|count| count.parse().ok()).unwrap_or(0),
-            lists_sender: is_set("lists-sender"),
-        })
-    }
-}
-
-impl fmt::Display for Standing {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let flags = [
-            ("measured", self.is_measured),
-            ("settled", self.is_settled),
-            ("durable", self.is_durable),
-            ("learner", self.is_learner),
-            ("lists-sender", self.lists_sender),
-        ];
-        let Self { own, initial, listed, .. } = self;
-        write!(f, "{PREFIX} listed={listed}")?;
-        flags
-            .iter()
-            .filter(|(_, is_set)| *is_set)
-            .try_for_each(|(name, _)| write!(f, " {name}=true"))?;
-        own.iter().try_for_each(|own| write!(f, " own={own}"))?;
-        initial.iter().try_for_each(|initial| write!(f, " initial={initial}"))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn read(reason: &str) -> Option<Standing> {
-        Standing::of(&InfoAnswer { reason: reason.to_owned(), ..InfoAnswer::default() })
-    }
-
-    #[test]
-    fn a_standing_keeps_its_form_and_ignores_unknown_words() {
-        let text = "standing listed=3 measured=true learner=true own=10-2-3-4";
-        let own = Some(Contents { size: 16, hash: 2, digest: 3, program: 4 });
-        let standing =
-            Standing { is_measured: true, is_learner: true, listed: 3, own, ..Standing::default() };
-        assert_eq!(standing.to_string(), text);
-        assert_eq!(read(&format!("{text} later=1 initial=1-x")), Some(standing));
-        assert_eq!(read("it has agreed to bootstrap a cluster"), None);
-    }
 }

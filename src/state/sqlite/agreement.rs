@@ -9,11 +9,12 @@ use bytes::Bytes;
 
 use super::schema::Migrations;
 use super::{text, tokens};
-use crate::base::pb::{self, outcome, request, response};
+use crate::base::pb::response;
 use crate::base::tasks::join_all;
 use crate::error::Leader;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
-use crate::runtime::driver::replica_handle::database::{Allowed, KNOWN_MIGRATIONS};
+use crate::runtime::driver::replica_handle::database::Allowed;
+use crate::runtime::host::peer_request::{Question, reply_in};
 use crate::types::digest::mix_bytes;
 use crate::types::{Member, NodeId};
 
@@ -57,19 +58,9 @@ pub(super) async fn poll(replica: &ReplicaHandle) -> (Vec<NodeId>, Vec<Answer>) 
 }
 
 async fn ask(replica: &ReplicaHandle, member: &Member) -> Answer {
-    let request = pb::Request {
-        kind: Some(request::Kind::Info(pb::Info {})),
-        order: [KNOWN_MIGRATIONS, &member.raft_id.to_le_bytes()].concat().into(),
-        ..pb::Request::default()
-    };
+    let request = Question::Migrations { to: member.raft_id }.encode();
     let to = replica.view().reach(Leader { id: member.node_id, addr: member.addr.clone() });
     match replica.send(&to, request, replica.config.election_timeout()).await {
-        Ok(response::Kind::Proposed(mut answer)) => {
-            match answer.outcomes.pop().and_then(|o| o.kind) {
-                Some(outcome::Kind::Reply(digests)) => Answer::Digests(digests),
-                _ => Answer::Silent,
-            }
-        }
         Ok(response::Kind::Info(info)) if info.raft_id == member.raft_id => {
             let status = replica.status.borrow();
             let listed = status.members.iter().rfind(|m| m.id == member.node_id);
@@ -77,7 +68,8 @@ async fn ask(replica: &ReplicaHandle, member: &Member) -> Answer {
                 listed.and_then(|m| m.program_version).unwrap_or(status.program_version),
             )
         }
-        _ => Answer::Silent,
+        Ok(other) => reply_in(other).map_or(Answer::Silent, Answer::Digests),
+        Err(_) => Answer::Silent,
     }
 }
 

@@ -1,4 +1,4 @@
-//! The requests of a resync. They travel as orders, so the public messages need no new field.
+//! The requests of a resync. They travel in [`PeerRequest::Resync`].
 //!
 //! Invariants:
 //! - Every request is idempotent and is answered promptly. Long work runs in a [`Session`], which
@@ -15,15 +15,13 @@ use tokio::time::timeout;
 pub(super) use crate::base::internal::{
     Open, ResyncRequest as Request, ResyncResponse as Response, resync_request::Step,
 };
-use crate::base::pb::{self, outcome, refused::Code, response::Kind as Answer};
+use crate::base::pb::{self, refused::Code, response::Kind as Answer};
 use crate::call::retry::Retry;
 use crate::error::{Error, Leader, Result};
 use crate::mailbox::Mailbox;
 use crate::runtime::driver::replica_handle::{ReplicaHandle, wrong_receiver};
+use crate::runtime::host::peer_request::{self, PeerRequest};
 use crate::types::{Member, NodeId};
-
-/// The prefix of an order that holds a [`Request`].
-pub(in crate::admin) const ORDER: &[u8] = b"resync-step\n";
 
 /// A session ends if it is not polled for this long, plus two request timeouts.
 const IDLE: Duration = Duration::from_secs(10);
@@ -88,8 +86,7 @@ pub(super) async fn send(
     let (cluster, _) = view.cluster().ok_or(Error::NoLeader)?;
     let cluster = Bytes::copy_from_slice(&cluster.to_bytes());
     let request = Request { cluster, to: raft_id, number, step: Some(step) };
-    let order = [ORDER, &request.encode_to_vec()].concat().into();
-    let request = pb::Request { order, ..pb::Request::default() };
+    let request = PeerRequest::Resync(request.encode_to_vec().into()).encode();
     let config = &replica.config;
     let timeout = match step {
         Step::Probe(_) | Step::Cancel(_) => config.request_timeout.min(PROMPT),
@@ -98,9 +95,9 @@ pub(super) async fn send(
     replica.send(&view.reach(Leader { id: node, addr }), request, timeout).await
 }
 
-/// Decodes an order, and checks that it is meant for this member.
-pub(super) fn decode_request(replica: &ReplicaHandle, order: &[u8]) -> Result<Request> {
-    let request = Request::decode(order.strip_prefix(ORDER).unwrap_or_default())
+/// Decodes a request, and checks that it is meant for this member.
+pub(super) fn decode_request(replica: &ReplicaHandle, bytes: &[u8]) -> Result<Request> {
+    let request = Request::decode(bytes)
         .map_err(|error| Error::Invalid(format!("a step of a resync does not decode: {error}")))?;
     let is_ours = |(cluster, me): (crate::types::ClusterId, u64)| {
         request.cluster[..] == cluster.to_bytes() && request.to == me
@@ -113,11 +110,7 @@ pub(super) fn decode_request(replica: &ReplicaHandle, order: &[u8]) -> Result<Re
 
 pub(super) fn encode_result(result: Result<Response>) -> Answer {
     let (code, message) = match result {
-        Ok(response) => {
-            let kind = Some(outcome::Kind::Reply(response.encode_to_vec().into()));
-            let outcomes = vec![pb::Outcome { index: 0, kind }];
-            return Answer::Proposed(pb::Proposed { outcomes });
-        }
+        Ok(response) => return peer_request::reply(0, response.encode_to_vec().into()),
         Err(error @ Error::Invalid(_)) => (Code::Invalid, reason(error)),
         Err(error @ Error::Unknown { .. }) => (Code::UnknownOutcome, reason(error)),
         Err(Error::WrongCluster(reason)) => (Code::WrongCluster, reason),
@@ -129,21 +122,16 @@ pub(super) fn encode_result(result: Result<Response>) -> Answer {
 pub(super) fn decode_result(answer: Answer) -> Result<Response> {
     let unexpected = || Error::unknown("the member sent an unexpected response");
     match answer {
-        Answer::Proposed(pb::Proposed { mut outcomes }) => {
-            match outcomes.pop().and_then(|o| o.kind) {
-                Some(outcome::Kind::Reply(bytes)) => {
-                    Response::decode(bytes).map_err(|_| unexpected())
-                }
-                _ => Err(unexpected()),
-            }
-        }
         Answer::Refused(refused) => Err(match Code::try_from(refused.code) {
             Ok(Code::Invalid) => Error::Invalid(refused.message),
             Ok(Code::Dropped) => Error::NotReady { reason: refused.message },
             // Also for a wrong receiver: an earlier request may have reached the right member.
             _ => Error::unknown(refused.message),
         }),
-        _ => Err(unexpected()),
+        other => {
+            let bytes = peer_request::reply_in(other).ok_or_else(unexpected)?;
+            Response::decode(bytes).map_err(|_| unexpected())
+        }
     }
 }
 

@@ -5,7 +5,6 @@ use crate::base::protocol::released::{BIG, assert_messages};
 
 #[test]
 fn steps_have_the_released_bytes() {
-    assert_eq!(ORDER, b"resync-step\n");
     let steps = [
         Step::Start(0),
         Step::Poll(true),

@@ -3,7 +3,7 @@
 use litemap::LiteMap;
 
 use super::config::BootstrapConfig;
-use crate::runtime::host::standing::Contents;
+use crate::runtime::host::standing::InitialState;
 use crate::types::{ClusterId, Incarnation, Member, Membership, NodeId};
 
 /// A node without a cluster that was started with `Raft::start`.
@@ -28,22 +28,6 @@ pub(crate) struct BootstrapPeer {
     pub(crate) is_learner: bool,
     /// Whether the node runs a release before 0.5. All must then choose the voters as that one does.
     pub(crate) is_legacy: bool,
-}
-
-/// A fingerprint of the state with which a Store begins, in the form that 0.4 reads.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct InitialState {
-    /// The bytes of its snapshot.
-    pub(crate) size: u64,
-    pub(crate) hash: u32,
-    /// Identifies the program. Only the hashes of one program are comparable (R33).
-    pub(crate) program: u32,
-}
-
-impl From<Contents> for InitialState {
-    fn from(Contents { size, digest, program, .. }: Contents) -> Self {
-        Self { size, hash: digest as u32, program: program as u32 }
-    }
 }
 
 /// What one address answered.

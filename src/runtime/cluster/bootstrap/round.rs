@@ -10,14 +10,15 @@ use litemap::LiteMap;
 use super::config::BootstrapConfig;
 use super::decide::is_conclusive;
 use super::messages::{self, Failures};
-use super::peer::{Answer, Answers, BootstrapPeer, InitialState, peers, proposer};
+use super::peer::{Answer, Answers, BootstrapPeer, peers, proposer};
 use crate::base::pb::{self, request::Kind};
 use crate::base::protocol;
 use crate::base::tasks::join_all;
 use crate::consensus::replica::changes::check_addr;
 use crate::runtime::cluster::peer::Peer;
 use crate::runtime::host::caller::{Caller, Reply};
-use crate::runtime::host::standing::{Contents, Standing};
+use crate::runtime::host::peer_request::info::{founder_answer, has_claim};
+use crate::runtime::host::standing::{Contents, InitialState, Standing};
 use crate::types::{ClusterId, Incarnation, Membership};
 
 /// The result of a round.
@@ -40,7 +41,7 @@ impl Round {
     fn read(&mut self, place: &str, reply: Reply, own: &str) -> Result<Answer, String> {
         let (peer, answer) = match reply {
             Reply::Info(info) => {
-                if info.cluster_id.is_empty() && info.leader_id != 0 {
+                if info.cluster_id.is_empty() && has_claim(&info) {
                     self.claimant = Some(place.to_owned());
                 }
                 (Peer::of(place, &info, own), Ok(from_pb(*info)))
@@ -110,13 +111,7 @@ pub(super) async fn ask(
 
 /// The answer of this node to a peer.
 pub(super) fn to_answer(me: &BootstrapPeer, standing: Standing) -> pb::InfoAnswer {
-    let reason = Standing { is_learner: me.is_learner, ..standing }.to_string();
-    // `Founder` can get no field, and these two have no other use before there is a cluster.
-    let (boot, raft_id) = me.state.map_or((0, 0), |InitialState { size, hash, program }| {
-        (size + 1, u64::from(program) << 32 | u64::from(hash))
-    });
-    let (node_id, founder) = (me.node_id, Some(to_pb(me)));
-    pb::InfoAnswer { node_id, founder, reason, boot, raft_id, ..pb::InfoAnswer::default() }
+    founder_answer(to_pb(me), me.state, Standing { is_learner: me.is_learner, ..standing })
 }
 
 fn to_pb(c: &BootstrapPeer) -> pb::Founder {
@@ -157,8 +152,7 @@ fn from_pb(info: pb::InfoAnswer) -> Answer {
         let membership = membership.filter(|m| m.cluster_id == cluster);
         return Answer::Member { node_id: info.node_id, cluster, membership };
     }
-    let (hash, program) = (info.raft_id as u32, (info.raft_id >> 32) as u32);
-    let state = info.boot.checked_sub(1).map(|size| InitialState { size, hash, program });
+    let state = InitialState::of(&info);
     let standing = Standing::of(&info);
     let is_learner = standing.is_some_and(|standing| standing.is_learner);
     let is_durable = standing.is_some_and(|standing| standing.is_durable);

@@ -3,9 +3,9 @@
 
 use std::cmp::Reverse;
 
-use super::peer::{BootstrapPeer, InitialState};
+use super::peer::BootstrapPeer;
 use crate::base::zoo::{self, Bug};
-use crate::runtime::host::standing::Contents;
+use crate::runtime::host::standing::{Contents, InitialState};
 use crate::types::{Member, Membership, NodeId};
 
 /// The first voters among these initial members, in the same order. If the Stores begin with

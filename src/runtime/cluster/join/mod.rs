@@ -24,6 +24,7 @@ use crate::base::tasks;
 use crate::call::retry::Retry;
 use crate::consensus::replica::outcomes;
 use crate::error::{Error, Result};
+use crate::runtime::host::peer_request::info::has_claim;
 use crate::runtime::host::standing::Standing;
 use crate::status::BRIEF_OUTAGE;
 use crate::transport::{Refusal, TransportError};
@@ -89,7 +90,7 @@ pub(crate) async fn find_leader(
         }
         // Any member is enough: it may need this node to elect a leader, and it redirects a new
         // node later.
-        let claimant = || answers.iter().find(|(_, info)| takes_claim && info.leader_id != 0);
+        let claimant = || answers.iter().find(|(_, info)| takes_claim && has_claim(info));
         let (addr, info) = answers.iter().find(|(_, info)| member(info)).or_else(claimant)?;
         if resumes || !member(info) || !retry.wait().await {
             return Some(Found { id: info.node_id, addr: addr.clone(), is_claim: !member(info) });

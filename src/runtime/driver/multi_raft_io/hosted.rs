@@ -26,7 +26,7 @@ use crate::runtime::driver::data_dir::Storage;
 use crate::runtime::driver::metrics::groups::KindCounts;
 use crate::runtime::driver::parts::{self, Parts, Start};
 use crate::runtime::driver::replica_handle::{Lifetime, ReplicaHandle};
-use crate::runtime::driver::requests::handler::{Orders, PeerHandler};
+use crate::runtime::driver::requests::handler::{Admin, PeerHandler};
 use crate::runtime::driver::resources::StoreDisk;
 use crate::runtime::driver::snapshot_transfer::Snapshotter;
 use crate::runtime::host::Phase;
@@ -118,7 +118,7 @@ pub(crate) struct Placed {
     pub(crate) first: RaftId,
     pub(crate) replica: Arc<ReplicaHandle>,
     pub(crate) service: Box<dyn Service>,
-    pub(crate) orders: Box<dyn Orders>,
+    pub(crate) admin: Box<dyn Admin>,
     pub(crate) files: Arc<Files>,
     pub(crate) counts: Arc<KindCounts>,
 }
@@ -148,7 +148,7 @@ impl Hub {
     pub(crate) fn start(
         self: &Arc<Self>,
         attached: &Attached,
-        Placed { id, first, replica, service, orders, files, counts }: Placed,
+        Placed { id, first, replica, service, admin, files, counts }: Placed,
         Start { store, boot, storage: Storage { snapshots, .. }, origin }: Start,
     ) -> Result<Running> {
         let lifetime = Lifetime { replica: replica.clone() };
@@ -170,7 +170,7 @@ impl Hub {
         let mut handler = PeerHandler::new(replica.clone());
         let snapshotter = parts.snapshotter.clone();
         handler.snapshots.get_or_init(|| snapshotter.clone());
-        handler.orders = Some(orders);
+        handler.admin = Some(admin);
         replica.start();
 
         let _stopper = Stopper(replica.clone());

@@ -41,8 +41,8 @@ pub(crate) trait Archiving: Any + Send + Sync {
     /// The state that the replica has had until now may be wrong.
     fn differed(&self, group: u64);
 
-    /// Answers the archiver. None if this order is not from it.
-    fn respond(self: Arc<Self>, order: &[u8]) -> Option<Result<Bytes>>;
+    /// Answers an encoded poll or fetch of the archiver.
+    fn respond(self: Arc<Self>, poll: &[u8]) -> Result<Bytes>;
 
     /// Executes a `raftctl` command about the archive.
     async fn execute(self: Arc<Self>, command: OnArchive) -> Result<Bytes>;

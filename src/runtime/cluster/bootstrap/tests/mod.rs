@@ -6,7 +6,8 @@ mod orders;
 
 use super::config::BootstrapConfig;
 use super::decide::*;
-use super::peer::{Answer, Answers, BootstrapPeer, InitialState};
+use super::peer::{Answer, Answers, BootstrapPeer};
+use crate::runtime::host::standing::InitialState;
 use crate::types::{ClusterId, Incarnation, Membership, NodeId};
 
 const FRESH: ClusterId = ClusterId::from_u128(77);

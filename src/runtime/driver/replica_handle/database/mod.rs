@@ -13,14 +13,10 @@ use tokio::sync::Notify;
 
 use super::ReplicaHandle;
 use crate::base::lock::{lock, make_sync};
-use crate::base::pb::{self, outcome, response};
 use crate::error::Result;
 use crate::store::Command;
+use crate::types::RaftId;
 use calls::Calls;
-
-/// Asks a member for the migrations of its program. The raft id of the receiver follows, as u64 LE.
-/// It is the `order` of an `Info` request, which earlier releases ignore.
-pub(crate) const KNOWN_MIGRATIONS: &[u8] = b"migrations ";
 
 /// Whether a disk has become large enough for another attempt.
 pub(crate) type HasRoom = Box<dyn Fn() -> bool + Send>;
@@ -28,7 +24,7 @@ pub(crate) type HasRoom = Box<dyn Fn() -> bool + Send>;
 /// The migrations of a replica.
 #[async_trait]
 pub(crate) trait Schema: Send + Sync {
-    /// The answer to [`KNOWN_MIGRATIONS`].
+    /// The digests of the migrations, which the members compare.
     fn digests(&self) -> Bytes;
 
     /// Whether a command that needs this version of the program must wait for a migration.
@@ -118,11 +114,10 @@ impl ReplicaHandle {
         }
     }
 
-    /// Answers [`KNOWN_MIGRATIONS`]. None if the order is something else, or for another member.
-    pub(crate) fn known_migrations(&self, order: &[u8]) -> Option<response::Kind> {
-        let (to, (_, own)) = (order.strip_prefix(KNOWN_MIGRATIONS)?, self.view().cluster()?);
-        let schema = self.database.schema().filter(|_| to == own.to_le_bytes())?;
-        let outcome = pb::Outcome { index: 0, kind: Some(outcome::Kind::Reply(schema.digests())) };
-        Some(response::Kind::Proposed(pb::Proposed { outcomes: vec![outcome] }))
+    /// The [`Schema::digests`] of member `to`. None if this is another member, or has no schema.
+    pub(crate) fn known_migrations(&self, to: RaftId) -> Option<Bytes> {
+        let (_, own) = self.view().cluster()?;
+        let schema = self.database.schema().filter(|_| to == own)?;
+        Some(schema.digests())
     }
 }

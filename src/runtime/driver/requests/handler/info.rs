@@ -5,13 +5,14 @@ use bytes::Bytes;
 use super::PeerHandler;
 use crate::base::pb;
 use crate::runtime::host::introduction::Introduction;
+use crate::runtime::host::peer_request::info::{node_answer, unopened_answer, with_claim};
 use crate::runtime::host::standing::Standing;
 use crate::types::Membership;
 
 impl PeerHandler {
-    /// Answers `Info`, whose `order` may introduce the sender.
-    pub(super) async fn info(&self, order: &[u8]) -> pb::InfoAnswer {
-        let Some(from) = Introduction::read(order) else { return self.describe(false) };
+    /// Answers `Info`, which may introduce the sender.
+    pub(super) async fn info(&self, from: Option<Introduction>) -> pb::InfoAnswer {
+        let Some(from) = from else { return self.describe(false) };
         let lists_sender = self.replica.view().seeds.contains(&from.addr);
         // NB: the sender is recorded before the view is read. So either it sees this node's claim,
         // or this node asks it after claiming (R47).
@@ -29,19 +30,19 @@ impl PeerHandler {
 
     fn describe(&self, lists_sender: bool) -> pb::InfoAnswer {
         let view = self.replica.view();
-        let node_id = view.identity.map_or(0, |i| i.node_id);
         let entering = &view.entering;
-        let boot = view.identity.map_or(entering.may_hold_data.into(), |i| i.boot);
         let listed = view.seeds.len() + entering.joins.len();
         let is_learner = !self.replica.config.auto_promote;
-        let reason = Standing { is_learner, listed, lists_sender, ..view.standing }.to_string();
-        let info =
-            pb::InfoAnswer { node_id, boot, reason, addr: view.addr.clone(), ..Default::default() };
+        let standing = Standing { is_learner, listed, lists_sender, ..view.standing };
+        let addr = view.addr.clone();
+        let info = match view.identity {
+            Some(identity) => node_answer(identity.node_id, identity.boot, addr, standing),
+            None => unopened_answer(entering.may_hold_data, addr, standing),
+        };
         let Some((cluster, raft_id)) = view.cluster() else {
-            let claim = entering.claims.then(|| (node_id, view.addr.clone()));
-            let (leader_id, leader_addr) = claim.unwrap_or_default();
+            let info = if entering.claims { with_claim(info) } else { info };
             let places = [&view.seeds[..], &entering.joins, &entering.met].concat();
-            return pb::InfoAnswer { leader_id, leader_addr, places, ..info };
+            return pb::InfoAnswer { places, ..info };
         };
         let (leader_id, leader_addr) =
             self.replica.leader().map(|leader| (leader.id, leader.addr)).unwrap_or_default();

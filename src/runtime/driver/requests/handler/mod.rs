@@ -4,62 +4,53 @@
 //! Invariants:
 //! - no message of a peer is read before its hello is validated: version, cluster, receiver, sender
 //!   and boot counter;
-//! - a request from another cluster is refused. Only `Info`, `Found`, `Join` and `raftctl` commands
-//!   are accepted without a cluster id;
+//! - a request from another cluster is refused. [`dispatch`] says which requests are accepted
+//!   without a cluster id;
 //! - every request takes a permit, so that peers cannot fill the inbox either;
 //! - a node that is not the leader refuses a request with a leader hint and never forwards it, so
 //!   nodes with stale leaders cannot forward in a loop.
 
+mod dispatch;
 mod info;
 mod moves;
 mod propose;
 
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use slog::{info, warn};
 
 use crate::base::pb;
-use crate::base::pb::request::Kind;
 use crate::base::pb::response::Kind as Answer;
 use crate::base::protocol;
 use crate::base::zoo::{self, Bug};
 use crate::call::reply::Reply;
-use crate::config::LONGEST_TIMEOUT;
-use crate::consensus::node::event::{Applied, Change, Changed, ComparisonEvent, Event, TimeEvent};
-use crate::consensus::node::integrity::comparison::wire;
+use crate::consensus::node::event::{Change, Changed, Event};
 use crate::consensus::node::versions;
 use crate::consensus::replica::{changes, outcomes};
 use crate::error::{Error, Result};
-use crate::runtime::driver::applier::skipping;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::driver::snapshot_transfer::Snapshotter;
-use crate::runtime::host::{MANY_GROUPS, View, caller};
+use crate::runtime::host::View;
 use crate::status::alarm;
 use crate::transport::{Handler, Held, Peer, Peers, Refusal, SnapshotStream, newest};
 use crate::types::{ClusterId, Incarnation, Membership, Message, RaftId};
 
-/// The command with which a member asks the leader to reset the cluster's agreed time to the system
-/// clocks ([`crate::consensus::node::event::TimeEvent::Reset`]).
-pub(crate) const RESET_TIME: &str = "reset-time";
-
-/// The command with which a member asks the leader to compare the replicas. Its timeout follows, in
-/// milliseconds.
-pub(crate) const COMPARE: &str = "member-compare ";
-
-/// The command with which a member asks another one for its address for clients.
-pub(crate) const CLIENT_ADDR: &str = "member-client-addr";
-
 /// Serves the requests of the `admin` layer, which the driver cannot import.
 #[async_trait]
-pub(crate) trait Orders: Send + Sync {
+pub(crate) trait Admin: Send + Sync {
     /// Executes one step of a restore.
     async fn restore(&self, step: pb::Restore) -> Answer;
 
-    /// Executes a `raftctl` command.
-    async fn carry_out(&self, order: &[u8]) -> Answer;
+    /// Executes one step of a resync, if the step names this cluster and this member.
+    async fn resync(&self, step: &[u8]) -> Answer;
+
+    /// Answers the archiver, if the poll names this cluster and this node.
+    fn archive(&self, poll: &[u8]) -> Answer;
+
+    /// Executes a `raftctl` command, if the settings of this node allow the command.
+    async fn raftctl(&self, command: &[u8]) -> Answer;
 }
 
 /// The [`Handler`] that a node gives to its transport.
@@ -67,12 +58,12 @@ pub(crate) struct PeerHandler {
     replica: Arc<ReplicaHandle>,
     /// None until the snapshot directory is open.
     pub(crate) snapshots: OnceLock<Arc<Snapshotter>>,
-    pub(crate) orders: Option<Box<dyn Orders>>,
+    pub(crate) admin: Option<Box<dyn Admin>>,
 }
 
 impl PeerHandler {
     pub(crate) fn new(replica: Arc<ReplicaHandle>) -> Self {
-        Self { replica, snapshots: OnceLock::new(), orders: None }
+        Self { replica, snapshots: OnceLock::new(), admin: None }
     }
 
     /// Posts a request of a peer and waits for its answer.
@@ -124,96 +115,6 @@ impl PeerHandler {
         moves::check_change(&self.replica, &change, boot).await?;
         let changed = self.ask(|reply| Event::Change { change, reply }).await?;
         Ok(Answer::Done(changes::done(&changed)))
-    }
-
-    async fn compare(&self, millis: &[u8]) -> Result<Answer> {
-        let millis = std::str::from_utf8(millis).ok().and_then(|millis| millis.parse().ok());
-        let timeout = Duration::from_millis(millis.unwrap_or(0)).min(LONGEST_TIMEOUT);
-        let comparison = self
-            .replica
-            .ask(timeout, |reply| Event::Comparison(ComparisonEvent::Compare { reply }))
-            .await?;
-        let report = Applied { index: comparison.index, data: wire::encode(comparison) };
-        Ok(Answer::Proposed(pb::Proposed { outcomes: vec![outcomes::outcome(Ok(report), None)] }))
-    }
-
-    /// Checks the raft group and the cluster id of a request.
-    fn check_request(&self, request: &pb::Request, view: &View) -> Result<()> {
-        let expected = if caller::enters(request) { self.replica.host.mark() } else { 0 };
-        if request.group != expected {
-            return Err(Error::WrongCluster(match (request.group, expected) {
-                (MANY_GROUPS, 0) | (0, MANY_GROUPS) => "one of the two nodes is a Raft, and the \
-                    other is Groups: they cannot be in one cluster. Correct the address"
-                    .to_owned(),
-                (group, _) => format!("this node has no raft group {group}"),
-            }));
-        }
-        let stranger = request.cluster_id.is_empty();
-        let open = matches!(request.kind, Some(Kind::Info(_) | Kind::Join(_) | Kind::Found(_)));
-        if stranger && (open || is_order(request)) {
-            return Ok(());
-        }
-        let (ours, _) = view.cluster().ok_or(Error::NoLeader)?;
-        if ClusterId::from_slice(&request.cluster_id) != Some(ours) {
-            return Err(Error::WrongCluster(format!(
-                "this node belongs to cluster {ours}; correct the address, or the data directory"
-            )));
-        }
-        Ok(())
-    }
-
-    async fn answer(&self, request: pb::Request) -> Result<Answer> {
-        self.check_request(&request, &self.replica.view())?;
-        if request.order == RESET_TIME && !request.cluster_id.is_empty() {
-            // The sender ends the request at its caller's deadline.
-            let reset =
-                self.replica.ask(LONGEST_TIMEOUT, |reply| Event::Time(TimeEvent::Reset { reply }));
-            let Applied { index, .. } = reset.await?;
-            return Ok(Answer::Done(pb::Done { index, waits: None }));
-        }
-        if request.order == CLIENT_ADDR {
-            let node_id = self.replica.view().identity.map_or(0, |i| i.node_id);
-            let addr = self.replica.client_addr();
-            return Ok(Answer::Info(pb::InfoAnswer { node_id, addr, ..pb::InfoAnswer::default() }));
-        }
-        if let Some(millis) = request.order.strip_prefix(COMPARE.as_bytes())
-            && !request.cluster_id.is_empty()
-        {
-            return self.compare(millis).await;
-        }
-        if !request.cluster_id.is_empty()
-            && let Some(standing) = skipping::answer(&self.replica, &request.order)
-        {
-            return Ok(standing);
-        }
-        #[cfg(feature = "sqlite")]
-        if !request.cluster_id.is_empty()
-            && let Some(known) = self.replica.known_migrations(&request.order)
-        {
-            return Ok(known);
-        }
-        let Some(kind) = request.kind else {
-            let unknown = "this node does not know this kind of request: upgrade it";
-            return match (&self.orders, request.restore) {
-                (Some(orders), Some(step)) => Ok(orders.restore(*step).await),
-                (Some(orders), None) if !request.order.is_empty() => {
-                    Ok(orders.carry_out(&request.order).await)
-                }
-                _ => Err(Error::Membership(unknown.to_owned())),
-            };
-        };
-        match kind {
-            Kind::Info(_) => Ok(Answer::Info(self.info(&request.order).await)),
-            Kind::Found(found) => Ok(Answer::Info(self.found(*found).await)),
-            _ if !self.replica.leads() => Err(Error::NotLeader { leader: self.replica.hint() }),
-            Kind::Join(join) => self.join(join).await,
-            Kind::Propose(propose) => Ok(self.propose(propose).await),
-            Kind::Change(change) => self.change(change).await,
-            Kind::Transfer(pb::Transfer { to }) => {
-                self.ask(|reply| Event::Transfer { to: (to != 0).then_some(to), reply }).await?;
-                Ok(Answer::Done(pb::Done::default()))
-            }
-        }
     }
 }
 
@@ -316,10 +217,6 @@ fn sender_of(hello: &pb::Hello, incarnation: Incarnation) -> Peer {
         incarnation,
         addr: hello.from_addr.clone(),
     }
-}
-
-fn is_order(request: &pb::Request) -> bool {
-    request.kind.is_none() && request.restore.is_none() && !request.order.is_empty()
 }
 
 /// Validates a peer's hello against our identity and membership, and returns our own hello.

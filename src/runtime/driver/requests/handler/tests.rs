@@ -1,10 +1,16 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+use std::time::Duration;
+
+use futures::FutureExt;
+
 use super::*;
 use crate::base::pb::refused::Code;
+use crate::base::pb::request::Kind;
 use crate::config::Config;
 use crate::runtime::driver::tests::membership;
 use crate::runtime::host::boot_counters::MAX_SENDERS;
+use crate::runtime::host::peer_request::{self, PeerRequest, Question};
 use crate::types::Member;
 
 fn view() -> View {
@@ -168,7 +174,7 @@ async fn a_refusal_names_the_leader_where_it_is_reached() {
         |addr: &str| status.send_modify(|s| (s.leader_id, s.leader_addr) = (2, addr.into()));
     let named = async || {
         let refused = refusal(call(&handler, id(9), remove(3)).await);
-        assert_eq!(handler.info(&[]).await.leader_addr, refused.leader_addr);
+        assert_eq!(handler.info(None).await.leader_addr, refused.leader_addr);
         refused.leader_addr
     };
     leads("n2:1");
@@ -317,5 +323,74 @@ async fn forwarded_commands_wait_until_this_node_cannot_learn_their_outcomes() {
         timeout(Duration::from_secs(60), &mut response).await.unwrap_err();
         publish((1, Role::Follower, leader_id, store));
         timeout(Duration::from_secs(6), response).await.unwrap();
+    }
+}
+
+/// Answers with the name of the method that was called.
+struct NamingAdmin;
+
+#[async_trait]
+impl Admin for NamingAdmin {
+    async fn restore(&self, _: pb::Restore) -> Answer {
+        peer_request::reply(0, "restore".into())
+    }
+
+    async fn resync(&self, _: &[u8]) -> Answer {
+        peer_request::reply(0, "resync".into())
+    }
+
+    fn archive(&self, _: &[u8]) -> Answer {
+        peer_request::reply(0, "archive".into())
+    }
+
+    async fn raftctl(&self, _: &[u8]) -> Answer {
+        peer_request::reply(0, "raftctl".into())
+    }
+}
+
+/// What a follower does with a request: the part that serves it, or the code of the refusal.
+fn treatment(request: &pb::Request, cluster_id: Bytes) -> String {
+    let handler = PeerHandler { admin: Some(Box::new(NamingAdmin)), ..handler() };
+    let response = handler.call(pb::Request { cluster_id, ..request.clone() }).now_or_never();
+    match response.map(|response| response.kind.unwrap()) {
+        // No event loop runs, so a request for the node stays in the inbox.
+        None => "node".to_owned(),
+        Some(Answer::Info(info)) if info.cluster_id.is_empty() => "address".to_owned(),
+        Some(Answer::Info(_)) => "info".to_owned(),
+        Some(Answer::Refused(refused)) => format!("{:?}", refused.code()),
+        Some(other) => String::from_utf8(peer_request::reply_in(other).unwrap().to_vec()).unwrap(),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_request_is_served_only_for_the_senders_that_may_send_it() {
+    let skip = |to| Question::Skip { index: 1, to, proposed: None }.encode();
+    let in_change = |question: pb::Request| pb::Request { kind: remove(2), ..question };
+    for (request, for_member, for_stranger) in [
+        (PeerRequest::Info(None).encode(), "info", "info"),
+        (PeerRequest::Found(Box::default()).encode(), "info", "info"),
+        (PeerRequest::Join(pb::Join::default()).encode(), "NotLeader", "NotLeader"),
+        (PeerRequest::Propose(pb::Propose::default()).encode(), "NotLeader", "WrongCluster"),
+        (PeerRequest::Change(pb::Change::default()).encode(), "NotLeader", "WrongCluster"),
+        (PeerRequest::Transfer(pb::Transfer::default()).encode(), "NotLeader", "WrongCluster"),
+        (PeerRequest::Restore(Box::default()).encode(), "restore", "WrongCluster"),
+        (PeerRequest::Resync(Bytes::new()).encode(), "resync", "resync"),
+        (PeerRequest::Archive(Bytes::new()).encode(), "archive", "archive"),
+        (PeerRequest::Raftctl("view".into()).encode(), "raftctl", "raftctl"),
+        (PeerRequest::Unknown.encode(), "Membership", "WrongCluster"),
+        (Question::ClientAddr.encode(), "address", "address"),
+        (Question::ResetTime.encode(), "node", "raftctl"),
+        (Question::Compare(Duration::from_secs(3600)).encode(), "node", "raftctl"),
+        (skip(2), "WrongCluster", "raftctl"),
+        // This node has neither an applier nor a database to answer the next two.
+        (skip(1), "raftctl", "raftctl"),
+        (Question::Migrations { to: 1 }.encode(), "info", "info"),
+        // A question does not open a request to strangers.
+        (in_change(Question::ClientAddr.encode()), "address", "WrongCluster"),
+        (in_change(skip(1)), "NotLeader", "WrongCluster"),
+    ] {
+        assert_eq!(treatment(&request, id(9)), for_member, "{request:?}");
+        assert_eq!(treatment(&request, Bytes::new()), for_stranger, "{request:?}");
+        assert_eq!(treatment(&request, id(8)), "WrongCluster", "{request:?}");
     }
 }
