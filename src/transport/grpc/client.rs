@@ -1,9 +1,13 @@
 //! The sending side: one connection per peer and lane.
 //!
-//! Each lane is a task. It connects, sends a hello and verifies the welcome before it opens the
-//! outbox. So nothing is sent to an unidentified node, or lost in a stream that is about to be
-//! refused. This costs one round trip per connection. If the welcome offers bare frames, the lane
-//! first repeats the handshake on such a connection. Invariants:
+//! A lane is an ordered stream of Raft messages. [`Link::send`] only queues a message in the outbox
+//! of its lane, so the event loop never waits for the network. The task of the lane connects, sends
+//! a hello and verifies the peer's welcome before it opens the outbox. So nothing is sent to an
+//! unidentified node, or lost in a stream that is about to be refused. This costs one round trip
+//! per connection. If the welcome offers bare frames, which carry the same batches without HTTP/2,
+//! the lane first repeats the handshake on such a connection.
+//!
+//! Invariants:
 //! - Messages leave through one stream at a time, in the order they were queued.
 //! - `unreachable` is reported once per outage of a peer, across both lanes.
 //! - A lane reconnects with exponential backoff and jitter, or at once when the peer connects to
@@ -42,7 +46,7 @@ use crate::base::tasks::{self, seldom};
 use crate::transport::{Handler, Peer, Refusal, check_welcome, newest, shape};
 use crate::types::Message;
 
-/// The two ordered message streams (lanes) to one peer. Dropping it closes their connections.
+/// The two ordered message streams (lanes) to one peer. Dropping the link closes both connections.
 pub(super) struct Link {
     shared: Arc<LinkState>,
     /// The bulk lane for appends and their responses, and the fast lane for votes, heartbeats and
@@ -59,7 +63,7 @@ struct LinkState {
     handshake: Mutex<Handshake>,
     status: PeerStatus,
     /// The highest boot counter with which the peer has connected to this node, or 0.
-    newest: watch::Sender<u64>,
+    newest_boot: watch::Sender<u64>,
 }
 
 /// What the two ends of a link have exchanged in their handshakes.
@@ -77,11 +81,11 @@ struct Lane {
     outbox: Arc<Outbox>,
     /// Ends the backoff early.
     retry: Notify,
-    /// The boot counter of the connected peer. While connecting: the highest one that was known
+    /// The boot counter of the connected peer. While connecting: the highest counter that was known
     /// when the attempt began.
     boot: AtomicU64,
     /// The resolved address of the last connection that was open.
-    at: Mutex<Option<SocketAddr>>,
+    last_addr: Mutex<Option<SocketAddr>>,
     /// Whether the last connection failed to switch from gRPC to the cheaper bare frames.
     frames_failed: AtomicBool,
 }
@@ -103,9 +107,9 @@ impl Link {
     ) -> Self {
         let status = PeerStatus::new(&peer, &options.logger, handler);
         let handshake = Mutex::new(Handshake { hello, spoken: [None; 2] });
-        let newest = watch::Sender::new(0);
+        let newest_boot = watch::Sender::new(0);
         let shared =
-            Arc::new(LinkState { peer, options: options.clone(), handshake, status, newest });
+            Arc::new(LinkState { peer, options: options.clone(), handshake, status, newest_boot });
         let lanes = [Traffic::Bulk, Traffic::Light].map(|traffic| {
             let lane = Arc::new(Lane {
                 link: shared.clone(),
@@ -113,7 +117,7 @@ impl Link {
                 outbox: Arc::new(Outbox::new(options)),
                 retry: Notify::new(),
                 boot: AtomicU64::new(0),
-                at: Mutex::default(),
+                last_addr: Mutex::default(),
                 frames_failed: AtomicBool::new(false),
             });
             (lane.clone(), tasks::spawn(lane.run()))
@@ -147,17 +151,22 @@ impl Link {
     /// Queues a message on its lane. Returns false for the first dropped message of a burst.
     pub(super) fn send(&self, message: Message) -> bool {
         let [(bulk, _), (fast, _)] = &self.lanes;
+        // A heartbeat that waited behind large appends could come too late to prevent an election.
         let lane = if message.is_bulk() { bulk } else { fast };
+        // The caller reports a loss to Raft, and one report is enough for a whole burst.
         lane.outbox.push(message) != Push::Dropped { first: true }
     }
 
     /// Called when the peer has connected to this node. A lane in backoff retries at once, and a
     /// lane to an earlier boot of the peer reconnects.
     pub(super) fn on_admitted(&self, boot: u64) {
-        let newer =
-            self.shared.newest.send_if_modified(|newest| replace(newest, boot.max(*newest)) < boot);
+        let has_restarted = self
+            .shared
+            .newest_boot
+            .send_if_modified(|newest| replace(newest, boot.max(*newest)) < boot);
         for (lane, _) in &self.lanes {
-            if newer || !lane.outbox.is_open() {
+            // `Notify` stores a notification, which would cut the next backoff of a healthy lane.
+            if has_restarted || !lane.outbox.is_open() {
                 lane.retry.notify_one();
             }
         }
@@ -169,6 +178,7 @@ impl Drop for Link {
         self.exits.abort();
         for (lane, task) in &self.lanes {
             task.abort();
+            // The HTTP stack may outlive the task, and must not send the queued messages.
             lane.outbox.reset();
         }
     }
@@ -181,7 +191,10 @@ impl Lane {
         loop {
             let end = self.sessions().await;
             let was_open = self.outbox.is_open();
+            // Raft sends again what the peer still needs, so a queue of stale messages is useless.
             self.outbox.reset();
+            // Only a completed handshake resets the backoff. Otherwise a peer that accepts
+            // connections and refuses the hello would be dialled at the highest rate.
             if was_open {
                 delays = backoff(&self.link.options);
                 if self.traffic == Traffic::Light {
@@ -203,13 +216,14 @@ impl Lane {
         let status = &self.link.status;
         status.broke.notified().await;
         loop {
-            let at = *lock(&self.at);
+            let at = *lock(&self.last_addr);
             let probes = async {
                 if let Some(at) = at
                     && exit::has_exited(at, is_connected).await
                 {
                     status.report_exit();
                 }
+                // Only the next break may start the probes again.
                 std::future::pending::<()>().await;
             };
             tokio::select! {
@@ -220,7 +234,7 @@ impl Lane {
         }
     }
 
-    /// Runs connections until one fails. It reconnects without a failure if the peer restarts
+    /// Runs connections until one fails. Reconnects without a failure if the peer restarts
     /// during the handshake, or a certificate is about to expire.
     async fn sessions(&self) -> End {
         loop {
@@ -246,7 +260,7 @@ impl Lane {
 
     /// Waits until the peer connects with a higher boot counter than this lane knows.
     async fn peer_restarted(&self) {
-        let mut newest = self.link.newest.subscribe();
+        let mut newest = self.link.newest_boot.subscribe();
         self.boot.store(*newest.borrow_and_update(), Ordering::Relaxed);
         // This cannot fail, because the lane keeps the sender alive.
         let _ = newest.wait_for(|newest| *newest > self.boot.load(Ordering::Relaxed)).await;
@@ -272,8 +286,12 @@ impl Lane {
         }
     }
 
+    /// Performs the handshake on a new connection, then sends messages until the connection ends.
     async fn exchange(&self, Dialled { mut client, at, state, .. }: Dialled) -> End {
-        let (began, broke) = (Instant::now(), self.link.status.broke.notified());
+        let began = Instant::now();
+        // Subscribe now, so that a break of the fast lane during the handshake is not missed.
+        let broke = self.link.status.broke.notified();
+        // The outbox is still closed, so only the hello leaves before the welcome is checked.
         let batches = stream::unfold(self.outbox.begin(), async |mut session| {
             Some((session.batch().await?, session))
         });
@@ -287,6 +305,7 @@ impl Lane {
             match timeout(self.link.options.handshake_timeout, welcome).await {
                 Ok(Ok(welcomed)) => welcomed,
                 Ok(Err(status)) => {
+                    // The error of the socket names the cause better than the gRPC status does.
                     return match (End::of(&status), state.failure()) {
                         (End::Lost(_), Some(reason)) => End::Lost(reason.to_owned()),
                         (end, _) => end,
@@ -294,18 +313,19 @@ impl Lane {
                 }
                 Err(_) => return End::Lost("the handshake timed out".to_owned()),
             };
-        if let Err(refusal) = self.check(welcome) {
+        if let Err(refusal) = self.accept_welcome(welcome) {
             return End::Refused(refusal);
         }
         let bare = if offered { self.dial_frames(at, began.elapsed()).await } else { None };
         let mut carrying = match bare {
             Some(frames) => {
+                // The peer has replaced the gRPC stream by the connection of bare frames.
                 drop((client, answers));
                 send_frames(frames, self.outbox.begin()).boxed()
             }
             None => wait_for_end(answers).boxed(),
         };
-        *lock(&self.at) = Some(at);
+        *lock(&self.last_addr) = Some(at);
         self.link.status.up();
         self.outbox.open();
         let mut broke = pin!(seldom(broke));
@@ -344,7 +364,13 @@ impl Lane {
         }
         let dial = async {
             let Target { addr, node, traffic } = self.target();
-            let io = self.link.options.security.dial(at, addr, node).await.map_err(|e| e.reason)?;
+            let io = self
+                .link
+                .options
+                .security
+                .dial(at, addr, node)
+                .await
+                .map_err(|error| error.reason)?;
             let mut frames = Frames::dialled(io, traffic.keepalive(&self.link.options));
             frames.push(self.hello());
             let welcome = frames.receive().await.map_err(|status| match status.code() {
@@ -352,9 +378,11 @@ impl Lane {
                 tonic::Code::OutOfRange => "another protocol responds, probably a proxy".to_owned(),
                 _ => describe(&status),
             })?;
-            self.check(Some(welcome)).map_err(|refusal| refusal.to_string())?;
+            self.accept_welcome(Some(welcome)).map_err(|refusal| refusal.to_string())?;
             Ok(frames)
         };
+        // The lane sends nothing while it waits, and a proxy may never respond. The gRPC handshake
+        // has shown how long this network needs.
         let reason: String = match timeout(3 * took + self.link.options.frames_within, dial).await {
             Ok(Ok(frames)) => return Some(frames),
             Ok(Err(reason)) => reason,
@@ -367,9 +395,10 @@ impl Lane {
         None
     }
 
-    /// Checks that the handshake response (the welcome) comes from the intended peer.
-    fn check(&self, welcome: Option<pb::Welcome>) -> Result<(), Refusal> {
-        let Some(hello) = welcome.and_then(|w| w.hello) else {
+    /// Checks that the handshake response (the welcome) comes from the intended peer, and records
+    /// the protocol version and the boot counter of that peer.
+    fn accept_welcome(&self, welcome: Option<pb::Welcome>) -> Result<(), Refusal> {
+        let Some(hello) = welcome.and_then(|welcome| welcome.hello) else {
             return Err(Refusal::Malformed("a handshake response without a hello".to_owned()));
         };
         // One lock for both, so that the version cannot change between the check and the update.
@@ -389,11 +418,14 @@ async fn send_frames(mut frames: Frames, mut session: Session) -> Result<(), Sta
                 if let Poll::Ready(count) = session.poll_batch(cx) {
                     return Poll::Ready(Ok::<_, Status>(count));
                 }
+                // Read while idle, to notice a refusal or the end of the connection without a
+                // write.
                 shape::decode::<pb::Welcome>(ready!(frames.poll_message(cx))?).map_err(refuse)?;
             }
         });
         let Some(count) = next.await? else { return Ok(()) };
         session.send(count, |messages| frames.push_batch(messages));
+        // While a slow peer delays this write, further messages wait in the bounded outbox.
         frames.flush().await?;
     }
 }

@@ -1,5 +1,8 @@
 //! The receiving side: checks each hello, then passes messages to the handler.
 //!
+//! Peers send three things: streams of Raft messages (lanes), snapshots, and single requests such
+//! as forwarded commands. A lane arrives over gRPC, or in bare frames, which omit HTTP/2.
+//!
 //! Invariants:
 //! - No message of a peer reaches the handler before its hello was admitted.
 //! - A message whose `from` or `to` differs from the stream's hello ends the stream.
@@ -42,9 +45,9 @@ use crate::transport::{Handler, Refusal, shape};
 use crate::types::spare::Spare;
 use crate::types::{Message, NodeId, RaftId};
 
-/// Maximum concurrent requests, across all connections.
+/// Maximum concurrent requests, across all connections. Further requests are refused as busy.
 const MAX_CALLS: usize = 1024;
-/// Maximum concurrent incoming snapshots.
+/// Maximum concurrent incoming snapshots. Further snapshots are refused as busy.
 const MAX_SNAPSHOTS: usize = 4;
 
 /// Called with the hello of each admitted peer.
@@ -94,7 +97,7 @@ impl RaftService {
         Self { shared: Arc::new(shared) }
     }
 
-    /// Sets the handler. Without one, everything is refused as busy.
+    /// Sets the handler. Without a handler, every stream and request is refused as busy.
     pub(super) fn set_handler(&self, handler: Option<Arc<dyn Handler>>) {
         *self.shared.handler.write().unwrap_or_else(PoisonError::into_inner) = handler;
     }
@@ -157,6 +160,7 @@ impl RaftService {
         self.allow(activity, Some((hello.from_node, &hello.from_addr)))?;
         let handler = self.handler()?;
         let ours = handler.admit(hello).map_err(refuse)?;
+        // The peer is running, so the lanes to that peer need not wait for the end of a backoff.
         (self.shared.on_admitted)(hello);
         Ok((handler, ours))
     }
@@ -202,9 +206,11 @@ impl RaftService {
         let options = &self.shared.options;
         let opened = Connection::open(socket, options, self.shared.closing.clone(), permit);
         let Some(mut connection) = opened.await else { return };
+        // gRPC and bare frames share the port, and differ in their first byte.
         let Ok(first) = connection.peek().await else { return };
         if first == TLS_HANDSHAKE {
-            // Not an alert: only another protocol makes a node with `allow_plain` fall back.
+            // The client expects TLS. Respond with HTTP/2 and not with a TLS alert, because a node
+            // with `allow_plain` falls back only if it meets another protocol.
             return close_with(connection.into_parts().0, &SETTINGS).await;
         }
         if first != frames::OPENING || !options.bare_lanes {
@@ -219,6 +225,7 @@ impl RaftService {
         };
         match self.shared.closing.clone().interrupt(opening).await {
             Some(Ok((lane, welcome))) => {
+                // Only an admitted peer may make this node buffer large frames.
                 frames.allow(options.message_size);
                 frames.push(welcome);
                 lane.run(Source::Frames(frames)).await;
@@ -240,11 +247,12 @@ impl pb::raft_server::Raft for RaftService {
         let activity = request.extensions().get::<Activity>().cloned();
         let mut batches = request.into_inner();
         let first = self.first(batches.message()).await?;
-        // Only a connection of this node's own listener has an activity.
-        let offers = activity.is_some() && self.shared.options.bare_lanes;
+        // Bare frames need this node's own listener, and only its connections have an activity.
+        let offers_frames = activity.is_some() && self.shared.options.bare_lanes;
         let (lane, welcome) = self.open_lane(first, activity)?;
         let welcome = stream::iter([Ok(welcome)]);
-        // Kept until the response stream is dropped, so that the final status is sent first.
+        // The guard that closes the connection lives as long as the response stream, so that the
+        // final status is sent first.
         let mut kept = None;
         let ended = stream::once(lane.run(Source::Stream(Box::new(batches))));
         let rest = ended.map(move |(status, hang_up)| {
@@ -252,7 +260,7 @@ impl pb::raft_server::Raft for RaftService {
             Err(status)
         });
         let mut response = Response::new(welcome.chain(rest).boxed());
-        if offers {
+        if offers_frames {
             response.metadata_mut().insert(frames::OFFER, 1u16.into());
         }
         Ok(response)
@@ -272,6 +280,7 @@ impl pb::raft_server::Raft for RaftService {
         let _busy = activity.map(Activity::begin);
         let _permit = permit(&self.shared.snapshots, "other snapshots are being received")?;
         let hello = start.hello.unwrap_or_default();
+        // A header without a message asks where an interrupted transfer can resume (R24).
         if start.message.is_none() && resume.file != 0 {
             let held = handler.snapshot_held(hello.from, resume.file);
             return held.map(snapshot_resume::answer).map_err(refuse);
@@ -295,7 +304,8 @@ impl pb::raft_server::Raft for RaftService {
 
     async fn call(&self, request: Request<pb::Request>) -> Result<Response<pb::Response>, Status> {
         let activity = request.extensions().get::<Activity>().cloned();
-        self.allow(activity.as_ref(), member(request.get_ref()))?;
+        // Only the certificate is checked here. The handler checks the cluster id.
+        self.allow(activity.as_ref(), entering_node(request.get_ref()))?;
         let _busy = activity.map(Activity::begin);
         let _permit = permit(&self.shared.calls, "too many requests")?;
         let handler = self.handler()?;
@@ -319,6 +329,8 @@ impl Source {
                 .ok_or_else(|| Status::cancelled("the peer closed the stream"))?,
             Self::Frames(frames) => {
                 let bytes = frames.receive_bytes().await?;
+                // The direct decoder is cheaper, but reads only plain batches. The generated
+                // decoder takes the rest, and finds the reason if a batch is malformed.
                 if let Some(messages) = direct::decode(&bytes, spare.take()) {
                     return Ok(messages);
                 }
@@ -346,9 +358,10 @@ struct Lane {
 }
 
 impl Lane {
-    /// Whether no later stream has replaced this one.
+    /// Whether no later stream has replaced this stream.
     fn is_newest(&self, all: &LiteMap<(RaftId, u32), Arc<Notify>>) -> bool {
-        all.get(&(self.hello.from, self.number)).is_some_and(|n| Arc::ptr_eq(n, &self.replaced))
+        all.get(&(self.hello.from, self.number))
+            .is_some_and(|signal| Arc::ptr_eq(signal, &self.replaced))
     }
 
     /// Delivers messages until the stream ends. Returns the reason, and a guard if the connection
@@ -359,6 +372,7 @@ impl Lane {
             end = seldom(self.interrupted()) => end,
             Err(status) = self.deliver_all(&mut source) => (status, None),
         };
+        // On a gRPC stream, the response carries the status to the peer instead.
         if let Source::Frames(frames) = &mut source {
             frames.close(&end.0).await;
         }
@@ -386,6 +400,7 @@ impl Lane {
     }
 
     async fn deliver_all(&self, source: &mut Source) -> Result<(), Status> {
+        // Reusing the list saves an allocation for each batch of bare frames.
         let mut spare = Spare::default();
         loop {
             let mut messages = source.next(&mut spare).await?;
@@ -398,11 +413,14 @@ impl Lane {
         if messages.is_empty() {
             return Ok(());
         }
+        // Only the hello was admitted, so a message must not speak for another member.
         messages.iter().try_for_each(|message| check_address(message, &self.hello))?;
-        if messages.iter().any(|m| m.snapshot.is_some()) {
+        // Raft must not see a snapshot before its file is durable, which only `snapshot` ensures.
+        if messages.iter().any(|message| message.snapshot.is_some()) {
             return Err(malformed("a snapshot without its body"));
         }
-        // On another thread, a newer stream may have begun meanwhile.
+        // A newer stream may begin on another thread. The lock is held during the delivery, so that
+        // these messages cannot arrive after those of the newer stream.
         let newest = lock(&self.shared.newest);
         if self.is_newest(&newest) {
             self.handler.drain_messages(self.hello.from, messages);
@@ -421,7 +439,7 @@ impl Drop for Lane {
 }
 
 /// The node that a request would add to the cluster, if any.
-fn member(request: &pb::Request) -> Option<(NodeId, &str)> {
+fn entering_node(request: &pb::Request) -> Option<(NodeId, &str)> {
     match request.kind.as_ref()? {
         Kind::Join(join) => Some((join.node_id, &join.addr)),
         Kind::Found(found) => found.from.as_ref().map(|from| (from.node_id, from.addr.as_str())),
@@ -434,17 +452,18 @@ fn from_wire(wire: Vec<pb::Message>) -> Result<Vec<Message>, Status> {
 }
 
 fn check_address(message: &Message, &pb::Hello { from, to, .. }: &pb::Hello) -> Result<(), Status> {
-    let (f, t) = (message.from(), message.to());
-    if (f, t) != (from, to) {
+    let sender = message.from();
+    let receiver = message.to();
+    if sender != from || receiver != to {
         return Err(malformed(format!(
-            "a message {f} -> {t} was sent on the stream for raft ids {from} -> {to}"
+            "a message {sender} -> {receiver} was sent on the stream for raft ids {from} -> {to}"
         )));
     }
     Ok(())
 }
 
-fn permit<'a>(of: &'a Semaphore, busy: &str) -> Result<SemaphorePermit<'a>, Status> {
-    of.try_acquire().map_err(|_| refuse(Refusal::Busy(busy.to_owned())))
+fn permit<'a>(slots: &'a Semaphore, busy: &str) -> Result<SemaphorePermit<'a>, Status> {
+    slots.try_acquire().map_err(|_| refuse(Refusal::Busy(busy.to_owned())))
 }
 
 fn malformed(reason: impl Into<String>) -> Status {
