@@ -22,7 +22,7 @@ const ALARMING_FAILURES: u32 = 6;
 /// The archiver polls more often for this many milliseconds after an order.
 const RECENT: u64 = 1000;
 
-struct Order {
+struct BaseOrder {
     id: Id,
     node: NodeId,
     chapter: u64,
@@ -39,7 +39,7 @@ struct Failure {
 #[derive(Default)]
 pub(super) struct Orders {
     /// By group.
-    open: BTreeMap<u64, Order>,
+    open: BTreeMap<u64, BaseOrder>,
     failures: BTreeMap<u64, Failure>,
     /// The groups that are next, so that their replicas are asked for.
     pub(super) due: BTreeSet<u64>,
@@ -145,7 +145,7 @@ impl Archiver {
                 self.orders.due.insert(group);
                 continue;
             }
-            self.orders.open.insert(group, Order { id, node, chapter, silence: 0 });
+            self.orders.open.insert(group, BaseOrder { id, node, chapter, silence: 0 });
         }
     }
 

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use tokio::time::timeout;
 
-use super::unfinished::{Handover, Order};
+use super::unfinished::{Handover, RestoreAction};
 use super::{History, Source};
 use crate::admin::overview::json;
 use crate::admin::wire::{ArchiveTask, OnArchive, PROGRESS, RESULT};
@@ -86,11 +86,11 @@ async fn run(history: &History, task: ArchiveTask, handover: Handover) -> Result
             many(&history.commands(around.parse()?, count as usize).await?)
         }
         ArchiveTask::Restore(to) => {
-            let restored = history.attend(Order::Restore(to.parse()?), handover).await?;
+            let restored = history.attend(RestoreAction::Restore(to.parse()?), handover).await?;
             json(&(format!("{restored}{note}"), restored))
         }
-        ArchiveTask::Resume => one(history.attend(Order::Resume, handover).await?),
-        ArchiveTask::Undo => one(history.attend(Order::Undo, handover).await?),
+        ArchiveTask::Resume => one(history.attend(RestoreAction::Resume, handover).await?),
+        ArchiveTask::Undo => one(history.attend(RestoreAction::Undo, handover).await?),
         ArchiveTask::Rehearse(to) => {
             let rehearsed = history.rehearse(to.parse()?).await?;
             json(&(format!("{rehearsed}{note}"), rehearsed))

@@ -40,7 +40,7 @@ use crate::base::lock::lock;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use reports::{ArchivedCommand, Range, Restored, Verified};
-use unfinished::{Handover, Order};
+use unfinished::{Handover, RestoreAction};
 
 /// The time until the archiver has learned of a caller, and has answered it.
 const POLLS: Duration = Duration::from_secs(2);
@@ -173,7 +173,7 @@ impl History {
     /// has ended, nothing is replaced. After that, the node finishes the restore.
     #[doc(alias = "rollback", alias = "undo")]
     pub async fn restore(&self, to: Point) -> Result<Restored> {
-        self.attend(Order::Restore(to), Handover::default()).await
+        self.attend(RestoreAction::Restore(to), Handover::default()).await
     }
 
     /// Reads the whole history of the cluster, and checks its checksums and its continuity. If the

@@ -39,7 +39,7 @@ impl Handover {
 }
 
 #[derive(Clone, Copy)]
-pub(super) enum Order {
+pub(super) enum RestoreAction {
     Restore(Point),
     Resume,
     Undo,
@@ -90,7 +90,7 @@ impl History {
     /// # Errors
     /// As [`History::restore`]; `Invalid` if there is no such restore, `NotReady` if it is running.
     pub async fn resume(&self) -> Result<Restored> {
-        self.attend(Order::Resume, Handover::default()).await
+        self.attend(RestoreAction::Resume, Handover::default()).await
     }
 
     /// Halts an unfinished restore of many groups, and gives those that it has replaced their former
@@ -100,7 +100,7 @@ impl History {
     /// # Errors
     /// As [`History::restore`]; `Invalid` if there is no such restore.
     pub async fn undo(&self) -> Result<Restored> {
-        self.attend(Order::Undo, Handover::default()).await
+        self.attend(RestoreAction::Undo, Handover::default()).await
     }
 
     /// Halts an unfinished restore of many groups, and clears its alarm. The groups stay as they are.
@@ -133,7 +133,11 @@ impl History {
         journal.unfinished().await
     }
 
-    pub(super) async fn attend(&self, order: Order, handover: Handover) -> Result<Restored> {
+    pub(super) async fn attend(
+        &self,
+        order: RestoreAction,
+        handover: Handover,
+    ) -> Result<Restored> {
         let member = self.member().await?;
         let work = self.clone().carry_out(member.clone(), order, handover.clone());
         let task = member.spawn(work.boxed())?;
@@ -151,33 +155,33 @@ impl History {
     async fn carry_out(
         mut self,
         member: Arc<Member>,
-        order: Order,
+        order: RestoreAction,
         handover: Handover,
     ) -> Result<Restored> {
         let follows = if self.group.is_none() { self.record(&member).await? } else { None };
         let skips_unfit = self.is_forced;
         let point = match (order, &follows) {
-            (Order::Undo, Some(record)) => {
+            (RestoreAction::Undo, Some(record)) => {
                 return self.undo_record(member, record, handover).boxed().await;
             }
             (_, Some(record)) if record.is_running => {
                 return Err(Error::NotReady { reason: record.text.clone() });
             }
-            (Order::Restore(point), _) => point,
-            (Order::Resume, Some(record)) if record.plan.cluster.is_empty() => {
+            (RestoreAction::Restore(point), _) => point,
+            (RestoreAction::Resume, Some(record)) if record.plan.cluster.is_empty() => {
                 return Err(Error::Invalid(record.text.clone()));
             }
-            (Order::Resume, Some(Unfinished { plan, .. })) => {
+            (RestoreAction::Resume, Some(Unfinished { plan, .. })) => {
                 self.source = Source::Cluster(plan.cluster.clone());
                 self.is_forced |= plan.is_forced;
                 plan.point.parse()?
             }
-            (Order::Resume | Order::Undo, None) if self.group.is_some() => {
+            (RestoreAction::Resume | RestoreAction::Undo, None) if self.group.is_some() => {
                 return Err(Error::Invalid("a resume or an undo takes no group".to_owned()));
             }
-            (Order::Resume | Order::Undo, None) => return Err(none_is_unfinished()),
+            (RestoreAction::Resume | RestoreAction::Undo, None) => return Err(none_is_unfinished()),
         };
-        let resumes = matches!(order, Order::Resume);
+        let resumes = matches!(order, RestoreAction::Resume);
         let kept = follows.as_ref().filter(|_| resumes).map(|record| record.kept.as_slice());
         let kept = kept.unwrap_or_default();
         let job =

@@ -38,7 +38,7 @@ type Admitted<R> = (R, Result<Call>);
 
 /// The order in which the commands of a batch are proposed.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Order {
+pub(super) enum Sequencing {
     Any,
     /// That of their positions. The replicas enforce it; keeping it here only saves retries.
     Chain,
@@ -57,14 +57,14 @@ struct Batch<O> {
 pub(super) fn propose(
     served: Arc<Served>,
     request: Request<wire::ProposeBatchRequest>,
-    order: Order,
+    order: Sequencing,
 ) -> Result<BoxStream<wire::ProposeBatchResponse>, Status> {
     let (metadata, request, call) = split(request).map_err(Failure::from)?;
     let (responses, mut unread) = unbounded_channel();
     let batch = Batch::<wire::Outcome> { served, metadata, call, responses };
     let commands: Vec<Admitted<wire::ProposeRequest>> =
         batch.admit(&request.cluster_id, &request.requests).map_err(Failure::from)?;
-    if order == Order::Chain && !batch.are_chains_enforced(&commands) {
+    if order == Sequencing::Chain && !batch.are_chains_enforced(&commands) {
         return Err(Status::unimplemented("a chain needs a typed state, and protocol version 5"));
     }
     tokio::spawn(async move {
@@ -177,10 +177,10 @@ impl Batch<wire::Outcome> {
     async fn propose_all(
         &self,
         mut commands: Vec<Admitted<wire::ProposeRequest>>,
-        order: Order,
+        order: Sequencing,
     ) -> Vec<Call> {
         // The program may take a different time for each command.
-        if order == Order::Chain {
+        if order == Sequencing::Chain {
             let mut checks = Vec::with_capacity(commands.len());
             for (request, call) in &mut commands {
                 checks.push(self.authorize(call, ClientOperation::Propose, request.group.as_ref()));
@@ -211,9 +211,9 @@ impl Batch<wire::Outcome> {
         &self,
         position: u32,
         (request, call): &mut Admitted<wire::ProposeRequest>,
-        order: Order,
+        order: Sequencing,
     ) -> (wire::Outcome, Option<Box<Call>>) {
-        if order == Order::Any {
+        if order == Sequencing::Any {
             self.authorize(call, ClientOperation::Propose, request.group.as_ref()).await;
         }
         let result = match &mut *call {

@@ -37,7 +37,7 @@ use crate::mailbox::{Answer, Consistency, Mailbox};
 use crate::status::StoreState;
 use crate::store::idempotency::horizon::KEY_FORGOTTEN;
 use crate::types::Index;
-use batch::Order;
+use batch::Sequencing;
 
 pub(super) struct Service(Arc<Served>);
 
@@ -308,14 +308,14 @@ impl Cluster for Service {
         &self,
         request: Request<wire::ProposeBatchRequest>,
     ) -> Result<Response<Self::ProposeBatchStream>, Status> {
-        batch::propose(self.0.clone(), request, Order::Any).map(Response::new)
+        batch::propose(self.0.clone(), request, Sequencing::Any).map(Response::new)
     }
 
     async fn propose_chain(
         &self,
         request: Request<wire::ProposeBatchRequest>,
     ) -> Result<Response<Self::ProposeChainStream>, Status> {
-        batch::propose(self.0.clone(), request, Order::Chain).map(Response::new)
+        batch::propose(self.0.clone(), request, Sequencing::Chain).map(Response::new)
     }
 
     async fn query_batch(

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use super::{Hub, Order};
+use super::{Hub, HubOrder};
 use crate::base::lock::lock;
 use crate::base::tasks;
 use crate::consensus::multi_raft::measured::{StoreVolume, Volume};
@@ -101,7 +101,7 @@ impl Hub {
                 });
                 root.set_alarm(Kind::StoreDiskLow, detail);
                 let spaces = measured.into_iter().map(|(volume, (space, _))| (volume, space));
-                self.order(Order::Volumes(spaces.collect()));
+                self.order(HubOrder::Volumes(spaces.collect()));
             }
             tokio::time::sleep(config.election_timeout()).await;
         }

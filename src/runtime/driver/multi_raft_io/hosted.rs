@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use super::files::Files;
-use super::{Attached, Hub, Order};
+use super::{Attached, Hub, HubOrder};
 use crate::base::lock::lock;
 use crate::base::tasks;
 use crate::consensus::multi_raft::node_of;
@@ -175,7 +175,7 @@ impl Hub {
 
         let _stopper = Stopper(replica.clone());
         let launch = Launch { id, replica: core, _stopper, parts, files, counts };
-        self.order(Order::Start(Box::new(launch), volume));
+        self.order(HubOrder::Start(Box::new(launch), volume));
         let raft_id = id.raft_id;
         let is_moving = AtomicBool::new(false);
         let hosted = Hosted { replica: replica.clone(), service, raft_id, is_moving, handler };
@@ -208,7 +208,7 @@ impl Running {
     pub(crate) async fn stop(&self) {
         self.hide();
         let (done, stopped) = oneshot::channel();
-        self.hub.order(Order::Stop(self.id.group, done));
+        self.hub.order(HubOrder::Stop(self.id.group, done));
         // An error means that the event loop has ended, and with it every replica.
         let _ = stopped.await;
     }

@@ -7,7 +7,7 @@ use bytes::Buf;
 use tokio::time::timeout;
 
 use super::calls::no_replica;
-use super::{Hub, Order};
+use super::{Hub, HubOrder};
 use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::driver::replica_handle::hosted_groups::{HostedGroups, Operations};
 use crate::transport::{Refusal, SnapshotStream};
@@ -34,7 +34,7 @@ impl HostedGroups for Hub {
 
     async fn hand_over(&self) {
         let (done, handed) = tokio::sync::oneshot::channel();
-        self.order(Order::HandOver(done));
+        self.order(HubOrder::HandOver(done));
         if timeout(self.host.config.election_timeout() * HANDOVER_TIMEOUTS, handed).await.is_err() {
             slog::info!(self.host.logger, "the leadership of some groups could not be handed over");
         }

@@ -5,7 +5,7 @@
 //! The [`Hub`] is what other tasks share with the event loop.
 //!
 //! Invariant: only the event loop touches the replicas and the queue of the log. Every other task
-//! posts an [`Order`], so a replica writes nothing after the order to stop it has been answered.
+//! posts a [`HubOrder`], so a replica writes nothing after the order to stop it was answered.
 
 pub(crate) mod calls;
 pub(crate) mod census;
@@ -56,7 +56,7 @@ const MAX_SMALL_TRANSFERS: usize = 32;
 const MAX_READS: usize = 4;
 
 /// Work for the event loop.
-enum Order {
+enum HubOrder {
     Start(Box<Launch>, Option<StoreVolume>),
     Stop(GroupId, oneshot::Sender<()>),
     Place(GroupId, Placement),
@@ -74,7 +74,7 @@ enum Order {
 struct Posted {
     /// The groups whose inbox has news.
     ready: Vec<GroupId>,
-    orders: Vec<Order>,
+    orders: Vec<HubOrder>,
 }
 
 /// What exists only while the event loop runs.
@@ -190,19 +190,19 @@ impl Hub {
 
     /// Passes what the catalogue wants of a group to its replica.
     pub(crate) fn place(&self, group: GroupId, placement: Placement) {
-        self.order(Order::Place(group, placement));
+        self.order(HubOrder::Place(group, placement));
     }
 
     /// Passes the versions of the protocol and the program that all nodes have reached to a replica.
     pub(crate) fn set_agreed(&self, group: GroupId, versions: (u32, u32)) {
-        self.order(Order::Agreed(group, versions));
+        self.order(HubOrder::Agreed(group, versions));
     }
 
     /// Has the replica of a group without a leader take its whole log as committed. Returns its
     /// commit index; None if it does not run, or the nodes of a quorum are heard.
     pub(crate) async fn commit_log(&self, group: GroupId) -> Option<Index> {
         let (done, committed) = oneshot::channel();
-        self.order(Order::CommitLog(group, done));
+        self.order(HubOrder::CommitLog(group, done));
         committed.await.ok()?
     }
 
@@ -212,7 +212,7 @@ impl Hub {
     /// `ShuttingDown`, also if the log has failed. They may be durable then.
     pub(crate) async fn write(&self, records: Vec<Record>) -> Result<()> {
         let (done, durable) = oneshot::channel();
-        self.order(Order::Log(Job::Write(records, Box::new(move || _ = done.send(())))));
+        self.order(HubOrder::Log(Job::Write(records, Box::new(move || _ = done.send(())))));
         durable.await.map_err(|_| Error::ShuttingDown)
     }
 
@@ -225,7 +225,7 @@ impl Hub {
         read: impl FnOnce(&mut dyn SharedLog) -> Result<T, StorageError> + Send + 'static,
     ) -> Result<T> {
         let (done, result) = oneshot::channel();
-        self.order(Order::Log(Job::Run(Box::new(move |log| {
+        self.order(HubOrder::Log(Job::Run(Box::new(move |log| {
             drop(done.send(read(log)));
             Ok(())
         }))));
@@ -233,7 +233,7 @@ impl Hub {
     }
 
     /// Posts an order. After the end of the event loop it is dropped.
-    fn order(&self, order: Order) {
+    fn order(&self, order: HubOrder) {
         // A refused order stays here, and is dropped outside of the lock.
         let mut order = Some(order);
         self.post(|posted| posted.orders.extend(order.take()));

@@ -8,7 +8,7 @@ use std::task::Waker;
 use tokio::sync::oneshot;
 
 use super::port::ReplicaPort;
-use super::{Attached, Hub, Order, Posted, calls};
+use super::{Attached, Hub, HubOrder, Posted, calls};
 use crate::base::lock::lock;
 use crate::base::system;
 use crate::consensus::multi_raft::bundle::is_bundle;
@@ -174,30 +174,30 @@ impl HostedReplicas {
         self.multi.on_persisted(self.hub.persisted.load(Ordering::Acquire));
         for order in self.posted.orders.drain(..) {
             match order {
-                Order::Start(launch, volume) => {
+                HubOrder::Start(launch, volume) => {
                     let (id, replica, port) = ReplicaPort::new(*launch, &self.hub, &self.log);
                     self.multi.insert(id, replica, Box::new(port));
                     self.multi.set_volume(id.group, volume);
                 }
-                Order::Stop(group, done) => {
+                HubOrder::Stop(group, done) => {
                     self.multi.remove(group);
                     // The records of all earlier turns are queued, so later ones follow them.
                     _ = done.send(());
                 }
-                Order::Place(group, placement) => self.multi.place(group, placement),
-                Order::Agreed(group, versions) => self.multi.set_agreed(group, versions),
-                Order::CommitLog(group, done) => _ = done.send(self.multi.commit_log(group)),
-                Order::HandOver(done) => {
+                HubOrder::Place(group, placement) => self.multi.place(group, placement),
+                HubOrder::Agreed(group, versions) => self.multi.set_agreed(group, versions),
+                HubOrder::CommitLog(group, done) => _ = done.send(self.multi.commit_log(group)),
+                HubOrder::HandOver(done) => {
                     self.multi.hand_over();
                     self.handed_over = Some(done);
                 }
-                Order::Volumes(volumes) => self.multi.on_volumes(volumes),
-                Order::Rewrite(replica) => self.multi.rewrite(replica),
-                Order::Send(node, group, rpc) if node == self.node => {
+                HubOrder::Volumes(volumes) => self.multi.on_volumes(volumes),
+                HubOrder::Rewrite(replica) => self.multi.rewrite(replica),
+                HubOrder::Send(node, group, rpc) if node == self.node => {
                     self.out.rpcs.push((node, group, rpc));
                 }
-                Order::Send(node, group, rpc) => self.multi.send(node, group, rpc),
-                Order::Log(job) => self.log.push_shared(job),
+                HubOrder::Send(node, group, rpc) => self.multi.send(node, group, rpc),
+                HubOrder::Log(job) => self.log.push_shared(job),
             }
         }
         self.posted.ready.drain(..).for_each(|group| self.multi.notify(group));
@@ -278,7 +278,7 @@ impl HostedReplicas {
             // The log reads the record again with its next segment.
             let stall = usage.unreadable.map(|replica| (replica, usage.total / segment));
             if std::mem::replace(&mut *lock(&carries.rewritten), stall) != stall {
-                usage.unreadable.into_iter().for_each(|id| hub.order(Order::Rewrite(id)));
+                usage.unreadable.into_iter().for_each(|id| hub.order(HubOrder::Rewrite(id)));
             }
             Ok(())
         })));

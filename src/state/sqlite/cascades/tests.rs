@@ -22,14 +22,14 @@ const REBUILD: &str = "CREATE TABLE wider(id INTEGER PRIMARY KEY, name);
 const REFILL: &str = "DELETE FROM users; INSERT INTO users VALUES(1);";
 
 #[derive(Debug, PartialEq)]
-enum Order {
+enum OrderRow {
     Kept,
     Changed,
     Refused,
 }
 
 /// Runs a file on a user with an order and an invoice, whose keys have these actions.
-fn migrate(file: &[&str], [order, invoice]: [&str; 2], is_new: bool) -> Order {
+fn migrate(file: &[&str], [order, invoice]: [&str; 2], is_new: bool) -> OrderRow {
     let mut db = Connection::open_in_memory().unwrap();
     db.execute_batch(&format!(
         "BEGIN;
@@ -44,36 +44,36 @@ fn migrate(file: &[&str], [order, invoice]: [&str; 2], is_new: bool) -> Order {
     let work = || guard.restrict(call, || run(&db, &guard, &file.concat(), is_new)).0;
     if let Err(error) = errors::watching(Rules::Current, work).0 {
         assert!(error.to_string().contains("would delete or change rows"), "{file:?}: {error}");
-        return Order::Refused;
+        return OrderRow::Refused;
     }
     schema::verify(&db, &[], Rules::Current).unwrap();
     let is_kept = db.prepare("SELECT 1 FROM orders WHERE user = 1").unwrap().exists([]).unwrap();
-    if is_kept { Order::Kept } else { Order::Changed }
+    if is_kept { OrderRow::Kept } else { OrderRow::Changed }
 }
 
 #[test]
 fn r53_a_file_cascades_only_where_its_tool_does() {
     for (file, expected) in [
-        (&[ON, REBUILD][..], Order::Kept),
-        (&[WRAPPED, OFF, ON, REBUILD], Order::Kept),
-        (&[WRAPPED, ON, REFILL], Order::Kept),
-        (&[WRAPPED, ON, "REPLACE INTO users VALUES(1)"], Order::Kept),
-        (&[WRAPPED, ON, "BEGIN;", REBUILD, "COMMIT"], Order::Kept),
-        (&[WRAPPED, "COMMIT;", ON, "BEGIN;", REBUILD], Order::Changed),
-        (&[UNWRAPPED, ON, REBUILD], Order::Changed),
-        (&[UNWRAPPED, DEFER, OFF, REBUILD, ON], Order::Kept),
-        (&[UNWRAPPED, "SAVEPOINT a;", ON, REBUILD, "RELEASE a"], Order::Refused),
-        (&[SQLX, REBUILD], Order::Changed),
-        (&[SQLX, REFILL], Order::Changed),
-        (&[SQLX, OFF, REBUILD], Order::Changed),
-        (&[SQLX, "COMMIT;", OFF, "BEGIN;", REBUILD, "COMMIT;", ON, "BEGIN"], Order::Kept),
-        (&[SQLX, OFF, "BEGIN;", REBUILD, "COMMIT;", ON], Order::Refused),
-        (&[SQLX, REBUILD, "VACUUM"], Order::Refused),
-        (&[SQLX_AFTER_OFF, REBUILD], Order::Refused),
-        (&[SQLX_AFTER_OFF, REFILL], Order::Kept),
-        (&[PLAIN, REBUILD], Order::Kept),
-        (&[PLAIN, ON, REBUILD], Order::Refused),
-        (&[PLAIN, ON, REFILL, REBUILD], Order::Changed),
+        (&[ON, REBUILD][..], OrderRow::Kept),
+        (&[WRAPPED, OFF, ON, REBUILD], OrderRow::Kept),
+        (&[WRAPPED, ON, REFILL], OrderRow::Kept),
+        (&[WRAPPED, ON, "REPLACE INTO users VALUES(1)"], OrderRow::Kept),
+        (&[WRAPPED, ON, "BEGIN;", REBUILD, "COMMIT"], OrderRow::Kept),
+        (&[WRAPPED, "COMMIT;", ON, "BEGIN;", REBUILD], OrderRow::Changed),
+        (&[UNWRAPPED, ON, REBUILD], OrderRow::Changed),
+        (&[UNWRAPPED, DEFER, OFF, REBUILD, ON], OrderRow::Kept),
+        (&[UNWRAPPED, "SAVEPOINT a;", ON, REBUILD, "RELEASE a"], OrderRow::Refused),
+        (&[SQLX, REBUILD], OrderRow::Changed),
+        (&[SQLX, REFILL], OrderRow::Changed),
+        (&[SQLX, OFF, REBUILD], OrderRow::Changed),
+        (&[SQLX, "COMMIT;", OFF, "BEGIN;", REBUILD, "COMMIT;", ON, "BEGIN"], OrderRow::Kept),
+        (&[SQLX, OFF, "BEGIN;", REBUILD, "COMMIT;", ON], OrderRow::Refused),
+        (&[SQLX, REBUILD, "VACUUM"], OrderRow::Refused),
+        (&[SQLX_AFTER_OFF, REBUILD], OrderRow::Refused),
+        (&[SQLX_AFTER_OFF, REFILL], OrderRow::Kept),
+        (&[PLAIN, REBUILD], OrderRow::Kept),
+        (&[PLAIN, ON, REBUILD], OrderRow::Refused),
+        (&[PLAIN, ON, REFILL, REBUILD], OrderRow::Changed),
     ] {
         for action in ["CASCADE", "SET NULL", "SET DEFAULT"] {
             assert_eq!(migrate(file, [action; 2], false), expected, "{action}: {file:?}");
@@ -85,21 +85,25 @@ fn r53_a_file_cascades_only_where_its_tool_does() {
 fn a_key_that_stops_the_tool_saves_the_rows_of_other_tables() {
     for stop in ["RESTRICT", "NO ACTION", "NO ACTION DEFERRABLE INITIALLY DEFERRED"] {
         for file in [&[SQLX, REBUILD][..], &[SQLX, DEFER, REBUILD], &[UNWRAPPED, ON, REBUILD]] {
-            assert_eq!(migrate(file, ["CASCADE", stop], false), Order::Refused, "{stop}: {file:?}");
-            assert_eq!(migrate(file, ["CASCADE", stop], true), Order::Kept, "{stop}: {file:?}");
+            assert_eq!(
+                migrate(file, ["CASCADE", stop], false),
+                OrderRow::Refused,
+                "{stop}: {file:?}"
+            );
+            assert_eq!(migrate(file, ["CASCADE", stop], true), OrderRow::Kept, "{stop}: {file:?}");
         }
     }
     let actions = ["CASCADE", "RESTRICT"];
-    assert_eq!(migrate(&[SQLX, REFILL], actions, false), Order::Kept);
-    assert_eq!(migrate(&[SQLX, DEFER, REFILL], actions, false), Order::Changed);
-    assert_eq!(migrate(&[UNWRAPPED, ON, DEFER, REFILL], actions, false), Order::Kept);
+    assert_eq!(migrate(&[SQLX, REFILL], actions, false), OrderRow::Kept);
+    assert_eq!(migrate(&[SQLX, DEFER, REFILL], actions, false), OrderRow::Changed);
+    assert_eq!(migrate(&[UNWRAPPED, ON, DEFER, REFILL], actions, false), OrderRow::Kept);
 }
 
 #[test]
 fn a_file_that_its_tool_refuses_still_runs_if_it_harms_no_row() {
-    assert_eq!(migrate(&[SQLX, REBUILD], ["RESTRICT", "NO ACTION"], false), Order::Kept);
+    assert_eq!(migrate(&[SQLX, REBUILD], ["RESTRICT", "NO ACTION"], false), OrderRow::Kept);
     let file = [SQLX, "BEGIN; DROP TABLE invoices; COMMIT"];
-    assert_eq!(migrate(&file, ["CASCADE"; 2], false), Order::Kept);
+    assert_eq!(migrate(&file, ["CASCADE"; 2], false), OrderRow::Kept);
 }
 
 #[test]

@@ -16,7 +16,7 @@ use futures::{StreamExt, stream};
 use tokio::sync::oneshot;
 
 use super::hosted::Hosted;
-use super::{Hub, Order};
+use super::{Hub, HubOrder};
 use crate::base::lock::lock;
 use crate::base::pb::{self, request::Kind};
 use crate::base::tasks;
@@ -91,7 +91,7 @@ impl Drop for Forget<'_> {
         if let Some(((node, _), group)) = calls.waiting.remove(&self.1).zip(self.2) {
             calls.last_id = calls.last_id.wrapping_add(1);
             let cancel = Rpc::Call { id: calls.last_id, body: Call::Cancel(self.1).encode() };
-            self.0.order(Order::Send(node, group, cancel));
+            self.0.order(HubOrder::Send(node, group, cancel));
         }
     }
 }
@@ -158,7 +158,7 @@ impl<'a> Attempts<'a> {
             let id = calls.last_id;
             calls.waiting.insert(id, (node, give));
             // Under the lock too, because the receiver drops a request whose id is not the highest.
-            hub.order(Order::Send(node, group, Rpc::Call { id, body }));
+            hub.order(HubOrder::Send(node, group, Rpc::Call { id, body }));
             id
         };
         let forget = Forget(hub, id, queried);
@@ -213,7 +213,7 @@ pub(super) fn receive(hub: &Arc<Hub>, node: RaftId, group: GroupId, rpc: Rpc) {
                         if may_write { Error::unknown(reason) } else { Error::Invalid(reason) };
                     body = Frame::Response(outcomes::refused(&error, None)).encode();
                 }
-                hub.order(Order::Send(node, group, Rpc::Return { id, body }));
+                hub.order(HubOrder::Send(node, group, Rpc::Return { id, body }));
             };
             let Some(hub) = query else { return drop(tasks::spawn(respond)) };
             let (cancel, cancelled) = oneshot::channel();
