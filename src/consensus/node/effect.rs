@@ -38,7 +38,7 @@ pub(crate) enum Effect {
     /// Remove these snapshot files, before any later `Capture` writes one.
     DropSnapshots(Obsolete),
     /// Verify or repair files, then report `Scrub`.
-    Scrub(super::scrub_io::Order),
+    Scrub(super::scrub_io::ScrubOrder),
     /// Forward this request to the node that leads.
     Forward { leader: Leader, work: Forward },
     /// The membership changed and its record is durable: connect to these members.

@@ -16,7 +16,7 @@ pub(crate) enum FileId {
 
 /// Work for the driver.
 #[derive(Debug)]
-pub(crate) enum Order {
+pub(crate) enum ScrubOrder {
     /// Verify the files, report each that is `Damaged`, then report `Finished`.
     Verify(Pass),
     /// Let the log repair this file, then report `Repair`.

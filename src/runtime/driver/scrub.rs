@@ -22,7 +22,7 @@ use super::replica_handle::ReplicaHandle;
 use crate::base::lock::lock;
 use crate::base::tasks;
 use crate::consensus::node::event::Event;
-use crate::consensus::node::scrub_io::{FileId, Order, Pass, Report};
+use crate::consensus::node::scrub_io::{FileId, Pass, Report, ScrubOrder};
 use crate::error::StorageError;
 use crate::runtime::host::Phase;
 use crate::runtime::host::pace::Pace;
@@ -40,17 +40,24 @@ pub(super) struct Scrubber {
 
 impl Scrubber {
     /// Never blocks; must be called in the node's runtime.
-    pub(super) fn carry_out(&mut self, order: Order, replica: &Arc<ReplicaHandle>, log: &LogQueue) {
+    pub(super) fn carry_out(
+        &mut self,
+        order: ScrubOrder,
+        replica: &Arc<ReplicaHandle>,
+        log: &LogQueue,
+    ) {
         let Some(dir) = replica.snapshots.get().cloned() else { return };
         let replica = replica.clone();
         match order {
-            Order::Verify(pass) => {
+            ScrubOrder::Verify(pass) => {
                 let rate = lock(&replica.checks).scrub_bytes_per_second();
                 let reading = Reading { replica, dir, rate, bytes: 0, complete: true };
                 self.pass = Some(tasks::spawn(reading.run(pass, log.file_checks())));
             }
-            Order::RepairLog(file) => log.repair(file),
-            Order::ConfirmDeleted(position) => _ = tasks::spawn(confirm(replica, dir, position)),
+            ScrubOrder::RepairLog(file) => log.repair(file),
+            ScrubOrder::ConfirmDeleted(position) => {
+                _ = tasks::spawn(confirm(replica, dir, position))
+            }
         }
     }
 }

@@ -19,7 +19,7 @@ use std::time::Duration;
 use crate::config::Durability;
 use crate::consensus::node::core::Core;
 use crate::consensus::node::effect::Effect;
-use crate::consensus::node::scrub_io::{FileId, Order, Pass, Report};
+use crate::consensus::node::scrub_io::{FileId, Pass, Report, ScrubOrder};
 use crate::consensus::node::snapshots::{self, Snapshots};
 use crate::status::alarm::{Alarm, Kind};
 use crate::storage::log::Repair;
@@ -96,7 +96,7 @@ impl Scrub {
         self.repair(core, snapshots);
         if self.is_due(core) {
             let pass = self.begin(core, snapshots);
-            core.out.push(Effect::Scrub(Order::Verify(pass)));
+            core.out.push(Effect::Scrub(ScrubOrder::Verify(pass)));
         }
     }
 
@@ -245,11 +245,11 @@ impl Finding {
             }
             FileId::Snapshot(position) if is_due => {
                 snapshots.delete_again(core);
-                Order::ConfirmDeleted(position)
+                ScrubOrder::ConfirmDeleted(position)
             }
             // The log is asked again even while it waits for a compaction, because a leader may
             // replace the entries that it waits for.
-            FileId::Log(file) if is_due => Order::RepairLog(file),
+            FileId::Log(file) if is_due => ScrubOrder::RepairLog(file),
             FileId::Snapshot(_) | FileId::Log(_) | FileId::Backup(_) => return,
         };
         self.retry = None;

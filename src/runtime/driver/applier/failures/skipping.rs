@@ -7,7 +7,6 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bytes::Bytes;
 use prost::Message as _;
 use slog::{info, warn};
 use tokio::time::Instant;
@@ -15,7 +14,7 @@ use tokio::time::Instant;
 use super::Failures;
 use super::notes::Note;
 use crate::base::lock::lock;
-use crate::base::pb::{self, outcome, response};
+use crate::base::pb::response;
 use crate::base::tasks::join_all;
 use crate::base::zoo::{self, Bug};
 use crate::call::reply::clock::sleep;
@@ -25,37 +24,33 @@ use crate::consensus::replica::skip::{ALL, Poll, Positions, Skips, Standing, Ver
 use crate::error::{Error, Leader, Result};
 use crate::runtime::driver::applier::Applier;
 use crate::runtime::driver::replica_handle::{ReplicaHandle, wrong_receiver};
+use crate::runtime::host::peer_request::{self, Question};
 use crate::status::alarm::Kind;
 use crate::store::skipping::WAKE;
-use crate::types::{Index, Member, MemberRole};
+use crate::types::{Index, Member, MemberRole, RaftId};
 
-/// A question is this order, the index of the entry and the raft id of the receiver, as u64 LE.
-/// After members have swapped addresses, the answer of one must not count for another. A
-/// [`Decision`] may follow, for whichever member leads.
-const QUESTION: &[u8] = b"standing ";
 /// For how many election timeouts a skip waits for members that do not answer. Afterwards a quorum
 /// is enough.
 const PATIENCE: u32 = 3;
 
-/// Answers the question of a member. None if the order is something else, or the node has not
-/// started yet.
-pub(crate) fn answer(replica: &ReplicaHandle, order: &[u8]) -> Option<response::Kind> {
-    let (index, to) = order.strip_prefix(QUESTION)?.split_first_chunk()?;
-    let (to, proposed) = to.split_first_chunk()?;
-    let index = Index::from_le_bytes(*index);
+/// Answers a [`Question::Skip`]. None if the node has not started yet.
+pub(crate) fn answer(
+    replica: &ReplicaHandle,
+    index: Index,
+    to: RaftId,
+    proposed: Option<Decision>,
+) -> Option<response::Kind> {
     let (_, me) = replica.view().cluster()?;
-    if *to != me.to_le_bytes() {
+    if to != me {
         return Some(response::Kind::Refused(outcomes::refuse(&wrong_receiver(), None)));
     }
-    if let Some(decision) = Decision::decode(proposed) {
+    if let Some(decision) = proposed {
         replica.propose_decision(decision);
     }
     // The index is read first: a skip is published before the Store moves past its entry.
     let applied = replica.status.borrow().applied;
     let standing = lock(&replica.failures.skips).as_ref()?.standing(index, applied);
-    let outcome =
-        pb::Outcome { index, kind: Some(outcome::Kind::Reply(standing.encode_to_vec().into())) };
-    Some(response::Kind::Proposed(pb::Proposed { outcomes: vec![outcome] }))
+    Some(peer_request::reply(index, standing.encode_to_vec().into()))
 }
 
 /// None if the member does not answer, or runs an older release.
@@ -66,15 +61,10 @@ pub(super) async fn ask(
     proposed: Option<Decision>,
     timeout: Duration,
 ) -> Option<Standing> {
-    let to = member.raft_id.to_le_bytes();
-    let proposed = proposed.map(Decision::encode).unwrap_or_default();
-    let order = Bytes::from([QUESTION, &index.to_le_bytes(), &to, &proposed].concat());
+    let request = Question::Skip { index, to: member.raft_id, proposed }.encode();
     let member = replica.view().reach(Leader { id: member.node_id, addr: member.addr.clone() });
-    let request = pb::Request { order, ..pb::Request::default() };
     let answer = replica.send(&member, request, timeout).await;
-    let response::Kind::Proposed(mut answer) = answer.ok()? else { return None };
-    let outcome::Kind::Reply(standing) = answer.outcomes.pop()?.kind? else { return None };
-    Standing::decode(standing).ok()
+    Standing::decode(peer_request::reply_in(answer.ok()?)?).ok()
 }
 
 /// Asks all other members at once.
