@@ -88,7 +88,7 @@ says() {
   grep -qE -- "$1" <<<"$output" || { echo "expected $1 in: $output" && return 1; }
 }
 
-# The program of the nodes, with the flags that they share. A scenario may set another before start_cluster.
+# The program of the nodes, with the flags that they share.
 program=(counter --archive "$work/home/archive")
 
 # start_node ID [FLAG..]
@@ -110,9 +110,10 @@ healthy() {
   soon raftctl status
 }
 
-# Starts the three nodes of "Run three nodes" in production.md, and points raftctl at them.
+# start_cluster [PROGRAM [FLAG..]]: starts the nodes of "Run three nodes" in production.md, and points raftctl at them.
 start_cluster() {
   local id
+  (($# == 0)) || program=("$@")
   listing production toml '127.0.0.1:500{id}' >counter.toml
   [[ ${program[*]} == *--archive* ]] || sed -i /^archive/d counter.toml
   raftctl secret --out secret >/dev/null
