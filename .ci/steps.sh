@@ -186,8 +186,10 @@ step_simulations() {
   "${prove[@]}" sim --first "$first" --seeds 50 --twice
   "${prove[@]}" lifecycle --first "$first" --seeds 200 --twice
   "${prove[@]}" plain --first "$first" --seeds 200 --twice
+  "${prove[@]}" failures --first "$first" --seeds 200 --twice
   "${prove[@]}" groups --first "$first" --seeds 100 --twice
   "${prove[@]}" flawed --first "$first" --seeds 100 --twice
+  "${prove[@]}" group-skips --first "$first" --seeds 50 --twice
   "${prove[@]}" tenants --first "$first" --seeds 150 --twice
   "${prove[@]}" archive --first "$first" --seeds 100 --twice
   "${prove[@]}" planner --first "$first" --seeds 500
@@ -230,6 +232,7 @@ step_short_simulations() {
   "${prove[@]}" sim --first "$first" --seeds 6
   "${prove[@]}" lifecycle --first "$first" --seeds 2
   "${prove[@]}" plain --first "$first" --seeds 2
+  "${prove[@]}" failures --first "$first" --seeds 2
   "${prove[@]}" groups --first "$first" --seeds 1
   "${prove[@]}" flawed --first "$first" --seeds 1
   "${prove[@]}" tenants --first "$first" --seeds 2

@@ -12,7 +12,7 @@ use crate::config::LONGEST_TIMEOUT;
 use crate::consensus::node::event::{Applied, ComparisonEvent, Event, TimeEvent};
 use crate::consensus::node::integrity::comparison::wire;
 use crate::error::{Error, Result};
-use crate::runtime::driver::applier::skipping;
+use crate::runtime::driver::applier::failures::skipping;
 use crate::runtime::host::peer_request::{self, PeerRequest, Question, info};
 use crate::runtime::host::{MANY_GROUPS, View, caller};
 use crate::types::{ClusterId, RaftId};
