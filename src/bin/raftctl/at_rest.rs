@@ -27,9 +27,10 @@ pub(crate) enum Command {
     },
     /// Bootstrap a new cluster from one directory, after quorum is permanently lost.
     Recover {
-        /// The data directory of the most advanced member that is left.
+        /// The data directory of the most up-to-date remaining member.
         dir: PathBuf,
-        /// Another data directory that is left; it is only read. Name all of them.
+        /// Another remaining data directory, which is only read. Repeat the flag for each
+        /// directory.
         #[arg(long = "other")]
         others: Vec<PathBuf>,
         /// The new address of the node. Default: its previous address.
@@ -38,41 +39,42 @@ pub(crate) enum Command {
         /// The node's id, when the file `identity` of its directory is lost.
         #[arg(long)]
         node: Option<NodeId>,
-        /// Recover. Without this flag, only print the plan.
+        /// Perform the recovery. Without this flag, the command is a dry run that prints the plan.
         #[arg(long)]
         yes: bool,
-        /// Recover even if a quorum of directories remains, another directory is more advanced, or
-        /// no snapshot is left so that the Store must hold the state.
+        /// Recover even if a quorum of directories remains, another directory is more up to date,
+        /// or no snapshot is left, in which case the Store must hold the state.
         #[arg(long)]
         force: bool,
     },
     /// Verify the checksums of a backup or an archive, and describe it. Read-only.
     Verify {
-        /// The file of the backup, or the directory of a backup of all groups; `-` is the standard input.
-        /// Or the URL of an archive. Without it: the archive of the running cluster.
+        /// A backup file, the directory of a backup of all groups, the URL of an archive, or `-`
+        /// for standard input. Default: the archive of the running cluster.
         backup: Option<PathBuf>,
-        /// Rebuild this point of the archive in a spare Store, and compare. It replaces nothing.
+        /// Do a dry run of a restore: rebuild this point of the archive in a spare Store, and check
+        /// the result. Nothing is replaced.
         #[arg(long, value_name = "POINT", conflicts_with = "backup")]
         #[arg(num_args = 0..=1, default_missing_value = "latest")]
         // Not a `Point`, because `examples/admin` builds without the feature `archive`.
         rehearse: Option<String>,
-        /// Accept a replay in which commands get other replies than they did.
+        /// Continue even if replayed commands get different replies than they did originally.
         #[arg(long, requires = "rehearse", conflicts_with = "backup")]
         accept_changed_replies: bool,
         /// Use the history of the other cluster in the archive.
         #[arg(long, conflicts_with = "backup")]
         foreign: bool,
-        /// Use the history of this cluster, if the archive has several others.
+        /// The cluster whose history to use, if the archive holds several other clusters.
         #[arg(long, value_name = "ID", conflicts_with = "backup")]
         cluster: Option<String>,
     },
-    /// Record the new addresses of the members after all of them have changed. Run it in the
-    /// directory of each member, with the same list.
+    /// Record the new addresses of the members after all addresses have changed. Run it on the data
+    /// directory of each stopped member, with the same list.
     Addresses {
         /// The data directory.
         dir: PathBuf,
-        /// A member and its new address: `2=10.1.0.2:5001`. Without any, the recorded addresses are
-        /// cleared.
+        /// A member and its new address: `2=10.1.0.2:5001`. Without this flag, the recorded
+        /// addresses are cleared.
         #[arg(long = "set", value_parser = assignment)]
         all: Vec<(NodeId, String)>,
     },

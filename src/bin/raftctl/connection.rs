@@ -36,11 +36,11 @@ const CHUNK_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Target {
-    /// The raft address of any node, host:port. Of several, with commas, the first that reaches its
-    /// leader is used.
+    /// The Raft address of any node, host:port. From a comma-separated list, raftctl uses the first
+    /// node that can reach its leader.
     #[arg(long, global = true, env = "RAFTCTL_AT", value_delimiter = ',')]
     at: Vec<String>,
-    /// The file with the secret of the cluster. Without it, RAFTCTL_SECRET may hold the secret.
+    /// The file with the secret of the cluster. Alternatively, put the secret into RAFTCTL_SECRET.
     #[arg(long, global = true, env = "RAFTCTL_SECRET_FILE", value_name = "FILE")]
     #[arg(hide_env_values = true)]
     secret_file: Option<OsString>,
@@ -48,7 +48,7 @@ pub(crate) struct Target {
     #[arg(long, global = true, env = "RAFTCTL_CERT")]
     #[arg(hide_env_values = true, allow_hyphen_values = true)]
     cert: Option<OsString>,
-    /// The file with its private key.
+    /// The file with the private key of your certificate.
     #[arg(long, global = true, env = "RAFTCTL_KEY")]
     // These attributes keep clap from printing a key that is given in place of its path.
     #[arg(hide_env_values = true, allow_hyphen_values = true)]
@@ -57,7 +57,7 @@ pub(crate) struct Target {
     #[arg(long, global = true, env = "RAFTCTL_CA")]
     #[arg(hide_env_values = true, allow_hyphen_values = true)]
     ca: Option<OsString>,
-    /// A header for the server of a mounted node, such as its token. May be repeated.
+    /// An HTTP header, such as a token, for a node that is mounted in your server. May be repeated.
     #[arg(long, global = true, env = "RAFTCTL_HEADER", value_name = "NAME:VALUE")]
     #[arg(hide_env_values = true)]
     header: Vec<String>,

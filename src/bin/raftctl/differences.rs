@@ -9,8 +9,9 @@ use super::answers::Reply;
 use super::at_rest::{NEEDS_ATTENTION, Output};
 use super::tables::{ids, plain, table, text};
 
-const PARTIAL: &str = "the order within some values of the state cannot be judged. To compare it, \
-    too, implement StateMachine::feed_digest (docs/comparing.md)";
+const PARTIAL: &str = "the order within some values of the state cannot be judged. To compare \
+    that order too, implement StateMachine::feed_digest \
+    (docs/comparing.md#what-counts-as-a-difference)";
 
 /// Adds the verdict and the remedy to the node's answer to `compare`. `voters` are the new and the
 /// old ones, which differ during a joint change. `name` is the value for `--group`.
@@ -81,16 +82,17 @@ fn remedy(minority: Option<&[NodeId]>, name: Option<&str>) -> String {
     let flag = name.map(|name| format!(" --group {}", quoted(&plain(name)))).unwrap_or_default();
     let Some(minority) = minority else {
         return format!(
-            "no quorum agrees. If a member is down, start it and compare again. Otherwise apply is \
-             usually not deterministic: fix that, choose the node whose state is right, and run \
-             `raftctl resync NODE --from CHOSEN{flag}` for each other node (docs/comparing.md)"
+            "no quorum agrees. If a member is down, start it and compare again. Otherwise the \
+             usual cause is that apply is not deterministic: fix apply, choose the node whose \
+             state is right, and run `raftctl resync NODE --from CHOSEN{flag}` for each other \
+             node (docs/comparing.md#when-replicas-differ)"
         );
     };
     let commands: Vec<_> =
         minority.iter().map(|id| format!("`raftctl resync {id}{flag}`")).collect();
     format!(
-        "find the cause first, because the quorum can be wrong (docs/comparing.md). If it is \
-         right, run {}",
+        "find the cause first, because the quorum can be wrong \
+         (docs/comparing.md#when-replicas-differ). If the quorum is right, run {}",
         commands.join(", then ")
     )
 }
@@ -105,7 +107,10 @@ fn include(Absent { id, reason, .. }: &Absent) -> String {
         Some(LeftOut::OtherProgram) => {
             "compare again when all members run the same version of the program"
         }
-        Some(LeftOut::NoDigest) => "implement digest in the Store (docs/comparing.md)",
+        Some(LeftOut::NoDigest) => {
+            "implement digest in the Store \
+            (docs/comparing.md#a-store-of-your-own)"
+        }
         Some(LeftOut::Failed) => "fix the error that its health and its log report",
         Some(LeftOut::TooSlow) => "check its load and its Checks::compare_rate, then compare again",
         _ => "compare again when it has caught up",

@@ -24,7 +24,7 @@ pub(crate) struct Source {
     /// Use the history of the other cluster in the archive.
     #[arg(long)]
     pub(crate) foreign: bool,
-    /// Use the history of this cluster, if the archive has several others.
+    /// The cluster whose history to use, if the archive holds several other clusters.
     #[arg(long, value_name = "ID")]
     pub(crate) cluster: Option<String>,
 }
@@ -43,10 +43,10 @@ impl Source {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Show the commands around this point: a time of RFC 3339, "5m ago", a log index, or "latest".
+    /// Show the commands around this point: an RFC 3339 time, "5m ago", a log index, or "latest".
     #[arg(long, value_name = "POINT")]
     around: Option<Point>,
-    /// How many commands to show on each side.
+    /// How many commands to show before and after the point.
     #[arg(long, default_value_t = 10, requires = "around")]
     count: u32,
     #[command(flatten)]

@@ -39,36 +39,46 @@ const UNKNOWN: u8 = 4;
 const GUIDE: &str = "\
 Begin with `raftctl --at HOST:PORT status`. It reports problems and how to fix them.
 
-  restart a node       `may-stop ID --restart` exits with 0 if writes go on without it; for a wipe, omit the flag
-  a disk is lost       start the node with an empty data directory; if it is gone for good, `remove` it
-  a majority is lost   with many groups, see below. Otherwise stop all nodes,
-                       `survey` the directories that have data, `recover` the best one,
-                       start it, and start the others with empty directories
-  an address is wrong  `set-address`; without a leader, stop the nodes and run `addresses` in each directory
-  a disk is full       free space, but delete nothing in the data directory; then `snapshot` shortens the log
-  data was destroyed   `restore BACKUP` rolls the running cluster back to a backup. With an archive,
-                       `history --around '5m ago'` finds the command, and `restore --to` goes back
-  every disk is lost   with an archive: start empty nodes, then `restore --foreign --to latest`
-  replicas differ      `status` or `compare` names them; `resync` each one that differs from the quorum
-  a second cluster     `status` on each node shows its cluster; `backup` the wrong one, stop its nodes, and
-                       start them with empty directories and the addresses of the right one. Nothing merges
-                       the writes of the wrong one: `restore` its backup elsewhere to read them
+  restart a node       `may-stop ID --restart` exits with 0 if writes can continue without the node.
+                       Omit --restart if the node will lose its data.
+  a node is down       Start the node. If its machine is permanently lost, `replace` or `remove` the node.
+  a disk is lost       Start the node with an empty data directory.
+  a majority is lost   Start the missing nodes if you can. Otherwise stop all nodes, `survey` the remaining data
+                       directories, and `recover` the best directory. Start that node, then start the other
+                       nodes with empty directories. With many groups, see below instead.
+  an address is wrong  Run `set-address`. Without a leader, stop the nodes and run `addresses` on each directory.
+  a disk is full       Free some space, but delete nothing in the data directory. Then `snapshot` compacts the log.
+  data was destroyed   `restore BACKUP` restores a backup into the running cluster. With an archive,
+                       `history --around '5m ago'` finds the command, and `restore --to` restores an earlier point.
+  every disk is lost   With an archive, start empty nodes, then run `restore --foreign --to latest`.
+  replicas diverged    `status` or `compare` names the nodes. Find the cause, then `resync` each node that is wrong.
+  split brain          `status` on each node shows its cluster. Take a `backup` of the wrong cluster, stop its
+                       nodes, and start them with empty directories and the addresses of the right cluster.
+                       Writes to the wrong cluster are not merged: to read them, `restore` its backup elsewhere.
 
-With many groups, `groups --unhealthy` lists those with a problem, and `plan` what would move and why.
+With many groups, `groups --unhealthy` lists the groups with a problem, and `plan` shows which replicas would move.
 
-  add a node           start it with an empty directory; the groups spread by themselves
-  a node is full       `drain` it, or `move` its largest groups; start another node if none has room
-  a node or a zone     wait, and its replicas are replaced; or `remove` each node now. If the other nodes are
-  is lost              too few, or a group has no quorum: `remove --force`, then `recover-groups`
-  a Store has failed   `status --group` has the error; `retry --group`, with `--skip` for a poisoned command
-  replicas differ      `compare` names the groups; `resync NODE --group` for each
-  a restore stopped    `status` shows how far it got; `restore --resume`, `--undo` or `--abandon`
-  most nodes are lost  stop the clients, start the other nodes, `backup DIR --survivors`, and add `--whole-logs`
-                       if it says so. Stop the nodes, start a new cluster, `restore DIR`, start the clients
+  add a node           Start the node with an empty directory. The groups are rebalanced automatically.
+  a node is full       `drain` the node, or `move` its largest groups. Add a node if no other node has room.
+  a node or a zone     Wait until the lost replicas are replaced, or `remove` each lost node now. If too few nodes
+  is lost              remain, or a group has no quorum, run `remove --force`, then `recover-groups`.
+  a Store has failed   `status --group` shows the error. Fix the cause, then run `retry --group`.
+                       Add `--skip` for a command that fails on every replica.
+  replicas diverged    `compare` names the groups. Find the cause, then run `resync NODE --group` for each group.
+  a restore stopped    `status` shows its progress. Run `restore` with `--resume`, `--undo` or `--abandon`.
+  most nodes are lost  Stop the clients, start the remaining nodes, and run `backup DIR --survivors`. Add
+                       `--whole-logs` if the command asks for it. Then stop the nodes, start a new cluster,
+                       run `restore DIR`, and start the clients.
 
-Exit codes: 0 success; 1 refused or failed, as for a damaged backup; 2 the command line is wrong;
-3 not healthy, replicas differ, a damaged directory, or not confirmed;
-4 the outcome is unknown, so check `members` or `status`; for `compare`: not every member was compared.";
+For other symptoms, see docs/troubleshooting.md#symptoms
+
+Exit codes:
+  0  The command succeeded.
+  1  The command was refused or has failed, for example because a backup is corrupt.
+  2  The command line is wrong.
+  3  The cluster is not healthy, the node may not stop, replicas have diverged, a data directory is corrupt,
+     or the action was not confirmed.
+  4  The outcome is unknown, so check `members` or `status`. For `compare`, not every member was compared.";
 
 #[derive(Debug, Parser)]
 #[command(name = "raftctl", bin_name = "raftctl", version)]
@@ -79,8 +89,8 @@ struct Cli {
     /// Print JSON, one value on each line.
     #[arg(long, global = true)]
     json: bool,
-    /// With many groups: the one that the command is about. `compare`, `resync`, `snapshot`,
-    /// `reset-time`, `inspect` and `entries` also take `catalogue`.
+    /// With many groups: the group to act on. `compare`, `resync`, `snapshot`, `reset-time`,
+    /// `inspect` and `entries` also accept `catalogue`.
     #[arg(long, global = true, value_name = "KIND/NAME")]
     group: Option<String>,
     #[command(subcommand)]
@@ -97,13 +107,13 @@ enum Command {
     AtRest(at_rest::Command),
     /// Print the log entries in the data directory of a stopped node. Read-only.
     Entries(entries::Args),
-    /// Replace the state of the running cluster by a backup; with DIR, bootstrap a new cluster from
-    /// it. With many groups: create the groups of a backup; only --replace changes one that exists.
-    /// With --to: go back to a point in the archive.
+    /// Restore a backup into the running cluster or, with DIR, bootstrap a new cluster from it.
+    /// With --to, restore a point in time from the archive. With many groups, an existing group is
+    /// only overwritten by a backup if you add --replace.
     Restore(Restore),
-    /// Show which times the archive can restore, or the commands around one.
+    /// Show the time ranges that the archive can restore, or the commands around a point in time.
     History(history::Args),
-    /// Create the secret of a cluster; with --client, issue one for a client.
+    /// Create a secret for a cluster or, with --client, for a client.
     Secret(secret::Args),
     /// Print the completions for a shell.
     Completions { shell: clap_complete::Shell },
@@ -111,32 +121,35 @@ enum Command {
 
 #[derive(Debug, clap::Args)]
 struct Restore {
-    /// The file of the backup; `-` is the standard input. With many groups, also
-    /// the directory that `backup` has written.
+    /// The backup file, or `-` for standard input. With many groups, this can also be the directory
+    /// that `backup` has written.
     #[arg(required_unless_present_any = ["to", "unfinished"])]
     backup: Option<PathBuf>,
-    /// Restore this point of the archive: a time of RFC 3339, "5m ago", a log index, or "latest".
+    /// Restore this point from the archive: an RFC 3339 time, "5m ago", a log index, or "latest".
     #[arg(long, value_name = "POINT", conflicts_with_all = ["backup", "replace"])]
     to: Option<Point>,
-    /// With --to: use the history of this cluster, if the archive has several others.
+    /// With --to: the cluster whose history to use, if the archive holds several other clusters.
     #[arg(long, value_name = "ID", conflicts_with = "backup")]
     cluster: Option<String>,
-    /// With --to, --resume or --undo: accept a replay in which commands get other replies than they
-    /// did, as after a rewording. If a rule has changed, acknowledged writes may lose their effect.
+    /// With --to, --resume or --undo: continue even if replayed commands get different replies than
+    /// they did originally, for example because a message was reworded. If the logic of `apply` has
+    /// changed, acknowledged writes may lose their effect.
     #[arg(long, conflicts_with_all = ["backup", "abandon"])]
     accept_changed_replies: bool,
-    /// With --to: accept other replies in the replay, a base from a replica that has differed since,
-    /// or that the restore cannot be undone; and leave out groups with a damaged object. With the
-    /// backup of all groups: leave out those that fail their checks.
+    /// With --to: continue even if replies change in the replay, the base backup came from a
+    /// replica that has since diverged, or the restore cannot be undone; skip groups with a corrupt
+    /// object. With a backup of all groups: skip the groups that fail their checks.
     #[arg(long, conflicts_with = "dir")]
     force: bool,
-    /// Continue a restore of many groups that has stopped, and skip those that are done.
+    /// Continue an interrupted restore of many groups. Groups that are already restored are
+    /// skipped.
     #[arg(long, group = "unfinished", conflicts_with_all = ["to", "dir", "cluster"])]
     resume: bool,
-    /// Halt an unfinished restore of many groups, and take their former states from the archive.
+    /// Stop an unfinished restore of many groups, and restore their previous states from the
+    /// archive.
     #[arg(long, group = "unfinished", conflicts_with_all = ["to", "backup", "cluster"])]
     undo: bool,
-    /// Halt an unfinished restore of many groups, and leave them as they are.
+    /// Stop an unfinished restore of many groups, and leave the groups as they are.
     #[arg(long, group = "unfinished", conflicts_with_all = ["to", "backup", "cluster"])]
     abandon: bool,
     /// The data directory of the first node of a new cluster; it must be empty or missing.
@@ -148,14 +161,15 @@ struct Restore {
     /// The address of the new cluster's first node. Only with DIR.
     #[arg(long, requires = "dir")]
     addr: Option<String>,
-    /// Without DIR: accept a backup of another cluster that runs the same program, or of
+    /// Without DIR: accept a backup of another cluster that runs the same application, or of
     /// another group. With --to: use the history of the other cluster in the archive.
     #[arg(long, conflicts_with_all = ["dir", "node", "addr"])]
     foreign: bool,
-    /// With many groups: also replace the state of those that exist.
+    /// With many groups: also replace the state of groups that already exist.
     #[arg(long, conflicts_with_all = ["dir", "node", "addr"])]
     replace: bool,
-    /// If every replica of a group has failed, delete them all once a Store has restored the backup.
+    /// If every replica of a group has failed, delete those replicas once a Store has restored the
+    /// backup.
     #[arg(long, requires = "replace")]
     drop_failed: bool,
     /// Do not ask before the state of the running cluster is replaced.

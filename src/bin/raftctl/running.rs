@@ -26,17 +26,19 @@ pub(crate) enum Command {
     Change(Change),
     #[command(flatten)]
     State(state::Command),
-    /// Write a backup of the state to a file, and verify it. With many groups: of all, or of --group.
+    /// Write a backup of the state to a file, and verify it. With many groups, it backs up every
+    /// group unless you give --group.
     Backup {
-        /// A file, a named pipe or a device; `-` is the standard output. For all groups, a new
-        /// directory.
+        /// A file, a named pipe, a device, or `-` for standard output. A backup of all groups needs
+        /// a new directory.
         file: PathBuf,
-        /// With many groups: needs no quorum. A group without a leader is read from its most advanced
-        /// replica, which may lack the last writes.
+        /// With many groups: back up without a quorum. A group without a leader is read from its
+        /// most up-to-date replica, which may lack the last writes.
         #[arg(long)]
         survivors: bool,
-        /// With --survivors: each such replica first applies the rest of its log, which may hold
-        /// acknowledged writes. This changes it, so the lost nodes must never run again.
+        /// With --survivors: the replica of a group without a leader first applies the rest of its
+        /// log, which may hold acknowledged writes. This changes the replica, so the lost nodes
+        /// must never run again.
         #[arg(long, requires = "survivors")]
         whole_logs: bool,
         /// Do not ask before an existing file is replaced.
@@ -60,21 +62,21 @@ pub(crate) enum Command {
 /// The commands that change the members or the leader.
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Change {
-    /// Add a member, and wait until it votes. Start it with an empty data directory.
+    /// Add a member, and wait until it is a voter. Start the new node with an empty data directory.
     Add {
         id: NodeId,
-        /// Its raft address, host:port.
+        /// The Raft address of the new member, host:port.
         #[arg(value_parser = address)]
         addr: String,
-        /// Add it as a learner, which replicates the log but does not vote.
+        /// Add the member as a learner, which replicates the log but does not vote.
         #[arg(long)]
         learner: bool,
     },
-    /// Remove a member permanently. With many groups, it is drained first.
+    /// Remove a member permanently. With many groups, the node is drained first.
     Remove {
         id: NodeId,
-        /// With many groups: do not drain it, because it is lost for good. Groups that have no quorum
-        /// without it then need `recover-groups`.
+        /// With many groups: do not drain the node, because it is permanently lost. Groups that
+        /// have no quorum without the node then need `recover-groups`.
         #[arg(long)]
         force: bool,
         /// Do not ask for confirmation.
@@ -89,17 +91,18 @@ pub(crate) enum Change {
         #[arg(long)]
         yes: bool,
     },
-    /// Make a learner a voter.
+    /// Promote a learner to a voter.
     Promote { id: NodeId },
-    /// Make a voter a learner.
+    /// Demote a voter to a learner.
     Demote { id: NodeId },
-    /// Transfer leadership to this voter, or to the most suitable one. With --group, it stays there.
+    /// Transfer leadership to the given voter, or to the most suitable voter. With --group, the
+    /// leadership of that group stays on the node until `unpin`.
     Transfer { to: Option<NodeId> },
     /// Set the leader weight of a member (default 0). The healthy voter with the highest weight
     /// leads.
     Prefer { id: NodeId, weight: u32 },
-    /// Change the address at which the others reach a member. A running member may overwrite it
-    /// with its own.
+    /// Change the address at which the other nodes reach a member. A running member may overwrite
+    /// it with the address that it advertises.
     SetAddress {
         id: NodeId,
         #[arg(value_parser = address)]

@@ -15,7 +15,7 @@ pub(crate) struct Args {
     /// Issue a secret for the client with this name, from the last secret in --secret-file.
     #[arg(long, value_name = "NAME")]
     client: Option<String>,
-    /// Write it to this new file, for its owner only, instead of printing it.
+    /// Write the secret to this new file, which only its owner can read, instead of printing it.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }

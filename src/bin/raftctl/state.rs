@@ -20,25 +20,25 @@ pub(crate) const CATALOGUE: &str = "catalogue";
 
 #[derive(Clone, Copy, Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// Compare the whole state of all members at one log index. Writes continue meanwhile. With many
-    /// groups: of all, or of --group.
+    /// Check whether the replicas have diverged, by comparing their whole states at one log index.
+    /// Writes continue meanwhile. With many groups, it checks every group unless you give --group.
     Compare,
-    /// Replace the state of a member by that of the quorum, and keep its old state as a backup. With
-    /// many groups: in --group, where it also rebuilds a replica that has failed, without a backup.
+    /// Replace the state of a member with the quorum's state, and keep the old state as a backup.
+    /// With many groups, it needs --group, and can also rebuild a failed replica, without a backup.
     Resync {
         id: NodeId,
-        /// Take the state of this member, also if no quorum agrees with it.
+        /// Copy the state from this member, even if no quorum agrees with that member.
         #[arg(long, value_name = "ID")]
         from: Option<NodeId>,
         /// Do not ask for confirmation.
         #[arg(long)]
         yes: bool,
     },
-    /// Take a snapshot on the node, and compact its log. With many groups: on one replica of each,
-    /// or of --group.
+    /// Take a snapshot on the node, and compact its log. With many groups, it takes a snapshot on
+    /// one replica of every group unless you give --group.
     Snapshot,
     /// Reset the cluster's agreed time to the system clocks if it has jumped ahead. Correct the
-    /// clocks first. With many groups: that of all, or of --group.
+    /// clocks first. With many groups, it resets every group unless you give --group.
     ResetTime,
 }
 

@@ -27,42 +27,47 @@ const CONCURRENT: usize = 16;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// List the groups, with their health, leaders and replicas. It wakes none.
+    /// List the groups, with their health, leaders and replicas. Sleeping groups are not woken.
     Groups {
-        /// Only those that are not healthy.
+        /// List only the groups that are not healthy.
         #[arg(long, group = "which")]
         unhealthy: bool,
-        /// Only those with the most log entries per second.
+        /// List only the groups with the most log entries per second.
         #[arg(long, group = "which")]
         busiest: bool,
-        /// Only those with a move in progress.
+        /// List only the groups with a move in progress.
         #[arg(long, group = "which")]
         moving: bool,
         /// Begin after this group.
         #[arg(long, value_name = "KIND/NAME", default_value = "", hide_default_value = true)]
         after: String,
-        /// The most groups to show.
+        /// The maximum number of groups to show.
         #[arg(long, default_value_t = 50)]
         limit: usize,
     },
-    /// Show what is moving, what would move next and why, and what the planner waits for.
+    /// Show which replicas are moving, which would move next and why, and what the planner waits
+    /// for.
     Plan,
-    /// Exit with 0 if a node may be stopped or wiped now: writes go on, in every group.
+    /// Check whether a node can be stopped or wiped now. Exits with 0 if writes would continue in
+    /// every group, and with 3 if not.
     MayStop {
         id: NodeId,
-        /// It returns with its data. A group that is already down does not object then.
+        /// The node will come back with its data. A group that is already down then does not
+        /// prevent the stop.
         #[arg(long)]
         restart: bool,
     },
-    /// Move all replicas off a node, and wait for that. It gets no new ones until `undrain`.
+    /// Move all replicas off a node, and wait until it is empty. The node gets no new replicas
+    /// until `undrain`.
     Drain { id: NodeId },
-    /// End the drain of a node. It gets its share of the replicas again.
+    /// End the drain of a node, so that it gets its share of the replicas again.
     Undrain { id: NodeId },
-    /// Move the replica of --group to another node, and pin the group: it is no longer balanced.
+    /// Move a replica of --group to another node, and pin the group, so that the planner no longer
+    /// balances it.
     Move {
         from: NodeId,
         to: NodeId,
-        /// Delete the old replica without asking, even if its state differs from the others.
+        /// Delete the old replica without asking, even if it has diverged from the other replicas.
         #[arg(long)]
         yes: bool,
     },
@@ -78,15 +83,17 @@ pub(crate) enum Command {
     },
     /// Restart the failed replicas of --group, or of all groups, without restarting their nodes.
     ///
-    /// Also runs the failed SQLite migration of --group, or of a single Raft, again.
+    /// It also retries a failed SQLite migration, of --group or of a cluster without groups.
     Retry {
-        /// Skip the command in this log entry that makes the Store fail, or SQLite hang.
+        /// Skip the command in this log entry that makes the Store fail or makes SQLite hang.
         #[arg(long, value_name = "INDEX")]
         skip: Vec<Index>,
     },
-    /// Recover --group, or all groups, whose quorum is lost for good, from the best replica left.
+    /// Recover the groups that have permanently lost their quorum, each from its best remaining
+    /// replica. With --group, recover only that group.
     RecoverGroups {
-        /// Recover, although writes may be lost. Without this flag, only print the plan.
+        /// Perform the recovery, which may lose writes. Without this flag, the command is a dry run
+        /// that prints the plan.
         #[arg(long)]
         yes: bool,
     },
