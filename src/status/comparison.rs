@@ -149,8 +149,9 @@ impl ReplayHold {
         match self {
             Self::Checking => "this node is checking the replay of its log",
             Self::Opposed => {
-                "this program has replayed the log to other replies than callers got. If that \
-                 does not clear by itself, stop the rollout: see replay-differs in docs/changing.md"
+                "this program has replayed the log to other replies than callers got. If this \
+                 persists, stop the rollout. See \
+                 docs/changing.md#the-health-problem-replay-differs"
             }
         }
     }

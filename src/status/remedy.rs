@@ -30,9 +30,10 @@ impl Audience {
             Self::Operator => format!("`raftctl resync {node} --from {leader}{flags}`"),
         };
         format!(
-            "start a voter that agrees with the quorum, or fix the network to it: it takes over, and \
-             sends the snapshot. Only if none comes back, {resync} makes the state of node {leader} \
-             that of both, although it may be wrong; node {node} keeps its own as a backup"
+            "start a voter that agrees with the quorum, or fix the network to it: that voter \
+             becomes the leader and sends the snapshot. Only if none comes back, use {resync}. \
+             That copies the state of node {leader}, which may be wrong, to node {node}, which \
+             keeps its old state as a backup"
         )
     }
 

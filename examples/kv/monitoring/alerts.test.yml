@@ -189,7 +189,10 @@ tests:
               summary: The replicas of kv differ since index 12345678
               agree: "node 1; node 2; "
               differ: "node 3; "
-              remedy: Find the cause first, because the quorum can be wrong. raftctl status names the command that repairs them.
+              remedy: >-
+                Find the cause first, because the quorum can be wrong. `raftctl status` prints the `raftctl resync`
+                command that repairs the diverged replicas.
+              runbook: docs/troubleshooting.md#replicas-have-diverged
       - {alertname: RaftlineReplicasDiffer, eval_time: 20m, exp_alerts: []}
 
   - name: only a cluster of several nodes, none of which knows a recent comparison, raises an alert

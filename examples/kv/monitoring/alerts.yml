@@ -1,4 +1,4 @@
-# docs/monitoring.md says what each alert means. The rules take one job for one cluster.
+# docs/monitoring.md#alerts explains these rules. They assume one Prometheus job for each cluster.
 # With many groups, a series with the label `kind` covers the groups of that kind, and one without it the catalogue.
 groups:
   - name: raftline
@@ -20,14 +20,20 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} has no working leader, and takes no writes"
-          remedy: Start the voters that are down, or fix the network between them. If they run, read their health.
+          remedy: >-
+            Run `raftctl status`. Start the voters that are down, or fix the network between them. Only if a majority is
+            permanently lost, follow the runbook to recover the cluster.
+          runbook: docs/troubleshooting.md#the-cluster-has-no-leader
       - alert: RaftlineMemberSilent
         expr: max by (job, member) (raftline_member_silent) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: The leader does not hear node {{ $labels.member }}
-          remedy: Start it, replace it or remove it. Restart no other node before.
+          summary: The leader cannot reach node {{ $labels.member }}
+          remedy: >-
+            Run `raftctl status`, then start the node or fix the network. If its machine is permanently lost, use
+            `raftctl replace` or `raftctl remove`. Do not restart another node meanwhile.
+          runbook: docs/troubleshooting.md#a-member-is-unreachable
       - alert: RaftlineSlowDisk
         # A write that never ends is in no histogram. The range holds several samples at one scrape a minute.
         expr: >-
@@ -37,29 +43,35 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A write of the log takes more than 100 ms on node {{ $labels.node }}
-          remedy: See what else uses the disk, or move the data directory to a faster one.
+          remedy: Check what else uses the disk, or move the data directory to a faster disk.
+          runbook: docs/troubleshooting.md#requests-are-slow-or-time-out
       - alert: RaftlineDiskFull
         expr: raftline_disk_full == 1 or raftline_store_disk_full == 1
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: The disk of node {{ $labels.node }} is nearly full
-          remedy: Free some space, or enlarge the disk. Delete nothing in the data directory.
+          remedy: >-
+            Free some space or enlarge the disk, but delete nothing in the data directory. The node then continues
+            automatically, which `raftctl status` confirms.
+          runbook: docs/troubleshooting.md#a-disk-is-full
       - alert: RaftlineStoreHangs
         # `unless`, because the range is empty if a scrape is late.
         expr: raftline_store_hangs{kind=""} == 1 unless changes(raftline_applied_index[1m]) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: The Store of node {{ $labels.node }} finishes nothing
-          remedy: See what it waits for. If that does not end, restart the process.
+          summary: The Store of node {{ $labels.node }} hangs
+          remedy: Run `raftctl status`, and find out what the Store waits for.
+          runbook: docs/troubleshooting.md#a-store-hangs
       - alert: RaftlineCertificateDue
         expr: raftline_certificate_due == 1
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: The certificate of node {{ $labels.node }} must be renewed
-          remedy: Replace its files. The node reads them again while it runs.
+          remedy: Replace the certificate files. The node reloads them without a restart.
+          runbook: docs/tls.md#renew-a-certificate
       - alert: RaftlineReplicasDiffer
         # A difference does not pass by itself, so there is no `for`. The value is the index.
         expr: max by (job) (raftline_replicas_differ_since_index and raftline_replicas_differ == 1)
@@ -74,7 +86,10 @@ groups:
           differ: >-
             {{ range printf "max by (member) (raftline_member_differs{job=%q,kind=''}) == 1" $labels.job | query | sortByLabel "member" }}node
             {{ .Labels.member }}; {{ else }}see raftctl status{{ end }}
-          remedy: Find the cause first, because the quorum can be wrong. raftctl status names the command that repairs them.
+          remedy: >-
+            Find the cause first, because the quorum can be wrong. `raftctl status` prints the `raftctl resync` command
+            that repairs the diverged replicas.
+          runbook: docs/troubleshooting.md#replicas-have-diverged
       - alert: RaftlineNotCompared
         # Six times the default of Checks::compare_every. A single node has nothing to compare with.
         expr: >-
@@ -84,14 +99,16 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The states of {{ $labels.job }} have not been compared for six hours
-          remedy: Run raftctl compare. It names the members that are left out, and why.
+          remedy: Run `raftctl compare`. It names the members that are left out, and why.
+          runbook: docs/comparing.md#compare-now
       - alert: RaftlineUnhealthy
         expr: max by (job) (raftline_health) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} has not been healthy for ten minutes"
-          remedy: Read the health of each node. It names the problem and the remedy.
+          remedy: Run `raftctl status`. It names each problem and its remedy.
+          runbook: docs/troubleshooting.md#start-with-the-status
   - name: raftline-groups
     rules:
       - alert: RaftlineGroupsNoLeader
@@ -104,44 +121,53 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} groups of the kind {{ $labels.kind }} have no leader, and take no writes"
-          remedy: raftctl groups --unhealthy names them. Start their nodes, or repair their replicas.
+          remedy: Run `raftctl groups --unhealthy` to list the groups. Start their nodes, or repair their replicas.
+          runbook: docs/troubleshooting.md#many-groups
       - alert: RaftlineGroupsFailed
         expr: raftline_replicas_failed > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} replicas of the kind {{ $labels.kind }} have failed on node {{ $labels.node }}"
-          remedy: raftctl groups --unhealthy has the cause. Fix it, then run raftctl retry.
+          remedy: Run `raftctl groups --unhealthy` to see the cause. Fix it, then run `raftctl retry`.
+          runbook: docs/troubleshooting.md#many-groups
       - alert: RaftlineGroupsHang
         expr: raftline_longest_hang_seconds > 60
         labels: {severity: critical}
         annotations:
-          summary: A Store of the kind {{ $labels.kind }} finishes nothing on node {{ $labels.node }}
-          remedy: raftctl groups --unhealthy names it. See what it waits for, or restart the process.
+          summary: A Store of the kind {{ $labels.kind }} hangs on node {{ $labels.node }}
+          remedy: Run `raftctl groups --unhealthy` to find the group, and find out what its Store waits for.
+          runbook: docs/troubleshooting.md#a-store-hangs
       - alert: RaftlineGroupsDiffer
         expr: max by (job, kind) (raftline_replicas_differ{kind!=""}) > 0
         keep_firing_for: 2m
         labels: {severity: critical}
         annotations:
           summary: The replicas of at least {{ $value }} groups of the kind {{ $labels.kind }} differ
-          remedy: Find the cause first, because the quorum can be wrong. raftctl groups --unhealthy names the groups.
+          remedy: >-
+            Find the cause first, because the quorum can be wrong. `raftctl compare` names the groups, and prints the
+            `raftctl resync` commands that repair them.
+          runbook: docs/troubleshooting.md#replicas-have-diverged
       - alert: RaftlineGroupsNotCompared
         expr: max by (job, kind) (raftline_compared_age_seconds{kind!=""}) > 6 * 3600
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: A group of the kind {{ $labels.kind }} has not been compared for six hours
-          remedy: Run raftctl compare. It names the members that are left out, and why.
+          remedy: Run `raftctl compare`. It names the members that are left out, and why.
+          runbook: docs/comparing.md#compare-now
       - alert: RaftlineArchiveFails
         expr: max by (job) (raftline_archive_fails) > 0
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: The archive is behind or failing, so recent writes may have no backup
-          remedy: raftctl status names the cause, and the newest time that can be restored.
+          remedy: Run `raftctl status`. It names the cause, and the newest time that can be restored.
+          runbook: docs/archive.md#know-that-it-works
       - alert: RaftlineArchiveLoss
         expr: sum by (job) (increase(raftline_archive_losses_total[1h])) > 0
         labels: {severity: warning}
         annotations:
           summary: A part of the archived history cannot be restored
-          remedy: raftctl history shows the gaps, and raftctl verify the missing objects.
+          remedy: Run `raftctl history` to see the gaps, and `raftctl verify` to find missing or corrupt objects.
+          runbook: docs/archive.md#damage

@@ -36,7 +36,7 @@ pub enum Kind {
     TimeAhead,
     /// The process has no free file descriptors.
     OutOfFiles,
-    /// This node was restored from a backup, is the only member of its cluster, and has found
+    /// This node was restored or recovered, is the only member of its cluster, and has found
     /// another cluster.
     RestoredAlone,
     /// This node is the only member of its cluster, and a listed peer does not answer.

@@ -3,8 +3,8 @@
 use super::Kind;
 use crate::status::Level;
 
-const GROUPS_REMEDY: &str = "unless that passes by itself, `raftctl groups --unhealthy` \
-    lists the groups, and `raftctl status --group KIND/NAME` says how to fix one";
+const GROUPS_REMEDY: &str = "if this persists, list the groups with `raftctl groups --unhealthy`; \
+    `raftctl status --group KIND/NAME` shows how to fix a group";
 
 /// How the health report shows one kind of alarm.
 pub(super) struct Wording {
@@ -24,7 +24,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "calls-fail",
         level: Level::Unavailable,
         summary: "calls through this node fail",
-        remedy: "send calls to another node; if no other problem explains it, check \
+        remedy: "send calls to another node; if no other problem explains the failures, check \
             firewalls, certificates and DNS between this node and the leader",
         command: None,
     },
@@ -57,18 +57,18 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "out-of-files",
         level: Level::Unavailable,
         summary: "this process has no free file descriptors",
-        remedy: "close connections, or raise the limit of open files, see ulimit -n; the \
-            node recovers by itself",
+        remedy: "close connections, or raise the limit of open files with ulimit -n; the node \
+            recovers by itself",
         command: None,
     },
     Wording {
         kind: Kind::RestoredAlone,
         code: "restored-alone",
         level: Level::Unavailable,
-        summary: "this node was restored from a backup and has found another cluster",
-        remedy: "restore on one node only, and start the others with empty data \
-            directories; of several restored nodes, keep the one that has taken writes: \
-            docs/recovery.md",
+        summary: "this node was restored or recovered, and has found another cluster",
+        remedy: "recover or restore on one node only; stop the other nodes, and start them with \
+            empty data directories. If several nodes were restored, keep the one that has taken \
+            writes. See docs/troubleshooting.md#a-restored-or-recovered-node-refuses-calls",
         command: None,
     },
     Wording {
@@ -76,8 +76,8 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "peers-silent",
         level: Level::Healthy,
         summary: "this node is the only member, and listed peers do not answer",
-        remedy: "start them, or correct the list. If an address is mistyped, this may be a second \
-            cluster: docs/bootstrap.md",
+        remedy: "start the peers, or correct the peer list. If an address is mistyped, this node \
+            may have created a second cluster. See docs/bootstrap.md#two-clusters",
         command: None,
     },
     Wording {
@@ -85,7 +85,8 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "store-disk-full",
         level: Level::Unavailable,
         summary: "the disk of the Store is full",
-        remedy: "free some space on that disk, or enlarge it; a restart does not help: docs/operations.md",
+        remedy: "free some space on that disk, or enlarge it; a restart does not help. See \
+            docs/operations.md#a-disk-is-nearly-full",
         command: None,
     },
     Wording {
@@ -111,8 +112,8 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         level: Level::Unavailable,
         summary: "no quorum is reachable",
         remedy: "start the missing nodes; only if a quorum is permanently lost, stop the clients, \
-            keep the other nodes running, and move the groups into a new cluster: raftctl backup \
-            DIR --survivors, docs/groups-operations.md",
+            keep the other nodes running, and move the groups into a new cluster with raftctl \
+            backup DIR --survivors. See docs/groups-operations.md#most-nodes-are-lost",
         command: None,
     },
     Wording {
@@ -120,9 +121,10 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "group-no-quorum",
         level: Level::Unavailable,
         summary: "no quorum is reachable",
-        remedy: "start the missing nodes; only if most replicas are permanently lost, and most \
-            nodes still run: raftctl remove ID --force for each lost node, then raftctl \
-            recover-groups, which can lose acknowledged writes, docs/groups-operations.md",
+        remedy: "start the missing nodes; only if most replicas are permanently lost while most \
+            nodes are still up, run raftctl remove ID --force for each lost node, then raftctl \
+            recover-groups, which can lose acknowledged writes. See \
+            docs/groups-operations.md#a-group-has-lost-its-majority",
         command: None,
     },
     Wording {
@@ -130,11 +132,13 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "replica-differs",
         level: Level::AtRisk,
         summary: "the replicas differ",
-        remedy: "find the cause first, because the quorum can be wrong; if it is right, call \
-            Mailbox::resync for each node that differs: docs/comparing.md",
+        remedy: "find the cause first, because the quorum can be wrong; if the quorum is right, \
+            call Mailbox::resync for each node that has diverged. See \
+            docs/comparing.md#when-replicas-differ",
         command: Some(
-            "find the cause first, because the quorum can be wrong; if it is right, run raftctl \
-            resync for each node that differs: docs/comparing.md",
+            "find the cause first, because the quorum can be wrong; if the quorum is right, run \
+            raftctl resync for each node that has diverged. See \
+            docs/comparing.md#when-replicas-differ",
         ),
     },
     Wording {
@@ -142,13 +146,15 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "no-quorum-agrees",
         level: Level::AtRisk,
         summary: "the replicas differ, and no quorum agrees",
-        remedy: "if a member is down, start it and call Mailbox::compare; otherwise apply is \
-            usually not deterministic: fix it, choose the node whose state is right, and call \
-            Mailbox::resync_from for each other node: docs/comparing.md",
+        remedy: "if a member is down, start it and call Mailbox::compare. Otherwise the usual \
+            cause is that apply is not deterministic: fix apply, choose the node whose state is \
+            right, and call Mailbox::resync_from for each other node. See \
+            docs/comparing.md#when-replicas-differ",
         command: Some(
-            "if a member is down, start it and run raftctl compare; otherwise apply is usually \
-            not deterministic: fix it, choose the node whose state is right, and run raftctl \
-            resync --from for each other node: docs/comparing.md",
+            "if a member is down, start it and run raftctl compare. Otherwise the usual cause is \
+            that apply is not deterministic: fix apply, choose the node whose state is right, and \
+            run raftctl resync --from for each other node. See \
+            docs/comparing.md#when-replicas-differ",
         ),
     },
     Wording {
@@ -156,15 +162,15 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "isolated",
         level: Level::Unavailable,
         summary: "this node differs from the quorum, and refuses calls",
-        remedy: "send calls to another node, and call Mailbox::resync for this one",
-        command: Some("send calls to another node, and run raftctl resync for this one"),
+        remedy: "send calls to another node, and call Mailbox::resync for this node",
+        command: Some("send calls to another node, and run raftctl resync for this node"),
     },
     Wording {
         kind: Kind::DigestFails,
         code: "digest-fails",
         level: Level::Degraded,
         summary: "this replica cannot be compared with the others",
-        remedy: "fix Store::digest or its database; the next comparison clears this",
+        remedy: "fix Store::digest or its database; the next comparison clears this problem",
         command: None,
     },
     Wording {
@@ -172,9 +178,10 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "fields-dropped",
         level: Level::Degraded,
         summary: "this program has dropped fields of its snapshot",
-        remedy: "after a rollback, or if the field was removed on purpose, take a snapshot on this \
-            node and restart it; if it was renamed, give it its old name, and restart before the \
-            next snapshot: docs/changing.md",
+        remedy: "after a rollback, or if the field was removed on purpose, take a snapshot on \
+            this node and restart the node. If the field was renamed, give it its old name, and \
+            restart before the next snapshot. See \
+            docs/changing.md#the-health-problem-fields-dropped",
         command: None,
     },
     Wording {
@@ -182,15 +189,17 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "timer-overdue",
         level: Level::Degraded,
         summary: "a timer of the state machine is overdue",
-        remedy: "remove that cause, and the timer runs by itself: docs/timers.md",
+        remedy: "fix that cause; the timer then runs automatically. See \
+            docs/timers.md#when-a-timer-is-overdue",
         command: None,
     },
     Wording {
         kind: Kind::WakeRefused,
         code: "wake-refused",
         level: Level::Degraded,
-        summary: "the wake of the state machine is refused, so no timer runs",
-        remedy: "propose a command that removes the cause, and the wake runs again: docs/timers.md",
+        summary: "the state machine has rejected its wake, so no timer runs",
+        remedy: "propose a command that removes the cause; the wake then runs again. See \
+            docs/timers.md#when-a-wake-is-rejected",
         command: None,
     },
     Wording {
@@ -198,11 +207,12 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "migration-failed",
         level: Level::Degraded,
         summary: "a migration has failed, so the commands that need it are refused",
-        remedy: "repair the rows and call Handle::retry_migration, or deploy a fixed migration or \
-            the old program: docs/recovery.md",
+        remedy: "repair the rows and call Handle::retry_migration, or deploy a fixed migration, \
+            or roll back to the previous version. See docs/recovery.md#a-migration-has-failed",
         command: Some(
             "repair the rows and run raftctl retry, with --group for a group; or deploy a fixed \
-            migration or the old program: docs/recovery.md",
+            migration, or roll back to the previous version. See \
+            docs/recovery.md#a-migration-has-failed",
         ),
     },
     Wording {
@@ -234,8 +244,8 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "file-damaged",
         level: Level::Degraded,
         summary: "a file in the data directory is damaged",
-        remedy: "the node replaces the file by itself, so do not restart it meanwhile; check the \
-            disk",
+        remedy: "check the disk. The node replaces the corrupt file automatically, so do not \
+            restart the node until it has finished",
         command: None,
     },
     Wording {
@@ -243,7 +253,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "no-schema",
         level: Level::Unavailable,
         summary: "the first migrations have failed, so this node refuses calls",
-        remedy: "fix the migration, and deploy that program on every node",
+        remedy: "fix the migration, and deploy the fixed version on every node",
         command: None,
     },
     Wording {
@@ -251,9 +261,9 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "older-sqlite",
         // A rolling upgrade waits for this level before it replaces the next node.
         level: Level::Healthy,
-        summary: "a member runs an older SQLite than another one",
+        summary: "a member runs an older SQLite than another member",
         remedy: "finish the rollout before you use newer SQL, and build every node with the \
-            feature bundled of rusqlite",
+            `bundled` feature of rusqlite",
         command: None,
     },
     Wording {
@@ -261,8 +271,8 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "command-hangs",
         level: Level::Degraded,
         summary: "a call of the state machine has not returned",
-        remedy: "wait if it is only slow, as a migration may be; a restart alone runs it again: \
-            docs/recovery.md",
+        remedy: "wait if the call is only slow, as a migration can be. A restart alone does not \
+            help, because it runs the call again. See docs/recovery.md#a-command-never-ends",
         command: None,
     },
     Wording {
@@ -270,19 +280,21 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "archive-fails",
         level: Level::Degraded,
         summary: "the archive cannot restore every recent time",
-        remedy: "check its destination and the credentials, and after damage run `raftctl verify`; it \
-            continues by itself: docs/archive.md",
+        remedy: "check the destination of the archive and the credentials; archiving then \
+            continues automatically. If an object is corrupt or missing, run `raftctl verify`. \
+            See docs/archive.md#know-that-it-works",
         command: None,
     },
     Wording {
         kind: Kind::RestoreUnfinished,
         code: "restore-unfinished",
         level: Level::Degraded,
-        summary: "a restore has not done all its groups",
-        remedy: "keep clients away: a group that is not restored yet may be missing, and the restore \
-            or its resume replaces what is written to it meanwhile. Wait while it runs; otherwise \
-            remove the cause, and resume or undo it. `raftctl \
-            restore --abandon` halts it, and leaves the groups as they are: docs/recovery.md",
+        summary: "a restore has not finished all its groups",
+        remedy: "keep clients away: a group that is not restored yet may be missing, and the \
+            restore overwrites anything that is written to that group meanwhile. If the restore \
+            is still in progress, wait; otherwise fix the cause, and resume or undo it. `raftctl \
+            restore --abandon` stops the restore, and leaves the groups as they are. See \
+            docs/backups.md#an-unfinished-restore",
         command: None,
     },
     Wording {
@@ -290,9 +302,9 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "former-history",
         // Clusters may share a destination, and scripts wait for this level before they restore.
         level: Level::Healthy,
-        summary: "this cluster has begun empty beside the history of a former one",
-        remedy: "restore it before clients write; if this cluster is meant to be new, do nothing: \
-            docs/archive.md",
+        summary: "this cluster started empty, but its archive has the history of a former cluster",
+        remedy: "restore that history before clients write; if this cluster is meant to be new, \
+            do nothing. See docs/archive.md#after-all-disks-are-lost",
         command: None,
     },
     Wording {
@@ -310,11 +322,11 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         summary: "this node has brought data that the cluster does not have",
         remedy: "move the file out of the data directory, because it may be the only copy. If the \
             cluster should have that data, back the cluster up, then replace its whole state with \
-            Mailbox::restore: docs/bootstrap.md",
+            Mailbox::restore. See docs/bootstrap.md#initial-contents",
         command: Some(
             "move the file out of the data directory, because it may be the only copy. If the \
             cluster should have that data, back the cluster up, then replace its whole state with \
-            `raftctl restore`: docs/bootstrap.md",
+            `raftctl restore`. See docs/bootstrap.md#initial-contents",
         ),
     },
     Wording {
@@ -322,9 +334,10 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "link-broken",
         level: Level::Degraded,
         summary: "two voters do not reach each other",
-        remedy: "fix the network between them, and ask Mailbox::may_stop before you stop a node",
+        remedy: "fix the network between these nodes, and call Mailbox::may_stop before you stop \
+            a node",
         command: Some(
-            "fix the network between them, and ask raftctl may-stop before you stop a node",
+            "fix the network between these nodes, and run raftctl may-stop before you stop a node",
         ),
     },
     Wording {
@@ -332,17 +345,17 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "snapshot-withheld",
         level: Level::AtRisk,
         summary: "the leader differs, and sends no snapshot",
-        remedy: "start a voter that agrees with the quorum; the problem of that node has the last \
-            resort",
+        remedy: "start a voter that agrees with the quorum. If no such voter can come back, \
+            follow the advice for the member that needs the snapshot",
         command: None,
     },
     Wording {
         kind: Kind::SnapshotRefused,
         code: "snapshot-refused",
         level: Level::AtRisk,
-        summary: "a member takes no snapshot before it has a backup",
-        remedy: "wait for the backup; if the log of that node says that it fails, free disk space \
-            there or fix its Store; if writes fail meanwhile, start the missing voters",
+        summary: "a diverged member accepts no snapshot until it has backed up its state",
+        remedy: "wait for the backup. If the log of that node says that the backup fails, free \
+            disk space there or fix its Store. If writes fail meanwhile, start the missing voters",
         command: None,
     },
     Wording {
@@ -351,8 +364,9 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         level: Level::Unavailable,
         summary: "this node has bootstrapped a second cluster beside the one that it belongs to",
         remedy: "restart this node: it joins the other cluster if it is alone and has taken no \
-            write. Otherwise move its data directory and its Store away first. If the other cluster \
-            is obsolete, stop that one before the restart: docs/bootstrap.md",
+            write. Otherwise move its data directory and its Store away first. If the other \
+            cluster is obsolete, stop that cluster before the restart. See \
+            docs/bootstrap.md#two-clusters",
         command: None,
     },
     Wording {
@@ -360,8 +374,9 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "copy-runs",
         level: Level::Unavailable,
         summary: "two nodes run on copies of one data directory",
-        remedy: "stop one, and start it with an empty data directory and its own node id; keep the \
-            one that has taken writes: docs/recovery.md",
+        remedy: "keep the node that has taken writes. Stop the other node, and start it with an \
+            empty data directory and its own node id. See \
+            docs/recovery.md#copied-data-directories",
         command: None,
     },
     Wording {
@@ -369,11 +384,11 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "replay-differs",
         level: Level::AtRisk,
         summary: "a replay of the log has changed what callers were told",
-        remedy: "if that node stays unready, stop the rollout: start the old program there, resync \
-            the node if it has a database, and make the change depend on \
-            Context::program_version. If all nodes keep serving, going back would change newer \
+        remedy: "if that node stays unready, stop the rollout: start the old program there, \
+            resync the node if it has a database, and make the change depend on \
+            Context::program_version. If all nodes keep serving, a rollback would change newer \
             results: check the data, and clear this report by restarting those nodes with \
-            Checks::accept_changed_replay. See replay-differs in docs/changing.md",
+            Checks::accept_changed_replay. See docs/changing.md#the-health-problem-replay-differs",
         command: None,
     },
 ];

@@ -40,7 +40,8 @@ pub enum Level {
     Healthy,
     /// Something is wrong, and the cluster tolerates the failure of another voter.
     Degraded,
-    /// The cluster works, and tolerates no further failure.
+    /// The cluster works, but has a problem and tolerates no further failure; or replicas have
+    /// diverged; or a disk is nearly full or stalled.
     AtRisk,
     /// Seen from this node, there is no leader that could commit anything; or this node cannot
     /// answer, because its Store hangs, restores a snapshot, or applies what was committed before
@@ -250,9 +251,11 @@ pub(super) fn defer_resync(health: &mut HealthReport) {
     let differs = |p: &&mut Finding| p.cause == Cause::Alarm(Kind::ReplicaDiffers);
     for problem in health.problems.iter_mut().filter(differs) {
         if is_withheld {
-            "solve snapshot-withheld first: docs/comparing.md".clone_into(&mut problem.remedy);
+            "solve snapshot-withheld first. See docs/troubleshooting.md#replicas-have-diverged"
+                .clone_into(&mut problem.remedy);
         } else if replayed_on == Some(problem.node) {
-            "solve replay-differs first: docs/changing.md".clone_into(&mut problem.remedy);
+            "solve replay-differs first. See docs/changing.md#the-health-problem-replay-differs"
+                .clone_into(&mut problem.remedy);
         }
     }
 }
@@ -348,7 +351,7 @@ fn restore_quorum(s: &Status, to: Audience, instead: Option<Kind>) -> String {
     if instead.is_none() && may_have_lost_quorum(s) {
         remedy += &format!(
             "; only if a quorum is permanently lost, stop all nodes and recover from the most \
-             up-to-date data directory: {}, docs/recovery.md",
+             up-to-date data directory: {}. See docs/recovery.md#a-majority-is-lost",
             to.name(Action::Recover)
         );
     }

@@ -62,7 +62,7 @@ fn shared_addr(s: &Status, health: &mut HealthReport) {
     let twin = |a: &MemberStatus| running().find(|b| b.id > a.id && b.addr == a.addr);
     let Some((a, b)) = running().find_map(|a| Some((a, twin(a)?))) else { return };
     let what = format!("nodes {} and {} both run at {}", a.id, b.id, a.addr);
-    let remedy = "restart one of them at an address of its own";
+    let remedy = "restart one of the two nodes at a different address";
     health.problems.push(Finding::new(Cause::SharedAddress, b.id, what, remedy));
     health.worsen(Level::Degraded, "two members have the same address");
 }
