@@ -350,8 +350,9 @@ impl fmt::Display for Report {
         if let Some(version) = self.changed_replay {
             writeln!(
                 f,
-                "  ITS STATE DIFFERS from what callers were told: a replay has changed replies of \
-                 program version {version}. See replay-differs in docs/changing.md"
+                "ITS STATE DIFFERS from what callers were told: a replay has changed replies of \
+                 program version {version}. See \
+                 docs/changing.md#the-health-problem-replay-differs"
             )?;
         } else if self.differs {
             writeln!(

@@ -183,11 +183,12 @@ impl Arrival {
             }
         }
         let reason = format!(
-            "the Store has applied no entry, but does not hold the contents with which this cluster \
-             began: its snapshot has {} bytes, and theirs had {}. Put back the Store that belongs to \
-             this directory. If other members run, you can empty the directory instead: the node \
-             then takes their state. To bring data into a cluster, import it: docs/coming-from.md. \
-             If only the format of the snapshots has changed, delete the file {}",
+            "the Store has applied no entry, but does not hold the contents with which this \
+             cluster began: its snapshot has {} bytes, and theirs had {}. Put back the Store that \
+             belongs to this directory. If other members run, you can empty the directory \
+             instead: the node then takes their state. To bring data into a cluster, import it: \
+             docs/coming-from.md#bring-your-data. If only the format of the snapshots has \
+             changed, delete the file {}",
             own.size,
             initial.size,
             Founding::file_name(initial)

@@ -257,7 +257,7 @@ impl fmt::Display for Verified {
             all_gaps.len()
         )?;
         problems.iter().try_for_each(|problem| write!(f, "\n  - {problem}"))?;
-        let remedy = "\nPut these objects back if you can. See \"Damage\" in docs/archive.md.";
+        let remedy = "\nPut these objects back if you can. See docs/archive.md#damage";
         f.write_str(if problems.is_empty() { "" } else { remedy })
     }
 }

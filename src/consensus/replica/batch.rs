@@ -31,9 +31,10 @@ pub(crate) const MAX_BATCH: usize = 4096;
 pub(crate) const MAX_BATCH_BYTES: usize = 4 << 20;
 /// An error shows about this much of a command, and of its key.
 const PREVIEW_BYTES: usize = 256;
-const WAKE_REMEDY: &str = "Fix `wake` and restart; nothing is lost. Do not skip it unless you cannot fix \
-    the program, and no replica has run it. To skip it, list this index in Config::skip_apply on every \
-    node, and restart them all. See docs/timers.md";
+const WAKE_REMEDY: &str = "Fix `wake` and restart; nothing is lost. Do not skip it unless you \
+    cannot fix the program, and no replica has run it. To skip it, list this index in \
+    Config::skip_apply on every node, and restart them all. See \
+    docs/timers.md#when-wake-is-called";
 
 /// The decoded proposals of consecutive entries.
 pub(crate) struct Batch<'a> {

@@ -161,9 +161,9 @@ pub(super) async fn refuse_copy(replica: &ReplicaHandle) -> Result<()> {
 
 fn is_a_copy(Identity { node_id, .. }: Identity, original: &str) -> Error {
     Error::Membership(format!(
-        "node {node_id} is running at {original}, so this node runs on a copy of its data directory. \
-         To move the node, stop it there first. To make a separate cluster from the copy, run \
-         `raftctl recover` on it: docs/recovery.md"
+        "node {node_id} is running at {original}, so this node runs on a copy of its data \
+         directory. To move the node, stop it there first. To make a separate cluster from the \
+         copy, run `raftctl recover` on it: docs/recovery.md#copied-data-directories"
     ))
 }
 

@@ -66,11 +66,12 @@ pub use handle::Handle;
 pub use replicated::{Queries, Queryable, Replicated};
 use snapshot::{encode_state, unrestorable};
 
-const UNKNOWN_COMMAND: &str = "The command was proposed by another program, or by an older or newer \
-    version of this one. Run a program that can read it on this node: if a field or variant was \
-    renamed, keep its stored name with #[serde(rename = \"old name\")]. Do not skip the entry, \
-    because the command may have been acknowledged. In development, if you need none of the data, \
-    delete the data directories of all nodes instead. See docs/changing.md";
+const UNKNOWN_COMMAND: &str = "The command was proposed by another program, or by an older or \
+    newer version of this one. Run a program that can read it on this node: if a field or variant \
+    was renamed, keep its stored name with #[serde(rename = \"old name\")]. Do not skip the \
+    entry, because the command may have been acknowledged. In development, if you need none of \
+    the data, delete the data directories of all nodes instead. See \
+    docs/changing.md#what-to-write";
 
 /// Your replicated state, and how a command changes it.
 ///

@@ -26,7 +26,8 @@ fn changed_types(reason: &str, shortcut: &str) -> Error {
         "this program cannot decode the snapshot ({reason}). If the types of the state have \
          changed, start the version that wrote it, or fix this one. A renamed field or variant \
          needs #[serde(rename = \"old name\")]: with a default it would lose its stored value. \
-         Only a field that is really new takes #[serde(default)]. {shortcut}See docs/changing.md"
+         Only a field that is really new takes #[serde(default)]. {shortcut}See \
+         docs/changing.md#what-to-write"
     ))
 }
 

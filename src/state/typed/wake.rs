@@ -19,8 +19,9 @@ use crate::store::wake::{Journal, WakePanicked, fingerprint};
 use crate::store::{Command, Context, Panicked, SKIP_REMEDY, panic_text, progress};
 use crate::types::Index;
 
-const WAKE_REMEDY: &str = "Fix `wake` and restart; nothing is lost. Do not skip the entry, because \
-    the deadline stays due and the next entry calls `wake` again. See docs/timers.md";
+const WAKE_REMEDY: &str = "Fix `wake` and restart; nothing is lost. Do not skip the entry, \
+    because the deadline stays due and the next entry calls `wake` again. See \
+    docs/timers.md#when-wake-is-called";
 
 impl Journal {
     /// The journal of a Store that holds a part of the entry at `index`, and so its wake.

@@ -129,8 +129,8 @@ fn disk(s: &Status, to: Audience, health: &mut HealthReport) {
         };
         let what = format!("the log of this node can write {free} KiB more{limit}");
         let remedy = format!(
-            "free some space on the disk of its data directory, or enlarge it; if this node is the \
-             leader, move leadership to a node with free space: {}",
+            "free some space on the disk of its data directory, or enlarge it; if this node is \
+             the leader, transfer leadership to a node with free space: {}",
             to.name(Action::Transfer)
         );
         health.problems.insert(0, Finding::new(Cause::DiskFull, s.id, what, remedy));

@@ -50,7 +50,8 @@ pub(super) async fn no_leader(cx: &Context, target: &str) -> Option<Attempt> {
         }
         Durability::Fsync => {
             "If this persists, start a quorum of the voters with their data directories. If those \
-             are lost, see the health of a remaining voter, and docs/recovery.md"
+             are lost, see the health of a remaining voter, and \
+             docs/recovery.md#a-majority-is-lost"
         }
     };
     Some(Attempt::NoLeader(format!(

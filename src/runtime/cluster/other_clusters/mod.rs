@@ -168,7 +168,7 @@ impl Watch {
         if host.reports().other_cluster(addr, true, text) {
             warn!(host.logger, "a configured peer belongs to another cluster than the data \
                 directory; this node stays in its own. Stop the nodes of the cluster that is \
-                obsolete, or correct the list of peers: docs/bootstrap.md";
+                obsolete, or correct the list of peers: docs/bootstrap.md#two-clusters";
                 "addr" => addr, "own" => %own, "other" => %theirs);
         }
         self.cx.replica.refresh_status();

@@ -382,10 +382,10 @@ fn ahead(held: Index, last: Index, in_store: bool) -> String {
     };
     format!(
         "{what}, but the Store has applied entries up to index {held} (Store::applied): {back}. \
-         If the right directory is permanently lost and other members have the data, empty both the \
-         directory and the Store, by moving their files away: then this node takes the state from \
-         those members. Otherwise the Store is the last copy: keep it, and import it into a new \
-         cluster (docs/coming-from.md). Nothing was changed"
+         If the right directory is permanently lost and other members have the data, empty both \
+         the directory and the Store, by moving their files away: then this node takes the state \
+         from those members. Otherwise the Store is the last copy: keep it, and import it into a \
+         new cluster (docs/coming-from.md#bring-your-data). Nothing was changed"
     )
 }
 

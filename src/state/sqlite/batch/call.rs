@@ -147,10 +147,10 @@ impl<M: StateMachine> Batch<'_, M> {
             return Ok(None);
         };
         Err(Error::fatal(format!(
-            "the SQL of this program fails on the schema of version {version}, which the state has \
-             at this point of the log ({message}). Check Transaction::schema_version, do what \
-             version {version} did, and restart, or start the older program; nothing is lost. \
-             See docs/sqlite.md"
+            "the SQL of this program fails on the schema of version {version}, which the state \
+             has at this point of the log ({message}). Check Transaction::schema_version, do what \
+             version {version} did, and restart, or start the older program; nothing is lost. See \
+             docs/sqlite.md#migrations"
         )))
     }
 }
