@@ -390,6 +390,9 @@ mod rules_can_fail {
         assert_eq!(length_faults(&file("raft", &format!("fn f() {{\n{body}}}"))).len(), 1);
         let in_macro = format!("proptest! {{ fn f(a in b()) {{\n{body}}} }}");
         assert_eq!(length_faults(&file("raft", &in_macro)).len(), 1);
-        assert_eq!(length_faults(&file("raft", &"\n".repeat(MAX_FILE_LINES + 2))).len(), 1);
+        let imports = "use a;\n".repeat(MAX_FILE_LINES + 1);
+        assert_eq!(length_faults(&file("raft", &imports)).len(), 1);
+        let comments = "// Why.\n\n".repeat(MAX_FILE_LINES);
+        assert!(length_faults(&file("raft", &format!("fn f() {{\n{comments}}}"))).is_empty());
     }
 }

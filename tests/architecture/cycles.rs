@@ -5,6 +5,11 @@ use std::collections::BTreeSet;
 use super::scan::Source;
 use super::{assert_clean, library};
 
+/// The one import that may close a cycle. `Core` holds this state for all components of the node,
+/// and Rust can keep its fields private to `integrity` only if it is defined there.
+const EXEMPT: [&str; 2] =
+    ["consensus::node::core", "consensus::node::integrity::soundness::Soundness"];
+
 /// The imports that lie on a cycle, or on a path between two cycles. An import by a submodule
 /// counts for its ancestor beside the imported module.
 fn cyclic_imports<'a>(sources: impl Iterator<Item = &'a Source> + Clone) -> Vec<String> {
@@ -12,6 +17,9 @@ fn cyclic_imports<'a>(sources: impl Iterator<Item = &'a Source> + Clone) -> Vec<
     let mut edges = BTreeSet::new();
     for Source { module, product, .. } in sources {
         for path in product.imports(&modules) {
+            if [module.join("::"), path.join("::")] == EXEMPT {
+                continue;
+            }
             let Some(last) = module.iter().zip(&path).position(|(a, b)| a != b) else { continue };
             edges.insert((module[..=last].join("::"), path[..=last].join("::")));
         }

@@ -82,14 +82,24 @@ impl Source {
     /// Also returns the modules that the file declares for tests only.
     fn parse(name: String, module: Segments, text: &str) -> (Self, Vec<Segments>) {
         let file = syn::parse_file(text).unwrap_or_else(|e| panic!("{name}: {e}"));
+        let lines: Vec<&str> = text.lines().collect();
         let [product, all] = [false, true].map(|with_tests| {
             let mut scanner = Scanner { with_tests, module: module.clone(), ..Scanner::default() };
             scanner.visit_file(&file);
+            for function in &mut scanner.code.functions {
+                function.lines = count_code(&lines[function.line - 1..][..function.lines]);
+            }
             scanner
         });
-        let lines = text.lines().count();
+        let lines = count_code(&lines);
         (Self { name, module, lines, product: product.code, all: all.code }, product.test_modules)
     }
+}
+
+/// Comments and empty lines do not count, so that no limit is a reason to leave them out.
+fn count_code(lines: &[&str]) -> usize {
+    let trimmed = lines.iter().map(|line| line.trim_start());
+    trimmed.filter(|line| !line.is_empty() && !line.starts_with("//")).count()
 }
 
 impl Code {
