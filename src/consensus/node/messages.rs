@@ -1,5 +1,8 @@
 //! The path of Raft messages: from a peer through validation to the engine, and from the engine to
 //! a peer.
+//!
+//! [`Node::on_message`] is the way in, and [`Node::send`] the way out. Raft tolerates lost messages,
+//! so both apply backpressure by dropping a message: the leader sends the entries again.
 
 use super::Node;
 use super::core::Core;
@@ -102,7 +105,9 @@ impl Inbound {
     /// Lets a heartbeat commit only entries that are known to match the leader's log. An older copy
     /// of the data directory may hold entries that have been overwritten since (H10).
     fn limit_commit(&mut self, core: &Core, heartbeat: &mut Message) {
-        let (m, last) = (&mut heartbeat.inner, core.last_index());
+        let m = &mut heartbeat.inner;
+        let last = core.last_index();
+        // If the last entry has the leader's term, the whole log matches (Raft paper, section 5.3).
         let matched = match self.agreed {
             _ if term_of(core, last) == Some(m.term) => last,
             Agreed { term, index } if term == m.term => index,
@@ -115,7 +120,7 @@ impl Inbound {
     }
 
     /// Fails if the current leader has a different entry at an index that it counts as acknowledged
-    /// by this node. It would never send that entry again (H10).
+    /// by this node. The leader would never send that entry again (H10).
     fn check_acknowledged(&self, core: &Core, message: &Message) -> Result<(), Error> {
         let Agreed { term, index } = self.counted;
         if term != core.term() || self.counted.keeps(message, |i| term_of(core, i)).is_ok() {
@@ -162,17 +167,19 @@ impl Inbound {
         let asks_vote =
             matches!(kind, MessageType::MsgRequestVote | MessageType::MsgRequestPreVote);
         if zoo::has(Bug::VoteForAnyLog) && asks_vote {
-            (m.index, m.log_term) = (validate::MAX_INDEX, validate::MAX_INDEX);
+            m.index = validate::MAX_INDEX;
+            m.log_term = validate::MAX_INDEX;
         }
-        let (commit, is_snapshot) = (m.commit, kind == MessageType::MsgSnapshot);
+        let commit = m.commit;
+        let is_snapshot = kind == MessageType::MsgSnapshot;
         // An error means that the engine does not know the sender, and has ignored the message.
         let _ = core.raw.step(message.inner);
         if let Some((term, end)) = appended.filter(|(term, _)| *term == core.term()) {
             self.agree(core, term, end);
             self.leader_commit = commit;
         }
-        // The engine ignores a snapshot that is not newer, and then the earlier one is kept. The
-        // position alone does not identify a snapshot, so the membership is compared too.
+        // The engine ignores a snapshot that is not newer, and then the earlier snapshot stays.
+        // The position alone does not identify a snapshot, so the membership is compared too.
         if let Some(meta) = message.snapshot.filter(|_| is_snapshot)
             && core.raw.snap().is_some_and(|accepted| *accepted == cache::header(&meta))
         {
@@ -200,13 +207,17 @@ fn renew_refusal(core: &Core, message: &mut Message) {
 impl Node {
     /// Validates a message of an authenticated peer, and passes it to the engine.
     pub(super) fn on_message(&mut self, from: RaftId, mut message: Message) {
+        // A probe tests a link between two members, and is not meant for the engine (R30).
         if let Some(probe) = bridge::probe_in(&message) {
             return self.leadership.bridge.on_probe(&mut self.core, from, probe);
         }
         let Self { core, inbound, reads, .. } = self;
         renew_refusal(core, &mut message);
         let kind = message.inner.get_msg_type();
-        let (membership, max_bytes) = (core.membership.as_ref(), core.limits.max_inbound);
+
+        // The engine trusts its peers, and panics on several kinds of corrupt message (H9, H11).
+        let membership = core.membership.as_ref();
+        let max_bytes = core.limits.max_inbound;
         let view = GateView::new(&core.raw.raft, from, membership, reads.nonce(), max_bytes);
         let admitted = validate::admit(&mut message.inner, from, &view)
             .and_then(|()| inbound.agreed.keeps(&message, |index| term_of(core, index)));
@@ -220,6 +231,8 @@ impl Node {
         if let Err(reject) = admitted {
             return inbound.reject(core, from, kind, reject);
         }
+
+        // Only a valid message counts as a sign of life.
         core.peers.entry(from).heard = Some(core.tick);
         if !self.failover.admits(core, from, &message) {
             return;
@@ -249,6 +262,7 @@ impl Node {
                 if let Err(reject) = check_snapshot(core, meta, message.sessions.is_some()) {
                     return inbound.reject(core, from, kind, reject);
                 }
+                // If the replicas have diverged, the snapshot could destroy the right state (R49).
                 if meta.position.index > core.commit() && !core.admit_snapshot(from) {
                     return;
                 }
@@ -256,7 +270,10 @@ impl Node {
             // Other messages need no further check.
             _ => {}
         }
-        let (extra, report) = (message.aside, message.vitals.take());
+
+        // Health data travels with Raft messages, and the engine consumes the message.
+        let extra = message.aside;
+        let report = message.vitals.take();
         inbound.step(core, message);
         let report = report.as_deref().map(|r| &r[..]);
         self.vitals.receive(core, &mut self.comparer, from, kind, extra, report);
@@ -283,7 +300,8 @@ impl Node {
     }
 
     /// Sends messages of the engine. Snapshots go on a stream of their own. A leader whose disk is
-    /// stalled sends no appends, heartbeats or snapshots, so that another one is elected (R12).
+    /// stalled sends no appends, heartbeats or snapshots, so that the other voters elect a new
+    /// leader (R12).
     #[inline]
     pub(super) fn send(&mut self, messages: Vec<Message>) {
         if !messages.is_empty() {
@@ -300,7 +318,8 @@ impl Node {
                 if !admit_heartbeat(&mut self.core, message) {
                     return false;
                 }
-                // A sleeping follower would keep the level of the cluster, so it gets only its own.
+                // A follower of a hosted group may sleep, and the cluster's health level would go
+                // stale there. So such a follower gets only its own level.
                 let level = match self.core.hosting.is_hosted() {
                     true if self.core.keeps_up(message.to()) => Level::Healthy,
                     true => Level::AtRisk,
@@ -315,11 +334,15 @@ impl Node {
                 T::MsgAppend | T::MsgHeartbeat | T::MsgSnapshot if silent => false,
                 T::MsgAppend if pins::withholds_entries(&self.core, message.to()) => false,
                 T::MsgAppend => {
+                    // The engine repeats a probing append after each heartbeat response (H17).
                     probe_throttle::throttle(&mut self.core, &mut message.inner);
                     true
                 }
+                // A member must know that it has diverged, so that it backs its state up first
+                // (R49).
                 T::MsgSnapshot if !self.comparer.has_informed(&self.core, message.to()) => false,
                 T::MsgSnapshot => {
+                    // A snapshot is large, and would delay the messages behind it on this stream.
                     self.snapshots.send(&mut self.core, message.clone());
                     false
                 }
@@ -354,7 +377,8 @@ fn admit_heartbeat(core: &mut Core, heartbeat: &Message) -> bool {
 /// Rejects a snapshot if this program cannot read its protocol version, if it lacks the
 /// deduplication sessions although this node has some (R23), or if its membership is out of date.
 fn check_snapshot(core: &Core, meta: &SnapshotMeta, has_sessions: bool) -> Result<(), Reject> {
-    let (version, speaks) = (meta.membership.protocol, core.limits.speaks);
+    let version = meta.membership.protocol;
+    let speaks = core.limits.speaks;
     if version > speaks {
         let reason = protocol::too_new(version, speaks, Release::of(version));
         return Err(Reject::Membership { reason: format!("a snapshot {reason}") });
@@ -374,7 +398,8 @@ fn term_of(core: &Core, index: Index) -> Option<Term> {
 /// Whether the Store or the disk is too far behind. Entries that are durable but not committed do
 /// not count, because only further appends can commit or overwrite them.
 pub(super) fn is_backlogged(core: &Core) -> bool {
-    // A Store that waits for a decision would never get it (R58).
+    // A Store without space waits for a decision that arrives in an append. So the lag of that
+    // Store must not block appends (R58).
     let bytes =
         if core.disk.store_wait.has_reported { core.pipeline.bytes() } else { backlog(core) };
     bytes > core.max_lag()

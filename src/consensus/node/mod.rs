@@ -5,6 +5,10 @@
 //! [`Node::handle`] takes one event. [`Node::poll`] does the work that has become due and returns
 //! the effects in the order in which the driver must carry them out.
 //!
+//! The *engine* is the `RawNode` of raft-rs. A *Ready* is the work that the engine hands out: entries
+//! to write, messages to send, and committed entries to apply. Ids such as R9 name the rules in
+//! docs/internals/rules.md. `zoo::has` is false, except in a build that injects defects.
+//!
 //! A node consists of a [`Core`] and one component per responsibility. A component owns its state
 //! and borrows the core, and any other component that it needs, for the length of a call.
 //!
@@ -187,9 +191,14 @@ impl Node {
     /// Does all work that is due and appends the effects to `out`, in order.
     pub(crate) fn poll(&mut self, out: &mut Vec<Effect>) {
         if !self.core.failed {
+            // A follower whose leader has exited campaigns before the election timeout (R40).
             if self.failover.poll(&mut self.core) {
                 self.observe_role();
             }
+
+            // First, everything that was queued since the last poll goes to the engine, so that the
+            // requests share a disk write and a round of messages. A follower forwards its
+            // proposals, and a leader appends them.
             self.proposals.release_after_replay(&self.core);
             self.proposals.replay.end_broadcasts(&mut self.core);
             self.forward_requests();
@@ -199,18 +208,25 @@ impl Node {
             self.reads.request_index(&mut self.core);
             let read_waits = self.reads.waits_above(self.core.commit());
             self.notices.poll(&mut self.core, read_waits);
+
+            // Second, the engine's Readys become effects: writes, messages, and jobs for the Store.
             self.drain();
+
+            // Third, the work that depends on the entries which those Readys have committed.
             let core = &mut self.core;
             self.snapshots.finish_checkpoint(core);
             self.snapshots.compact_log(core);
             self.eviction.poll(core);
             membership::replacement::delete_backups(core);
             self.changes.answers.answer_applied(core);
+            // Reads enter the Store's queue behind the entries that they must see (R15).
             self.reads.serve(core);
             self.snapshots.maybe_capture(core);
             self.comparer.digest_at(core, core.store.emitted);
             self.resync.poll(core, &mut self.snapshots);
             self.proposals.replyless.release(core.store.applied);
+
+            // A status is costly to build, so all changes of a poll are published together.
             if core.status_changed {
                 core.record_verdict();
                 self.publish();
@@ -222,6 +238,7 @@ impl Node {
     }
 
     fn on_exited(&mut self, peer: RaftId) {
+        // A pre-vote request that was ignored while the leader seemed alive can be answered now.
         if let Some((from, request)) = self.failover.on_exited(&mut self.core, peer) {
             self.observe_role();
             self.on_message(from, request);
@@ -229,6 +246,7 @@ impl Node {
     }
 
     fn on_started(&mut self, peer: RaftId) {
+        // A new process of the leader means that the process which led has exited.
         if self.core.raw.raft.leader_id == peer {
             return self.on_exited(peer);
         }
@@ -251,17 +269,20 @@ impl Node {
 
     fn on_read(&mut self, read: Read) {
         let core = &mut self.core;
+        // A replica that has diverged from the majority would answer from a wrong state (R49).
         if core.is_isolated(core.raft_id()) {
             let reason = self.comparer.replicas(core).refusal();
             read.reply.send(Err(crate::error::Error::NotReady { reason }));
-        } else if let Some(now) = self.reads.push(read, core.store.emitted) {
-            core.queue_for_store(Effect::Store(Job::Query(vec![now])));
+        } else if let Some(read) = self.reads.push(read, core.store.emitted) {
+            // The read needs no entry beyond those that are already queued for the Store.
+            core.queue_for_store(Effect::Store(Job::Query(vec![read])));
         }
     }
 
     fn on_tick(&mut self) {
         self.core.tick += 1;
         self.core.disk.expire_refusal(self.core.tick);
+        // Ticks lead to a campaign, which must wait while, for example, the disk is stalled (R12).
         if self.core.may_tick() {
             self.core.raw.tick();
             self.observe_role();
@@ -271,6 +292,8 @@ impl Node {
         if unstable.is_empty() && unstable.capacity() > 1024 {
             unstable.shrink_to_fit();
         }
+
+        // Without a leader, the requests of callers that have timed out would pile up.
         self.proposals.sweep();
         self.reads.sweep();
         // A leader drops a ReadIndex request that arrives before its first commit, so rounds that
@@ -286,6 +309,8 @@ impl Node {
             self.core.raw.raft.leader_id = 0;
             self.observe_role();
         }
+
+        // The rest is the periodic work of the other components.
         let Self { core, leadership, vitals, .. } = self;
         self.scrub.tick(core, &mut self.snapshots);
         self.snapshots.tick(core);
@@ -310,8 +335,8 @@ impl Node {
     #[inline]
     fn observe_role(&mut self) {
         let core = &mut self.core;
-        let (raft, base) = (&mut core.raw.raft, core.limits.election_tick);
-        if let Some(before) = core.election.observe(raft, core.tick, base) {
+        let raft = &mut core.raw.raft;
+        if let Some(before) = core.election.observe(raft, core.tick, core.limits.election_tick) {
             self.on_role_change(before);
         }
     }
@@ -320,7 +345,9 @@ impl Node {
     fn on_role_change(&mut self, before: (raft_rs::StateRole, RaftId)) {
         let core = &mut self.core;
         let raft = &core.raw.raft;
-        let (leader, leader_changed) = (raft.leader_id, raft.leader_id != before.1);
+        let (_, former_leader) = before;
+        let leader = raft.leader_id;
+        let leader_changed = leader != former_leader;
         if (raft.state, leader) != before {
             slog::info!(core.logger, "leadership"; "term" => core.term(), "role" => %core.role(),
                 "leader" => core.node_of(leader));
@@ -334,6 +361,7 @@ impl Node {
         if leader_changed {
             self.published.on_leader_change();
         }
+        // Proposals that are in the log keep waiting: the next leader may commit them (R14).
         if zoo::has(Bug::DeposedMeansDropped) && !core.is_leader() {
             self.proposals.decide(0, u64::MAX);
         }
@@ -361,8 +389,10 @@ impl Node {
         }
     }
 
+    /// On a leader, moves the queued proposals into the log of the engine.
     fn append_proposals(&mut self) {
         let Self { core, proposals, changes, leadership, .. } = self;
+        // An entry that raises a version goes ahead of the commands that should see the version.
         let may_append = proposals.has_queued()
             && !changes.poll_versions(core, leadership, proposals.replay.is_done());
         if may_append && proposals.admit(core) {
@@ -398,6 +428,7 @@ impl Node {
         self.comparer.stop(&mut self.core);
         self.snapshots.refuse_requests("this node is stopping");
         self.core.schedule_replies(self.snapshots.newest());
+        // A running node saves a sync by never writing the commit index alone.
         if self.core.hard_state() != self.core.logged {
             self.core.persist_hard_state();
         }

@@ -1,5 +1,9 @@
 //! The write pipeline: tracks each Ready from the moment it is taken until it is durable.
 //!
+//! The node never waits for the disk, so several batches can be pending. [`Pipeline::push`] keeps the
+//! messages that depend on a batch, such as votes and acknowledgements, which raft-rs calls
+//! *persisted messages*. [`Pipeline::persisted`] returns them when the log writer reports the batch.
+//!
 //! Invariants (R2):
 //! - The persisted messages of a Ready are sent only after its own batch *and all earlier ones* are
 //!   durable, even if the Ready itself wrote nothing.
@@ -47,7 +51,7 @@ pub(super) struct Pending {
 
 #[cfg(feature = "groups")]
 impl Pending {
-    /// Whether it only appends entries, and no message waits for it.
+    /// Whether the batch only appends entries, and no message waits for the batch.
     fn is_unawaited(&self) -> bool {
         let only_appends = !self.vote && (self.first.is_some() || !self.writes);
         only_appends && self.messages.is_empty()
@@ -179,28 +183,30 @@ impl Pipeline {
     /// and nothing is pending, otherwise only heartbeat responses, and only if no pending batch
     /// changes the term or the vote.
     pub(super) fn push(&mut self, mut pending: Pending) -> Released {
+        // Even a Ready without a write waits for earlier batches: it may acknowledge their entries.
         if self.pending.is_empty() && !pending.writes {
             self.durable = self.durable.max(pending.number);
             let Pending { ready, messages, .. } = pending;
             return Released { ready, messages, ..Released::default() };
         }
         let behind_vote = pending.vote || self.holds_vote();
-        let mut now = Vec::new();
+        let mut overtaking = Vec::new();
         if pending.messages.iter().any(|m| may_overtake(m, behind_vote)) {
-            now.extend(pending.messages.extract_if(.., |m| may_overtake(m, behind_vote)));
+            overtaking.extend(pending.messages.extract_if(.., |m| may_overtake(m, behind_vote)));
         }
         pending.behind = self.finished;
         self.bytes += pending.bytes;
         self.taken += pending.bytes;
         self.pending.push_back(pending);
-        Released { messages: now, ..Released::default() }
+        Released { messages: overtaking, ..Released::default() }
     }
 
     /// At the tick `now`, every batch up to `number` is durable. Readys right behind it that write
     /// nothing leave the queue, too.
     pub(super) fn persisted(&mut self, number: u64, now: u64) -> Released {
         let mut out = Released::default();
-        let (mut wrote, mut bytes) = (false, 0);
+        let mut wrote = false;
+        let mut bytes = 0;
         let done = |p: &Pending| p.number <= number || !p.writes;
         while self.pending.front().is_some_and(done)
             && let Some(p) = self.pending.pop_front()
@@ -208,7 +214,9 @@ impl Pipeline {
             self.durable = self.durable.max(p.number);
             wrote |= p.writes;
             bytes += p.bytes;
+            // The engine takes the number of a Ready as a report of all earlier Readys, too.
             out.ready = out.ready.max(p.ready);
+            // Usually one batch completes, and moving its list saves an allocation.
             match out.messages.is_empty() {
                 true => out.messages = p.messages,
                 false => out.messages.extend(p.messages),
@@ -216,8 +224,10 @@ impl Pipeline {
             out.install = p.install.or(out.install);
             out.built = p.built.or(out.built);
         }
+        // Only a real write shows that the disk makes progress (R12).
         if wrote {
-            (self.finished, self.progress) = (self.finished + 1 + bytes / AT_ONCE, now);
+            self.finished = self.finished + 1 + bytes / AT_ONCE;
+            self.progress = now;
         }
         self.bytes = self.bytes.saturating_sub(bytes);
         out
@@ -228,6 +238,8 @@ impl Pipeline {
 fn may_overtake(message: &Message, behind_vote: bool) -> bool {
     match message.inner.get_msg_type() {
         _ if zoo::has(Bug::SendBeforeDurable) => true,
+        // A heartbeat response confirms the term, but no entry. If it waited for entries, slow
+        // disks would delay reads, and could make the leader step down.
         MessageType::MsgHeartbeatResponse => !behind_vote || zoo::has(Bug::OvertakeVote),
         MessageType::MsgRequestVoteResponse => zoo::has(Bug::VoteBeforeDurable),
         MessageType::MsgAppendResponse => zoo::has(Bug::AckBeforeDurable),

@@ -2,6 +2,10 @@
 //! round the leader broadcasts a heartbeat, and the engine counts the quorum of responses
 //! (`read_only` in raft-rs). [`Reads::on_quorum_confirmed`] receives the result.
 //!
+//! The result is the *read index*: the leader's commit index when it got the request. Every write
+//! that was acknowledged before the read began is at or below that index. A follower asks the leader
+//! only for the index, and runs the query on its own Store. A read writes nothing to the log.
+//!
 //! Invariants:
 //! - Every round, including retries, has a context that is never used again (H3).
 //! - A round begins only when a leader can answer (H4). It is retried if the answer is late or the
@@ -54,8 +58,11 @@ pub(super) struct Reads {
     pub(super) timeout: RoundTimeout,
     /// The context that was used last.
     context: ReadContext,
+    /// Reads that wait for the next round.
     queue: Vec<Read>,
+    /// Rounds that wait for their quorum.
     rounds: Vec<Round>,
+    /// Reads by their read index, until the entries up to that index are queued for the Store.
     ready: BTreeMap<Index, Vec<Read>>,
 }
 
@@ -92,7 +99,8 @@ impl Reads {
         !self.ready.is_empty() && self.ready.last_key_value().is_some_and(|(last, _)| *last > index)
     }
 
-    /// Takes a read. Returns it if it can be served at once.
+    /// Queues a read, or returns the read if it can be served at once. `emitted` is the last index
+    /// that was queued for the Store.
     pub(super) fn push(&mut self, read: Read, emitted: Index) -> Option<Read> {
         match read.freshness {
             Freshness::Stale => return Some(read),
@@ -100,6 +108,8 @@ impl Reads {
                 return Some(read);
             }
             Freshness::AtLeast(index) => self.ready.entry(index).or_default().push(read),
+            // A read never joins a round in flight, whose index may lack a write that was
+            // acknowledged after the round began.
             Freshness::Linearizable => self.queue.push(read),
         }
         None
@@ -128,6 +138,7 @@ impl Reads {
     /// A quorum has confirmed the leader for this round. Its reads may be served once the Store has
     /// applied `index`, the read index.
     pub(super) fn on_quorum_confirmed(&mut self, context: &ReadContext, index: Index, tick: u64) {
+        // An unknown context belongs to a membership change, or to a round that was given up.
         if let Some(i) = self.rounds.iter().position(|r| r.context == *context) {
             let round = self.rounds.remove(i);
             self.timeout.took(tick.saturating_sub(round.started));
@@ -152,12 +163,15 @@ impl Reads {
             return;
         }
         let has_leader = core.raw.raft.leader_id != 0 && core.membership.is_some();
+        // A new leader knows the true commit index only after it has committed an entry of its
+        // term.
         let can_answer = if core.is_leader() { core.is_established_leader() } else { has_leader };
         while can_answer && let Some(context) = self.start_round(core.tick) {
             if zoo::has(Bug::ReadUnconfirmed) && core.is_leader() {
                 self.on_quorum_confirmed(&context, core.commit(), core.tick);
                 continue;
             }
+            // On a follower, the engine forwards the request. A later Ready has the answer.
             core.raw.read_index(context.encode());
         }
     }
@@ -167,6 +181,8 @@ impl Reads {
         if self.ready.is_empty() {
             return;
         }
+        // The commit index would not do: a committed entry reaches the Store's queue only once it
+        // is durable here, and the read would overtake that entry.
         let emitted = if zoo::has(Bug::ReadAtCommit) { core.commit() } else { core.store.emitted };
         let reads = self.take_ready(emitted);
         if !reads.is_empty() {
@@ -184,7 +200,7 @@ impl Reads {
     }
 
     /// Refuses the reads of a member that waits for a snapshot. A new member asks for no read index
-    /// before its first one.
+    /// before its first snapshot.
     fn refuse_until_snapshot(&mut self, core: &Core, reason: impl Fn() -> String) {
         // Any other member gets its read index, which shows whether it needs the snapshot at all.
         if core.membership.is_none() || lacks_first_entry(core) {
@@ -194,7 +210,8 @@ impl Reads {
     }
 
     /// Refuses the reads that a full disk keeps waiting, so that they name the cause (R19). Call it
-    /// on each tick, after [`Reads::retry_late`]. `snapshot_failure` is that of the leader.
+    /// on each tick, after [`Reads::retry_late`]. `snapshot_failure` is why the leader cannot
+    /// write a snapshot.
     pub(super) fn refuse_for_full_disks(&mut self, core: &Core, snapshot_failure: Option<&str>) {
         let disk = &core.disk;
         let own_disk = || full_disk(core.identity.node_id);
@@ -270,6 +287,7 @@ impl Reads {
     }
 }
 
+/// Whether a leader is known, and this log has no entry of that leader's term.
 fn lacks_first_entry(core: &Core) -> bool {
     core.raw.raft.leader_id != 0 && core.raw.raft.raft_log.last_term() < core.term()
 }
@@ -278,8 +296,8 @@ fn lacks_first_entry(core: &Core) -> bool {
 /// no read before that entry is committed, and it may follow commands that the followers drop (H4).
 fn blocks_first_commit(core: &Core) -> Option<NodeId> {
     if !core.is_leader() {
-        let has_dropped_it = lacks_first_entry(core) && core.disk.dropped_in == core.term();
-        return has_dropped_it.then_some(core.identity.node_id);
+        let has_dropped_entry = lacks_first_entry(core) && core.disk.dropped_in == core.term();
+        return has_dropped_entry.then_some(core.identity.node_id);
     }
     if core.is_established_leader()
         || core.tick - core.election.led_since <= core.limits.election_tick

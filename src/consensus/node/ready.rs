@@ -1,4 +1,8 @@
 //! Processes the engine's Readys, and continues their work once their batches are durable.
+//!
+//! An entry passes through here twice. One Ready has the entry as new, to be written and sent. A
+//! later Ready has it as committed, to be applied. The engine returns a committed entry only once
+//! [`Node::on_persisted`] has reported it durable on this node, too (R3).
 
 use bytes::Bytes;
 use raft_rs::eraftpb;
@@ -48,13 +52,15 @@ impl Node {
         if zoo::has(Bug::CommitAhead) {
             core.persist_hard_state();
         }
-        let mut rd = core.raw.ready();
+        let mut ready = core.raw.ready();
+        // Batches have their own numbers, because the node also writes some without a Ready.
         let number = core.pipeline.next_number();
-        let ready = rd.number();
+        let ready_number = ready.number();
         let mut batch = LogBatch::default();
         let mut install = None;
-        if !rd.snapshot().is_empty() {
-            install = self.inbound.take_snapshot(rd.snapshot().get_metadata().index);
+        if !ready.snapshot().is_empty() {
+            // The engine knows only the header of a snapshot. `Inbound` has kept the rest.
+            install = self.inbound.take_snapshot(ready.snapshot().get_metadata().index);
             let Some((meta, sessions)) = &install else {
                 return core.fail_internal("raft-rs has a snapshot that no peer sent".to_owned());
             };
@@ -62,7 +68,10 @@ impl Node {
             core.raw.mut_store().reset(meta.position);
             core.raw.mut_store().set_snapshot(meta.clone());
         }
-        let mut entries = rd.take_entries();
+
+        // New entries may overwrite the end of the log. The proposals there keep waiting, because
+        // another member may hold their entries and still commit them (R14).
+        let mut entries = ready.take_entries();
         let overwrites = || entries.first().is_some_and(|e| e.index <= core.cache().last());
         if zoo::has(Bug::OverwriteMeansDropped) && overwrites() {
             self.proposals.decide(0, Index::MAX);
@@ -70,18 +79,23 @@ impl Node {
         if !entries.is_empty() {
             batch.entries = core.spares.entries.take();
             batch.entries.extend(entries.iter().map(Entry::from));
+            // `mut_store` is the engine's copy of the log in memory, not the application's Store.
             core.raw.mut_store().append(&mut entries);
             core.spare_proposed.put(entries);
         }
-        let leader_messages = rd.take_messages();
-        let persisted = rd.take_persisted_messages();
-        let committed = rd.take_committed_entries();
-        let read_states = rd.take_read_states();
-        core.raw.advance_append_async(rd);
+
+        // A leader may send entries while it writes them (Raft thesis, section 10.2.1). Votes and
+        // acknowledgements are promises about the disk, so they must wait for the write (R2).
+        let leader_messages = ready.take_messages();
+        let after_write = ready.take_persisted_messages();
+        let committed = ready.take_committed_entries();
+        let read_states = ready.take_read_states();
+        // The engine goes on, but counts this node's copy of the entries only after `release`.
+        core.raw.advance_append_async(ready);
         let leader_messages = wrap(core, leader_messages);
-        let mut messages = wrap(core, persisted);
+        let mut messages = wrap(core, after_write);
         if zoo::has(Bug::CountUnsynced) {
-            core.raw.on_persist_ready(ready);
+            core.raw.on_persist_ready(ready_number);
         }
 
         let install = install.map(|(meta, sessions)| {
@@ -97,13 +111,18 @@ impl Node {
                 self.changes.answers.on_quorum_confirmed(&context, &mut self.reads, self.core.tick);
             }
         }
+
+        // A sole voter leads before its term is durable. If it sent entries now and then crashed,
+        // it could use the same term again for other entries (H6).
         let vote = self.core.log_hard_state(&mut batch) || install.is_some();
         if (vote || self.core.pipeline.holds_vote()) && !zoo::has(Bug::NewTermAtOnce) {
             messages.extend(leader_messages);
         } else {
             self.send(leader_messages);
         }
-        let pending = Pending { number, ready, vote, messages, install, ..Pending::default() };
+        let pending =
+            Pending { number, ready: ready_number, vote, messages, install, ..Pending::default() };
+        // The pipeline keeps the messages until `on_persisted`, except those that need no write.
         let released = self.core.track(&batch, pending);
         self.release(released);
         self.core.write(number, batch);
@@ -114,11 +133,12 @@ impl Node {
         let was_leader = self.core.is_durable_leader();
         let released = self.core.pipeline.persisted(number, self.core.tick);
         self.release(released);
+        // The status shows a leader only once its term is durable (H6).
         self.core.status_changed |= was_leader != self.core.is_durable_leader();
     }
 
-    /// Handles `Persisted` directly after a poll. Returns false if that needs another poll. Mostly it
-    /// only releases acknowledgements, which are appended to `out`.
+    /// Handles `Persisted` directly after a poll. Most writes only release acknowledgements, which
+    /// are appended to `out`. Returns false if more work is due, which needs another poll.
     pub(crate) fn finish_write(&mut self, number: u64, out: &mut Vec<Effect>) -> bool {
         let core = &self.core;
         let is_awaited = core.pipeline.holds_vote()
@@ -142,16 +162,17 @@ impl Node {
         let core = &mut self.core;
         let installed = released.install.map(|meta| meta.position.index);
         if released.ready > 0 {
+            // On a leader, its own copy may complete a quorum, and so commit entries.
             notify_persisted(core, released.ready, installed.unwrap_or(0));
         }
         if let Some(index) = installed {
-            // Tell the engine at once that the snapshot is applied, or it panics at the next
-            // campaign (R11).
+            // The engine panics at its next campaign unless the snapshot counts as applied (R11).
             core.raw.advance_apply_to(index);
         }
         if let Some(meta) = released.built {
             self.snapshots.on_recorded(core, *meta);
         }
+        // These jobs have waited for the record of a membership or a snapshot (R7, R11).
         if !core.store.held.is_empty() && core.store.apply_barrier <= core.pipeline.durable() {
             core.store.released.append(&mut core.store.held);
         }
@@ -173,16 +194,20 @@ impl Node {
         for entry in committed.iter().map(Entry::from) {
             let index = entry.index;
             let term = entry.term;
+            // For a comparison, all members must hash their states at the same index (R33).
             if comparer.is_due(index - 1) {
                 queue_commands(core, &mut items);
                 comparer.digest_at(core, index - 1);
             }
+            // If this node has appended the entry, its proposals hold the reply handles of the
+            // callers. The handles travel with the entry to the applier, which sends the replies.
             let appended = proposals.decide(term, index);
             let Content { membership_changed, commands, notes, backup, is_control } =
                 match apply_entry(core, proposals, &entry) {
                     Ok(content) => content,
                     Err(error) => return core.fail(error),
                 };
+            // A retried command can be in the log twice. All replicas drop the same repeats (R23).
             let (data, mut replies) = deduplicate(
                 &mut core.sessions.current,
                 (index, commands),
@@ -195,6 +220,7 @@ impl Node {
             if entry.kind == EntryKind::ConfChangeV2 {
                 proposals.own.detect_newer_start(&core.sessions.current);
             }
+            // Earlier commands are queued first, because they need not wait for the record.
             if membership_changed {
                 queue_commands(core, &mut items);
                 record_membership(core, number, batch, backup.is_none().then_some(index));
@@ -207,6 +233,8 @@ impl Node {
             if is_control && let Some(reply) = replies.pop() {
                 reply.send(Ok(Applied { index, data: Vec::new() }));
             }
+            // After a restart the engine returns the whole committed log, from which the code above
+            // rebuilds the sessions. The Store must not get an entry that it already holds (R8).
             if index <= core.store.floor && !zoo::has(Bug::ApplyAgain) {
                 continue;
             }
@@ -216,6 +244,7 @@ impl Node {
                 core.queue_for_store(Effect::Store(Job::Replace { index, backup }));
                 comparer.on_replaced(core, index);
             } else {
+                // A replica that has diverged still applies, but its replies may be wrong (R49).
                 if core.is_isolated(core.raft_id()) {
                     replies.drain(..).for_each(|reply| proposals.replyless.push(index, reply));
                 } else if may_miss_a_refusal(core) {
@@ -227,6 +256,8 @@ impl Node {
         let counted = if zoo::has(Bug::CountUncommitted) { core.last_index() } else { last };
         core.store.emitted = core.store.emitted.max(counted);
         queue_commands(core, &mut items);
+        // For the engine, an entry is applied once it is queued, so the engine never waits for the
+        // Store. `core.store.applied` has the Store's real progress.
         core.raw.advance_apply_to(last);
         core.raw.mut_store().spare().put(committed);
     }
@@ -243,7 +274,8 @@ impl Node {
         core.store.apply_barrier = if zoo::has(Bug::RestoreUnrecorded) { 0 } else { number };
         core.queue_for_store(Effect::Store(Job::Install { meta: Box::new(meta.clone()) }));
         slog::info!(core.logger, "installing snapshot"; "index" => index, "bytes" => meta.size);
-        (core.store.installing, core.store.floor) = (Some(index), index);
+        core.store.installing = Some(index);
+        core.store.floor = index;
         if !zoo::has(Bug::InstallUncounted) {
             core.store.emitted = index;
         }
@@ -252,6 +284,8 @@ impl Node {
         if core.differs_from(core.raw.raft.leader_id) {
             core.sessions.discarded_at = index;
         }
+        // This node will never apply the entries that the snapshot covers, so their callers must
+        // stop waiting for that (R14).
         self.proposals.on_snapshot(meta.position, &core.sessions.current);
         self.changes.on_snapshot(meta.position, &meta.membership);
         core.membership = Some(meta.membership.clone());
@@ -343,8 +377,9 @@ fn apply_entry(
     })
 }
 
-/// Adds the changed membership to the batch `number`. Until that is durable, the Store gets no
-/// later entry, and peers do not learn of it, because a removed node may stop once they do (R7).
+/// Adds the changed membership to the batch `number`. Until the batch is durable, the Store gets no
+/// later entry. The transport keeps the old members for as long, because a removed node may stop
+/// once it learns of its removal (R7).
 /// `logged` is the index of a change that the node's own log output reports.
 fn record_membership(core: &mut Core, number: u64, batch: &mut LogBatch, logged: Option<Index>) {
     let Some(membership) = core.membership.clone().map(Box::new) else { return };
@@ -363,8 +398,8 @@ fn record_membership(core: &mut Core, number: u64, batch: &mut LogBatch, logged:
     core.status_changed = true;
 }
 
-/// The members do not ask a removed database before they refuse a command, so its result is no
-/// answer to a caller (R58).
+/// Whether this replica is a database that was removed. The members may refuse a command for lack
+/// of space without asking such a replica, so callers must not get its replies (R58).
 fn may_miss_a_refusal(core: &Core) -> bool {
     core.disk.resources.store.is_some()
         && core.membership.as_ref().is_some_and(|members| members.was_removed(core.raft_id()))
@@ -388,6 +423,7 @@ fn for_store(core: &Core, entry: &Entry, data: Bytes, replies: Replies) -> Commi
     }
 }
 
+/// Queues the collected entries as one job, so that the next job for the Store follows them.
 fn queue_commands(core: &mut Core, items: &mut Vec<Committed>) {
     if !items.is_empty() {
         core.queue_for_store(Effect::Store(Job::Apply(std::mem::take(items))));

@@ -60,10 +60,12 @@ pub(crate) struct Now {
 pub(crate) struct Replica {
     node: Node,
     ticks: Ticks,
+    /// Requests beyond the budget of earlier steps, oldest first.
     backlog: VecDeque<Event>,
     /// Forwarded requests that had no effect. They wait for the next tick or the next leader, so
     /// that a leader that is down is not called in a tight loop.
     retries: Vec<Retry>,
+    /// Jobs for the Store, in order, until [`HeldJobs::is_due`] lets them go.
     held: HeldJobs,
     request_timeout: Duration,
     /// When a graceful stop gives up on the requests in flight.
@@ -94,9 +96,10 @@ impl Replica {
         &mut self.node
     }
 
-    /// Empties `input`, and appends the resulting effects to `out`, in the order in which the host
+    /// Empties `input`, and appends the resulting effects to `out`, in the order in which the driver
     /// must carry them out. Returns whether the node has ticked.
     pub(crate) fn step(&mut self, now: Now, input: &mut Input, out: &mut Vec<Effect>) -> bool {
+        // A stop comes first, so that the requests of this step are already refused.
         if input.stop.take() == Some(Stop::Drain) {
             self.node.handle(Event::Stop);
             self.drain_deadline.get_or_insert(now.uptime + self.request_timeout);
@@ -105,9 +108,13 @@ impl Replica {
         if !input.retries.is_empty() {
             self.retries.append(&mut input.retries);
         }
+
+        // Completions are the reports of the log writer, the applier and other tasks. They come
+        // before new work, so that backpressure sees how far the disk and the Store really are.
         if !input.completions.is_empty() {
             input.completions.drain(..).for_each(|event| self.node.handle(event));
         }
+        // Ticks that were due before the messages arrived must not count as silence after them.
         let overdue = match input.messages.is_empty() {
             true => 0,
             false => self.ticks.overdue(now.uptime, self.node.is_leader()),
@@ -119,9 +126,15 @@ impl Replica {
         for (from, message) in input.take_messages() {
             self.node.receive(from, message);
         }
+
+        // Requests follow the messages, which may have named a new leader.
         self.retry_early();
         self.handle_requests(&mut input.requests);
+        // A single poll for the whole input is what batches commands. No timer delays them.
         self.poll(out);
+
+        // The tick is last: a heartbeat that waited in the input must reset the election timer
+        // before a tick can start a campaign (R13, H15).
         let is_due = self.ticks.is_due(now.uptime, self.node.is_leader());
         if is_due {
             self.tick(out);
@@ -130,10 +143,11 @@ impl Replica {
         is_due || overdue > 0
     }
 
-    /// A step that takes only completions, and does not tick. The host calls it when it has written
+    /// A step that takes only completions, and does not tick. The driver calls it when it has written
     /// the log itself, to acknowledge the write before it reads further input.
     pub(crate) fn complete(&mut self, now: Now, events: &mut Vec<Event>, out: &mut Vec<Effect>) {
         self.node.set_clock(now.wall_millis);
+        // The usual case is one finished write, which rarely needs a whole poll.
         if let [Event::Persisted { number }] = events[..] {
             events.clear();
             if self.node.finish_write(number, out) {
@@ -145,7 +159,7 @@ impl Replica {
         self.release_jobs(now.uptime, out);
     }
 
-    /// Where the host returns the emptied lists of effects.
+    /// Where the driver returns the emptied lists of effects.
     pub(crate) fn spares(&mut self) -> &mut Spares {
         self.node.spares()
     }
@@ -156,7 +170,7 @@ impl Replica {
         }
     }
 
-    /// When the host must call [`Replica::step`] although there is no input. It may be in the past.
+    /// When the driver must call [`Replica::step`] although there is no input. It may be in the past.
     pub(crate) fn deadline(&self) -> Uptime {
         if !self.backlog.is_empty() {
             return Uptime::ZERO;
@@ -211,6 +225,7 @@ impl Replica {
         if requests.is_empty() && self.backlog.is_empty() {
             return;
         }
+        // The budget keeps a burst of requests from delaying heartbeats and acknowledgements.
         let older = self.backlog.len().min(REQUESTS_PER_STEP);
         self.backlog.drain(..older).for_each(|event| self.node.handle(event));
         let budget = requests.len().min(REQUESTS_PER_STEP - older);
@@ -218,6 +233,7 @@ impl Replica {
         requests.drain(..).for_each(|event| self.node.handle(event));
     }
 
+    /// Polls the node, and moves the jobs for the Store from its effects to `held`.
     fn poll(&mut self, out: &mut Vec<Effect>) {
         let start = out.len();
         self.node.poll(out);
@@ -227,6 +243,7 @@ impl Replica {
         if !out[start..].iter().any(|e| matches!(e, Effect::Store(_) | Effect::Fatal(_))) {
             return;
         }
+        // Effects behind a fatal error may stem from a broken state, so none is carried out.
         if let Some(fatal) = out[start..].iter().position(|e| matches!(e, Effect::Fatal(_))) {
             self.failed = true;
             out.truncate(start + fatal + 1);

@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 
-use super::super::core::Core;
-use super::super::envelope::{self, V2};
-use super::super::event::{Again, Applied, Proposal};
 use super::Proposals;
 use crate::base::zoo::{self, Bug};
 use crate::call::reply::Reply;
+use crate::consensus::node::core::Core;
+use crate::consensus::node::envelope::{self, V2};
+use crate::consensus::node::event::{Again, Applied, Proposal};
 use crate::consensus::node::flow::backpressure;
 use crate::consensus::node::time::clocks;
 use crate::error::Error;
@@ -20,19 +20,20 @@ impl Proposals {
         if core.stopping {
             return self.own.close(&proposal);
         }
-        // Proposals wait until the Store has replayed the log. One with a sequence number need not:
-        // the node that numbered it has finished its own replay.
+        // Proposals wait until the Store has replayed the log (R31). A proposal with a sequence
+        // number need not wait: the node that gave the number has finished its own replay.
         let is_numbered = matches!(proposal.again, Again::Own(_) | Again::Of(..));
         if !self.replay.is_done() && !is_numbered {
             return self.replay.held.push(proposal);
         }
+        // The member that has forwarded the command, if the command names one.
         let origin = match &proposal.again {
             Again::Of(sender, _) => Some(sender.session.origin).filter(|id| *id != core.raft_id()),
             Again::Never | Again::Allowed | Again::Own(_) => None,
         };
         if origin.zip(core.membership.as_ref()).is_some_and(|(id, m)| m.was_removed(id)) {
             return proposal.reply.send(Err(match core.hosting.is_hosted() {
-                // A move has removed that replica. Once its node drops it, the router takes over.
+                // A move has removed that replica. The router of the sending node will retry.
                 true => Error::NotLeader { leader: None },
                 false => Error::membership("the proposing node was removed from the cluster"),
             }));
@@ -40,7 +41,8 @@ impl Proposals {
         // A command that needs protocol version 2 (sessions, keys) can arrive before this node has
         // applied the upgrade, and is refused. Commands of local callers wait in `parked` instead.
         let needs_v2 = origin.is_some() || (proposal.keyed && proposal.again == Again::Never);
-        // So can one that needs a later version. A local caller has waited for that.
+        // The same holds for a key that needs a later version. Local callers wait for that version
+        // before they propose.
         let is_too_new =
             proposal.keyed && !envelope::accepts_keyed(&proposal.data, core.protocol());
         if is_too_new || (needs_v2 && core.protocol() < V2) {
@@ -52,13 +54,14 @@ impl Proposals {
     /// Queues the held proposals once the Store has replayed the log (R31).
     pub(in crate::consensus::node) fn release_after_replay(&mut self, core: &Core) {
         if !self.replay.is_done() {
-            self.replay.poll(core).into_iter().for_each(|p| self.propose(core, p));
+            self.replay.poll(core).into_iter().for_each(|proposal| self.propose(core, proposal));
         }
     }
 
     /// Whether this node can append the queued proposals now. As backpressure, a leader refuses
     /// them if it could not open the next log segment, or if its Store lags too far (R19).
     pub(in crate::consensus::node) fn admit(&mut self, core: &Core) -> bool {
+        // The engine drops proposals during a leadership transfer, so they stay queued.
         if !core.is_leader() || core.raw.raft.lead_transferee.is_some() || !self.has_queued() {
             return false;
         }
@@ -82,6 +85,8 @@ impl Proposals {
     /// one message per call. Returns false if there is nothing more to append now.
     pub(in crate::consensus::node) fn append_next(&mut self, core: &mut Core) -> bool {
         while let Some(next) = self.queue.front().filter(|_| !core.failed) {
+            // A full disk must refuse a command now: once appended, a command cannot be taken back.
+            // Only commands that free space may use the reserve (R19).
             let size = next.data.len() as u64;
             let needs_reserve = backpressure::refuses(core, size);
             if needs_reserve && !backpressure::may_use_reserve(core, next) {
@@ -90,28 +95,33 @@ impl Proposals {
             }
             let protocol =
                 if zoo::has(Bug::SpokenTooEarly) { core.limits.speaks } else { core.protocol() };
+            // The entry carries the time, so that all replicas apply it with the same clock (R29).
             let Some(time) = clocks::timestamp(core) else { break };
-            // The commands behind it may have no right to the reserve.
+            // A command that uses the reserve is packed alone: the next ones may have no such right.
             let others = needs_reserve.then(|| self.queue.split_off(1));
             let mut packed = self.pack(core.config.max_size_per_msg as usize, protocol, time);
             if let Some(mut others) = others {
                 self.queue.append(&mut others);
             }
+            // `pack` may have dropped or parked every proposal that it took.
             if packed.is_empty() {
                 continue;
             }
             let entry = |data| eraftpb::Entry { data, ..eraftpb::Entry::default() };
             let mut entries = core.spare_proposed.take();
-            entries.extend(packed.iter_mut().map(|p| entry(std::mem::take(&mut p.data))));
-            let proposals = packed.drain(..).map(|p| p.proposals);
+            entries.extend(packed.iter_mut().map(|next| entry(std::mem::take(&mut next.data))));
+            let proposals = packed.drain(..).map(|next| next.proposals);
+            // The engine does not return the indices, but appends directly behind its last entry.
             let first = core.last_index() + 1;
             if let Err(error) = core.propose(entries) {
+                // Nothing was appended, so a retry cannot apply a command twice.
                 slog::debug!(core.logger, "proposals dropped"; "reason" => %error);
-                for p in proposals.flatten() {
-                    self.retry(p, Error::NotLeader { leader: None });
+                for proposal in proposals.flatten() {
+                    self.retry(proposal, Error::NotLeader { leader: None });
                 }
                 break;
             }
+            // The callers now wait until `decide` sees which entry was committed at each index.
             for (index, proposals) in (first..).zip(proposals) {
                 self.register(core.term(), index, proposals);
             }
@@ -136,8 +146,8 @@ impl Proposals {
             reply.send(Err(error));
             return false;
         }
-        let waits = Proposal { data: Bytes::new(), keyed: false, reply, again: Again::Never };
-        self.register(core.term(), core.last_index(), vec![waits]);
+        let proposal = Proposal { data: Bytes::new(), keyed: false, reply, again: Again::Never };
+        self.register(core.term(), core.last_index(), vec![proposal]);
         true
     }
 
@@ -145,6 +155,7 @@ impl Proposals {
     /// on the disk.
     fn refuse_for_space(&mut self, core: &mut Core, size: u64) {
         let FreeSpace { free, reserve } = core.disk.space;
+        // The error names the node on which the operator must free space.
         let other = backpressure::short_voter(core).filter(|_| !core.disk.is_low());
         let (node, free) = other.unwrap_or((core.identity.node_id, free));
         let error = || Error::DiskFull { node, free, reserve };
@@ -160,14 +171,14 @@ impl Proposals {
         self.refuse_first(1, error);
     }
 
-    /// Refuses up to `count` queued proposals. One whose earlier copy may have been applied is
-    /// parked instead, because a later retry can still determine its outcome.
+    /// Refuses up to `count` queued proposals. A proposal whose earlier copy may have been applied
+    /// is parked instead, because a later retry can still determine its outcome.
     fn refuse_first(&mut self, count: usize, error: impl Fn() -> Error) {
-        for p in self.queue.drain(..count.min(self.queue.len())) {
-            if p.reply.is_in_doubt() && self.own.number_of(&p).is_some() {
-                self.parked.push(p);
+        for proposal in self.queue.drain(..count.min(self.queue.len())) {
+            if proposal.reply.is_in_doubt() && self.own.number_of(&proposal).is_some() {
+                self.parked.push(proposal);
             } else {
-                p.reply.send(Err(error()));
+                proposal.reply.send(Err(error()));
             }
         }
     }

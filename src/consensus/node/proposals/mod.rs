@@ -1,10 +1,17 @@
 //! Proposals, from the queue until a committed entry decides their outcome.
 //!
+//! A proposal is a command with the reply handle of its caller. [`Proposals::propose`] queues it. A
+//! follower forwards the queue ([`Proposals::take_for_leader`]). A leader packs the queue into entries
+//! ([`Proposals::append_next`]), and keeps the proposals until [`Proposals::decide`] sees the commit.
+//!
+//! Each run of a node is a *session*, which gives its commands sequence numbers. Replicas apply a
+//! number only once, so the node can retry a command whose outcome it does not know (R23).
+//!
 //! Invariants (R14):
 //! - A proposal is identified by the term and the index that it got. Only an *applied* entry
-//!   decides it. If the entry at its index has the same term, it is the proposal's own. If it has
-//!   another term, the proposal was not applied.
-//! - An applied entry of a later term at a lower index decides it, too: terms never decrease along
+//!   decides the outcome. An entry with that index and term is the proposal's own. An entry with
+//!   that index and another term proves that the proposal was not applied.
+//! - An applied entry of a later term at a lower index proves the same: terms never decrease along
 //!   a log, so no log can hold both entries (Raft paper, section 5.4).
 //! - An entry that is overwritten in the local log decides nothing (Raft paper, figure 8).
 //! - If a snapshot covers the index, the outcome is unknown.
@@ -44,17 +51,23 @@ const RUN_BYTES: usize = 64;
 /// The proposals that are queued, or are in the log and not yet known to be applied or lost.
 #[derive(Debug)]
 pub(super) struct Proposals {
+    /// Proposals that the next poll appends or forwards, if there is a leader.
     queue: VecDeque<Proposal>,
     /// Proposals that return to the queue on the next tick. Either this leader cannot take them now
     /// although an earlier copy may have been applied, or they have an idempotency key and the
     /// cluster still uses protocol version 1.
     parked: Vec<Proposal>,
+    /// Proposals in the log, by the position of their entry.
     waiting: BTreeMap<(Index, Term), Waiting>,
     /// The term of the last applied entry. No proposal of an earlier term waits any more.
     decided: Term,
+    /// This node's session.
     pub(super) own: Own,
+    /// Callers whose commands are committed, but get no reply from this Store.
     pub(super) replyless: Replyless,
+    /// Proposals that wait until the Store has replayed the log after a start.
     pub(super) replay: Replay,
+    // Buffers that are reused, to save allocations for each entry.
     pub(super) spare_packed: Spare<Packed>,
     spare_runs: Spare<pb::Run>,
     pub(super) spare: Spare<Proposal>,
@@ -78,13 +91,10 @@ pub(super) struct Packed {
 
 impl Proposals {
     pub(super) fn new(session: SessionId) -> Self {
-        let queue = VecDeque::new();
-        let parked = Vec::new();
-        let waiting = BTreeMap::new();
         Self {
-            queue,
-            parked,
-            waiting,
+            queue: VecDeque::new(),
+            parked: Vec::new(),
+            waiting: BTreeMap::new(),
             decided: 0,
             own: Own::new(session),
             replyless: Replyless::default(),
@@ -114,7 +124,9 @@ impl Proposals {
     #[cfg(feature = "groups")]
     pub(super) fn shrink(&mut self) {
         self.queue.shrink_to_fit();
-        (self.spare_runs, self.spare, self.blocks) = Default::default();
+        self.spare_runs = Spare::default();
+        self.spare = Spare::default();
+        self.blocks = Blocks::default();
     }
 
     pub(super) fn has_queued(&self) -> bool {
@@ -123,7 +135,10 @@ impl Proposals {
 
     /// The node is stopping: drops the proposals that were not appended, and retries none.
     pub(super) fn stop(&mut self) {
-        self.queue.drain(..).chain(self.parked.drain(..)).for_each(|p| self.own.close(&p));
+        self.queue
+            .drain(..)
+            .chain(self.parked.drain(..))
+            .for_each(|proposal| self.own.close(&proposal));
         self.replay.held.clear();
     }
 
@@ -131,16 +146,16 @@ impl Proposals {
     /// protocol version has sessions.
     pub(super) fn take_for_leader(&mut self, deduplicates: bool) -> Vec<Proposal> {
         let mut forwarded = Vec::with_capacity(self.queue.len());
-        for p in self.queue.drain(..) {
+        for proposal in self.queue.drain(..) {
             // Only the node where a command originated may retry it.
-            if matches!(p.again, Again::Of(..)) && self.own.number_of(&p).is_none() {
-                p.reply.send(Err(Error::NotLeader { leader: None }));
-            } else if self.own.is_applied(&p) {
-                p.reply.leave_undecided();
-            } else if p.keyed && !deduplicates {
-                self.parked.push(p);
+            if matches!(proposal.again, Again::Of(..)) && self.own.number_of(&proposal).is_none() {
+                proposal.reply.send(Err(Error::NotLeader { leader: None }));
+            } else if self.own.is_applied(&proposal) {
+                proposal.reply.leave_undecided();
+            } else if proposal.keyed && !deduplicates {
+                self.parked.push(proposal);
             } else {
-                forwarded.push(p);
+                forwarded.push(proposal);
             }
         }
         if deduplicates {
@@ -152,10 +167,10 @@ impl Proposals {
     /// Drops queued proposals whose callers have timed out.
     pub(super) fn sweep(&mut self) {
         self.queue.extend(self.parked.drain(..));
-        self.queue.retain(|p| !p.reply.is_closed());
+        self.queue.retain(|proposal| !proposal.reply.is_closed());
         self.own.sweep();
         self.replyless.tick();
-        self.replay.held.retain(|p| !p.reply.is_closed());
+        self.replay.held.retain(|proposal| !proposal.reply.is_closed());
     }
 
     /// Packs queued proposals into as many entries as fit into a message of `max_bytes`, but at
@@ -178,8 +193,12 @@ impl Proposals {
         out
     }
 
+    /// Packs proposals from the front of the queue into one entry. Sharing an entry spreads its cost
+    /// in the engine and the log over many commands.
     fn pack_one(&mut self, protocol: u32, own: &Sender, time: u64) -> Packed {
-        let first = self.queue.front().map_or(0, |p| p.data.len());
+        // The buffers are sized as if all commands were as long as the first, with 4 bytes each for
+        // the length.
+        let first = self.queue.front().map_or(0, |proposal| proposal.data.len());
         let capacity = PACK_BYTES.min(self.queue.len() * (first + 4)).max(first + 4);
         let mut packer = self.blocks.packer(protocol, capacity + RUN_BYTES);
         let mut notes = pb::Notes { time, runs: self.spare_runs.take(), ..pb::Notes::default() };
@@ -188,28 +207,33 @@ impl Proposals {
         while let Some(next) = self.queue.front() {
             let runs_bytes = notes.runs.len() * RUN_BYTES;
             let fits = packer.len() + runs_bytes + next.data.len() + 4 <= PACK_BYTES;
+            // A command above `PACK_BYTES` gets an entry of its own.
             if !fits && !proposals.is_empty() {
                 break;
             }
-            let Some(mut p) = self.queue.pop_front() else { break };
-            if self.own.is_applied(&p) {
-                p.reply.leave_undecided();
+            let Some(mut proposal) = self.queue.pop_front() else { break };
+            // An earlier copy of this command was committed while the retry was queued.
+            if self.own.is_applied(&proposal) {
+                proposal.reply.leave_undecided();
                 continue;
             }
-            if p.keyed && protocol < V2 {
-                self.parked.push(p);
+            if proposal.keyed && protocol < V2 {
+                self.parked.push(proposal);
                 continue;
             }
-            if p.reply.begin() || zoo::has(Bug::ProposeAbandoned) {
-                packer.push(&p.data, p.keyed);
-                notes.keyed |= p.keyed;
+            // `begin` fails if the caller has given up. That caller may have been told that the
+            // command had no effect, so the command must stay out of the log.
+            if proposal.reply.begin() || zoo::has(Bug::ProposeAbandoned) {
+                packer.push(&proposal.data, proposal.keyed);
+                notes.keyed |= proposal.keyed;
                 if protocol >= V2 {
-                    self.own.number(&mut p);
-                    add_to_runs(&mut notes.runs, &p.again, own);
+                    self.own.number(&mut proposal);
+                    add_to_runs(&mut notes.runs, &proposal.again, own);
                 }
-                proposals.push(p);
+                proposals.push(proposal);
             }
         }
+        // If no command has a sequence number, the entry needs no ranges.
         if notes.runs.iter().all(|run| run.origin == 0) {
             notes.runs.clear();
         }
@@ -225,7 +249,7 @@ impl Proposals {
     }
 
     /// The entry at (term, index) is being applied. Returns its proposals if this node has appended
-    /// it. All others that wait for this index or a lower one were not applied.
+    /// the entry. All other proposals that wait for this index or a lower one were not applied.
     pub(super) fn decide(&mut self, term: Term, index: Index) -> Vec<Proposal> {
         if zoo::has(Bug::LoserUntold) {
             return self.waiting.remove(&(index, term)).map_or_else(Vec::new, |w| w.proposals);
@@ -238,6 +262,7 @@ impl Proposals {
                 proposals = waiting.proposals;
                 self.own.close_all(&proposals);
             } else {
+                // Another leader's entry was committed in the place of this entry.
                 self.lose(waiting);
             }
         }
@@ -248,19 +273,20 @@ impl Proposals {
     /// Retries or fails the proposals of an entry that was not applied, and never will be.
     fn lose(&mut self, waiting: Waiting) {
         self.own.forget(waiting.first);
-        for p in waiting.proposals {
-            self.retry(p, Error::Dropped);
+        for proposal in waiting.proposals {
+            self.retry(proposal, Error::Dropped);
         }
     }
 
     /// Handles a proposal whose attempt certainly had no effect. Retries it if it has a sequence
     /// number of this node's session, and otherwise fails it with `error`.
-    pub(super) fn retry(&mut self, p: Proposal, error: Error) {
-        if self.own.number_of(&p).is_some() {
-            p.reply.retract();
-            self.push(p);
+    pub(super) fn retry(&mut self, proposal: Proposal, error: Error) {
+        if self.own.number_of(&proposal).is_some() {
+            // Undoes `begin`, because this attempt cannot take effect any more.
+            proposal.reply.retract();
+            self.push(proposal);
         } else {
-            p.reply.send(Err(error));
+            proposal.reply.send(Err(error));
         }
     }
 
@@ -290,14 +316,18 @@ impl Proposals {
         let Position { index, term } = at;
         while let Some(slot) = self.waiting.first_entry().filter(|s| s.key().0 <= index) {
             let waiting = slot.remove();
-            for p in waiting.proposals {
+            for proposal in waiting.proposals {
                 if zoo::has(Bug::CoveredMeansDropped) {
-                    p.reply.send(Err(Error::Dropped));
+                    proposal.reply.send(Err(Error::Dropped));
                     continue;
                 }
-                match self.own.cover(p, sessions) {
+                // A command of this node's session can be checked against the snapshot's sessions.
+                // Nothing shows whether any other command was applied.
+                match self.own.cover(proposal, sessions) {
                     Ok(again) => self.queue.extend(again),
-                    Err(p) => p.reply.send(Err(Error::unknown("a snapshot covers the entry"))),
+                    Err(proposal) => {
+                        proposal.reply.send(Err(Error::unknown("a snapshot covers the entry")))
+                    }
                 }
             }
             self.own.forget(waiting.first);
@@ -325,7 +355,9 @@ fn add_to_runs(runs: &mut Vec<pb::Run>, again: &Again, own: &Sender) {
     }
     let mut run = pb::Run { origin, first: number, count: 1, ..pb::Run::default() };
     if let Some(Sender { session, settled }) = sender {
-        (run.start, run.token, run.settled) = (session.start, session.token, *settled);
+        run.start = session.start;
+        run.token = session.token;
+        run.settled = *settled;
     }
     runs.push(run);
 }
