@@ -1,7 +1,8 @@
-//! docs/internals/rules.md defines every rule that a comment, a test or a page cites, and what it and
-//! ARCHITECTURE.md name is there: files, functions, defects of the zoo, fields of the configuration.
+//! The pages in docs/internals/rules define every rule that a comment, a test or a page cites, and
+//! docs/internals/rules.md lists them all. What these pages and ARCHITECTURE.md name is there: files,
+//! functions, defects of the zoo, fields of the configuration.
 //!
-//! Both are read by how a name is written between backticks: `a/b.rs` is a file, `name()` a function
+//! The pages are read by how a name is written between backticks: `a/b.rs` is a file, `name()` a function
 //! of the file named before it, `some-words` a defect, `Config::x` a field.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +15,8 @@ use super::assert_clean;
 const PLACES: [&str; 6] = ["src", "tests", "benches", "examples", "docs", "proto"];
 /// Files that people read; the rest is data.
 const TEXTS: [&str; 6] = ["rs", "md", "txt", "proto", "toml", "sh"];
-const RULES: &str = "docs/internals/rules.md";
+const INDEX: &str = "docs/internals/rules.md";
+const RULES: &str = "docs/internals/rules/";
 const ARCHITECTURE: &str = "ARCHITECTURE.md";
 const SCRIPTS: &str = "src/consensus/node/testscripts";
 
@@ -26,7 +28,7 @@ fn texts() -> Texts {
     let mut found = Texts::new();
     collect(root, "", false, &mut found);
     PLACES.iter().for_each(|place| collect(root, &format!("{place}/"), true, &mut found));
-    assert!(found.len() > 100 && found.contains_key(RULES), "the texts were not found");
+    assert!(found.len() > 100 && found.contains_key(INDEX), "the texts were not found");
     found
 }
 
@@ -59,11 +61,29 @@ fn headings(text: &str) -> impl Iterator<Item = &str> {
     marked.map(|line| line.trim_start_matches('#').trim())
 }
 
+/// Each heading of the pages of rules, with the name of its file.
+fn sections(texts: &Texts) -> Vec<(&str, &str)> {
+    let pages = texts.iter().filter_map(|(path, text)| Some((path.strip_prefix(RULES)?, text)));
+    pages.flat_map(|(file, text)| headings(text).map(move |heading| (file, heading))).collect()
+}
+
+fn link_to(file: &str, heading: &str) -> String {
+    format!("{file}#{}", heading.to_lowercase().replace(' ', "-"))
+}
+
+/// Rules to which the index has no link.
+fn index_faults(texts: &Texts) -> Vec<String> {
+    let rules = sections(texts).into_iter().filter(|(_, heading)| is_rule(heading));
+    let links = rules.map(|(file, id)| format!("[{id}](rules/{})", link_to(file, id)));
+    let missing = links.filter(|link| !texts[INDEX].contains(link.as_str()));
+    missing.map(|link| format!("{INDEX}: lacks {link}")).collect()
+}
+
 /// Rules that are cited and not defined, or defined twice.
 fn citation_faults(texts: &Texts) -> Vec<String> {
     let mut defined = BTreeSet::new();
     let mut faults = Vec::new();
-    for id in headings(&texts[RULES]).filter(|heading| is_rule(heading)) {
+    for (_, id) in sections(texts).into_iter().filter(|(_, heading)| is_rule(heading)) {
         if !defined.insert(id) {
             faults.push(format!("{RULES}: defines {id} twice"));
         }
@@ -79,17 +99,29 @@ fn citation_faults(texts: &Texts) -> Vec<String> {
     faults
 }
 
-/// Links to a heading of docs/internals/rules.md that is not there.
+/// Links to a heading of the rules that is not there.
 fn link_faults(texts: &Texts) -> Vec<String> {
-    let anchor = |heading: &str| heading.to_lowercase().replace(' ', "-");
-    let known: BTreeSet<String> = headings(&texts[RULES]).map(anchor).collect();
-    let pages = texts.iter().filter(|(path, _)| path.ends_with(".md"));
-    let links = pages.flat_map(|(path, text)| {
-        let links = text.split("rules.md#").skip(1);
-        links.filter_map(move |rest| Some((path, rest.split_once(')')?.0)))
-    });
-    let broken = links.filter(|(_, to)| !known.contains(*to));
-    broken.map(|(path, to)| format!("{path}: links to {RULES}#{to}, which is not there")).collect()
+    let mut known = BTreeSet::new();
+    known.extend(headings(&texts[INDEX]).map(|heading| link_to("rules.md", heading)));
+    for (file, heading) in sections(texts) {
+        known.insert(format!("rules/{}", link_to(file, heading)));
+    }
+    let mut faults = Vec::new();
+    for (path, text) in texts.iter().filter(|(path, _)| path.ends_with(".md")) {
+        for (link, _) in text.split("](").skip(1).filter_map(|rest| rest.split_once(')')) {
+            let start = link.find("rules/").or_else(|| link.find("rules.md"));
+            let target = match (path.strip_prefix(RULES), start) {
+                (_, Some(start)) => link[start..].to_owned(),
+                (Some(file), None) if link.starts_with('#') => format!("rules/{file}{link}"),
+                (Some(_), None) if !link.contains('/') => format!("rules/{link}"),
+                _ => continue,
+            };
+            if target.contains(".md#") && !known.contains(&target) {
+                faults.push(format!("{path}: links to {target}, which is not there"));
+            }
+        }
+    }
+    faults
 }
 
 /// What a page names between backticks and is not there.
@@ -152,8 +184,14 @@ fn every_rule_that_is_cited_is_defined() {
 #[test]
 fn what_the_pages_name_is_there() {
     let texts = texts();
-    let pages = [RULES, ARCHITECTURE, "docs/internals/paths.md"];
-    assert_clean(pages.map(|page| name_faults(page, &texts)).concat());
+    let mut pages = vec![INDEX, ARCHITECTURE, "docs/internals/paths.md"];
+    pages.extend(texts.keys().map(String::as_str).filter(|path| path.starts_with(RULES)));
+    assert_clean(pages.into_iter().flat_map(|page| name_faults(page, &texts)).collect());
+}
+
+#[test]
+fn the_index_lists_every_rule() {
+    assert_clean(index_faults(&texts()));
 }
 
 #[test]
@@ -165,12 +203,15 @@ fn the_tree_is_the_one_on_the_disk() {
 mod checks_can_fail {
     use super::*;
 
+    const PAGE: &str = "docs/internals/rules/a.md";
+
     fn with(changes: &[(&str, &str)]) -> Texts {
         let texts = [
-            (RULES, "# Rules\n### R1\n`src/a.rs` `f()`, `s.txt`, `a-bug`, `Config::x`, `X::y`"),
+            (INDEX, "[R1](rules/a.md#r1)"),
+            (PAGE, "# Rules\n### R1\n`src/a.rs` `f()`, `s.txt`, `a-bug`, `Config::x`, `X::y`"),
             (
                 ARCHITECTURE,
-                "[R1](docs/internals/rules.md#r1)\n| `base`, `config`, `consensus` | `d` |",
+                "[R1](docs/internals/rules/a.md#r1)\n| `base`, `config`, `consensus` | `d` |",
             ),
             ("src/a.rs", "// R1 and R1.\nfn f<T>() {}"),
             ("src/config/mod.rs", "pub x: u64"),
@@ -183,7 +224,7 @@ mod checks_can_fail {
 
     fn faults(path: &str, text: &str) -> Vec<String> {
         let texts = with(&[(path, text)]);
-        let names = [name_faults(RULES, &texts), name_faults(ARCHITECTURE, &texts)].concat();
+        let names = [name_faults(PAGE, &texts), name_faults(ARCHITECTURE, &texts)].concat();
         [citation_faults(&texts), link_faults(&texts), names, tree_faults(&texts)].concat()
     }
 
@@ -194,18 +235,30 @@ mod checks_can_fail {
             assert_eq!(found, [format!("src/a.rs:1: cites {id}, which {RULES} does not define")]);
         }
         assert!(faults("src/a.rs", "fn f() {} // R, I, Ra, R1_x, xR2, RFC7").is_empty());
-        assert_eq!(faults(RULES, "### R1\n### R1").len(), 1, "defined twice");
-        assert_eq!(faults("docs/b.md", "[R1](rules.md#r1) [R1](rules.md#r3)").len(), 1);
+        assert_eq!(faults(PAGE, "### R1\n### R1").len(), 1, "defined twice");
+        assert_eq!(faults("docs/b.md", "[R1](rules/a.md#r1) [R1](rules/a.md#r3)").len(), 1);
+    }
+
+    #[test]
+    fn a_broken_link_between_rules_is_found() {
+        let links = "## R1\n[a](#r1) [b](a.md#r1) [c](#r2) [d](b.md#r1) [e](../rules.md#r1)";
+        assert_eq!(faults(PAGE, links).len(), 3);
+    }
+
+    #[test]
+    fn a_rule_that_the_index_lacks_is_found() {
+        let found = index_faults(&with(&[(PAGE, "## R1\n## R2")]));
+        assert_eq!(found, [format!("{INDEX}: lacks [R2](rules/a.md#r2)")]);
     }
 
     #[test]
     fn a_name_that_is_not_there_is_found() {
         for name in ["src/c.rs", "t.txt", "f()", "b-bug", "Config::y"] {
-            let found = faults(RULES, &format!("### R1\n`{name}`"));
+            let found = faults(PAGE, &format!("### R1\n`{name}`"));
             assert!(found.len() == 1 && found[0].contains(name), "{name}: {found:?}");
         }
-        assert_eq!(faults(RULES, "### R1\n`src/a.rs` `g()`").len(), 1);
-        assert_eq!(faults(RULES, "### R1\n`src/a.rs`\n## Next\n`f()`").len(), 1, "of which file?");
+        assert_eq!(faults(PAGE, "### R1\n`src/a.rs` `g()`").len(), 1);
+        assert_eq!(faults(PAGE, "### R1\n`src/a.rs`\n## Next\n`f()`").len(), 1, "of which file?");
     }
 
     #[test]
