@@ -329,8 +329,7 @@ pub struct ReplySpan {
     pub build: u32,
 }
 /// One comparison of states. Later ones compare greater, by the fields in this order.
-#[derive(PartialOrd, Ord)]
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(PartialOrd, Ord, Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RoundId {
     #[prost(uint64, tag = "1")]
     pub term: u64,
@@ -571,7 +570,7 @@ pub struct ResyncResponse {
 }
 /// What a member knows about one entry. Members exchange it before they skip.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Standing {
+pub struct SkipVote {
     /// The commands whose skip it has recorded.
     #[prost(uint32, repeated, tag = "1")]
     pub skipped: ::prost::alloc::vec::Vec<u32>,

@@ -1,7 +1,7 @@
 //! Decides which commands of an entry in `Config::skip_apply` are skipped, or that the setting is
 //! refused (R32, R35).
 //!
-//! It does no IO: the apply task asks the members for their [`Standing`], and writes the notes.
+//! It does no IO: the apply task asks the members for their [`SkipVote`], and writes the notes.
 //!
 //! The setting names an entry, and the failures of the Stores name the command. A deterministic
 //! Store fails at the same commands everywhere, so all replicas find the same ones. A panic, an
@@ -21,7 +21,7 @@ pub(crate) mod refusal;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::suspects::{Culprit, Note};
-pub(crate) use crate::base::internal::Standing;
+pub(crate) use crate::base::internal::SkipVote;
 use crate::base::protocol::SKIPS_BY_COMMAND;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::effect::Committed;
@@ -36,7 +36,7 @@ pub(crate) const ALL: u32 = u32::MAX;
 /// The positions of commands in an entry, from 1.
 pub(crate) type Positions = BTreeSet<u32>;
 
-impl Standing {
+impl SkipVote {
     fn is_past(&self) -> bool {
         self.has_applied || self.is_covered
     }
@@ -56,7 +56,7 @@ pub(crate) struct Poll {
     pub(crate) own: NodeId,
     pub(crate) voters: Vec<NodeId>,
     /// The other members that have answered.
-    pub(crate) answers: Vec<(NodeId, Standing)>,
+    pub(crate) answers: Vec<(NodeId, SkipVote)>,
     /// The other members that have not.
     pub(crate) silent: Vec<NodeId>,
     /// A member that has not answered, while it is still worth waiting for.
@@ -64,7 +64,7 @@ pub(crate) struct Poll {
 }
 
 impl Poll {
-    fn find(&self, wanted: impl Fn(&Standing) -> bool) -> Option<NodeId> {
+    fn find(&self, wanted: impl Fn(&SkipVote) -> bool) -> Option<NodeId> {
         self.answers.iter().find(|(_, standing)| wanted(standing)).map(|(node, _)| *node)
     }
 }
@@ -278,12 +278,12 @@ impl Skips {
     }
 
     /// What this node knows about an entry, if its Store has reached the index `applied`.
-    pub(crate) fn standing(&self, index: Index, applied: Index) -> Standing {
+    pub(crate) fn standing(&self, index: Index, applied: Index) -> SkipVote {
         let is_covered = self.is_covered(index);
         let has_applied = !is_covered && index <= applied;
         let failure = self.failure.filter(|(first, last, _)| (*first..=*last).contains(&index));
         let may_have_applied = index <= self.held.seen && self.failure.is_none();
-        Standing {
+        SkipVote {
             skipped: self.recorded(index).into_iter().collect(),
             has_applied,
             is_covered,
@@ -320,7 +320,7 @@ impl Skips {
         }
         // A snapshot does not show whether its entries were skipped, nor does a state of 0.2.
         let trusts_state = skipped.is_empty() && self.held.protocol >= SKIPS_BY_COMMAND;
-        let has_applied = |s: &Standing| match s.skipped.is_empty() {
+        let has_applied = |s: &SkipVote| match s.skipped.is_empty() {
             true => s.has_applied || (s.is_covered && !s.is_listed && trusts_state),
             false => {
                 let theirs: Positions = s.skipped.iter().copied().collect();
@@ -332,7 +332,7 @@ impl Skips {
             return Err(refusal(index, &format!("node {node} has applied it")));
         }
         let failure = own.failure_beyond(&skipped);
-        let is_unsure = |s: &Standing| s.is_unsure && !is_whole && skipped.is_empty();
+        let is_unsure = |s: &SkipVote| s.is_unsure && !is_whole && skipped.is_empty();
         if (!skipped.is_empty() && failure.is_none()) || is_unsure(&own) {
             return Ok(Verdict::Skip(skipped));
         }
@@ -357,7 +357,7 @@ impl Skips {
 }
 
 /// The next command to skip, if a quorum of the voters has failed and the command is known.
-fn culprit(index: Index, own: &Standing, skipped: &Positions, poll: &Poll) -> Result<Option<u32>> {
+fn culprit(index: Index, own: &SkipVote, skipped: &Positions, poll: &Poll) -> Result<Option<u32>> {
     let all =
         poll.answers.iter().map(|(node, standing)| (*node, standing)).chain([(poll.own, own)]);
     let failures: Vec<(NodeId, u32)> =

@@ -1,6 +1,6 @@
 //! Decides what becomes of an entry for which the Store has no space (R58).
 //!
-//! It is a skip that needs no operator. The members exchange the same [`Standing`], and record the
+//! It is a skip that needs no operator. The members exchange the same [`SkipVote`], and record the
 //! result in the same way. But a lack of space can pass, so a member must be able to take its failure
 //! back. The log orders that against the refusal.
 //!
@@ -15,7 +15,7 @@
 use std::collections::BTreeMap;
 
 use super::super::suspects::Note;
-use super::{ALL, Positions, Standing};
+use super::{ALL, Positions, SkipVote};
 pub(crate) use crate::base::internal::Lack;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::envelope::Decision;
@@ -49,7 +49,7 @@ impl Decisions {
 #[derive(Debug, Default)]
 pub(crate) struct Situation {
     /// The other members, and the answers of those that gave one.
-    pub(crate) others: Vec<(NodeId, Option<Standing>)>,
+    pub(crate) others: Vec<(NodeId, Option<SkipVote>)>,
     /// Whether those are known to be the members at the entry.
     pub(crate) knows_members: bool,
     /// Whether another attempt may succeed.

@@ -1,17 +1,17 @@
 //! The answer about an entry to skip as release 0.3.0 sends it.
 
-use super::Standing;
+use super::SkipVote;
 use crate::base::protocol::released::{BIG, assert_messages};
 
 #[test]
 fn a_standing_has_the_released_bytes() {
-    let none = Standing::default;
+    let none = SkipVote::default;
     let all = [
-        Standing { skipped: vec![1, u32::MAX], failed: Some(0), next_skip: Some(BIG), ..none() },
-        Standing { has_applied: true, ..none() },
-        Standing { is_covered: true, ..none() },
-        Standing { is_listed: true, ..none() },
-        Standing { is_unsure: true, ..none() },
+        SkipVote { skipped: vec![1, u32::MAX], failed: Some(0), next_skip: Some(BIG), ..none() },
+        SkipVote { has_applied: true, ..none() },
+        SkipVote { is_covered: true, ..none() },
+        SkipVote { is_listed: true, ..none() },
+        SkipVote { is_unsure: true, ..none() },
     ];
     assert_messages(&all, "110a0601ffffffff0f300038808080808020021001021801022001022801");
 }

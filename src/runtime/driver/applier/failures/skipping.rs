@@ -20,7 +20,7 @@ use crate::base::zoo::{self, Bug};
 use crate::call::reply::clock::sleep;
 use crate::consensus::node::envelope::Decision;
 use crate::consensus::replica::outcomes;
-use crate::consensus::replica::skip::{ALL, Poll, Positions, Skips, Standing, Verdict};
+use crate::consensus::replica::skip::{ALL, Poll, Positions, SkipVote, Skips, Verdict};
 use crate::error::{Error, Leader, Result};
 use crate::runtime::driver::applier::Applier;
 use crate::runtime::driver::replica_handle::{ReplicaHandle, wrong_receiver};
@@ -60,11 +60,11 @@ pub(super) async fn ask(
     index: Index,
     proposed: Option<Decision>,
     timeout: Duration,
-) -> Option<Standing> {
+) -> Option<SkipVote> {
     let request = Question::Skip { index, to: member.raft_id, proposed }.encode();
     let member = replica.view().reach(Leader { id: member.node_id, addr: member.addr.clone() });
     let answer = replica.send(&member, request, timeout).await;
-    Standing::decode(peer_request::reply_in(answer.ok()?)?).ok()
+    SkipVote::decode(peer_request::reply_in(answer.ok()?)?).ok()
 }
 
 /// Asks all other members at once.
