@@ -6,7 +6,11 @@ root=$(realpath "$(dirname "$0")/../..")
 declare -A pid=() is_covered=()
 
 exec 3>&1
-fail() { echo "$page.md: $*" >&3 && exit 1; }
+fail() {
+  tail -n 8 "$work"/home/*.log >&3 2>/dev/null || true
+  echo "$page.md: $*" >&3
+  exit 1
+}
 trap '[[ $- != *e* ]] || fail "exit code $? at ${BASH_SOURCE[0]##*/}:$LINENO: $BASH_COMMAND"' ERR
 
 # extract PAGE FOLDER: writes each fenced block to a file, which is named after its line and its language.
@@ -110,20 +114,32 @@ healthy() {
   soon raftctl status
 }
 
-# start_cluster [PROGRAM [FLAG..]]: starts the nodes of "Run three nodes" in production.md, and points raftctl at them.
-start_cluster() {
-  local id
+# configure_cluster [PROGRAM [FLAG..]]: prepares the nodes of "Run three nodes" in production.md, and points raftctl at them.
+configure_cluster() {
   (($# == 0)) || program=("$@")
   listing production toml '127.0.0.1:500{id}' >counter.toml
   [[ ${program[*]} == *--archive* ]] || sed -i /^archive/d counter.toml
   raftctl secret --out secret >/dev/null
   mkdir archive
   export RAFTCTL_AT=127.0.0.1:5001,127.0.0.1:5002,127.0.0.1:5003 RAFTCTL_SECRET_FILE=secret
+}
+
+# start_cluster [PROGRAM [FLAG..]]
+start_cluster() {
+  local id
+  configure_cluster "$@"
   for id in 1 2 3; do start_node "$id"; done
   healthy 1 2 3
 }
 
+# add STEP, total_is TOTAL: write and read the counter through node 1.
+add() { curl -fsS -o /dev/null --retry 5 -H "Idempotency-Key: order-$((++orders))" -X POST "127.0.0.1:8001/add/$1"; }
+total_is() { soon says "^$1\$" curl -fsS 127.0.0.1:8001/total; }
+orders=0
+
 ip link set lo up
+# In memory, so that a disk which other steps keep busy causes no elections.
+mount -t tmpfs tmpfs "$work/home"
 cd "$work/home"
 extract "$page" "$work/blocks"
 # shellcheck disable=SC1090 # Each scenario is checked by itself.
