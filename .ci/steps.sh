@@ -4,7 +4,7 @@
 # shellcheck disable=SC2034 # .ci/run reads it.
 declare -A lanes=(
   [quick]='format scripts build kv-cluster tests clients lints'
-  [faults]='optimised clusters found life operations statefulset gate growth deploys full-disks released-builds upgrades simulations guard'
+  [faults]='optimised clusters found life operations statefulset gate growth deploys full-disks released-builds upgrades simulations pauses guard'
   [matrix]='main-job dependencies alerts workflows released-programs released-tests generated features docs lowest oldest-sqlite dependent platforms s3 more-seeds short-simulations short-chaos'
   [long]='shared-runtime all-sqlites fuzzers wine'
 )
@@ -31,8 +31,8 @@ schedule_full() {
   run clusters found life operations statefulset gate growth deploys upgrades
   await
   run full-disks
-  # It needs idle cores.
-  run guard
+  # These need idle cores.
+  run pauses guard
 }
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
@@ -201,6 +201,8 @@ step_simulations() {
   "${prove[@]}" zoo --rotate 8 --seed "$((first / 1000))"
 }
 
+step_pauses() { cargo test --locked --test conformance -- --bench; }
+
 step_guard() {
   install valgrind valgrind
   .ci/optimised bench --bench cluster -- guard
@@ -222,7 +224,13 @@ step_released_tests() { tests/released/run-tests; }
 # The step `tests` runs a sample of each. Unlike `simulations`, these have debug assertions.
 step_more_seeds() {
   RAFTLINE_SEEDS=300 cargo test --locked --lib -- random_walk regressions_hold
+  RAFTLINE_SEEDS=20 cargo test --locked --lib -- good_stores_pass engine_survives_whatever \
+    every_loss_of_power_leaves a_loss_of_power_while_a_thread
   RAFTLINE_SEEDS=12 cargo test --locked --lib seeds_hold
+  RAFTLINE_SEEDS=6 cargo test --locked --lib flaws_of_user_stores
+  RAFTLINE_SEEDS=4 cargo test --locked --lib --test it -- r40_flapping_links the_same_plan_gives r38_the_simulator
+  RAFTLINE_SEEDS=2 cargo test --locked --lib --test it -- recovery_may_be_interrupted keeps_the_laws_of_a_durable
+  RAFTLINE_SEEDS=8 cargo test --locked --test it differential
   RAFTLINE_SEEDS=100 cargo test --locked --test conformance past_states
 }
 

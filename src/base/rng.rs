@@ -46,6 +46,12 @@ impl Rng {
     }
 }
 
+/// How many seeds a slow test runs. `.ci/run more-seeds` sets `RAFTLINE_SEEDS` to run more.
+#[cfg(test)]
+pub(crate) fn seed_count(default: u64) -> u64 {
+    std::env::var("RAFTLINE_SEEDS").ok().and_then(|count| count.parse().ok()).unwrap_or(default)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

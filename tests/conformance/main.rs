@@ -2,7 +2,8 @@
 //!
 //! A cell is named `state::way::case`, and `cargo test --test conformance -- sqlite::routed` runs
 //! those whose names contain that text. The cells of one state and way share a cluster, which the
-//! standard harness cannot arrange.
+//! standard harness cannot arrange. `-- --bench` runs the cells that depend on elapsed time instead
+//! of the others.
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "a test")]
 
 mod calls;
@@ -124,6 +125,7 @@ impl Selection {
     fn rows(&self) -> Vec<Row> {
         let row = |(state, state_name), (way, way_name)| {
             let cases = CASES.iter().filter(|case| case.scope.has_cell(state, way));
+            let cases = cases.filter(|case| case.scope.is_timed(state) == self.has("--bench"));
             let cells =
                 cases.map(|case| (format!("{state_name}::{way_name}::{}", case.name), case));
             Row { state, way, cells: cells.filter(|(name, _)| self.selects(name)).collect() }

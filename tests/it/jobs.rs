@@ -27,7 +27,8 @@ fn the_queue_keeps_the_laws_of_a_durable_store() {
         };
         serde_json::to_vec(&command).unwrap()
     };
-    store_suite::check_durable(open, command, |rng| rng.below(9).to_string().into(), 0..2);
+    let seeds = 0..::support::seed_count(1);
+    store_suite::check_durable(open, command, |rng| rng.below(9).to_string().into(), seeds);
 }
 
 async fn open(dir: &Path) -> Queue {

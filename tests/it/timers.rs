@@ -327,7 +327,7 @@ async fn a_task_runs_once_in_each_term_that_its_node_leads() {
 
 #[test]
 fn r38_the_simulator_serves_deadlines_under_faults() {
-    for seed in sim::seeds(4) {
+    for seed in sim::seeds(::support::seed_count(1)) {
         let plan = Plan::draw(seed).with(Knob::Timers, 1).with(Knob::Seconds, 15);
         sim::run(&plan).unwrap_or_else(|failure| panic!("{failure}"));
     }

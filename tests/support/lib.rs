@@ -33,6 +33,11 @@ pub fn enter_root() {
     std::env::set_current_dir(root()).expect("the repository is where it was built");
 }
 
+/// How many seeds a slow test runs. `.ci/run more-seeds` sets `RAFTLINE_SEEDS` to run more.
+pub fn seed_count(default: u64) -> u64 {
+    std::env::var("RAFTLINE_SEEDS").ok().and_then(|count| count.parse().ok()).unwrap_or(default)
+}
+
 /// The path of `raftctl`. A macro, because Cargo passes the path only to tests and benchmarks.
 #[macro_export]
 macro_rules! raftctl {

@@ -121,7 +121,7 @@ pub(crate) async fn past_states(site: &mut Site) {
     samples.dedup();
     assert!(samples.len() >= 100);
     // Each point costs a replay. `.ci/run more-seeds` checks 100.
-    let count = std::env::var("RAFTLINE_SEEDS").map_or(8, |count| count.parse().unwrap());
+    let count = support::seed_count(3) as usize;
     let (site, points) = (&*site, stream::iter(samples).take(count));
     let check = |(items, index): Sample| async move {
         let found = past(site, Point::Index(index)).await.map_err(|error| error.to_string());

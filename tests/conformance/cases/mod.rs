@@ -31,6 +31,9 @@ pub(crate) enum Scope {
     All,
     Typed,
     Operation,
+    /// An operation whose result depends on elapsed time for these states. Their cells are
+    /// benchmarks, which run only with `--bench`.
+    Timed(&'static [State]),
     /// An operation on a new cluster, whose log is too short to be trimmed when a group pauses.
     ShortLog,
     /// An operation, on nodes that verify their files all the time.
@@ -65,8 +68,8 @@ pub(crate) const CASES: &[Case] = cases![
     state::slow_query: Scope::All,
     state::nested_option: Scope::Operation,
     state::changed_replay: Scope::ShortLog,
-    pauses::slow_digests: Scope::Operation,
-    pauses::slow_snapshot: Scope::Operation,
+    pauses::slow_digests: Scope::Timed(&[State::Sqlite, State::Redb]),
+    pauses::slow_snapshot: Scope::Timed(&[State::Store, State::Sqlite, State::Redb]),
     operations::backup: Scope::Operation,
     operations::compare: Scope::Operation,
     operations::resync: Scope::Operation,
@@ -90,13 +93,17 @@ impl Scope {
         state == State::Machine && ways.contains(&way)
     }
 
+    pub(crate) fn is_timed(self, state: State) -> bool {
+        matches!(self, Self::Timed(states) if states.contains(&state))
+    }
+
     /// Why the case does not apply, if so.
     pub(crate) fn exemption(self, state: State, way: Way) -> Option<&'static str> {
         match (self, state, way) {
             (_, State::Store, Way::Client) => Some("a Store on one Raft has no Client"),
             (Self::Typed, State::Store, _) => Some("a Store has neither timers nor `needs`"),
             (
-                Self::Operation | Self::ShortLog | Self::Files,
+                Self::Operation | Self::Timed(_) | Self::ShortLog | Self::Files,
                 _,
                 Way::Routed | Way::Client | Way::ClientGroup,
             ) => Some("operations are calls of the Mailbox of a replica"),

@@ -36,7 +36,8 @@ fn query(rng: &mut Rng) -> Vec<u8> {
 fn the_store_keeps_the_laws_of_a_durable_store() {
     let dir = tempfile::tempdir().unwrap();
     let root = dir.path().to_owned();
-    store_suite::check_durable(move |n| open(&root.join(n.to_string())), command, query, 0..2);
+    let seeds = 0..::support::seed_count(1);
+    store_suite::check_durable(move |n| open(&root.join(n.to_string())), command, query, seeds);
 }
 
 /// A Store whose drop is a power loss, which keeps half of the WAL after its last sync. A run is

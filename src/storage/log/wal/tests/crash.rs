@@ -1,18 +1,18 @@
 //! Power losses: at every call of every workload, with every outcome for unsynced data.
 
 use super::*;
-use crate::base::rng::Rng;
+use crate::base::rng::{Rng, seed_count};
 use crate::testing::log_suite::random_batch;
 use crate::testing::vfs::{CrashStyle, Fault};
 
-/// How many outcomes are tried for each call of a workload. Before a release, many more are.
-const FATES: u64 = 16;
+/// How many random outcomes are tried for each call of a workload, unless `RAFTLINE_SEEDS` is set.
+const FATES: u64 = 2;
 /// Random sequences of calls, with many crashes each.
 const WALKS: u64 = 200;
 const CRASHES_PER_WALK: usize = 12;
 
 fn styles() -> impl Iterator<Item = CrashStyle> {
-    let seeded = (0..FATES).map(CrashStyle::Seeded);
+    let seeded = (0..seed_count(FATES)).map(CrashStyle::Seeded);
     [CrashStyle::KeepAll, CrashStyle::LoseAll].into_iter().chain(seeded)
 }
 
@@ -60,7 +60,7 @@ fn every_loss_of_power_leaves_what_was_acknowledged_and_at_most_what_was_issued(
             }
         }
     }
-    assert!(states > 3000, "{states} states");
+    assert!(states > 166 * styles().count(), "{states} states");
 }
 
 /// After a long transfer, a compaction frees so many segments that a thread removes them, while the
@@ -109,7 +109,7 @@ fn recovery_may_be_interrupted_anywhere() {
             let vfs = FaultyVfs::new();
             vfs.fail_at(call, Fault::PowerOff);
             let (allowed, _) = run_until_failure(&vfs, &steps);
-            for seed in 0..2 {
+            for seed in 0..seed_count(1) {
                 let crashed = vfs.crash(CrashStyle::Seeded(seed));
                 for inner in 1.. {
                     let again = crashed.fork();
