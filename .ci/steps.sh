@@ -4,8 +4,8 @@
 # shellcheck disable=SC2034 # .ci/run reads it.
 declare -A lanes=(
   [quick]='format scripts build kv-cluster tests clients lints'
-  [faults]='optimised clusters found life operations statefulset gate growth deploys full-disks released-builds upgrades simulations pauses guard'
-  [matrix]='main-job dependencies alerts workflows released-programs released-tests generated features docs lowest oldest-sqlite dependent platforms s3 more-seeds short-simulations short-chaos'
+  [faults]='optimised clusters found life operations statefulset gate porcupine growth deploys full-disks released-builds upgrades simulations pauses guard'
+  [matrix]='main-job dependencies alerts workflows released-programs released-tests generated features docs lowest oldest-rust oldest-sqlite dependent platforms s3 more-seeds short-simulations short-chaos'
   [long]='shared-runtime all-sqlites fuzzers wine'
 )
 
@@ -24,11 +24,11 @@ schedule_quick() {
 schedule_full() {
   beside optimised platforms
   run format scripts dependencies alerts workflows main-job build kv-cluster clients short-chaos tests
-  run short-simulations lints more-seeds released-programs generated features docs lowest oldest-sqlite
+  run short-simulations lints more-seeds released-programs generated features docs lowest oldest-rust oldest-sqlite
   run released-tests dependent s3 released-builds
   await
   beside simulations
-  run clusters found life operations statefulset gate growth deploys upgrades
+  run clusters found life operations statefulset gate porcupine growth deploys upgrades
   await
   run full-disks
   # These need idle cores.
@@ -49,7 +49,7 @@ install() {
 
 step_format() {
   cargo fmt --all --check
-  rustfmt --check --edition 2024 protobuf-build/src/lib.rs benches/build_time/{plain,typed}.rs
+  rustfmt --check --edition 2024 protobuf-build/src/lib.rs .ci/porcupine/src/main.rs benches/build_time/{plain,typed}.rs
 }
 
 step_scripts() {
@@ -145,6 +145,15 @@ step_statefulset() {
 
 step_gate() { chaos gate; }
 
+# The histories stay in the target directory, for a look after a failure.
+step_porcupine() {
+  local dir=$target/histories
+  rm -rf "$dir"
+  chaos run --ops 8000 --faults 12 --dir "$dir"
+  chaos groups --nodes 3 --faults 6 --dir "$dir"
+  cargo run --locked --manifest-path .ci/porcupine/Cargo.toml --target-dir "$target/porcupine" -- "$dir"/*/history.jsonl
+}
+
 step_growth() { chaos growth --groups 200; }
 
 step_deploys() {
@@ -223,7 +232,7 @@ step_released_tests() { tests/released/run-tests; }
 
 # The step `tests` runs a sample of each. Unlike `simulations`, these have debug assertions.
 step_more_seeds() {
-  RAFTLINE_SEEDS=300 cargo test --locked --lib -- random_walk regressions_hold
+  RAFTLINE_SEEDS=300 cargo test --locked --lib -- random_walk regressions_hold random_inputs_are_survived
   RAFTLINE_SEEDS=20 cargo test --locked --lib -- good_stores_pass engine_survives_whatever \
     every_loss_of_power_leaves a_loss_of_power_while_a_thread
   RAFTLINE_SEEDS=12 cargo test --locked --lib seeds_hold
@@ -285,6 +294,8 @@ step_docs() {
 
 # Without the patch, as in a dependent program.
 step_lowest() { env -u PROTOC cargo check --locked --manifest-path .ci/lowest/Cargo.toml --target-dir "$target/lowest"; }
+
+step_oldest_rust() { .ci/oldest-rust; }
 
 step_oldest_sqlite() { .ci/sqlite-versions; }
 
