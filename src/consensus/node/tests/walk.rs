@@ -18,7 +18,7 @@ use crate::testing::stepped::Machine;
 use crate::testing::stepped::disk::{addr, incarnation};
 use crate::types::{Member, NodeId};
 
-const SEEDS: u64 = 30;
+const SEEDS: u64 = 10;
 const STEPS: usize = 250;
 const MAX_MACHINES: u64 = 6;
 

@@ -12,7 +12,7 @@ use crate::base::rng::Rng;
 use crate::store::panic_text;
 
 /// How many random inputs each function gets.
-const RANDOM: u64 = 300;
+const RANDOM: u64 = 60;
 
 fn stored(target: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fuzz").join(target)

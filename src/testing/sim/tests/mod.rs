@@ -12,22 +12,17 @@ use async_trait::async_trait;
 use super::check::search;
 use super::*;
 use crate::base::lock::lock;
-use crate::base::rng::Rng;
+use crate::base::rng::{Rng, seed_count};
 use crate::error::{Error, Result as StoreResult};
 use crate::store::{Committed, Store};
 
 /// Plans that failed once, or that reach rare situations.
 const REGRESSIONS: &str = include_str!("../regressions.txt");
 
-/// How many plans a test runs. `.ci/run more-seeds` asks for more, and for all regressions.
-fn plan_count() -> u64 {
-    std::env::var("RAFTLINE_SEEDS").ok().and_then(|count| count.parse().ok()).unwrap_or(3)
-}
-
 #[test]
 fn seeds_hold() {
     let mut summary = Summary::default();
-    for seed in seeds(plan_count()) {
+    for seed in seeds(seed_count(2)) {
         match run(&Plan::draw(seed)) {
             Ok(report) => summary.add(&report),
             Err(failure) => panic!("RAFTLINE_SEED={seed}: {failure}"),
@@ -40,7 +35,7 @@ fn seeds_hold() {
 fn regressions_hold() {
     let lines = REGRESSIONS.lines().filter(|l| !l.starts_with('#') && !l.trim().is_empty());
     // The newest plans are at the end.
-    for line in lines.rev().take(plan_count() as usize) {
+    for line in lines.rev().take(seed_count(2) as usize) {
         let plan: Plan = line.parse().unwrap_or_else(|e| panic!("{line}: {e}"));
         run(&plan).unwrap_or_else(|failure| panic!("{failure}"));
     }
@@ -83,7 +78,7 @@ fn r40_flapping_links_cause_no_more_elections() {
             let plan: Plan = plan.parse().unwrap_or_else(|e| panic!("{e}"));
             run(&plan).unwrap_or_else(|failure| panic!("{failure}")).stats.terms
         };
-        (0..4).map(terms).sum()
+        (0..seed_count(1)).map(terms).sum()
     };
     // A lost message breaks its connection. With `failover=2`, some of them look like exits.
     for knobs in ["nodes=3 loss=50", "nodes=5 loss=50"] {
@@ -93,7 +88,7 @@ fn r40_flapping_links_cause_no_more_elections() {
 
 #[test]
 fn the_same_plan_gives_the_same_run() {
-    for seed in 100..103 {
+    for seed in 100..100 + seed_count(1) {
         let plan = Plan::draw(seed).with(Knob::Seconds, 20);
         let [a, b] =
             [run(&plan), run(&plan)].map(|r| r.map(|r| r.stats).map_err(|f| f.to_string()));
@@ -183,7 +178,7 @@ fn flawed(flaw: Flaw) -> Subject {
 #[test]
 fn flaws_of_user_stores_are_found() {
     for fine in [Flaw::None, Flaw::Sleeps] {
-        let summary = search((0..6).map(Plan::draw), || flawed(fine), false)
+        let summary = search((0..seed_count(2)).map(Plan::draw), || flawed(fine), false)
             .unwrap_or_else(|f| panic!("{f}"));
         assert!(summary.stats.succeeded > 0);
     }

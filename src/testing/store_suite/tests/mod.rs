@@ -11,6 +11,7 @@ use std::time::{Duration, SystemTime};
 use async_trait::async_trait;
 
 use super::*;
+use crate::base::rng::seed_count;
 use crate::error::{Error, Result};
 use crate::store::Committed;
 use crate::types::Index;
@@ -239,14 +240,19 @@ fn find_in_memory(flaw: Flaw) -> std::result::Result<(), Broken> {
         made += 1;
         Sums::new(flaw, made, None)
     };
-    find(new, command, query, 0..20)
+    find(new, command, query, seeds_for(flaw))
 }
 
 fn find_on_disk(flaw: Flaw) -> std::result::Result<(), Broken> {
     let mut disks = BTreeMap::<usize, Disk>::new();
     let open =
         move |replica| Sums::new(flaw, replica, Some(disks.entry(replica).or_default().clone()));
-    find_durable(open, command, query, 0..20)
+    find_durable(open, command, query, seeds_for(flaw))
+}
+
+/// A search ends at the first broken law, so only a good Store pays for all its seeds.
+fn seeds_for(flaw: Flaw) -> std::ops::Range<u64> {
+    if matches!(flaw, Flaw::None | Flaw::Sleeps) { 0..seed_count(4) } else { 0..20 }
 }
 
 #[test]

@@ -5,8 +5,10 @@ use raft_rs::eraftpb::Entry;
 
 use super::engine::NEXT_RAFT_ID;
 use super::*;
+use crate::base::rng::seed_count;
 
-const MESSAGES: u64 = 200_000;
+/// `RAFTLINE_SEEDS` multiplies this number.
+const MESSAGES: u64 = 10_000;
 
 fn engine(rng: &mut Rng) -> Engine {
     match rng.below(9) {
@@ -194,7 +196,8 @@ fn engine_survives_whatever_the_gate_admits() {
     let mut rng = Rng::new(seed);
     let mut admitted = [0u64; TYPES.len()];
     let (mut count, mut refused) = (0, 0);
-    while count < MESSAGES {
+    let messages = MESSAGES * seed_count(4);
+    while count < messages {
         let mut engine = engine(&mut rng);
         let mut story = Vec::new();
         for _ in 0..1 + rng.below(24) {
@@ -224,7 +227,7 @@ fn engine_survives_whatever_the_gate_admits() {
         let outcome = catch_unwind(AssertUnwindSafe(|| engine.sync()));
         assert!(outcome.is_ok(), "RAFTLINE_SEED={seed}: panic at the end of {story:#?}");
     }
-    assert!(refused > MESSAGES / 20, "RAFTLINE_SEED={seed}: only {refused} refused");
+    assert!(refused > messages / 20, "RAFTLINE_SEED={seed}: only {refused} refused");
     for (kind, count) in TYPES.into_iter().zip(admitted) {
         let local =
             Engine::founded(1).check(message(kind, 2, 1)) == Err(Reject::LocalType { kind });
