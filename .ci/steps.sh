@@ -5,7 +5,7 @@
 declare -A lanes=(
   [quick]='format scripts build kv-cluster tests clients lints'
   [faults]='optimised clusters found life operations statefulset gate porcupine growth deploys full-disks released-builds upgrades simulations pauses guard'
-  [matrix]='main-job dependencies alerts workflows released-programs released-tests generated features docs lowest oldest-rust oldest-sqlite dependent platforms s3 more-seeds short-simulations short-chaos'
+  [matrix]='main-job dependencies alerts workflows released-programs released-tests generated features docs lowest oldest-rust oldest-sqlite dependent platforms s3 more-seeds short-simulations short-chaos manual'
   [long]='shared-runtime all-sqlites fuzzers wine'
 )
 
@@ -23,7 +23,7 @@ schedule_quick() {
 
 schedule_full() {
   beside optimised platforms
-  run format scripts dependencies alerts workflows main-job build kv-cluster clients short-chaos tests
+  run format scripts dependencies alerts workflows main-job build kv-cluster clients short-chaos manual tests
   run short-simulations lints more-seeds released-programs generated features docs lowest oldest-rust oldest-sqlite
   run released-tests dependent s3 released-builds
   await
@@ -262,6 +262,15 @@ step_short_chaos() {
   cargo build --locked --example={kv,hash_store}
   "${chaos[@]}" short
   "${chaos[@]}" plain --times 3
+}
+
+step_manual() {
+  install curl curl
+  install ip iproute2
+  install jq jq
+  install openssl openssl
+  step_build
+  .ci/manual/run "$unoptimised" "$target/debug/raftctl-tested"
 }
 
 step_generated() {
