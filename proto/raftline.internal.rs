@@ -329,7 +329,8 @@ pub struct ReplySpan {
     pub build: u32,
 }
 /// One comparison of states. Later ones compare greater, by the fields in this order.
-#[derive(PartialOrd, Ord, Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RoundId {
     #[prost(uint64, tag = "1")]
     pub term: u64,

@@ -66,8 +66,7 @@ fn write_variant(error: &Error, f: &mut fmt::Formatter<'_>) -> fmt::Result {
 fn message_adds_to_fields(error: &Error) -> bool {
     use StorageError::{Contract, Corrupt, Foreign, Io, Locked, Poisoned, StoreLost};
     match error {
-        Error::Fatal(_)
-        | Error::NoLeader
+        Error::NoLeader
         | Error::Dropped
         | Error::Overloaded { .. }
         | Error::TooLarge { .. }
@@ -82,6 +81,7 @@ fn message_adds_to_fields(error: &Error) -> bool {
         | Error::Storage(Locked(_) | Poisoned | StoreLost { .. }) => true,
         Error::Rejected(_)
         | Error::Invalid(_)
+        | Error::Fatal(_)
         | Error::NotLeader { .. }
         | Error::NotReady { .. }
         | Error::ShuttingDown

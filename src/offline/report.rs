@@ -350,7 +350,7 @@ impl fmt::Display for Report {
         if let Some(version) = self.changed_replay {
             writeln!(
                 f,
-                "ITS STATE DIFFERS from what callers were told: a replay has changed replies of \
+                "  ITS STATE DIFFERS from what callers were told: a replay has changed replies of \
                  program version {version}. See \
                  docs/changing.md#the-health-problem-replay-differs"
             )?;

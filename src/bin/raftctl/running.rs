@@ -196,7 +196,7 @@ fn request(change: Change) -> (Action, &'static str) {
         Change::Replace { old, new, .. } => (Action::Replace(old, new), "The node is replaced."),
         Change::Promote { id } => (Action::Promote(id), voter),
         Change::Demote { id } => (Action::Demote(id), learner),
-        Change::Transfer { to } => (Action::Transfer(to), "Leadership is handed over."),
+        Change::Transfer { to } => (Action::Transfer(to), "Leadership is transferred."),
         Change::Prefer { id, weight } => (Action::Prefer(id, weight), "The weight is set."),
         Change::SetAddress { id, addr } => (Action::Address(id, addr), "The address is set."),
     }

@@ -225,7 +225,8 @@ fn if_deleting(status: GroupStatus) -> GroupStatus {
     }
     let cause =
         "it is being deleted, and keeps its name until a majority of its replicas has stopped";
-    let remedy = "start the silent nodes. If they are lost for good, `raftctl remove ID --force`";
+    let remedy = "start the unreachable nodes, or run `raftctl remove ID --force` for each node \
+        that is permanently lost";
     GroupStatus { level: Level::Degraded, cause: cause.into(), remedy: remedy.into(), ..status }
 }
 
@@ -246,19 +247,20 @@ fn remedy(replicas: &[ReplicaStatus], level: Level, is_disputed: bool) -> &'stat
     let has_quorum =
         2 * (count(ReplicaState::Voter) + count(ReplicaState::Leaving)) > replicas.len();
     if count(ReplicaState::Failed) > 0 {
-        "fix the cause, then `raftctl retry --group KIND/NAME`. If only the data of one replica is \
-         damaged, `raftctl resync NODE --group KIND/NAME` builds a new one"
+        "fix the cause, then run `raftctl retry --group KIND/NAME`. If only the data of one \
+         replica is corrupt, `raftctl resync NODE --group KIND/NAME` rebuilds that replica"
     } else if is_disputed || replicas.iter().any(|replica| replica.differs) {
-        "find the cause first, because the quorum can be wrong. `raftctl compare --group KIND/NAME` \
-         names the resync that repairs it"
+        "find the cause first, because the quorum can be wrong. `raftctl compare --group \
+         KIND/NAME` prints the resync command that repairs the group"
     } else if count(ReplicaState::Silent) > 0 && level == Level::Unavailable && !has_quorum {
-        "start the silent nodes. Only if they are lost for good: `raftctl remove ID --force` for \
-         each, then `raftctl recover-groups`. If most nodes are lost, see `raftctl status`"
+        "start the unreachable nodes. Only if they are permanently lost, run `raftctl remove ID \
+         --force` for each node, then `raftctl recover-groups`. If most nodes are lost, see \
+         `raftctl status`"
     } else if count(ReplicaState::Silent) > 0 {
-        "start the silent node. Otherwise the planner replaces its replica after \
+        "start the unreachable node. Otherwise the planner replaces its replica after \
          Groups::repair_after, or at once after `raftctl drain ID`"
     } else if level == Level::Unavailable && !has_quorum && count(ReplicaState::Starting) == 0 {
-        "if its voters were on nodes that have been removed, `raftctl recover-groups`"
+        "if the voters of the group were on removed nodes, run `raftctl recover-groups`"
     } else {
         ""
     }
@@ -310,28 +312,30 @@ fn explain(obstacle: Obstacle) -> &'static str {
             "too few of its voters run to change its members: see `raftctl groups --unhealthy`"
         }
         Obstacle::Differs => {
-            "its replicas differ, and the one that would leave may be right: see `raftctl compare \
-             --group`, and resync. For a drain or a repair, `raftctl move` gives it up anyway"
+            "its replicas differ, and the replica that would leave may be right: run `raftctl \
+             compare --group`, and resync. For a drain or a repair, `raftctl move` removes that \
+             replica anyway"
         }
         Obstacle::Unsound => {
-            "a sound replica would leave, and one that has failed or is not ready would stay: see \
-             `raftctl status --group`"
+            "a healthy replica would leave, and a replica that has failed or is not ready would \
+             stay: see `raftctl status --group`"
         }
         Obstacle::NoNode => {
-            "no node can take a replica. Each has one already, lacks the kind, or is silent, draining, full, at \
-             Groups::max_replicas, has many moves that take long, or its last one has failed: start \
-             another node"
+            "no node can take a replica: start another node. Each existing node already has a \
+             replica, lacks the kind, is unreachable, draining, full or at Groups::max_replicas, \
+             has many slow moves, or has failed its last move"
         }
         Obstacle::ManySilent => {
-            "nothing is repaired while more than a third of the nodes are silent. If they are lost \
-             for good, `raftctl drain` or `remove` each"
+            "nothing is repaired while more than a third of the nodes are unreachable. If they \
+             are permanently lost, run `raftctl drain` or `raftctl remove` for each node"
         }
         Obstacle::Overdue => {
-            "its move takes long. Its state is large, or else `raftctl status --group` shows a problem"
+            "its move is slow: either the state is large, or `raftctl status --group` shows a \
+             problem"
         }
         Obstacle::Full => {
             "a node gets no replicas until its disk has had room for Groups::repair_after"
         }
-        Obstacle::Unsteady => "nothing is balanced while a node is silent, or has just started",
+        Obstacle::Unsteady => "nothing is balanced while a node is unreachable or starting",
     }
 }

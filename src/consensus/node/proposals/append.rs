@@ -86,7 +86,7 @@ impl Proposals {
     pub(in crate::consensus::node) fn append_next(&mut self, core: &mut Core) -> bool {
         while let Some(next) = self.queue.front().filter(|_| !core.failed) {
             // A full disk must refuse a command now: once appended, a command cannot be taken back.
-            // Only commands that free space may use the reserve (R19).
+            // Except in the catalogue, only commands that free space may use the reserve (R19).
             let size = next.data.len() as u64;
             let needs_reserve = backpressure::refuses(core, size);
             if needs_reserve && !backpressure::may_use_reserve(core, next) {

@@ -192,7 +192,7 @@ impl<S: Store> Task<S> {
         replica.metrics().history.applied(batch.len());
         #[cfg(feature = "sqlite")]
         self.shared.settle_hang()?;
-        // A lack of space is the only error after which the Store is called again (R58).
+        // A lack of space is the only failure after which a call is repeated (R58).
         if let Ok(answers) = &mut answers
             && let Some((Err(error), before)) = answers.split_last()
             && let Some(&OutOfSpace { needed, position, .. }) = lack_in(&*self.store, error)

@@ -169,7 +169,8 @@ impl Space {
 
     /// The pause does not hold back a sweep that would double the space for commands.
     pub(super) fn is_pausing(&self) -> bool {
-        Instant::now() < self.pause_end && self.deleted < self.file.headroom().max(LARGE_DELETES)
+        Instant::now() < self.pause_end
+            && (self.deleted < LARGE_DELETES || self.deleted < self.file.headroom())
     }
 
     /// Whether a read has recently kept a sweep from finishing.
