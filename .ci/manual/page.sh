@@ -11,7 +11,7 @@ fail() {
   echo "$page.md: $*" >&3
   exit 1
 }
-trap '[[ $- != *e* ]] || fail "exit code $? at ${BASH_SOURCE[0]##*/}:$LINENO: $BASH_COMMAND"' ERR
+trap '[[ $- != *e* ]] || fail "a command has failed at ${BASH_SOURCE[0]##*/}:$LINENO: $BASH_COMMAND"' ERR
 
 # extract PAGE FOLDER: writes each fenced block to a file, which is named after its line and its language.
 extract() {
