@@ -62,10 +62,12 @@ pub(crate) struct Replica {
     ticks: Ticks,
     /// Requests beyond the budget of earlier steps, oldest first.
     backlog: VecDeque<Event>,
-    /// Forwarded requests that had no effect. They wait for the next tick or the next leader, so
-    /// that a leader that is down is not called in a tight loop.
+    /// Forwarded requests that had no effect or are safe to repeat (R23). They wait for the next
+    /// tick or the next leader, so that a leader that is down is not called in a tight loop.
     retries: Vec<Retry>,
-    /// Jobs for the Store, in order, until [`HeldJobs::is_due`] lets them go.
+    /// Jobs for the Store, in order, until [`HeldJobs::is_due`] lets them go. A follower collects
+    /// small applies here to save wake-ups, and the restore at a start waits here while a leader
+    /// may send a newer snapshot. Jobs that depend on a log write wait earlier, inside the node.
     held: HeldJobs,
     request_timeout: Duration,
     /// When a graceful stop gives up on the requests in flight.

@@ -140,8 +140,8 @@ impl Inbox {
         }
     }
 
-    /// Posts requests to be retried, because forwarding them to the leader had no effect. After
-    /// [`Inbox::close`] they are dropped.
+    /// Posts requests to be retried, because forwarding them to the leader had no effect, or
+    /// replicas drop their repeats (R23). After [`Inbox::close`] they are dropped.
     pub(crate) fn retry(&self, retry: Retry) {
         let mut retry = Some(retry);
         self.post(|state| state.input.retries.extend(retry.take_if(|_| !state.refuses_retries)));

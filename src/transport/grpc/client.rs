@@ -7,6 +7,8 @@
 //! per connection. If the welcome offers bare frames, which carry the same batches without HTTP/2,
 //! the lane first repeats the handshake on such a connection.
 //!
+//! Forwarded commands use no lane. They are single requests, which the parent module sends.
+//!
 //! Invariants:
 //! - Messages leave through one stream at a time, in the order they were queued.
 //! - `unreachable` is reported once per outage of a peer, across both lanes.

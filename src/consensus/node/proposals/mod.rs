@@ -7,6 +7,13 @@
 //! Each run of a node is a *session*, which gives its commands sequence numbers. Replicas apply a
 //! number only once, so the node can retry a command whose outcome it does not know (R23).
 //!
+//! A reply handle records what is known about its command. `begin` marks the command as appended or
+//! forwarded, and `retract` undoes the mark. `leave_undecided` drops one handle of a committed
+//! command: the outcome is then unknown, unless the second handle ([`Own::forward`]) answers.
+//!
+//! In this file, an entry is *applied* once the node has taken it from a Ready as committed. The
+//! Store runs the entry later.
+//!
 //! Invariants (R14):
 //! - A proposal is identified by the term and the index that it got. Only an *applied* entry
 //!   decides the outcome. An entry with that index and term is the proposal's own. An entry with
@@ -109,6 +116,7 @@ impl Proposals {
     pub(super) fn push(&mut self, proposal: Proposal) {
         match proposal.again {
             Again::Never | Again::Allowed => self.queue.push_back(proposal),
+            // A command that has a sequence number is a retry, or comes from another node.
             Again::Own(_) | Again::Of(..) => self.queue.extend(self.own.requeue(proposal)),
         }
     }
