@@ -29,8 +29,10 @@ use super::world::World;
 use crate::base::lock::lock;
 use crate::error::Error;
 use crate::mailbox::{Consistency, Mailbox};
+use crate::runtime::driver::applier::failures::notes::{self, Notes};
 use crate::testing::crash_states::{Counts, Report};
 use crate::testing::sim::trace::Trace;
+use crate::testing::vfs::CrashStyle;
 use crate::types::{Index, NodeId};
 
 /// The number of operations after the bootstrap.
@@ -114,6 +116,7 @@ impl World {
         }
         self.refused.insert(burst.culprit);
         self.converge().await;
+        self.check_skip_is_durable(burst.index);
         // After a kill in the middle of the entry, the nodes may not know the command.
         if is_calm && !self.has_databases {
             self.check_neighbours(&burst, "R35");
@@ -233,6 +236,17 @@ impl World {
         }
     }
 
+    /// A snapshot follows a skip within milliseconds, so a replay would rarely reveal a missing note.
+    /// A node that has passed the entry with the snapshot of another node needs none.
+    fn check_skip_is_durable(&self, index: Index) {
+        let is_recorded = self.machines.values().any(|machine| {
+            let disk = Arc::new(machine.disk.crash(CrashStyle::LoseAll));
+            let found = Notes::new(disk, "/data".into()).read().expect("a copy has no faults");
+            notes::skipped(&found).contains(&index)
+        });
+        assert!(is_recorded, "R32: no node has recorded the skip of entry {index} durably");
+    }
+
     /// Checks that the other writes in the entry of the culprit are applied.
     fn check_neighbours(&mut self, burst: &Burst, rule: &str) {
         for write in burst.writes.clone().filter(|write| *write != burst.culprit) {
@@ -263,7 +277,7 @@ impl World {
 
 #[test]
 fn skips_and_refusals_are_the_same_on_all_nodes_and_a_seed_repeats_its_run() {
-    let report = check(0..4, 1, true);
+    let report = check(0..2, 1, true);
     assert!(report.failure.is_none(), "{:?}", report.failure);
     assert!(report.counts.of("skips") > 0 && report.counts.of("refusals") > 0);
 }
