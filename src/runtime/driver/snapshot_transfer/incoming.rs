@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use super::{STALL, blocking};
 use crate::base::lock::lock;
 use crate::base::tasks;
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{Event, SnapshotEvent};
 use crate::consensus::node::snapshots::RESUME_WITHIN;
 use crate::consensus::replica::transfer::{PartialFile, Receiver, Receiving};
 use crate::error::StorageError;
