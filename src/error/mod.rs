@@ -48,8 +48,8 @@ pub struct Leader {
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The Store refused the command; it counts as applied on every replica. Or it refused a query,
-    /// which changed nothing. Build it with [`Error::rejected`], [`Error::reject`], or by `?` from
+    /// The Store rejected a command, which counts as applied on every replica, or a query, which
+    /// changed nothing. Build it with [`Error::rejected`], [`Error::reject`], or by `?` from
     /// `String`, `&str` and `bincode::Error`.
     #[error("rejected by the store: {0}")]
     Rejected(String),

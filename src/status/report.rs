@@ -67,7 +67,7 @@ pub enum Cause {
     FewVoters,
     /// A member does not answer.
     MemberSilent,
-    /// A member rejects connections from this node.
+    /// A member refuses connections from this node.
     MemberRejects,
     /// A member was added, or has a new data directory, and has not joined yet.
     MemberJoining,

@@ -156,7 +156,7 @@ fn silence(s: &Status, m: &MemberStatus) -> String {
     format!("not heard from {node} {since}{reason}")
 }
 
-/// Whether a member rejects connections from this node. A member whose data directory was replaced
+/// Whether a member refuses connections from this node. A member whose data directory was replaced
 /// is ignored: its address now belongs to its successor or to this node, so a rejection is
 /// expected.
 pub(super) fn refuses(s: &Status, m: &MemberStatus) -> bool {

@@ -367,7 +367,7 @@ fn following(s: &Status) -> HealthReport {
     }
     let (id, node) = (s.leader_id, node_name(s.leader_id, &s.leader_addr));
     if leader.is_some_and(|m| refuses(s, m)) {
-        let summary = format!("the leader, node {id}, rejects connections from this node");
+        let summary = format!("the leader, node {id}, refuses connections from this node");
         return summary_only(Level::Unavailable, summary).with(refusals(s));
     }
     let level = s.leader_says.unwrap_or(Level::Healthy);

@@ -147,8 +147,8 @@ fn disk(s: &Status, to: Audience, health: &mut HealthReport) {
     }
     if s.disk_stalled {
         let what = "the disk has not finished a write for longer than a heartbeat".to_owned();
-        let remedy = "check the disk of this machine; if this node is the leader, another one \
-            takes over meanwhile";
+        let remedy = "check the disk of this machine; if this node is the leader, another voter \
+            takes over after one to two election timeouts";
         health.problems.insert(0, Finding::new(Cause::DiskStalled, s.id, what, remedy));
         health.level = health.level.max(Level::AtRisk);
         if health.problems.len() == 1 {

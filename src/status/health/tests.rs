@@ -249,7 +249,7 @@ fn a_node_that_is_rejected_reports_the_reason() {
     let with = |second| [member(1), MemberStatus { refusal: refusal(), ..second }, member(3)];
     let why = "this node is rejected at the address of node 2: n2:9 says: an older copy";
     let text =
-        format!("unavailable: the leader, node 2, rejects connections from this node; {why}");
+        format!("unavailable: the leader, node 2, refuses connections from this node; {why}");
     assert_eq!(check(follows(with(member(2))), Unavailable, None, why), text);
     let status = Status { leader_id: 3, ..follows(with(member(2))) };
     assert!(check(status, Degraded, None, why).ends_with(why));

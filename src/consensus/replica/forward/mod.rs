@@ -51,7 +51,7 @@ pub(crate) enum Next {
     Retry(Retry),
 }
 
-/// Forwarded requests that had no effect, and that the node handles again to find the leader.
+/// Forwarded requests that are safe to repeat (R23). The node handles them again.
 #[derive(Debug)]
 pub(crate) struct Retry {
     /// The leader that did not accept them.
