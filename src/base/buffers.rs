@@ -5,8 +5,6 @@
 
 use std::cell::RefCell;
 
-use bytes::Bytes;
-
 /// A longer buffer is not kept, in bytes.
 const MAX_BYTES: usize = 32;
 
@@ -36,18 +34,6 @@ pub(crate) fn copy(bytes: &[u8]) -> Vec<u8> {
             buffer
         }
         _ => bytes.to_vec(),
-    }
-}
-
-/// As `Vec::from`, for the reply of any Store. So a missing buffer does not count as lacked.
-pub(crate) fn from_wire(bytes: Bytes) -> Vec<u8> {
-    let take = || POOL.try_with(|pool| pool.borrow_mut().buffers.pop());
-    match (1..=MAX_BYTES).contains(&bytes.len()).then(take) {
-        Some(Ok(Some(mut buffer))) => {
-            bytes[..].clone_into(&mut buffer);
-            buffer
-        }
-        _ => bytes.into(),
     }
 }
 

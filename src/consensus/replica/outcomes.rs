@@ -158,9 +158,7 @@ pub(crate) fn outcome_in(result: Result<Applied>, buffer: &mut BytesMut) -> pb::
 pub(crate) fn applied(outcome: pb::Outcome, size: u64, limit: u64) -> Result<Applied> {
     use pb::outcome::Kind;
     match outcome.kind {
-        Some(Kind::Reply(data)) => {
-            Ok(Applied { index: outcome.index, data: buffers::from_wire(data) })
-        }
+        Some(Kind::Reply(data)) => Ok(Applied { index: outcome.index, data: data.into() }),
         Some(Kind::Rejected(reason)) => Err(Error::Rejected(reason)),
         // The leader has removed this node from the cluster. The caller can send the command
         // through any remaining member.

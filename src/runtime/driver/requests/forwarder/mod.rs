@@ -3,12 +3,9 @@
 //!
 //! The event loop awaits nothing here. The permits that the requests hold bound the tasks.
 
-mod hand_off;
-
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
@@ -41,8 +38,6 @@ pub(crate) struct Forwarder {
 struct Route {
     replica: Arc<ReplicaHandle>,
     link: Arc<dyn Link>,
-    /// The program's runtime, if it is not that of the node.
-    program: Option<Handle>,
 }
 
 /// The commands that wait for one leader. While there are any, one task waits to send them.
@@ -55,11 +50,8 @@ struct Queue {
 }
 
 impl Forwarder {
-    /// For group 0, it is called in the program's runtime.
     pub(crate) fn new(replica: Arc<ReplicaHandle>, link: Arc<dyn Link>) -> Self {
-        let is_apart = replica.config.own_thread && !replica.is_hosted();
-        let program = Handle::try_current().ok().filter(|_| is_apart);
-        Self { route: Route { replica, link, program }, queue: None }
+        Self { route: Route { replica, link }, queue: None }
     }
 
     /// Starts forwarding requests to the leader, and returns at once. Must be called inside the
@@ -142,20 +134,8 @@ impl Route {
             } else {
                 Err(Error::NoLeader)
             };
-            let limit = self.replica.config.max_entry_size;
-            if let (Some(program), Ok(Answer::Proposed(proposed))) = (&self.program, &response)
-                && proposed.outcomes.len() >= hand_off::MIN_COMMANDS
-                && forwarding.is_repeatable()
-            {
-                let inbox = self.replica.inbox.clone();
-                return hand_off::run(program, move || {
-                    // No further request follows a repeatable one.
-                    if let Next::Retry(retry) = forwarding.finish(response, None, limit) {
-                        inbox.retry(retry);
-                    }
-                });
-            }
             let view = self.replica.view();
+            let limit = self.replica.config.max_entry_size;
             match forwarding.finish(response, view.membership.as_ref(), limit) {
                 Next::Done => return,
                 Next::Send(next) => forwarding = next,
