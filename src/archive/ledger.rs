@@ -190,18 +190,23 @@ impl Ledger {
         self.lagging.values().copied().fold(self.time, u64::min)
     }
 
-    /// Whether the newest time may lie in the gap before the first base of a group's last span. That
-    /// happens if a round accepts a base that was taken after it began, and lasts while any group lags
-    /// since that round. Bases after `limit` do not count.
+    /// Whether the newest time may lie in a gap that the next base of a group ends. That happens if a
+    /// round accepts a base that was taken after it began, and lasts while any group lags since a
+    /// time in the gap. Bases after `limit` do not count.
+    ///
+    /// Another group's lag into the gap of a new group does not count either. In a cluster that
+    /// creates groups all the time, the newest time would never advance.
     pub(super) fn ends_before_base(&self, limit: u64) -> bool {
         let newest = self.newest();
-        self.groups.iter().any(|(id, group)| {
-            let span = group.spans.last().filter(|_| group.deleted.is_none());
+        let has_newest = |gap: &RangeInclusive<u64>| gap.contains(&newest) && *gap.end() < limit;
+        self.groups.iter().filter(|(_, group)| group.deleted.is_none()).any(|(id, group)| {
+            let span = group.spans.last();
             let first = span.and_then(|span| span.usable().map(|base| base.time).min());
-            let gap_after = group.spans.iter().rev().find_map(|span| span.until);
-            let is_past_a_span = gap_after.is_some_and(|until| until < newest);
-            let end = if is_past_a_span { newest } else { self.complete(*id) };
-            first.is_some_and(|first| end < first && first <= limit)
+            if first.is_some_and(|first| self.complete(*id) < first && first <= limit) {
+                return true;
+            }
+            let Some(end) = group.spans.first().and_then(|span| span.until) else { return false };
+            self.uncovered(*id, group, Some(end.saturating_add(1)), 0).iter().any(has_newest)
         })
     }
 
@@ -409,5 +414,21 @@ fn r59_the_time_of_a_lagging_group_may_lie_in_a_gap() {
         ledger.lagging.insert(0, time);
         assert_eq!(ledger.ends_before_base(30), is_in_gap, "{time}");
         assert_eq!(ledger.newest_restorable(), Some(if is_in_gap { 5 } else { time }));
+    }
+}
+
+#[test]
+fn r59_the_time_of_a_lagging_group_may_lie_in_an_earlier_gap() {
+    let span = |base: Option<u64>, until: Option<u64>| {
+        let bases = Vec::from_iter(base.map(|time| Base { time, ..Base::default() }));
+        Span { bases, until, ..Span::default() }
+    };
+    // A restore has ended the second span before its first base.
+    let spans = vec![span(Some(0), Some(5)), span(None, Some(15)), span(Some(20), None)];
+    let groups = [(0, Group { spans, ..Group::default() })].into();
+    let mut ledger = Ledger { time: 30, groups, ..Ledger::default() };
+    for (time, is_in_gap) in [(5, false), (6, true), (15, true), (19, true), (20, false)] {
+        ledger.lagging.insert(1, time);
+        assert_eq!(ledger.ends_before_base(30), is_in_gap, "{time}");
     }
 }
