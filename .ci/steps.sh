@@ -232,18 +232,21 @@ step_released_tests() { tests/released/run-tests; }
 
 # The step `tests` runs a sample of each. Unlike `simulations`, these have debug assertions.
 step_more_seeds() {
-  RAFTLINE_SEEDS=300 cargo test --locked --lib -- random_walk regressions_hold random_inputs_are_survived
+  RAFTLINE_SEEDS=300 cargo test --locked --lib --test it -- random_walk regressions_hold random_inputs_are_survived
   RAFTLINE_SEEDS=20 cargo test --locked --lib -- good_stores_pass engine_survives_whatever \
-    every_loss_of_power_leaves a_loss_of_power_while_a_thread
-  RAFTLINE_SEEDS=12 cargo test --locked --lib seeds_hold
+    every_loss_of_power_leaves a_loss_of_power_while_a_thread explanations_are_small
+  RAFTLINE_SEEDS=12 cargo test --locked --lib -- seeds_hold flaws_of_durable_user_stores
+  RAFTLINE_SEEDS=8 cargo test --locked --lib every_crash_state_of_a_sample
   RAFTLINE_SEEDS=6 cargo test --locked --lib flaws_of_user_stores
-  RAFTLINE_SEEDS=4 cargo test --locked --lib --test it -- r40_flapping_links the_same_plan_gives r38_the_simulator
-  RAFTLINE_SEEDS=2 cargo test --locked --lib --test it -- recovery_may_be_interrupted keeps_the_laws_of_a_durable
+  RAFTLINE_SEEDS=4 cargo test --locked --lib --test it -- r40_flapping_links the_same_plan_gives r38_the_simulator \
+    a_sample_of_failing_calls
+  RAFTLINE_SEEDS=2 cargo test --locked --lib --test it -- recovery_may_be_interrupted keeps_the_laws_of_a_durable \
+    a_seed_repeats_its_run
   RAFTLINE_SEEDS=8 cargo test --locked --test it differential
   RAFTLINE_SEEDS=100 cargo test --locked --test conformance past_states
 }
 
-# The unit tests run further seeds of each simulator, and the step `simulations` hundreds.
+# The step `tests` runs further seeds of each simulator, and the step `simulations` hundreds.
 step_short_simulations() {
   local prove=(cargo test --locked --test prove --) first=$RAFTLINE_FIRST_SEED
   "${prove[@]}" sim --first "$first" --seeds 6

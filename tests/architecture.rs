@@ -222,6 +222,11 @@ fn library() -> &'static [Source] {
     &LIBRARY
 }
 
+fn tests() -> &'static [Source] {
+    static TESTS: LazyLock<Vec<Source>> = LazyLock::new(|| sources_in("tests"));
+    &TESTS
+}
+
 #[test]
 fn every_file_imports_from_lower_rows_only() {
     let sources = library();
@@ -273,14 +278,15 @@ fn no_forbidden_word_is_said() {
 
 #[test]
 fn files_and_functions_are_short() {
-    let all = ["tests", "examples", "benches", "macros"].map(sources_in);
-    assert_clean(all.iter().flatten().chain(library()).flat_map(length_faults).collect());
+    let others = ["examples", "benches", "macros"].map(sources_in);
+    let all = others.iter().flatten().chain(tests()).chain(library());
+    assert_clean(all.flat_map(length_faults).collect());
 }
 
 #[test]
 fn no_test_waits_by_the_clock_or_is_skipped() {
     let mut faults = Vec::new();
-    for source in sources_in("tests").iter().chain(library()) {
+    for source in tests().iter().chain(library()) {
         for word in ["thread::sleep", "#[ignore]"] {
             // A restore waits for the clock that numbers terms, Windows for a virus scanner, a
             // digest for its rate limit, and a database for descriptors, its WAL or its readers.

@@ -63,3 +63,4 @@ mod synced;
 mod timers;
 mod tls;
 mod typed;
+mod whole_nodes;

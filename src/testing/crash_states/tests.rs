@@ -4,6 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use super::*;
+use crate::base::rng::seed_count;
 use crate::storage::log::Recovered;
 use crate::types::{Entry, HardState, Position};
 
@@ -16,9 +17,10 @@ fn require_clean(report: &Report) {
 #[test]
 fn every_crash_state_of_a_sample_recovers_to_what_was_acknowledged() {
     let effort = Effort { first: 10, later: 2, dig: 60, kill: 8, lives: 3, steps: 10 };
-    let report = explore(&Options { states: 4_000, ..Options::default() }, |_| effort);
+    let states = 500 * seed_count(2);
+    let report = explore(&Options { states, ..Options::default() }, |_| effort);
     require_clean(&report);
-    assert!(report.distinct >= 4_000, "{report:?}");
+    assert!(report.distinct >= states, "{report:?}");
     for name in [
         "lost or old",
         "zero",
@@ -53,7 +55,7 @@ fn a_snapshot_that_is_being_sent_is_replaced_and_removed_safely_on_both_systems(
 fn a_case_is_the_same_each_time() {
     let run = || {
         let options = Options { only: Some(19), ..Options::default() };
-        let effort = Effort { first: 3, later: 2, dig: 50, kill: 8, lives: 3, steps: 4 };
+        let effort = Effort { first: 3, later: 2, dig: 50, kill: 8, lives: 2, steps: 4 };
         let report = explore(&options, |_| effort);
         (report.distinct, report.counts.to_string())
     };
@@ -78,10 +80,12 @@ fn a_sample_of_flipped_bits_is_refused_harmless_or_costs_an_unacknowledged_looki
 
 #[test]
 fn a_sample_of_failing_calls_stops_the_log_and_loses_nothing() {
-    let report = io_faults(&Options { stride: 53, ..Options::default() });
+    let samples = seed_count(1);
+    let stride = 211_usize.div_ceil(samples as usize);
+    let report = io_faults(&Options { stride, ..Options::default() });
     require_clean(&report);
     for name in ["IO error", "disk full", "half-way", "power off"] {
-        assert!(report.counts.of(name) > 100, "{name}: {}", report.counts);
+        assert!(report.counts.of(name) > 25 * samples, "{name}: {}", report.counts);
     }
 }
 

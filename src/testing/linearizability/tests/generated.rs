@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::{Operation, OperationOf, Outcome, check_log};
 use super::*;
-use crate::base::rng::Rng;
+use crate::base::rng::{Rng, seed_count};
 
 /// A run of the object. Every operation takes effect at one instant between its call and its
 /// return, or after its return if the client has given up.
@@ -266,7 +266,8 @@ fn checks_agree_on_longer_histories() {
 #[test]
 fn explanations_are_small() {
     let (mut found, mut named) = (0, 0);
-    for seed in 0..20 {
+    let seeds = seed_count(5);
+    for seed in 0..seeds {
         let mut rng = Rng::new(seed);
         let run = run(&mut rng, Shape { keys: 1, ..LARGE });
         let Some((_, history)) = mutate(&mut rng, &run) else { continue };
@@ -276,5 +277,6 @@ fn explanations_are_small() {
             assert!(!violation.operations.is_empty(), "seed {seed}: {violation}");
         }
     }
-    assert!(found > 3 && named < found * 16, "{found} explanations name {named} operations");
+    assert!(found > seeds as usize * 3 / 20, "only {found} were illegal");
+    assert!(named < found * 16, "{found} explanations name {named} operations");
 }

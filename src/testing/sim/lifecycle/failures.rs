@@ -274,10 +274,3 @@ impl World {
         lock(self.machines[&id].obstacle.as_ref().expect("invariant: each machine has one"))
     }
 }
-
-#[test]
-fn skips_and_refusals_are_the_same_on_all_nodes_and_a_seed_repeats_its_run() {
-    let report = check(0..2, 1, true);
-    assert!(report.failure.is_none(), "{:?}", report.failure);
-    assert!(report.counts.of("skips") > 0 && report.counts.of("refusals") > 0);
-}

@@ -133,10 +133,3 @@ fn run<S: Scenario>(seed: u64, trace: Trace) -> (Outcome, u64) {
     });
     ran.unwrap_or_else(|hang| (Outcome { failure: Some(hang.text), ..Outcome::default() }, 0))
 }
-
-#[test]
-fn whole_nodes_keep_their_promises_and_a_seed_repeats_its_run() {
-    let report = check(0..2, 1, true);
-    assert!(report.failure.is_none(), "{:?}", report.failure);
-    assert!(report.counts.of("acknowledged writes") > 0 && report.counts.of("kills") > 0);
-}

@@ -310,10 +310,3 @@ impl World {
         self.at(id).restore = Restore::Works;
     }
 }
-
-#[test]
-fn the_plain_program_keeps_its_promises_and_a_seed_repeats_its_run() {
-    let report = check(0..4, 1, true);
-    assert!(report.failure.is_none(), "{:?}", report.failure);
-    assert!(report.counts.of("acknowledged writes") > 0 && report.counts.of("first starts") > 0);
-}

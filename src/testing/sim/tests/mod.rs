@@ -310,9 +310,11 @@ fn durable(overstates: bool) -> Subject {
 
 #[test]
 fn flaws_of_durable_user_stores_are_found() {
-    let plans = || (0..12).map(Plan::draw);
-    let summary = search(plans(), || durable(false), false).unwrap_or_else(|f| panic!("{f}"));
+    let plans = |count| (0..count).map(Plan::draw);
+    let runs = seed_count(2);
+    let summary = search(plans(runs), || durable(false), false).unwrap_or_else(|f| panic!("{f}"));
     let text = summary.to_string();
-    assert!(text.starts_with("everything held in 12 runs, which simulated 0."), "{text}");
-    assert!(search(plans(), || durable(true), false).is_err(), "it skips what it does not hold");
+    let held = format!("everything held in {runs} runs, which simulated 0.");
+    assert!(text.starts_with(&held), "{text}");
+    assert!(search(plans(12), || durable(true), false).is_err(), "it skips what it does not hold");
 }

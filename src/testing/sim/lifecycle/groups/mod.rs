@@ -49,10 +49,3 @@ pub fn check(seeds: Range<u64>, jobs: usize, twice: bool) -> Report {
 pub fn trace(seed: u64) -> String {
     super::trace_of::<World>(seed)
 }
-
-#[test]
-fn many_groups_keep_their_promises_and_a_seed_repeats_its_run() {
-    let report = check(0..1, 1, true);
-    assert!(report.failure.is_none(), "{:?}", report.failure);
-    assert!(report.counts.of("acknowledged writes") > 0 && report.counts.of("rests") > 0);
-}

@@ -360,10 +360,3 @@ impl Flawed {
         self.pass(Duration::from_secs(6)).await;
     }
 }
-
-#[test]
-fn the_right_copies_survive_and_a_seed_repeats_its_run() {
-    let report = check(0..2, 1, true);
-    assert!(report.failure.is_none(), "{:?}", report.failure);
-    assert!(report.counts.of("resyncs") > 0);
-}

@@ -91,10 +91,3 @@ impl Flawed {
         panic!("R35: the skip never completes: {:?}{}", self.check_rest(), self.describe());
     }
 }
-
-#[test]
-fn a_group_skips_a_command_and_a_seed_repeats_its_run() {
-    let report = check(0..1, 1, true);
-    assert!(report.failure.is_none(), "{:?}", report.failure);
-    assert!(report.counts.of("replicas restarted with a skip") > 0);
-}

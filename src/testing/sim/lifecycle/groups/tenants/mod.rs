@@ -264,33 +264,3 @@ impl Tenants {
         self.insist(rule, (id, name), call).await.map_or(0, |group| group.id())
     }
 }
-
-#[test]
-fn names_keep_their_promises_and_a_seed_repeats_its_run() {
-    let report = check(0..2, 1, true);
-    assert!(report.failure.is_none(), "{:?}", report.failure);
-    assert!(report.counts.of("acknowledged writes") > 0 && report.counts.of("deletes") > 0);
-}
-
-/// In these seeds, a replica with an older catalogue gets the leadership by a transfer.
-#[test]
-fn leadership_stays_with_a_new_preferred_leader() {
-    for seed in [9_100_711, 9_602_768] {
-        let report = check(seed..seed + 1, 1, false);
-        assert!(report.failure.is_none(), "{:?}", report.failure);
-    }
-}
-
-/// In this seed, a group is created on a full disk, and falls asleep.
-#[test]
-fn r51_a_sleeping_group_raises_its_version_once_the_disk_has_space() {
-    let report = check(9_102_271..9_102_272, 1, false);
-    assert!(report.failure.is_none(), "{:?}", report.failure);
-}
-
-/// In this seed, a restored group is deleted before its founder learns that it was published.
-#[test]
-fn r52_a_restore_that_others_have_seen_is_not_reported_as_undone() {
-    let report = check(9_402_329..9_402_330, 1, false);
-    assert!(report.failure.is_none(), "{:?}", report.failure);
-}

@@ -387,29 +387,3 @@ impl Run {
         self.check_ranges("b", true).await;
     }
 }
-
-#[test]
-fn r55_past_states_are_right_and_a_seed_repeats_its_run() {
-    let report = check(0..1, 1, true);
-    assert!(report.failure.is_none(), "{:?}", report.failure);
-    assert!(report.counts.of("opened points") > 0);
-}
-
-#[test]
-fn r55_a_late_write_replaces_no_part_of_a_base() {
-    let report = check(5040..5041, 1, false);
-    assert!(report.failure.is_none(), "{:?}", report.failure);
-}
-
-#[test]
-fn a_seed_repeats_the_order_of_concurrent_restores() {
-    let report = check(3_596_022_448_048..3_596_022_448_049, 1, true);
-    assert!(report.failure.is_none(), "{:?}", report.failure);
-}
-
-#[test]
-fn r60_an_undo_names_a_group_whose_replacement_was_neither_reported_nor_archived() {
-    let report = check(703_831..703_832, 1, false);
-    assert!(report.failure.is_none(), "{:?}", report.failure);
-    assert!(report.counts.of("undone behind a gap") > 0);
-}

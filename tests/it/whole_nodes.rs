@@ -1,0 +1,93 @@
+//! The first seed of each simulator of whole nodes, and seeds that once failed. `prove` runs
+//! thousands of others.
+//!
+//! As unit tests, these would compile nearly the whole library a second time.
+
+use std::ops::Range;
+
+use ::support::seed_count;
+use raftline::testing::crash_states::Report;
+use raftline::testing::sim::lifecycle::groups::tenants::archive;
+use raftline::testing::sim::lifecycle::groups::{flawed, tenants};
+use raftline::testing::sim::lifecycle::{self, failures, groups, plain};
+
+type Check = fn(Range<u64>, usize, bool) -> Report;
+
+/// A seed with its simulator, and the events that it must reach. The newest come last.
+const REGRESSIONS: &[(Check, u64, &[&str])] = &[
+    // In these two, a replica with an older catalogue gets the leadership by a transfer.
+    (tenants::check, 9_100_711, &[]),
+    (tenants::check, 9_602_768, &[]),
+    // A group is created on a full disk, and falls asleep before it raises its version (R51).
+    (tenants::check, 9_102_271, &[]),
+    // A restored group is deleted before its founder learns that it was published (R52).
+    (tenants::check, 9_402_329, &[]),
+    // A late write has the name of a part of a base (R55).
+    (archive::check, 5040, &[]),
+    // Restores run at the same time, and their order must repeat.
+    (archive::check, 3_596_022_448_048, &[]),
+    // An undo meets a group whose replacement was neither reported nor archived (R60).
+    (archive::check, 703_831, &["undone behind a gap"]),
+    // One group lags into the gap of another, which a restore extends (R59).
+    (archive::check, 1_607_750_339_094, &[]),
+];
+
+/// Runs each seed twice, and asserts that both runs are equal and keep all promises.
+fn assert_holds(check: Check, seeds: Range<u64>, events: &[&str]) {
+    let report = check(seeds.clone(), 1, true);
+    assert!(report.failure.is_none(), "{:?}", report.failure);
+    for event in events {
+        assert!(report.counts.of(event) > 0, "seeds {seeds:?} reach no {event}");
+    }
+}
+
+fn first_seeds() -> Range<u64> {
+    0..seed_count(1)
+}
+
+#[test]
+fn regressions_hold() {
+    for (check, seed, events) in REGRESSIONS.iter().rev().take(seed_count(1) as usize) {
+        assert_holds(*check, *seed..seed + 1, events);
+    }
+}
+
+#[test]
+fn whole_nodes_keep_their_promises_and_a_seed_repeats_its_run() {
+    assert_holds(lifecycle::check, first_seeds(), &["acknowledged writes", "kills"]);
+}
+
+#[test]
+fn the_plain_program_keeps_its_promises_and_a_seed_repeats_its_run() {
+    assert_holds(plain::check, 0..seed_count(4), &["acknowledged writes", "first starts"]);
+}
+
+#[test]
+fn skips_and_refusals_are_the_same_on_all_nodes_and_a_seed_repeats_its_run() {
+    assert_holds(failures::check, first_seeds(), &["skips", "refusals"]);
+}
+
+#[test]
+fn many_groups_keep_their_promises_and_a_seed_repeats_its_run() {
+    assert_holds(groups::check, first_seeds(), &["acknowledged writes", "rests"]);
+}
+
+#[test]
+fn the_right_copies_survive_and_a_seed_repeats_its_run() {
+    assert_holds(flawed::check, first_seeds(), &["resyncs"]);
+}
+
+#[test]
+fn a_group_skips_a_command_and_a_seed_repeats_its_run() {
+    assert_holds(flawed::skips::check, first_seeds(), &["replicas restarted with a skip"]);
+}
+
+#[test]
+fn names_keep_their_promises_and_a_seed_repeats_its_run() {
+    assert_holds(tenants::check, first_seeds(), &["acknowledged writes", "deletes"]);
+}
+
+#[test]
+fn r55_past_states_are_right_and_a_seed_repeats_its_run() {
+    assert_holds(archive::check, first_seeds(), &["opened points"]);
+}
