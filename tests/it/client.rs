@@ -17,6 +17,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use futures::{Stream, StreamExt};
 use raftline::testing::cluster::addr;
+use raftline::transport::Transport;
 use raftline::transport::memory::MemoryNetwork;
 use raftline::typed::{Change, Handle, Machine};
 use raftline::{
@@ -46,6 +47,8 @@ struct List(Vec<u64>);
 
 /// A command that needs version 2 of the program.
 const NEW: u64 = u64::MAX;
+/// A command that a test can hold up in `apply`.
+const HELD: u64 = u64::MAX - 1;
 
 #[derive(Serialize, Deserialize)]
 enum Query {
@@ -60,6 +63,9 @@ impl StateMachine for List {
     type Reply = usize;
 
     fn apply(&mut self, number: u64, _: &Context) -> usize {
+        if number == HELD {
+            deadlines::await_release();
+        }
         self.0.push(number);
         self.0.len()
     }
@@ -104,8 +110,17 @@ struct Node {
 
 impl Node {
     fn start(on: &MemoryNetwork, id: u64, via: u64, config: Config, options: ServeOptions) -> Self {
+        Self::over(Arc::new(on.endpoint(addr(id))), id, via, config, options)
+    }
+
+    fn over(
+        transport: Arc<dyn Transport>,
+        id: u64,
+        via: u64,
+        config: Config,
+        options: ServeOptions,
+    ) -> Self {
         let machine = Machine::new(List::default());
-        let transport = Arc::new(on.endpoint(addr(id)));
         let raft = Raft::with_transport(transport, addr(id), machine.clone(), logger(), config);
         let raft = raft.unwrap();
         let handle = machine.handle(raft.mailbox());

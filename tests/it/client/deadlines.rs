@@ -1,8 +1,10 @@
 //! An attempt lasts until the deadline of its call, unless its node fails.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use raftline::ClientOperation;
+use raftline::transport::TransportError;
+use raftline::{ClientOperation, StoreState, async_trait, pb};
 use tokio::sync::watch;
 
 use super::*;
@@ -97,4 +99,67 @@ async fn r39_a_command_is_retried_if_a_probe_is_lost_among_other_responses() {
         reply = client.propose(7) => assert_eq!(reply.unwrap(), 1),
         () = traffic => panic!("a query has failed"),
     }
+}
+
+static HOLDS: AtomicBool = AtomicBool::new(false);
+static RELEASE: OnceLock<()> = OnceLock::new();
+
+pub(super) fn await_release() {
+    if HOLDS.load(Ordering::SeqCst) {
+        tokio::task::block_in_place(|| RELEASE.wait());
+    }
+}
+
+/// A client that has called no node yet, and tries these in their order.
+fn new_client(nodes: [&Node; 2]) -> Client<List> {
+    let addrs = nodes.map(|node| node.addr.as_str());
+    Client::new(addrs, None).unwrap().with_timeout(Duration::from_secs(60))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r39_a_new_client_leaves_a_node_that_replays_its_log() {
+    let network = MemoryNetwork::new(1);
+    let dir = tempfile::tempdir().unwrap();
+    // With this election timeout, the Store never counts as hanging.
+    let config = |base| Config { election_tick: 100_000, auto_promote: false, ..base };
+    let leading = Config { auto_promote: true, ..config(volatile()) };
+    let leader = Node::start(&network, 1, 1, leading, ServeOptions::default());
+    let start = || Node::start(&network, 2, 1, config(on_disk(&dir)), ServeOptions::default());
+    let learner = start();
+    assert!(learner.list().await.is_empty());
+    leader.handle.propose(HELD).await.unwrap();
+    assert_eq!(learner.list().await, [HELD]);
+    learner.running.crash().await;
+
+    HOLDS.store(true, Ordering::SeqCst);
+    let learner = start();
+    learner.running.until(|s| s.store == StoreState::Replaying && s.has_leader()).await;
+    let reply = new_client([&learner, &leader]).propose(7).await;
+    RELEASE.set(()).unwrap();
+    assert_eq!(reply.unwrap(), 2);
+}
+
+/// Lets Raft messages pass, but no forwarded write.
+#[derive(Debug)]
+struct Firewall;
+
+#[async_trait]
+impl Hooks for Firewall {
+    async fn before_call(&self, to: &str, request: &pb::Request) -> Result<(), TransportError> {
+        if !matches!(request.kind, Some(pb::request::Kind::Propose(_))) {
+            return Ok(());
+        }
+        Err(TransportError::Unreachable { addr: to.to_owned(), reason: "filtered".to_owned() })
+    }
+}
+
+#[tokio::test]
+async fn r39_a_client_leaves_a_node_that_hears_the_leader_but_cannot_call_it() {
+    let network = MemoryNetwork::new(1);
+    let leader = Node::start(&network, 1, 1, steady(volatile()), ServeOptions::default());
+    let request_timeout = Duration::from_secs(2);
+    let config = Config { auto_promote: false, request_timeout, ..steady(volatile()) };
+    let learner = Node::over(hooked(&network, 2, Firewall), 2, 1, config, ServeOptions::default());
+    learner.running.with_timeout(DEADLINE).until(raftline::Status::has_leader).await;
+    assert_eq!(new_client([&learner, &leader]).propose(7).await.unwrap(), 1);
 }

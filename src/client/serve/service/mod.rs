@@ -34,6 +34,9 @@ use crate::client::wire::find_group_request::Find;
 use crate::client::wire::{self, cluster_server::Cluster, watch_request::After};
 use crate::error::{Error, Outcome, Result};
 use crate::mailbox::{Answer, Consistency, Mailbox};
+use crate::runtime::driver::reachability::failure_period;
+use crate::runtime::driver::replica_handle::ReplicaHandle;
+use crate::runtime::driver::replica_handle::outcomes::Path;
 use crate::status::StoreState;
 use crate::store::idempotency::horizon::KEY_FORGOTTEN;
 use crate::types::Index;
@@ -228,9 +231,21 @@ impl Served {
     }
 }
 
-/// Whether the Store of this node hangs while another node leads.
-fn is_stuck(status: &crate::status::Status) -> bool {
-    status.store == StoreState::Hanging && status.has_leader() && !status.is_leader()
+/// Whether calls would wait on this node although another node leads. A new client cannot tell that
+/// from the applied index, because it has seen no higher one.
+fn is_stuck(replica: &ReplicaHandle) -> bool {
+    let cannot_forward = replica.calls.probe_fails(Path::Forward, failure_period(&replica.host));
+    let status = replica.status.borrow();
+    let holds_calls = match status.store {
+        StoreState::Restoring | StoreState::Replaying | StoreState::Hanging => true,
+        StoreState::Current | StoreState::Behind => false,
+    };
+    (holds_calls || cannot_forward) && is_led(&status)
+}
+
+/// Whether another node is the leader.
+fn is_led(status: &crate::status::Status) -> bool {
+    status.has_leader() && !status.is_leader()
 }
 
 fn named(group: Option<&wire::Group>) -> Named {
@@ -270,10 +285,11 @@ impl Cluster for Service {
         let Served { mailbox, limits, addresses, .. } = &*self.0;
         self.0.check_cluster("").map_err(Failure::from)?;
         let (replica, status) = (&mailbox.replica, &mailbox.replica.status);
+        let is_stuck = is_stuck(replica);
         let (cluster_id, leader_id, index) = {
             let status = status.borrow();
-            // A replaced leader whose Store hangs never replies, so its clients must move on.
-            let leader_id = if is_stuck(&status) { 0 } else { status.leader_id };
+            // Clients leave a node without a leader as soon as they find a better one.
+            let leader_id = if is_stuck { 0 } else { status.leader_id };
             (status.cluster_id.clone(), leader_id, status.applied)
         };
         // A client keeps the keys of a chain for its retries, and no earlier version takes those.

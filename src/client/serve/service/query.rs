@@ -6,14 +6,20 @@ use futures::FutureExt;
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Served, is_stuck};
+use super::{Served, is_led};
 use crate::client::failure::Failure;
 use crate::client::serve::callbacks::{self, panicked};
 use crate::client::serve::limits::Call;
 use crate::client::wire;
 use crate::error::{Error, Outcome, Result};
 use crate::mailbox::{Answer, Consistency};
+use crate::status::{Status, StoreState};
 use crate::types::Index;
+
+/// Whether the Store of this node hangs while another node leads.
+fn hangs(status: &Status) -> bool {
+    status.store == StoreState::Hanging && is_led(status)
+}
 
 impl Served {
     /// The queries of a batch share a read `barrier`, because all have arrived before it begins.
@@ -41,7 +47,7 @@ impl Served {
         let typed = self.state.one()?;
         self.mailbox.replica.check_sound()?;
         // A client cannot tell this wait from a slow query, so it would not try another node.
-        if consistency != Consistency::Stale && is_stuck(&self.mailbox.replica.status.borrow()) {
+        if consistency != Consistency::Stale && hangs(&self.mailbox.replica.status.borrow()) {
             let reason = "the Store of this node hangs; ask another node".to_owned();
             return Err(Error::NotReady { reason }.into());
         }
