@@ -5,12 +5,12 @@ pub struct DescribeRequest {}
 pub struct DescribeResponse {
     #[prost(string, tag = "1")]
     pub cluster_id: ::prost::alloc::string::String,
-    /// 0: this node knows no leader
+    /// 0: this node knows no leader, or cannot serve calls now
     #[prost(uint64, tag = "2")]
     pub leader_id: u64,
     #[prost(message, repeated, tag = "3")]
     pub members: ::prost::alloc::vec::Vec<Member>,
-    /// the log index that this node has applied
+    /// the log index that this node has applied; with leader_id 0, its commit index
     #[prost(uint64, tag = "4")]
     pub index: u64,
     /// the largest request that this node accepts, in bytes

@@ -4,7 +4,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use raftline::transport::TransportError;
-use raftline::{ClientOperation, StoreState, async_trait, pb};
+use raftline::{ClientOperation, Status, StoreState, async_trait, pb};
 use tokio::sync::watch;
 
 use super::*;
@@ -110,6 +110,15 @@ pub(super) fn await_release() {
     }
 }
 
+/// Lets the held command go on, also if the test fails. Otherwise its runtime would never end.
+struct Release;
+
+impl Drop for Release {
+    fn drop(&mut self) {
+        RELEASE.get_or_init(|| ());
+    }
+}
+
 /// A client that has called no node yet, and tries these in their order.
 fn new_client(nodes: [&Node; 2]) -> Client<List> {
     let addrs = nodes.map(|node| node.addr.as_str());
@@ -127,16 +136,20 @@ async fn r39_a_new_client_leaves_a_node_that_replays_its_log() {
     let start = || Node::start(&network, 2, 1, config(on_disk(&dir)), ServeOptions::default());
     let learner = start();
     assert!(learner.list().await.is_empty());
-    leader.handle.propose(HELD).await.unwrap();
+    let (_, held) = leader.handle.propose_indexed(HELD).await.unwrap();
     assert_eq!(learner.list().await, [HELD]);
     learner.running.crash().await;
 
     HOLDS.store(true, Ordering::SeqCst);
+    let _release = Release;
     let learner = start();
-    learner.running.until(|s| s.store == StoreState::Replaying && s.has_leader()).await;
-    let reply = new_client([&learner, &leader]).propose(7).await;
-    RELEASE.set(()).unwrap();
-    assert_eq!(reply.unwrap(), 2);
+    let replays = |s: &Status| s.store == StoreState::Replaying && s.commit >= held;
+    learner.running.until(|status| replays(status) && status.has_leader()).await;
+    let mut raw = limits::connect(&learner.addr).await;
+    let described = raw.describe(wire::DescribeRequest {}).await.unwrap().into_inner();
+    assert_eq!(described.leader_id, 0);
+    assert!(described.index >= held, "a retry would be older than forgotten keys");
+    assert_eq!(new_client([&learner, &leader]).propose(7).await.unwrap(), 2);
 }
 
 /// Lets Raft messages pass, but no forwarded write.
@@ -160,6 +173,6 @@ async fn r39_a_client_leaves_a_node_that_hears_the_leader_but_cannot_call_it() {
     let request_timeout = Duration::from_secs(2);
     let config = Config { auto_promote: false, request_timeout, ..steady(volatile()) };
     let learner = Node::over(hooked(&network, 2, Firewall), 2, 1, config, ServeOptions::default());
-    learner.running.with_timeout(DEADLINE).until(raftline::Status::has_leader).await;
+    learner.running.with_timeout(DEADLINE).until(Status::has_leader).await;
     assert_eq!(new_client([&learner, &leader]).propose(7).await.unwrap(), 1);
 }

@@ -290,7 +290,10 @@ impl Cluster for Service {
             let status = status.borrow();
             // Clients leave a node without a leader as soon as they find a better one.
             let leader_id = if is_stuck { 0 } else { status.leader_id };
-            (status.cluster_id.clone(), leader_id, status.applied)
+            // The index becomes the `since` of a new client. If that were as old as the state of a
+            // restoring Store, the next node would refuse the retry, and its outcome be unknown.
+            let index = if leader_id == 0 { status.commit } else { status.applied };
+            (status.cluster_id.clone(), leader_id, index)
         };
         // A client keeps the keys of a chain for its retries, and no earlier version takes those.
         let takes_chains = replica.view().protocol() >= GENERATED_KEYS;
