@@ -119,6 +119,11 @@ impl Drop for Release {
     }
 }
 
+async fn describe(node: &Node) -> wire::DescribeResponse {
+    let mut raw = limits::connect(&node.addr).await;
+    raw.describe(wire::DescribeRequest {}).await.unwrap().into_inner()
+}
+
 /// A client that has called no node yet, and tries these in their order.
 fn new_client(nodes: [&Node; 2]) -> Client<List> {
     let addrs = nodes.map(|node| node.addr.as_str());
@@ -138,18 +143,30 @@ async fn r39_a_new_client_leaves_a_node_that_replays_its_log() {
     assert!(learner.list().await.is_empty());
     let (_, held) = leader.handle.propose_indexed(HELD).await.unwrap();
     assert_eq!(learner.list().await, [HELD]);
-    learner.running.crash().await;
+    // Unlike a crash, a stop records the commit index, so that the command belongs to the replay.
+    learner.running.stop().await;
+    let lone_dir = tempfile::tempdir().unwrap();
+    let start_alone = || {
+        let config = Config { auto_promote: true, ..config(on_disk(&lone_dir)) };
+        Node::start(&MemoryNetwork::new(2), 1, 1, config, ServeOptions::default())
+    };
+    let lone = start_alone();
+    lone.handle.propose(HELD).await.unwrap();
+    lone.running.stop().await;
 
     HOLDS.store(true, Ordering::SeqCst);
     let _release = Release;
     let learner = start();
     let replays = |s: &Status| s.store == StoreState::Replaying && s.commit >= held;
     learner.running.until(|status| replays(status) && status.has_leader()).await;
-    let mut raw = limits::connect(&learner.addr).await;
-    let described = raw.describe(wire::DescribeRequest {}).await.unwrap().into_inner();
+    let described = describe(&learner).await;
     assert_eq!(described.leader_id, 0);
     assert!(described.index >= held, "a retry would be older than forgotten keys");
     assert_eq!(new_client([&learner, &leader]).propose(7).await.unwrap(), 2);
+
+    let lone = start_alone();
+    lone.running.until(|status| status.store == StoreState::Replaying && status.is_leader()).await;
+    assert_eq!(describe(&lone).await.leader_id, 0, "a leader that replays is no better");
 }
 
 /// Lets Raft messages pass, but no forwarded write.

@@ -231,21 +231,19 @@ impl Served {
     }
 }
 
-/// Whether calls would wait on this node although another node leads. A new client cannot tell that
-/// from the applied index, because it has seen no higher one.
+/// Whether calls would wait on this node although other nodes may serve them. A new client cannot
+/// tell that from the applied index, because it has seen no higher one.
 fn is_stuck(replica: &ReplicaHandle) -> bool {
     let cannot_forward = replica.calls.probe_fails(Path::Forward, failure_period(&replica.host));
     let status = replica.status.borrow();
-    let holds_calls = match status.store {
-        StoreState::Restoring | StoreState::Replaying | StoreState::Hanging => true,
-        StoreState::Current | StoreState::Behind => false,
-    };
-    (holds_calls || cannot_forward) && is_led(&status)
+    // Even while this node leads, the Stores of its followers can answer their callers.
+    let is_loading = matches!(status.store, StoreState::Restoring | StoreState::Replaying);
+    is_loading || hangs(&status) || (cannot_forward && !status.is_leader())
 }
 
-/// Whether another node is the leader.
-fn is_led(status: &crate::status::Status) -> bool {
-    status.has_leader() && !status.is_leader()
+/// Whether the Store of this node hangs while another node leads.
+fn hangs(status: &crate::status::Status) -> bool {
+    status.store == StoreState::Hanging && status.has_leader() && !status.is_leader()
 }
 
 fn named(group: Option<&wire::Group>) -> Named {

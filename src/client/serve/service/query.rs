@@ -6,20 +6,14 @@ use futures::FutureExt;
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Served, is_led};
+use super::{Served, hangs};
 use crate::client::failure::Failure;
 use crate::client::serve::callbacks::{self, panicked};
 use crate::client::serve::limits::Call;
 use crate::client::wire;
 use crate::error::{Error, Outcome, Result};
 use crate::mailbox::{Answer, Consistency};
-use crate::status::{Status, StoreState};
 use crate::types::Index;
-
-/// Whether the Store of this node hangs while another node leads.
-fn hangs(status: &Status) -> bool {
-    status.store == StoreState::Hanging && is_led(status)
-}
 
 impl Served {
     /// The queries of a batch share a read `barrier`, because all have arrived before it begins.
