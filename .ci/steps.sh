@@ -239,9 +239,8 @@ step_more_seeds() {
   RAFTLINE_SEEDS=8 cargo test --locked --lib every_crash_state_of_a_sample
   RAFTLINE_SEEDS=6 cargo test --locked --lib flaws_of_user_stores
   RAFTLINE_SEEDS=4 cargo test --locked --lib --test it -- r40_flapping_links the_same_plan_gives r38_the_simulator \
-    a_sample_of_failing_calls
-  RAFTLINE_SEEDS=2 cargo test --locked --lib --test it -- recovery_may_be_interrupted keeps_the_laws_of_a_durable \
-    a_seed_repeats_its_run
+    a_sample_of_failing_calls a_seed_repeats_its_run
+  RAFTLINE_SEEDS=2 cargo test --locked --lib --test it -- recovery_may_be_interrupted keeps_the_laws_of_a_durable
   RAFTLINE_SEEDS=8 cargo test --locked --test it differential
   RAFTLINE_SEEDS=100 cargo test --locked --test conformance past_states
 }
