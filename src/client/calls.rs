@@ -16,6 +16,7 @@ use super::key::Key;
 use super::nodes::{Node, Nodes};
 use super::retries::{self, Attempt, Effect};
 use super::wire::{self, find_group_request::Find};
+use crate::base::system::wall_clock;
 use crate::config::{LONGEST_TIMEOUT, Tls};
 use crate::error::{Error, Result};
 use crate::mailbox::{Answer, Consistency};
@@ -96,8 +97,9 @@ impl Calls {
     /// Whether a command must ask for its `since` first.
     pub(super) fn needs_index(&self) -> bool {
         match self.group {
-            Some(_) => !self.index.is_recent(),
-            None => self.nodes.has_old_index(),
+            Some(_) => self.index.is_recent() != Some(true),
+            // A new client gets an index as it connects.
+            None => self.nodes.index.is_recent() == Some(false),
         }
     }
 
@@ -120,7 +122,7 @@ impl Calls {
             self.rest(began).members().await?;
         } else {
             let response = self.rest(began).call(Effect::Reads, send).await?;
-            self.index.renew(response.into_inner().index);
+            self.index.renew(response.into_inner().index, wall_clock());
         }
         Ok(self.rest(began))
     }
@@ -236,7 +238,7 @@ impl Calls {
     fn learn(&self, index: Index) {
         if self.group.is_some() {
             self.confirm();
-            self.index.renew(index);
+            self.index.renew(index, wall_clock());
         } else {
             self.saw(index);
         }
@@ -252,14 +254,14 @@ impl Calls {
     pub(super) fn committed(&self) -> Index {
         match self.group {
             Some(_) => self.index.last(),
-            None => self.nodes.index(),
+            None => self.nodes.index.last(),
         }
     }
 
     pub(super) fn saw_committed(&self, index: Index) {
         match self.group {
             Some(_) => self.index.raise(index),
-            None => self.nodes.saw_index(index),
+            None => self.nodes.index.raise(index),
         }
     }
 }

@@ -18,17 +18,13 @@ const MAX_AGE: Duration = Duration::from_secs(60);
 /// The most groups whose index outlasts their handles. At this bound, all are forgotten.
 const MAX_GROUPS: usize = 16_384;
 
-/// Whether an index from this time of the wall clock is recent enough for a command. A monotonic
-/// clock may stand still while the machine is suspended.
-pub(super) fn is_recent(learned: Duration) -> bool {
-    wall_clock().abs_diff(learned) <= MAX_AGE
-}
-
-/// The highest index of one group that the client has seen.
+/// The highest index of one log that the client has seen. Every command reads it, so it has no lock.
 #[derive(Debug, Default)]
 pub(super) struct KnownIndex {
     last: AtomicU64,
-    renewed: Mutex<Option<Duration>>,
+    /// When an index was last current, in milliseconds since 1970; 0 if none ever was. A monotonic
+    /// clock may stand still while the machine is suspended.
+    renewed: AtomicU64,
     /// Held by the command that asks for one.
     pub(super) turn: tokio::sync::Mutex<()>,
 }
@@ -42,14 +38,16 @@ impl KnownIndex {
         self.last.fetch_max(index, Ordering::AcqRel);
     }
 
-    /// Notes an index that was current a moment ago.
-    pub(super) fn renew(&self, index: Index) {
+    /// Notes an index that was current at this time of the wall clock.
+    pub(super) fn renew(&self, index: Index, at: Duration) {
         self.raise(index);
-        *lock(&self.renewed) = Some(wall_clock());
+        self.renewed.store((at.as_millis() as u64).max(1), Ordering::Release);
     }
 
-    pub(super) fn is_recent(&self) -> bool {
-        lock(&self.renewed).is_some_and(is_recent)
+    /// Whether the index is recent enough for a command. None if it was never renewed.
+    pub(super) fn is_recent(&self) -> Option<bool> {
+        let renewed = self.renewed.load(Ordering::Acquire);
+        (renewed > 0).then(|| wall_clock().abs_diff(Duration::from_millis(renewed)) <= MAX_AGE)
     }
 }
 

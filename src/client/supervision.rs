@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::Calls;
 use super::nodes::{Node, Probe};
@@ -35,11 +35,11 @@ pub(super) async fn supervise(
     bytes: usize,
     deadline: Instant,
 ) -> Error {
-    let committed = calls.nodes.index();
+    let committed = calls.nodes.index.last();
     let period = (patience(calls.timeout) / 2).max(node.round_trip() * 2);
     // Most attempts end during this sleep. The rest is boxed, so that it does not enlarge the
     // future of every call.
-    sleep(period.min(deadline.saturating_duration_since(Instant::now()))).await;
+    sleep_until(deadline.min(Instant::now() + period)).await;
     Box::pin(async move {
         let mut watch = Watch { calls, node, bytes, period, committed, error: Error::Timeout };
         // At the deadline, too, the last probe gives the reason.

@@ -13,6 +13,7 @@ mod probe;
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
@@ -24,7 +25,7 @@ use tonic::{Code, Status};
 
 use super::batcher::{Batcher, Method, Pause};
 use super::failure::Failure;
-use super::indices::{Indices, is_recent};
+use super::indices::{Indices, KnownIndex};
 use super::metadata::{Channel, Metadata};
 use super::permits::Permits;
 use super::wire::{self, cluster_client::ClusterClient};
@@ -142,7 +143,11 @@ pub(super) struct Nodes {
     /// Tells the watchers of this client from those of others.
     pub(super) id: u64,
     pub(super) permits: Permits,
+    /// The highest index that any node has returned. Each description renews it.
+    pub(super) index: KnownIndex,
     pub(super) indices: Indices,
+    /// Whether any node has reported that. The protocol version of a cluster never falls.
+    takes_short_keys: AtomicBool,
     command_pause: Pause,
     query_pause: Pause,
     known: Mutex<Known>,
@@ -156,14 +161,8 @@ struct Known {
     members: Vec<wire::Member>,
     /// The applied index of the node that has listed `members`.
     members_index: Index,
-    /// The highest index that any node has returned.
-    index: Index,
     /// That of the last description: 0 until the cluster runs a protocol version with chains.
     max_chain: usize,
-    /// Whether any node has reported that. The protocol version of a cluster never falls.
-    takes_short_keys: bool,
-    /// When the last description was requested, by the wall clock.
-    described_at: Option<Duration>,
     /// The addresses that have failed, the most recent one last.
     failed: Vec<String>,
     /// The addresses at which a member has ever answered.
@@ -187,7 +186,9 @@ impl Nodes {
             metadata: Metadata::default(),
             id: RandomState::new().hash_one(()),
             permits: Permits::new(),
+            index: KnownIndex::default(),
             indices: Indices::default(),
+            takes_short_keys: AtomicBool::new(false),
             command_pause: Pause::default(),
             query_pause: Pause::default(),
             known: Mutex::default(),
@@ -203,27 +204,12 @@ impl Nodes {
         nodes
     }
 
-    /// An index that is committed.
-    pub(super) fn index(&self) -> Index {
-        lock(&self.known).index
-    }
-
-    /// Whether [`Nodes::index`] is too old for a command. A new client gets one as it connects.
-    pub(super) fn has_old_index(&self) -> bool {
-        lock(&self.known).described_at.is_some_and(|at| !is_recent(at))
-    }
-
     pub(super) fn takes_short_keys(&self) -> bool {
-        lock(&self.known).takes_short_keys
+        self.takes_short_keys.load(Ordering::Acquire)
     }
 
     pub(super) fn max_chain(&self) -> usize {
         lock(&self.known).max_chain
-    }
-
-    pub(super) fn saw_index(&self, index: Index) {
-        let mut known = lock(&self.known);
-        known.index = known.index.max(index);
     }
 
     pub(super) fn members(&self) -> Vec<wire::Member> {
@@ -426,9 +412,8 @@ impl Nodes {
             tracing::warn!(target: "raftline", addr = %link.addr, %reason, "skipping an address");
             return Err(Error::WrongCluster(reason));
         }
-        known.index = known.index.max(described.index);
-        known.described_at = Some(requested);
-        known.takes_short_keys |= described.takes_short_keys;
+        self.index.renew(described.index, requested);
+        self.takes_short_keys.fetch_or(described.takes_short_keys, Ordering::AcqRel);
         known.max_chain = described.max_chain as usize;
         if described.index >= known.members_index {
             let mut members = described.members.clone();

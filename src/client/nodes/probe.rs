@@ -2,14 +2,13 @@
 //!
 //! Invariant: concurrent calls share a probe, so that slow calls do not double the load of a node.
 
-use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 
 use super::Node;
-use crate::base::lock::lock;
 use crate::client::wire;
 use crate::types::Index;
 
@@ -29,7 +28,7 @@ pub(in crate::client) enum Probe {
 pub(super) struct Probes {
     /// Locked while a probe is in flight.
     last: tokio::sync::Mutex<Option<Finished>>,
-    round_trip: Mutex<Duration>,
+    round_trip_micros: AtomicU64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -41,18 +40,19 @@ struct Finished {
 
 impl Probes {
     pub(super) fn new(round_trip: Duration) -> Self {
-        Self { last: tokio::sync::Mutex::default(), round_trip: Mutex::new(round_trip) }
+        let round_trip_micros = AtomicU64::new(round_trip.as_micros() as u64);
+        Self { last: tokio::sync::Mutex::default(), round_trip_micros }
     }
 
     pub(super) fn set_round_trip(&self, round_trip: Duration) {
-        *lock(&self.round_trip) = round_trip;
+        self.round_trip_micros.store(round_trip.as_micros() as u64, Ordering::Relaxed);
     }
 }
 
 impl Node {
     /// How long the last refresh of the members took.
     pub(in crate::client) fn round_trip(&self) -> Duration {
-        *lock(&self.probes.round_trip)
+        Duration::from_micros(self.probes.round_trip_micros.load(Ordering::Relaxed))
     }
 
     /// Returns a result that is at most `period` old. `Silent` if nothing arrives for that long.
