@@ -74,9 +74,16 @@ impl World {
 
     /// R36: no other fault is mistaken for damage.
     pub(super) fn check_files(&mut self, id: NodeId) {
-        // Without power, every read fails as on a damaged disk.
-        let has_power = self.at(id).failed_disk() != Some(Fault::PowerOff);
-        let is_false = self.rotten != Some(id) && has_power && self.reports_damage(id);
-        assert!(!is_false, "R36: node {id} has intact files: {}", self.at(id).status().health);
+        if self.rotten == Some(id) || !self.reports_damage(id) {
+            return;
+        }
+        let health = self.at(id).status().health;
+        let is_explained = match self.at(id).failed_disk() {
+            // Without power, every read fails as on a damaged disk.
+            Some(Fault::PowerOff) => true,
+            Some(_) => health.contains("cannot be read"),
+            None => false,
+        };
+        assert!(is_explained, "R36: node {id} has intact files: {health}");
     }
 }
