@@ -358,7 +358,7 @@ impl<S: Store> Raft<S> {
     ) -> impl Future<Output = Result<()>> + Send + 'static {
         // Any member names the current leader, so the address is enough.
         let _ = leader_id;
-        let mode = self.node.join_mode(leader_addr);
+        let mode = StartMode { purpose: Purpose::Join, given: vec![leader_addr] };
         self.node.run(id, Some(addr), mode)
     }
 }

@@ -104,8 +104,6 @@ struct Asked {
     /// The last call has found no cluster. So a `lead` is the program's conclusion from that, and
     /// joins a cluster that has appeared since.
     found_none: bool,
-    /// It has returned a node that was about to bootstrap one, and may end before that.
-    found_claim: bool,
 }
 
 impl fmt::Debug for Unstarted {
@@ -206,9 +204,7 @@ impl Unstarted {
             // for its `join`.
             let takes_claim = may_hold_data || lock(asked).found_none;
             let found = clock::with_timers(join::find_leader(&cx, &peers, takes_claim)).await;
-            let mut asked = lock(asked);
-            asked.found_claim = found.as_ref().is_some_and(|leader| leader.is_claim);
-            asked.found_none = found.is_none() || asked.found_claim;
+            lock(asked).found_none = found.as_ref().is_none_or(|leader| leader.is_claim);
             Ok(found.map(|leader| (leader.id, leader.addr)))
         })
     }
@@ -218,13 +214,6 @@ impl Unstarted {
         let has_searched = lock(&self.asked).found_none && !zoo::has(Bug::LeadRefusesLate);
         let purpose = if has_searched { Purpose::AnyCluster } else { Purpose::NewCluster };
         StartMode { purpose, given: Vec::new() }
-    }
-
-    /// How `join` starts this node.
-    pub(super) fn join_mode(&self, through: String) -> StartMode {
-        let purpose =
-            if lock(&self.asked).found_claim { Purpose::AnyCluster } else { Purpose::Join };
-        StartMode { purpose, given: vec![through] }
     }
 
     /// Runs the node and logs how it ended, because the future is often spawned and its result read

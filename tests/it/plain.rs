@@ -89,6 +89,28 @@ async fn r47_an_empty_node_waits_for_a_peer_that_has_not_opened_its_directory() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn r47_join_waits_for_a_silent_node_that_was_about_to_bootstrap() {
+    let (root, at) = (tempfile::tempdir().unwrap(), free_addrs(2).unwrap());
+    let node = |id: usize| listen_at(&at[id - 1], on_disk(root.path().join(id.to_string())));
+    // After an earlier start, the directory of node 2 may hold data, so node 1 waits for it.
+    let earlier = node(2).spawn_join(2, &at[0]);
+    earlier.reports("cannot join through").await;
+    earlier.stop().await;
+    let paused = node(2);
+    assert_eq!(paused.find_leader_info(Vec::new()).await.unwrap(), None);
+    let founder = plain(node(1), 1, &at);
+    founder.reports("it has not opened its data directory").await;
+    assert_eq!(paused.find_leader_info(at.clone()).await.unwrap(), Some((1, at[0].clone())));
+    founder.crash().await;
+    let joiner = paused.spawn_join(2, &at[0]);
+    let status = joiner.until(|s| s.has_leader() || s.health.contains("cannot join through")).await;
+    assert!(!status.has_leader(), "node 1 may have created a cluster");
+    let nodes = [plain(node(1), 1, &at), joiner];
+    one_cluster(&nodes, 2).await;
+    stop_all(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn two_clusters_both_report_the_other_although_only_one_lists_it() {
     let network = MemoryNetwork::new(1);
     network.cut(&addr(1), &addr(2));

@@ -30,6 +30,10 @@ const REGRESSIONS: &[(Check, u64, &[&str])] = &[
     (archive::check, 703_831, &["undone behind a gap"]),
     // One group lags into the gap of another, which a restore extends (R59).
     (archive::check, 1_607_750_339_094, &[]),
+    // An injected IO error hits a read of the scrub (R36).
+    (lifecycle::check, 7_027_230_300_003_000, &["disk faults"]),
+    // `find_leader_info` returns a node that then bootstraps, and is killed at once (R47).
+    (lifecycle::check, 7_027_230_300_001_953, &["bootstraps"]),
 ];
 
 /// Runs each seed twice, and asserts that both runs are equal and keep all promises.
