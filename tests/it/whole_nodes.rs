@@ -30,6 +30,8 @@ const REGRESSIONS: &[(Check, u64, &[&str])] = &[
     (archive::check, 703_831, &["undone behind a gap"]),
     // One group lags into the gap of another, which a restore extends (R59).
     (archive::check, 1_607_750_339_094, &[]),
+    // A node with contents is killed between receiving its first snapshot and restoring it (R48).
+    (plain::check, 7_027_230_300_000_173, &["kept contents"]),
     // An injected IO error hits a read of the scrub (R36).
     (lifecycle::check, 7_027_230_300_003_000, &["disk faults"]),
     // `find_leader_info` returns a node that then bootstraps, and is killed at once (R47).

@@ -92,7 +92,7 @@ impl SnapshotDir {
     }
 
     /// Makes the backup of the contents with which a Store has begun durable. Their size and digest
-    /// name the file, so a repeated start leaves only one.
+    /// name the file, so repeated starts leave at most one for each value of `is_larger`.
     ///
     /// # Errors
     /// As [`SnapshotWriter::finish`].

@@ -83,15 +83,21 @@ impl World {
         if contents.is_empty() || contents == initial {
             return assert!(kept.is_empty() || !is_calm, "L8: node {id} has the backup {kept:?}");
         }
-        let [(path, _)] = &kept[..] else { panic!("L8: node {id} has {kept:?} for {contents:?}") };
-        let mut bytes = Vec::new();
-        let backup =
-            SnapshotReader::of_file(&machine.disk, path, "").expect("L8: a damaged backup");
-        backup.into_body().read_to_end(&mut bytes).expect("L8: a damaged backup");
+        // A restart before the first restore compares the contents with the received snapshot, so
+        // they may be kept once as larger, and once as not.
+        let has_both = matches!(kept[..], [(_, first), (_, second)] if first != second);
+        let is_kept = kept.len() == 1 || has_both && !is_calm;
+        assert!(is_kept, "L8: node {id} has {kept:?} for {contents:?}");
         let expected: Vec<u8> = contents.iter().copied().flat_map(u64::to_be_bytes).collect();
-        assert_eq!(bytes, expected, "L8: the backup of node {id}");
         let health = machine.status().health;
-        assert!(health.contains(&*path.to_string_lossy()), "L8: no backup is named: {health}");
+        for (path, _) in &kept {
+            let mut bytes = Vec::new();
+            let backup =
+                SnapshotReader::of_file(&machine.disk, path, "").expect("L8: a damaged backup");
+            backup.into_body().read_to_end(&mut bytes).expect("L8: a damaged backup");
+            assert_eq!(bytes, expected, "L8: the backup of node {id}");
+            assert!(health.contains(&*path.to_string_lossy()), "L8: no backup is named: {health}");
+        }
         // In memory, all these contents are within the margin.
         let is_larger = machine.database.is_some() && contents.len() > initial.len();
         let is_right = health.contains("contents-replaced") == is_larger;
