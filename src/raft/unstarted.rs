@@ -200,9 +200,10 @@ impl Unstarted {
                 (view.seeds, view.entering.may_hold_data) = (known.clone(), may_hold_data);
             });
             let cx = Context { caller: driver.serve("raftline")?, replica: driver.replica.clone() };
-            // A program that repeats the call until there is a leader would delay a node that waits
-            // for its `join`.
-            let takes_claim = may_hold_data || lock(asked).found_none;
+            // A program that repeats the call until there is a leader would block a node that waits
+            // for its `join`. A first call returns None, because the `lead` that follows can take
+            // over if that node ends, and a `join` cannot.
+            let takes_claim = lock(asked).found_none;
             let found = clock::with_timers(join::find_leader(&cx, &peers, takes_claim)).await;
             lock(asked).found_none = found.as_ref().is_none_or(|leader| leader.is_claim);
             Ok(found.map(|leader| (leader.id, leader.addr)))

@@ -100,6 +100,9 @@ async fn r47_join_waits_for_a_silent_node_that_was_about_to_bootstrap() {
     assert_eq!(paused.find_leader_info(Vec::new()).await.unwrap(), None);
     let founder = plain(node(1), 1, &at);
     founder.reports("it has not opened its data directory").await;
+    // Only a repeated call returns that node, so the plain program calls `lead`, and can take over.
+    let other = listen(on_disk(root.path().join("2")));
+    assert_eq!(other.find_leader_info(at.clone()).await.unwrap(), None);
     assert_eq!(paused.find_leader_info(at.clone()).await.unwrap(), Some((1, at[0].clone())));
     founder.crash().await;
     let joiner = paused.spawn_join(2, &at[0]);
