@@ -22,7 +22,7 @@ use crate::runtime::driver::replica_handle::{Lifetime, ReplicaHandle};
 use crate::runtime::host::Host;
 use crate::storage::log::LogStorage;
 use crate::storage::log::memory::MemoryLog;
-use crate::storage::log::wal::{WalOptions, rejoin};
+use crate::storage::log::wal::{Wal, WalOptions, rejoin};
 use crate::storage::snapshot::dir::SnapshotDir;
 use crate::storage::vfs::{MemVfs, RealVfs, Vfs};
 use crate::transport::Transport;
@@ -86,22 +86,34 @@ async fn own_name(listen: &str, given: &[String]) -> Option<String> {
     join_all(names.map(leads_here)).await.into_iter().flatten().next()
 }
 
-/// Whether the data directory may hold anything. The name of the default directory ends in the node
-/// id, which is not known before the start, so that of any node counts.
+/// Whether the data directory may hold anything.
 pub(super) fn may_hold_data(config: &Config, vfs: &dyn Vfs) -> bool {
-    let holds_files = |dir: &Path| match vfs.list(dir) {
+    any_data_dir(config, &|dir| match vfs.list(dir) {
         Ok(names) => !names.is_empty(),
         Err(e) => e.kind() != io::ErrorKind::NotFound,
-    };
+    })
+}
+
+/// Whether the data directory may belong to a cluster. One that cannot be read may.
+pub(super) fn may_be_member(config: &Config, vfs: &dyn Vfs) -> bool {
+    any_data_dir(config, &|dir| match Wal::peek(vfs, dir) {
+        Ok(identity) => identity.is_some_and(|identity| identity.cluster.is_some()),
+        Err(_) => true,
+    })
+}
+
+/// Whether the data directory `matches`. The name of the default directory ends in the node id,
+/// which is not known before the start, so that of any node counts.
+fn any_data_dir(config: &Config, matches: &dyn Fn(&Path) -> bool) -> bool {
     let is_default =
         |name: &str| name.strip_prefix(DEFAULT_DIR).is_some_and(|id| id.parse::<NodeId>().is_ok());
     match (config.durability, &config.data_dir) {
         (Durability::Volatile, _) => false,
-        (Durability::Fsync, Some(dir)) => holds_files(dir),
+        (Durability::Fsync, Some(dir)) => matches(dir),
         // `Vfs::list` omits directories.
         (Durability::Fsync, None) => std::fs::read_dir(".").map_or(true, |entries| {
             let mut names = entries.flatten().map(|entry| entry.file_name());
-            names.any(|name| name.to_str().is_some_and(is_default) && holds_files(name.as_ref()))
+            names.any(|name| name.to_str().is_some_and(is_default) && matches(name.as_ref()))
         }),
     }
 }

@@ -16,7 +16,7 @@ use super::contents::{self, Arrival};
 use super::fingerprint;
 use super::kept_state::Start;
 use super::opening::{
-    self, Given, canonical, listed, may_hold_data, open, own_addr, require_runtime,
+    self, Given, canonical, listed, may_be_member, may_hold_data, open, own_addr, require_runtime,
 };
 use super::start;
 use crate::admin::remote::Remote;
@@ -200,11 +200,13 @@ impl Unstarted {
                 (view.seeds, view.entering.may_hold_data) = (known.clone(), may_hold_data);
             });
             let cx = Context { caller: driver.serve("raftline")?, replica: driver.replica.clone() };
-            // A program that repeats the call until there is a leader would block a node that waits
-            // for its `join`. A first call returns None, because the `lead` that follows can take
-            // over if that node ends, and a `join` cannot.
-            let takes_claim = lock(asked).found_none;
-            let found = clock::with_timers(join::find_leader(&cx, &peers, takes_claim)).await;
+            let found = clock::with_timers(join::find_leader(&cx, &peers)).await;
+            // A node that claims the bootstrap waits for the next call of this one, so a member, and
+            // a program that repeats the call, get that node at once. Any other program gets None,
+            // because its `lead` can take over if that node ends, and `join` cannot.
+            let takes_claim =
+                || lock(asked).found_none || log.is_some() || may_be_member(&host.config, &**vfs);
+            let found = found.filter(|leader| !leader.is_claim || takes_claim());
             lock(asked).found_none = found.as_ref().is_none_or(|leader| leader.is_claim);
             Ok(found.map(|leader| (leader.id, leader.addr)))
         })

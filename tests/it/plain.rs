@@ -82,6 +82,10 @@ async fn r47_an_empty_node_waits_for_a_peer_that_has_not_opened_its_directory() 
     // A program that repeats the call until there is a leader must not wait for ever.
     let found = paused.find_leader_info(at.clone()).await.unwrap();
     assert_eq!(found, Some((2, at[1].clone())));
+    // A member calls `join` at once, which may be the only call that has its address.
+    let member = listen(on_disk(root.path().join("1")));
+    assert_eq!(member.find_leader_info(at.clone()).await.unwrap(), found);
+    drop(member);
     let nodes = [paused.spawn_join(1, &at[1]), second];
     one_cluster(&nodes, 2).await;
     assert_eq!(nodes[1].count().await, 1);

@@ -34,7 +34,7 @@ const REGRESSIONS: &[(Check, u64, &[&str])] = &[
     (plain::check, 7_027_230_300_000_173, &["kept contents"]),
     // An injected IO error hits a read of the scrub (R36).
     (lifecycle::check, 7_027_230_300_003_000, &["disk faults"]),
-    // `find_leader_info` returns a node that then bootstraps, and is killed at once (R47).
+    // A node that only joins sees a claim. The claimant bootstraps, and is killed at once (R47).
     (lifecycle::check, 7_027_230_300_001_953, &["bootstraps"]),
 ];
 

@@ -62,16 +62,11 @@ pub(crate) struct Found {
 }
 
 /// The leader of the cluster at these addresses, or any member if there is no leader by the
-/// deadline. None if there is no cluster.
+/// deadline. Without a cluster, a node that claims the bootstrap, or else None.
 ///
 /// If the directory of this node may hold data, the first member's answer is enough, because the
-/// others may need this node for a quorum. With `takes_claim`, so is that of a node that claims the
-/// bootstrap, because it waits for the next call of this one.
-pub(crate) async fn find_leader(
-    cx: &Context,
-    addrs: &[String],
-    takes_claim: bool,
-) -> Option<Found> {
+/// others may need this node for a quorum.
+pub(crate) async fn find_leader(cx: &Context, addrs: &[String]) -> Option<Found> {
     let resumes = cx.host().view().entering.may_hold_data;
     let (caller, timeout) = (&cx.caller, cx.host().config.request_timeout);
     let mut retry = Retry::every(cx.host().config.heartbeat).within(timeout);
@@ -90,7 +85,7 @@ pub(crate) async fn find_leader(
         }
         // Any member is enough: it may need this node to elect a leader, and it redirects a new
         // node later.
-        let claimant = || answers.iter().find(|(_, info)| takes_claim && has_claim(info));
+        let claimant = || answers.iter().find(|(_, info)| has_claim(info));
         let (addr, info) = answers.iter().find(|(_, info)| member(info)).or_else(claimant)?;
         if resumes || !member(info) || !retry.wait().await {
             return Some(Found { id: info.node_id, addr: addr.clone(), is_claim: !member(info) });
