@@ -96,10 +96,9 @@ async fn r47_an_empty_node_waits_for_a_peer_that_has_not_opened_its_directory() 
 async fn r47_join_waits_for_a_silent_node_that_was_about_to_bootstrap() {
     let (root, at) = (tempfile::tempdir().unwrap(), free_addrs(2).unwrap());
     let node = |id: usize| listen_at(&at[id - 1], on_disk(root.path().join(id.to_string())));
-    // After an earlier start, the directory of node 2 may hold data, so node 1 waits for it.
-    let earlier = node(2).spawn_join(2, &at[0]);
-    earlier.reports("cannot join through").await;
-    earlier.stop().await;
+    // A process that was killed before it joined has left this file, so node 1 waits for node 2.
+    std::fs::create_dir(root.path().join("2")).unwrap();
+    std::fs::write(root.path().join("2/LOCK"), "").unwrap();
     let paused = node(2);
     assert_eq!(paused.find_leader_info(Vec::new()).await.unwrap(), None);
     let founder = plain(node(1), 1, &at);
