@@ -12,9 +12,12 @@ declare -A lanes=(
 # The order of the steps if whole lanes share a machine: builds run beside the steps that mostly wait. A build locks
 # its profile, so no step of that profile begins while one runs in the background.
 schedule_quick() {
-  # The library compiles on one core for minutes. With a directory of their own, the lints can use the other one.
-  CARGO_TARGET_DIR=$target/lints beside format scripts lints
-  run build kv-cluster clients tests
+  beside format scripts
+  run build kv-cluster clients
+  await
+  # The lints come last, because they can use both cores up to their end.
+  beside lints
+  run tests
   await
 }
 
