@@ -10,7 +10,7 @@ pub(crate) mod needed;
 use std::time::Duration;
 
 /// The newest version that this release reads and writes.
-pub(crate) const NEWEST: u32 = 6;
+pub(crate) const NEWEST: u32 = 7;
 
 /// The oldest protocol version. It is assumed when data or a peer specifies no version.
 pub(crate) const OLDEST: u32 = 1;
@@ -119,6 +119,7 @@ const RELEASES: [Release; NEWEST as usize] = [
     Release(0x0004_0000),
     Release(0x0005_0000),
     Release(0x0006_0000),
+    Release(0x0007_0000),
 ];
 
 /// A release number: one byte each for major and minor, then two for the patch. 0: unknown. Data in
