@@ -197,6 +197,16 @@ fn word_faults(source: &Source) -> Vec<String> {
     faults
 }
 
+/// The lifetime bounds that `#[async_trait]` adds keep rustc from caching its proofs of `Send`, so
+/// each method proves it again for every type that its future holds. Public traits keep the macro,
+/// because programs implement them with it.
+fn async_trait_faults(source: &Source) -> Vec<String> {
+    let fault = |name| {
+        format!("{}: {name} is private: return a BoxFuture, without #[async_trait]", source.name)
+    };
+    source.all.private_async_traits.iter().map(fault).collect()
+}
+
 fn length_faults(source: &Source) -> Vec<String> {
     let mut faults = Vec::new();
     if source.lines > MAX_FILE_LINES {
@@ -274,6 +284,13 @@ fn the_engine_is_named_in_few_places() {
 #[test]
 fn no_forbidden_word_is_said() {
     assert_clean(library().iter().flat_map(word_faults).collect());
+}
+
+#[test]
+fn no_private_trait_uses_async_trait() {
+    // The programs in `tests/released` are written as those of users are.
+    let own = tests().iter().filter(|s| s.module.first().is_none_or(|m| m != "released"));
+    assert_clean(own.chain(library()).flat_map(async_trait_faults).collect());
 }
 
 #[test]
@@ -379,6 +396,17 @@ mod rules_can_fail {
         for word in ["thread::sleep", "#[ignore]"] {
             assert!(source.all.names(word) && !source.product.names(word), "{word}");
         }
+    }
+
+    #[test]
+    fn async_trait_is_found_on_private_traits_only() {
+        let faults = |text| async_trait_faults(&file("raft", text)).len();
+        assert_eq!(faults("#[async_trait] trait A {}"), 1);
+        assert_eq!(faults("#[async_trait(?Send)] pub(crate) trait A {}"), 1);
+        assert_eq!(faults("#[async_trait::async_trait] pub(super) trait A {}"), 1);
+        assert_eq!(faults("#[cfg(test)] mod tests { #[async_trait] trait A {} }"), 1);
+        assert_eq!(faults("#[async_trait] pub trait A {} #[async_trait] impl A for B {}"), 0);
+        assert_eq!(faults("trait A { fn f(&self) -> BoxFuture<'_, ()>; }"), 0);
     }
 
     #[test]

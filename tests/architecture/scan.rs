@@ -38,6 +38,8 @@ pub(crate) struct Code {
     pub(crate) functions: Vec<Function>,
     /// The names of structs, enums, traits and type aliases.
     pub(crate) types: Vec<String>,
+    /// The names of the traits that have `#[async_trait]` and are not `pub`.
+    pub(crate) private_async_traits: Vec<String>,
     /// Identifiers, macros as `name!`, and attributes as `#[name]`.
     words: BTreeSet<String>,
     /// Each path of several segments, with the module in which it appears.
@@ -157,6 +159,15 @@ impl Scanner {
         self.code.functions.push(Function { name: name.to_string(), line, lines });
     }
 
+    fn trait_item(&mut self, item: &syn::ItemTrait) {
+        self.code.types.push(item.ident.to_string());
+        let mut names = item.attrs.iter().filter_map(|attribute| attribute.path().segments.last());
+        let is_public = matches!(item.vis, syn::Visibility::Public(_));
+        if !is_public && names.any(|name| name.ident == "async_trait") {
+            self.code.private_async_traits.push(item.ident.to_string());
+        }
+    }
+
     fn use_tree(&mut self, prefix: &[String], tree: &syn::UseTree) {
         let with = |name: &syn::Ident| [prefix, &[name.to_string()]].concat();
         match tree {
@@ -233,7 +244,7 @@ impl Visit<'_> for Scanner {
         },
         visit_item_struct(ItemStruct) |s, t| { s.code.types.push(t.ident.to_string()) },
         visit_item_enum(ItemEnum) |s, t| { s.code.types.push(t.ident.to_string()) },
-        visit_item_trait(ItemTrait) |s, t| { s.code.types.push(t.ident.to_string()) },
+        visit_item_trait(ItemTrait) |s, t| { s.trait_item(t) },
         visit_item_type(ItemType) |s, t| { s.code.types.push(t.ident.to_string()) },
         visit_item_use(ItemUse) |s, import| { s.use_tree(&[], &import.tree) },
         visit_item_impl(ItemImpl), visit_item_const(ItemConst), visit_item_static(ItemStatic),

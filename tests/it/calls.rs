@@ -4,10 +4,11 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use raftline::testing::cluster::addr;
 use raftline::transport::TransportError;
 use raftline::transport::memory::MemoryNetwork;
-use raftline::{Config, Durability, Error, Level, Mailbox, NodeId, Status, async_trait, pb};
+use raftline::{Config, Durability, Error, Level, Mailbox, NodeId, Status, pb};
 
 use crate::support::{Calls, Hooks, Spawn, addrs, config, hooked, number, over};
 
@@ -21,20 +22,25 @@ struct Filtered {
     blocked: Blocked,
 }
 
-#[async_trait]
 impl Hooks for Filtered {
-    async fn before_call(&self, to: &str, request: &pb::Request) -> Result<(), TransportError> {
-        if self.blocked.lock().unwrap().iter().any(|(a, b)| *a == self.id && addr(*b) == to) {
-            let (addr, reason) = (to.to_owned(), "blocked by the firewall".to_owned());
-            return Err(TransportError::Unreachable { addr, reason });
-        }
-        if let Some(pb::request::Kind::Propose(propose)) = &request.kind {
-            let bytes: usize = propose.commands.iter().map(|command| command.len()).sum();
-            for _ in 0..bytes >> 12 {
-                tokio::task::yield_now().await;
+    fn before_call<'a>(
+        &'a self,
+        to: &'a str,
+        request: &'a pb::Request,
+    ) -> BoxFuture<'a, Result<(), TransportError>> {
+        Box::pin(async move {
+            if self.blocked.lock().unwrap().iter().any(|(a, b)| *a == self.id && addr(*b) == to) {
+                let (addr, reason) = (to.to_owned(), "blocked by the firewall".to_owned());
+                return Err(TransportError::Unreachable { addr, reason });
             }
-        }
-        Ok(())
+            if let Some(pb::request::Kind::Propose(propose)) = &request.kind {
+                let bytes: usize = propose.commands.iter().map(|command| command.len()).sum();
+                for _ in 0..bytes >> 12 {
+                    tokio::task::yield_now().await;
+                }
+            }
+            Ok(())
+        })
     }
 }
 

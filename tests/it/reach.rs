@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use futures::future::BoxFuture;
 use raftline::testing::cluster::addr;
 use raftline::transport::TransportError;
 use raftline::transport::memory::MemoryNetwork;
-use raftline::{Config, MemberStatus, Raft, Result, Store, async_trait, pb};
+use raftline::{Config, MemberStatus, Raft, Result, Store, pb};
 use slog::{Level, Logger};
 
 use crate::durable::ByHand;
@@ -29,10 +30,13 @@ fn at(dir: &Path) -> Config {
 #[derive(Debug)]
 struct BlackHole;
 
-#[async_trait]
 impl Hooks for BlackHole {
-    async fn before_call(&self, to: &str, _: &pb::Request) -> Result<(), TransportError> {
-        if to == SILENT { std::future::pending().await } else { Ok(()) }
+    fn before_call<'a>(
+        &'a self,
+        to: &'a str,
+        _: &'a pb::Request,
+    ) -> BoxFuture<'a, Result<(), TransportError>> {
+        Box::pin(async move { if to == SILENT { std::future::pending().await } else { Ok(()) } })
     }
 }
 

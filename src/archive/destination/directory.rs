@@ -6,8 +6,8 @@ use std::path::{Component, Path, PathBuf};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use tokio::sync::{Semaphore, oneshot};
 
 use super::Destination;
@@ -80,63 +80,72 @@ async fn detached<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) 
     result.await.map_err(io::Error::other)
 }
 
-#[async_trait]
 impl Destination for Directory {
-    async fn put(&self, name: &str, chunks: Vec<Bytes>) -> io::Result<()> {
-        #[cfg(unix)]
-        let shared = self.is_real.then(|| self.root.clone());
-        let put = move |vfs: &dyn Vfs, path: &Path| {
-            let (folder, mut partial) = (path.parent().unwrap_or(path), path.to_owned());
-            partial.as_mut_os_string().push(format!("{PARTIAL}{}", system::random()?));
+    fn put<'a>(&'a self, name: &'a str, chunks: Vec<Bytes>) -> BoxFuture<'a, io::Result<()>> {
+        Box::pin(async move {
             #[cfg(unix)]
-            if let Some(root) = &shared {
-                sharing::create_folder(root, folder)?;
-            }
-            vfs.create_dir_all(folder)?;
-            let written = vfs.open(&partial, OpenMode::Create).and_then(|file| {
+            let shared = self.is_real.then(|| self.root.clone());
+            let put = move |vfs: &dyn Vfs, path: &Path| {
+                let (folder, mut partial) = (path.parent().unwrap_or(path), path.to_owned());
+                partial.as_mut_os_string().push(format!("{PARTIAL}{}", system::random()?));
                 #[cfg(unix)]
                 if let Some(root) = &shared {
-                    sharing::share(root, &partial)?;
+                    sharing::create_folder(root, folder)?;
                 }
-                write(file, &chunks)?;
-                vfs.rename(&partial, path)
-            });
-            // If this fails too, retention removes the file.
-            written.inspect_err(|_| drop(vfs.remove(&partial)))?;
-            vfs.sync_dir(folder)
-        };
-        self.run(name, put).await
+                vfs.create_dir_all(folder)?;
+                let written = vfs.open(&partial, OpenMode::Create).and_then(|file| {
+                    #[cfg(unix)]
+                    if let Some(root) = &shared {
+                        sharing::share(root, &partial)?;
+                    }
+                    write(file, &chunks)?;
+                    vfs.rename(&partial, path)
+                });
+                // If this fails too, retention removes the file.
+                written.inspect_err(|_| drop(vfs.remove(&partial)))?;
+                vfs.sync_dir(folder)
+            };
+            self.run(name, put).await
+        })
     }
 
-    async fn get(&self, name: &str, range: Range<u64>) -> io::Result<Bytes> {
-        let get = move |vfs: &dyn Vfs, path: &Path| {
-            let file = vfs.open(path, OpenMode::Read)?;
-            let mut bytes =
-                vec![0; range.end.min(file.len()?).saturating_sub(range.start) as usize];
-            let read = read_full(&*file, &mut bytes, range.start)?;
-            bytes.truncate(read);
-            Ok(bytes.into())
-        };
-        self.run(name, get).await
+    fn get<'a>(&'a self, name: &'a str, range: Range<u64>) -> BoxFuture<'a, io::Result<Bytes>> {
+        Box::pin(async move {
+            let get = move |vfs: &dyn Vfs, path: &Path| {
+                let file = vfs.open(path, OpenMode::Read)?;
+                let mut bytes =
+                    vec![0; range.end.min(file.len()?).saturating_sub(range.start) as usize];
+                let read = read_full(&*file, &mut bytes, range.start)?;
+                bytes.truncate(read);
+                Ok(bytes.into())
+            };
+            self.run(name, get).await
+        })
     }
 
-    async fn list(&self, folder: &str) -> io::Result<Vec<String>> {
-        let list =
-            |vfs: &dyn Vfs, path: &Path| Ok([vfs.list(path)?, vfs.list_dirs(path)?].concat());
-        or_absent(self.run(folder, list).await)
+    fn list<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, io::Result<Vec<String>>> {
+        Box::pin(async move {
+            let list =
+                |vfs: &dyn Vfs, path: &Path| Ok([vfs.list(path)?, vfs.list_dirs(path)?].concat());
+            or_absent(self.run(folder, list).await)
+        })
     }
 
-    async fn remove(&self, name: &str) -> io::Result<()> {
-        let remove =
-            |vfs: &dyn Vfs, path: &Path| vfs.remove_dir(path).or_else(|_| vfs.remove(path));
-        or_absent(self.run(name, remove).await)
+    fn remove<'a>(&'a self, name: &'a str) -> BoxFuture<'a, io::Result<()>> {
+        Box::pin(async move {
+            let remove =
+                |vfs: &dyn Vfs, path: &Path| vfs.remove_dir(path).or_else(|_| vfs.remove(path));
+            or_absent(self.run(name, remove).await)
+        })
     }
 
-    async fn is_inside(&self, dir: &Path) -> io::Result<bool> {
-        let dir = dir.to_owned();
-        let is_inside =
-            move |_: &dyn Vfs, root: &Path| Ok(resolved(root)?.starts_with(resolved(&dir)?));
-        Ok(self.is_real && self.run("", is_inside).await?)
+    fn is_inside<'a>(&'a self, dir: &'a Path) -> BoxFuture<'a, io::Result<bool>> {
+        Box::pin(async move {
+            let dir = dir.to_owned();
+            let is_inside =
+                move |_: &dyn Vfs, root: &Path| Ok(resolved(root)?.starts_with(resolved(&dir)?));
+            Ok(self.is_real && self.run("", is_inside).await?)
+        })
     }
 }
 

@@ -20,8 +20,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 
 use super::format::damaged;
 use crate::error::{Error, Result};
@@ -38,22 +38,21 @@ pub(super) const CONCURRENCY: usize = 8;
 /// Names have parts that `/` separates. Neither `Debug` nor an error may show credentials.
 ///
 /// A call is one attempt. The kind of its error decides whether [`Objects`] retries it.
-#[async_trait]
 pub(crate) trait Destination: fmt::Debug + Send + Sync {
-    async fn put(&self, name: &str, chunks: Vec<Bytes>) -> io::Result<()>;
+    fn put<'a>(&'a self, name: &'a str, chunks: Vec<Bytes>) -> BoxFuture<'a, io::Result<()>>;
 
     /// Returns as much of the range as the object has. `NotFound` if there is no such object.
-    async fn get(&self, name: &str, range: Range<u64>) -> io::Result<Bytes>;
+    fn get<'a>(&'a self, name: &'a str, range: Range<u64>) -> BoxFuture<'a, io::Result<Bytes>>;
 
     /// The objects and folders directly in a folder, without its name, in any order.
-    async fn list(&self, folder: &str) -> io::Result<Vec<String>>;
+    fn list<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, io::Result<Vec<String>>>;
 
     /// Removes an object or an empty folder, if it exists.
-    async fn remove(&self, name: &str) -> io::Result<()>;
+    fn remove<'a>(&'a self, name: &'a str) -> BoxFuture<'a, io::Result<()>>;
 
     /// Whether the objects are below this directory of the node.
-    async fn is_inside(&self, _dir: &Path) -> io::Result<bool> {
-        Ok(false)
+    fn is_inside<'a>(&'a self, _dir: &'a Path) -> BoxFuture<'a, io::Result<bool>> {
+        Box::pin(async move { Ok(false) })
     }
 }
 

@@ -3,8 +3,9 @@
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use futures::future::BoxFuture;
 use raftline::transport::TransportError;
-use raftline::{ClientOperation, Status, StoreState, async_trait, pb};
+use raftline::{ClientOperation, Status, StoreState, pb};
 use tokio::sync::watch;
 
 use super::*;
@@ -173,13 +174,18 @@ async fn r39_a_new_client_leaves_a_node_that_replays_its_log() {
 #[derive(Debug)]
 struct Firewall;
 
-#[async_trait]
 impl Hooks for Firewall {
-    async fn before_call(&self, to: &str, request: &pb::Request) -> Result<(), TransportError> {
-        if !matches!(request.kind, Some(pb::request::Kind::Propose(_))) {
-            return Ok(());
-        }
-        Err(TransportError::Unreachable { addr: to.to_owned(), reason: "filtered".to_owned() })
+    fn before_call<'a>(
+        &'a self,
+        to: &'a str,
+        request: &'a pb::Request,
+    ) -> BoxFuture<'a, Result<(), TransportError>> {
+        Box::pin(async move {
+            if !matches!(request.kind, Some(pb::request::Kind::Propose(_))) {
+                return Ok(());
+            }
+            Err(TransportError::Unreachable { addr: to.to_owned(), reason: "filtered".to_owned() })
+        })
     }
 }
 

@@ -4,19 +4,23 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use raftline::testing::cluster::addr;
 use raftline::transport::memory::{MemoryNetwork, MemoryTransport};
 use raftline::transport::{Handler, Held, Peers, SnapshotStream, Transport, TransportError};
 use raftline::{Message, RaftId, async_trait, pb};
 
 /// The points at which a test can interfere. The defaults change nothing.
-#[async_trait]
 pub(crate) trait Hooks: Debug + Send + Sync + 'static {
     fn before_set_peers(&self) {}
 
     /// An error fails the call before it is sent.
-    async fn before_call(&self, _to: &str, _request: &pb::Request) -> Result<(), TransportError> {
-        Ok(())
+    fn before_call<'a>(
+        &'a self,
+        _to: &'a str,
+        _request: &'a pb::Request,
+    ) -> BoxFuture<'a, Result<(), TransportError>> {
+        Box::pin(async move { Ok(()) })
     }
 
     fn snapshot_body(&self, body: SnapshotStream) -> SnapshotStream {

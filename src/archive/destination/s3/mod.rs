@@ -8,8 +8,8 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::{fmt, io, iter};
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key, Checksum};
 use object_store::client::HttpError;
 use object_store::path::Path;
@@ -96,51 +96,64 @@ fn check_endpoint(builder: &AmazonS3Builder) -> Result<(), String> {
     Ok(())
 }
 
-#[async_trait]
 impl Destination for Bucket {
-    async fn put(&self, name: &str, chunks: Vec<Bytes>) -> io::Result<()> {
-        let path = self.path(name);
-        let payload: PutPayload = chunks.into_iter().filter(|chunk| !chunk.is_empty()).collect();
-        if self.needs_checksum.load(Relaxed) {
-            return self.checksumming.put(&path, payload).await.map(drop).map_err(failure);
-        }
-        let Err(error) = self.client.put(&path, payload.clone()).await else { return Ok(()) };
-        let is_invalid = |refusal: &Refusal| {
-            refusal.status == StatusCode::BAD_REQUEST && refusal.kind == io::ErrorKind::InvalidInput
-        };
-        if !cause(&error).is_some_and(is_invalid) {
-            return Err(failure(error));
-        }
-        self.checksumming.put(&path, payload).await.map_err(failure)?;
-        self.needs_checksum.store(true, Relaxed);
-        Ok(())
+    fn put<'a>(&'a self, name: &'a str, chunks: Vec<Bytes>) -> BoxFuture<'a, io::Result<()>> {
+        Box::pin(async move {
+            let path = self.path(name);
+            let payload: PutPayload =
+                chunks.into_iter().filter(|chunk| !chunk.is_empty()).collect();
+            if self.needs_checksum.load(Relaxed) {
+                return self.checksumming.put(&path, payload).await.map(drop).map_err(failure);
+            }
+            let Err(error) = self.client.put(&path, payload.clone()).await else { return Ok(()) };
+            let is_invalid = |refusal: &Refusal| {
+                refusal.status == StatusCode::BAD_REQUEST
+                    && refusal.kind == io::ErrorKind::InvalidInput
+            };
+            if !cause(&error).is_some_and(is_invalid) {
+                return Err(failure(error));
+            }
+            self.checksumming.put(&path, payload).await.map_err(failure)?;
+            self.needs_checksum.store(true, Relaxed);
+            Ok(())
+        })
     }
 
-    async fn get(&self, name: &str, Range { start, end }: Range<u64>) -> io::Result<Bytes> {
-        let path = self.path(name);
-        let error = match self.client.get_range(&path, start..end.min(MAX_OFFSET)).await {
-            Ok(bytes) => return Ok(bytes),
-            Err(error) => error,
-        };
-        // S3 refuses a range that begins after the end of a truncated object. Other services send
-        // an answer that object_store rejects.
-        let is_past_end = match cause::<Refusal>(&error) {
-            Some(refusal) => refusal.status == StatusCode::RANGE_NOT_SATISFIABLE,
-            None if cause::<HttpError>(&error).is_some() => false,
-            None => self.client.head(&path).await.is_ok_and(|object| object.size <= start),
-        };
-        if is_past_end { Ok(Bytes::new()) } else { Err(failure(error)) }
+    fn get<'a>(
+        &'a self,
+        name: &'a str,
+        Range { start, end }: Range<u64>,
+    ) -> BoxFuture<'a, io::Result<Bytes>> {
+        Box::pin(async move {
+            let path = self.path(name);
+            let error = match self.client.get_range(&path, start..end.min(MAX_OFFSET)).await {
+                Ok(bytes) => return Ok(bytes),
+                Err(error) => error,
+            };
+            // S3 refuses a range that begins after the end of a truncated object. Other services send
+            // an answer that object_store rejects.
+            let is_past_end = match cause::<Refusal>(&error) {
+                Some(refusal) => refusal.status == StatusCode::RANGE_NOT_SATISFIABLE,
+                None if cause::<HttpError>(&error).is_some() => false,
+                None => self.client.head(&path).await.is_ok_and(|object| object.size <= start),
+            };
+            if is_past_end { Ok(Bytes::new()) } else { Err(failure(error)) }
+        })
     }
 
-    async fn list(&self, folder: &str) -> io::Result<Vec<String>> {
-        let found =
-            self.client.list_with_delimiter(Some(&self.path(folder))).await.map_err(failure)?;
-        let paths = found.objects.iter().map(|o| &o.location).chain(&found.common_prefixes);
-        Ok(paths.filter_map(Path::filename).map(str::to_owned).collect())
+    fn list<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, io::Result<Vec<String>>> {
+        Box::pin(async move {
+            let found =
+                self.client.list_with_delimiter(Some(&self.path(folder))).await.map_err(failure)?;
+            let paths = found.objects.iter().map(|o| &o.location).chain(&found.common_prefixes);
+            Ok(paths.filter_map(Path::filename).map(str::to_owned).collect())
+        })
     }
 
-    async fn remove(&self, name: &str) -> io::Result<()> {
-        super::directory::or_absent(self.client.delete(&self.path(name)).await.map_err(failure))
+    fn remove<'a>(&'a self, name: &'a str) -> BoxFuture<'a, io::Result<()>> {
+        Box::pin(async move {
+            super::directory::or_absent(self.client.delete(&self.path(name)).await.map_err(failure))
+        })
     }
 }
 

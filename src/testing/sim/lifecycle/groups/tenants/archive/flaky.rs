@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use tokio::time::sleep;
 
 use super::super::spawn;
@@ -66,43 +66,52 @@ impl Flaky {
     }
 }
 
-#[async_trait]
 impl Destination for Flaky {
-    async fn put(&self, name: &str, chunks: Vec<Bytes>) -> io::Result<()> {
-        lock(&self.objects).insert(name.to_owned(), None);
-        let Err(error) = self.admit().await else { return self.directory.put(name, chunks).await };
-        // A write that has failed may still arrive, also after its leader is gone.
-        let (directory, name, delay) =
-            (self.directory.clone(), name.to_owned(), system::random()? % 8000);
-        drop((delay < 4000).then(|| {
-            spawn(async move {
-                sleep(Duration::from_millis(delay)).await;
-                directory.put(&name, chunks).await
-            })
-        }));
-        Err(error)
+    fn put<'a>(&'a self, name: &'a str, chunks: Vec<Bytes>) -> BoxFuture<'a, io::Result<()>> {
+        Box::pin(async move {
+            lock(&self.objects).insert(name.to_owned(), None);
+            let Err(error) = self.admit().await else {
+                return self.directory.put(name, chunks).await;
+            };
+            // A write that has failed may still arrive, also after its leader is gone.
+            let (directory, name, delay) =
+                (self.directory.clone(), name.to_owned(), system::random()? % 8000);
+            drop((delay < 4000).then(|| {
+                spawn(async move {
+                    sleep(Duration::from_millis(delay)).await;
+                    directory.put(&name, chunks).await
+                })
+            }));
+            Err(error)
+        })
     }
 
-    async fn get(&self, name: &str, range: Range<u64>) -> io::Result<Bytes> {
-        self.admit().await?;
-        *lock(&self.reads).entry(name.to_owned()).or_default() += 1;
-        let bytes = self.directory.get(name, range).await?;
-        match lock(&self.objects).get(name).copied().flatten() {
-            None => Ok(bytes),
-            Some(Spoilt::Unreadable) => Err(io::ErrorKind::PermissionDenied.into()),
-            Some(Spoilt::Garbled) => Ok(bytes.iter().map(|byte| !byte).collect()),
-            Some(Spoilt::Lost) => Err(io::ErrorKind::NotFound.into()),
-        }
+    fn get<'a>(&'a self, name: &'a str, range: Range<u64>) -> BoxFuture<'a, io::Result<Bytes>> {
+        Box::pin(async move {
+            self.admit().await?;
+            *lock(&self.reads).entry(name.to_owned()).or_default() += 1;
+            let bytes = self.directory.get(name, range).await?;
+            match lock(&self.objects).get(name).copied().flatten() {
+                None => Ok(bytes),
+                Some(Spoilt::Unreadable) => Err(io::ErrorKind::PermissionDenied.into()),
+                Some(Spoilt::Garbled) => Ok(bytes.iter().map(|byte| !byte).collect()),
+                Some(Spoilt::Lost) => Err(io::ErrorKind::NotFound.into()),
+            }
+        })
     }
 
-    async fn list(&self, folder: &str) -> io::Result<Vec<String>> {
-        self.admit().await?;
-        self.directory.list(folder).await
+    fn list<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, io::Result<Vec<String>>> {
+        Box::pin(async move {
+            self.admit().await?;
+            self.directory.list(folder).await
+        })
     }
 
-    async fn remove(&self, name: &str) -> io::Result<()> {
-        self.admit().await?;
-        self.directory.remove(name).await
+    fn remove<'a>(&'a self, name: &'a str) -> BoxFuture<'a, io::Result<()>> {
+        Box::pin(async move {
+            self.admit().await?;
+            self.directory.remove(name).await
+        })
     }
 }
 
