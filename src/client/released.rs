@@ -1,4 +1,4 @@
-//! The protocol for clients as release 0.3.0 speaks it.
+//! The protocol for clients as release 0.3.0 speaks it, and the fields that 0.6.0 added.
 
 use tonic::Status;
 
@@ -100,6 +100,13 @@ fn watches_have_the_released_bytes() {
         340a150a0012017222016b2a0174308080808080203a01700a160a001a026e6f22016b2a0174308080808080\
         203a01701203656e64";
     assert_messages(&[response], released);
+}
+
+#[test]
+fn short_keys_and_program_versions_have_the_released_bytes() {
+    let described = DescribeResponse { takes_short_keys: true, ..DescribeResponse::default() };
+    assert_messages(&[described], "025801");
+    assert_messages(&[Change { program_version: 3, ..Change::default() }], "024003");
 }
 
 #[test]

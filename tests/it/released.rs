@@ -5,6 +5,7 @@ mod fifth;
 mod fourth;
 mod pinned;
 mod second;
+mod sixth;
 mod stored;
 mod third;
 
@@ -42,6 +43,8 @@ mod parts;
 mod pins;
 #[path = "../released/pins_4.rs"]
 mod pins_4;
+#[path = "../released/posts.rs"]
+mod posts;
 #[path = "../released/seats.rs"]
 mod seats;
 #[path = "../released/shelves.rs"]

@@ -1,5 +1,5 @@
 //! Writes what `generator_4.rs` does, and the states of `states_5.rs`.
-//! `make` beside this file runs it as an example of a release from 0.5.0 on.
+//! `make` beside this file runs it as an example of release 0.5.0.
 #![expect(clippy::print_stdout, reason = "a program talks to the one that started it")]
 #![expect(unreachable_pub, reason = "the modules of the jobs example are also part of a library")]
 

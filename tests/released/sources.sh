@@ -1,13 +1,14 @@
 # shellcheck shell=bash
 # Puts the sources of a released commit into the target folder. The scripts beside this file source it.
 
-# The commits of releases 0.1.0 to 0.5.0.
+# The commits of releases 0.1.0 to 0.6.0.
 releases=(
   d4fb9b8b72524dc2f096ef4ac6947dddb8c292eb
   41bd29eab9866710cd12550c57563f9f809c7c2c
   806c929ffaad26c6cb86928ec76f85aeade956c2
   2abe80a0ae12c16c2318237c90304c5e4953c6e8
   b74ac40b6ec09783a977791cd0d6fb298cc3e7c9
+  a6c79b3f8b6f9a29b8e2c89ade3f183ccc2c5752
 )
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)

@@ -14,7 +14,7 @@ use crate::seats::{self, COPIED, Rule, SOLD};
 use crate::states_3::{config, save};
 use crate::stores::BACKED_UP;
 
-async fn stop(Task(mailbox, task): Task) -> Result<(), Failure> {
+pub(crate) async fn stop(Task(mailbox, task): Task) -> Result<(), Failure> {
     mailbox.shutdown().await?;
     Ok(task.await??)
 }

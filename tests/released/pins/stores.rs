@@ -39,7 +39,7 @@ pub(crate) fn context(index: u64, term: u64) -> Context {
 }
 
 /// The bytes that a handle proposes for an order with an address.
-fn in_format_2(order: &Order) -> Vec<u8> {
+pub(crate) fn in_format_2(order: &Order) -> Vec<u8> {
     let both = MessagePack::encode(order).unwrap();
     both[both.windows(2).position(|mark| mark == [0xc1, 2]).unwrap_or(0)..].to_vec()
 }

@@ -1,7 +1,7 @@
-//! The messages of a comparison as release 0.3.0 sends them.
+//! The messages of a comparison as release 0.3.0 sends them, and the changed replays of 0.6.0.
 
 use super::*;
-use crate::base::internal::{Answer, Origin, Question, Range, RoundId, Verdict};
+use crate::base::internal::{Answer, ChangedReplay, Origin, Question, Range, RoundId, Verdict};
 use crate::base::protocol::released::{BIG, assert_bytes, assert_messages};
 
 #[test]
@@ -36,4 +36,36 @@ fn a_comparison_has_the_released_bytes() {
         0880808080802012040a02010212080a068080808080201a070b0c0d0e0f1011220701020304050607";
     assert_bytes(&bytes, released);
     assert_eq!(decode(&bytes), Some(comparison));
+}
+
+#[test]
+fn changed_replays_have_the_released_bytes() {
+    let none = ChangedReplay::default;
+    let report = ChangedReplay {
+        id: BIG,
+        run: 2,
+        first: 3,
+        last: 4,
+        given_by: 5,
+        replayed_by: 6,
+        replayed: Some(Range::default()),
+        abstainers: vec![BIG],
+        build: 11,
+        ..none()
+    };
+    let all = [
+        report,
+        ChangedReplay { is_cleared: true, ..none() },
+        ChangedReplay { is_same_build: true, ..none() },
+        ChangedReplay { is_settled: true, ..none() },
+    ];
+    let released = "\
+        270880808080802011020000000000000018032004280530063a0052068080808080205d0b00000002400102\
+        4801026001";
+    assert_messages(&all, released);
+    let answer =
+        Answer { abstentions: vec![BIG], has_opposed_replica: Some(false), ..Answer::default() };
+    assert_messages(&[answer], "0e0a00620800000000000100006800");
+    let verdict = Verdict { opposed_nodes: vec![BIG], ..Verdict::default() };
+    assert_messages(&[verdict], "087a06808080808020");
 }

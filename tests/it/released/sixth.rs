@@ -1,0 +1,48 @@
+//! Compatibility with data stored since 0.6.0: short-lived keys, the agreed program version, migrations
+//! that cascade only where their tool does, and a changed replay without an undo copy.
+
+use raftline::transport::PROTOCOL;
+
+use super::seats::{self, Rule};
+use super::third::small_segments;
+use super::{Released, books, each, posts};
+use crate::support::{Calls, assert_contains};
+
+/// The releases before 0.6.0.
+const EARLIER: &[&str] = &["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"];
+
+/// The log repeats each key before and after its 15 minutes, so another lifetime gives other rows.
+#[tokio::test(flavor = "multi_thread")]
+async fn short_lived_keys_of_a_release_expire_at_the_same_entries_in_a_replay() {
+    for kind in ["format-2", "sqlite", "redb"] {
+        each(Released::without(EARLIER, &format!("short-keys-{kind}")), async |released| {
+            let (node, book) = books::lead(kind, released.copy.path(), small_segments()).unwrap();
+            assert_eq!(book.rows().await.unwrap(), released.rows(kind), "{kind}");
+            node.crash().await.unwrap();
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replay_has_the_program_versions_of_a_release_and_its_rebuild_keeps_the_rows() {
+    each(Released::without(EARLIER, posts::STATE), async |released| {
+        let (node, handle) = posts::lead::<2>(released.copy.path(), small_segments()).unwrap();
+        assert_eq!(handle.query(()).await.unwrap(), released.rows(posts::STATE));
+        node.crash().await.unwrap();
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_changed_replay_that_a_release_has_committed_is_still_reported() {
+    each(Released::without(EARLIER, seats::STATE), async |released| {
+        let root = released.copy.path();
+        let (node, handle) = seats::lead(Rule::New, root, small_segments()).unwrap();
+        assert_eq!(handle.query(()).await.unwrap(), seats::after_replay());
+        let status = node.0.until(|status| status.protocol == PROTOCOL).await;
+        assert_contains(&status.health, &["[replay-differs 1]"]);
+        node.crash().await.unwrap();
+    })
+    .await;
+}
