@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Writes a program that uses each public item of a release: surface.py DESCRIPTION DIRECTORY [EXCEPTIONS]
+"""Writes a program that uses each public item of a release: surface.py DESCRIPTION DIRECTORY [EARLIER..]
 
 `surface` beside this file runs it. It stops at an item for which it cannot write a check. Each struct literal lists
-all fields, and each match all variants. Only release 0.1.0 has EXCEPTIONS, and its literals may end with a default.
+all fields, and each match all variants. It omits the checks that the programs in the directories EARLIER have.
+Only the DIRECTORY of release 0.1.0 has a file `exceptions`, and its literals may end with a default.
 """
 import json
 import re
@@ -37,7 +38,8 @@ NO_GENERICS: dict[str, list] = {"params": [], "where_predicates": []}
 # tests/architecture.rs allows 500 lines in a file, and 70 in a function.
 MAX_LINES, MAX_VARIANTS = 490, 50
 HEAD = "//! Written by `tests/released/surface`. Do not edit.\n"
-MAIN = """//! Uses each public item of a release. It is compiled, never run.
+PRELUDE = "\nuse crate::*;\n"
+MAIN = """//! %s. It is compiled, never run.
 #![allow(warnings)]
 
 %s
@@ -358,17 +360,43 @@ def formatted(code):
     return subprocess.check_output(["rustfmt", "--config-path", config], input=code, encoding="utf-8")
 
 
-def write(checks, directory):
+def separator(module):
+    return "\n" if module == "paths" else "\n\n"
+
+
+def essence(check):
+    """A formatted check without the number that tells it from others of the same name."""
+    return re.sub(r"^((?:async |const )?fn \w+?)_\d+\b", r"\1", check)
+
+
+def read(directory):
+    """The essence of each check that `write` has put into a directory."""
+    for file in directory.glob("*_*.rs"):
+        code = file.read_text(encoding="utf-8").removeprefix(HEAD + PRELUDE)
+        yield from map(essence, code.strip().split(separator(file.stem.rpartition("_")[0])))
+
+
+def without(known, checks):
+    """The formatted checks of each module, except for the known ones. A check that differs in any way stays."""
+    left = {}
+    for module, items in checks.items():
+        items = formatted(separator(module).join(items)).strip().split(separator(module))
+        if new := [item for item in items if essence(item) not in known]:
+            left[module] = new
+    return left
+
+
+def write(checks, directory, summary):
     files = {}
     for module, items in checks.items():
         parts = [""]
-        for item in formatted(("\n" if module == "paths" else "\n\n").join(items)).strip().split("\n\n"):
+        for item in separator(module).join(items).split("\n\n"):
             if (parts[-1] + item).count("\n") > MAX_LINES:
                 parts.append("")
             parts[-1] += f"\n{item}\n"
         for number, part in enumerate(parts, 1):
-            files[f"{module}_{number}"] = "\nuse crate::*;\n" + part
-    files["main"] = formatted(MAIN % "".join(f"mod {name};" for name in files))
+            files[f"{module}_{number}"] = PRELUDE + part
+    files["main"] = formatted(MAIN % (summary, "".join(f"mod {name};" for name in files)))
     directory.mkdir(parents=True, exist_ok=True)
     for stale in directory.glob("*.rs"):
         stale.unlink()
@@ -376,12 +404,14 @@ def write(checks, directory):
         (directory / f"{name}.rs").write_text(HEAD + code, encoding="utf-8")
 
 
-def main(description, directory, exceptions=None):
-    lines = Path(exceptions).read_text(encoding="utf-8").splitlines() if exceptions else []
+def main(description, directory, *earlier):
+    exceptions = directory / "exceptions"
+    lines = exceptions.read_text(encoding="utf-8").splitlines() if exceptions.exists() else []
     crate = Crate(description)
     program = Program(crate, dict(line.split(None, 1) for line in lines if line and line[0] != "#"))
-    write(program.checks, Path(directory))
-    print(f"{directory}: {sum(map(len, program.checks.values()))} checks")
+    checks = without({check for other in earlier for check in read(other)}, program.checks)
+    write(checks, directory, "Has the checks that no earlier surface has" if earlier else "Uses each public item of a release")
+    print(f"{directory}: {sum(map(len, checks.values()))} checks")
 
 
-main(*sys.argv[1:])
+main(*map(Path, sys.argv[1:]))
