@@ -18,7 +18,7 @@ mod share;
 mod time;
 mod versions;
 
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -322,12 +322,17 @@ impl Mailbox {
     /// `Timeout`, or `ShuttingDown` when the node ended first.
     pub async fn wait_for(&self, mut wanted: impl FnMut(&Status) -> bool) -> Result<Status> {
         let mut watch = self.watch();
-        // The channel outlives the node, so only the role shows that no further status will come.
-        let found = watch.wait_for(|s| wanted(s) || s.role == Role::Stopped);
-        let status = match clock::timeout(self.timeout, found).await {
-            Some(Ok(status)) => status.clone(),
-            Some(Err(_)) => return Err(Error::ShuttingDown),
-            None => return Err(Error::Timeout),
+        // The current status is checked first, even with a timeout of zero.
+        watch.mark_changed();
+        let mut limit = pin!(clock::sleep(self.timeout));
+        let status = loop {
+            await_status(&mut watch, limit.as_mut()).await?;
+            let status = watch.borrow_and_update();
+            // The channel outlives the node, so only the role shows that no further status will
+            // come.
+            if wanted(&status) || status.role == Role::Stopped {
+                break status.clone();
+            }
         };
         if wanted(&status) { Ok(status) } else { Err(Error::ShuttingDown) }
     }
@@ -535,5 +540,17 @@ fn change_of(status: &Status) -> LeaderChange {
         leader_id: status.leader_id,
         leader_addr: status.leader_addr.clone(),
         is_self: status.leader_id != 0 && status.leader_id == status.id,
+    }
+}
+
+/// Waits for a status that `watch` has not seen. Such a status takes precedence over the `limit`.
+///
+/// It does not take the predicate of [`Mailbox::wait_for`], so the waiting is compiled once and not
+/// for each closure. With a `dyn FnMut` instead, the future of `wait_for` would never be `Send`.
+async fn await_status(watch: &mut watch::Receiver<Status>, limit: impl Future) -> Result<()> {
+    tokio::select! {
+        biased;
+        changed = watch.changed() => changed.map_err(|_| Error::ShuttingDown),
+        _ = limit => Err(Error::Timeout),
     }
 }

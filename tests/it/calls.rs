@@ -117,3 +117,11 @@ async fn reset_time_works_through_any_node_and_leaves_a_right_time_alone() {
     }
     assert_eq!(nodes[0].status().await.unwrap().last_index, last);
 }
+
+#[tokio::test(start_paused = true)]
+async fn wait_for_checks_the_current_status_even_with_a_timeout_of_zero() {
+    let (nodes, _) = cluster(config()).await;
+    let hasty = nodes[0].with_timeout(Duration::ZERO);
+    assert_eq!(hasty.wait_for(|s| s.leader_id == 1).await.unwrap().leader_id, 1);
+    assert!(matches!(hasty.wait_for(|_| false).await, Err(Error::Timeout)));
+}

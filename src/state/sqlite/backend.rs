@@ -1,5 +1,6 @@
 //! Connects the SQLite modules to the layer that is common to all databases.
 
+use std::marker::PhantomData;
 use std::time::SystemTime;
 
 use super::batch::{Batch, Work};
@@ -51,24 +52,24 @@ impl<M: Queries> Queryable for Sqlite<M> {
 }
 
 impl<M: Queries> Answering for Sqlite<M> {
-    fn answer(readers: &Readers<M>, view: &View, query: M::Query) -> Result<M::Answer> {
-        view.read(|tx| readers.machine.query(tx, query))
+    fn answer(readers: &Readers, view: &View, query: M::Query) -> Result<M::Answer> {
+        view.read(|tx| readers.machine.typed::<M>()?.query(tx, query))
     }
 }
 
 impl<M: StateMachine> Backend for Sqlite<M> {
-    type Readers = Readers<M>;
-    type Writer = Writer<M>;
+    type Readers = Readers;
+    type Writer = Writer;
 
-    fn new(link: Link<Readers<M>>) -> Self {
-        Self(link)
+    fn new(link: Link<Readers>) -> Self {
+        Self(link, PhantomData)
     }
 
     fn frees_space(command: &M::Command) -> bool {
         M::frees_space(command)
     }
 
-    fn link(&self) -> &Link<Readers<M>> {
+    fn link(&self) -> &Link<Readers> {
         &self.0
     }
 
@@ -77,7 +78,7 @@ impl<M: StateMachine> Backend for Sqlite<M> {
         3 + 2 * views
     }
 
-    fn reopen(readers: &Readers<M>) -> Result<Writer<M>, BoxError> {
+    fn reopen(readers: &Readers) -> Result<Writer, BoxError> {
         Writer::open(readers.clone())
     }
 
@@ -90,15 +91,11 @@ impl<M: StateMachine> Backend for Sqlite<M> {
     }
 }
 
-impl<M: StateMachine> database::Writer<Sqlite<M>> for Writer<M> {
-    type Transaction<'a> = Batch<'a, M>;
+impl<M: StateMachine> database::Writer<Sqlite<M>> for Writer {
+    type Transaction<'a> = Batch<'a>;
 
-    fn begin(&mut self) -> Result<Batch<'_, M>> {
-        self.shared.space.begin();
-        let connected = self.reconnect_if_stale();
-        self.shared.space.check()?;
-        connected?;
-        Ok(Batch::new(self))
+    fn begin(&mut self) -> Result<Batch<'_>> {
+        Batch::begin(self)
     }
 
     fn keep_free(&mut self, bytes: u64) {
@@ -136,11 +133,13 @@ impl<M: StateMachine> database::Writer<Sqlite<M>> for Writer<M> {
     }
 }
 
-impl<M: StateMachine> database::Transaction<Sqlite<M>> for Batch<'_, M> {
+impl<M: StateMachine> database::Transaction<Sqlite<M>> for Batch<'_> {
     fn apply(&mut self, command: M::Command, context: &Context) -> Result<M::Reply> {
         let work = Work::Command { needs: M::needs(&command) };
         self.metered(|batch| {
-            batch.change(work, context, |machine, tx| machine.apply(tx, command, context))
+            batch.change(work, context, |machine, tx| {
+                machine.typed::<M>()?.apply(tx, command, context)
+            })
         })
     }
 
@@ -179,7 +178,7 @@ impl<M: StateMachine> database::Transaction<Sqlite<M>> for Batch<'_, M> {
 
     fn wake(&mut self, context: &Context) -> Result<Option<M::Reply>> {
         self.metered(|batch| {
-            batch.change(Work::Wake, context, |machine, tx| machine.wake(tx, context))
+            batch.change(Work::Wake, context, |machine, tx| machine.typed::<M>()?.wake(tx, context))
         })
     }
 

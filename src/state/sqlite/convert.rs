@@ -2,10 +2,11 @@
 
 use std::path::Path;
 
-use super::batch::Work;
+use super::batch::{Batch, Work};
+use super::machine::Machine;
 use super::{Sqlite, StateMachine, Transaction, migrate, open_writer};
 use crate::error::Result;
-use crate::state::typed::database::{self, OldState, Writer as _};
+use crate::state::typed::database::{self, OldState};
 
 /// Turns the backup `from` of a state in memory into the new backup `to` for `machine`, from which
 /// [`offline::restore_backup`](crate::offline::restore_backup) starts a cluster. The idempotency keys
@@ -24,12 +25,12 @@ pub fn convert<M: StateMachine>(
     fill: impl FnOnce(&mut OldState, &Transaction<'_>) -> Result<()>,
 ) -> Result<()> {
     database::convert::<Sqlite<M>>(from.as_ref(), to.as_ref(), |directory, old, context| {
-        let mut writer = open_writer(directory, machine)?;
-        let mut batch = writer.begin()?.anchored();
+        let mut writer = open_writer(directory, Machine::new(machine))?;
+        let mut batch = Batch::begin(&mut writer)?.anchored();
         batch.enter(context)?;
         batch.migrate(&migrate::up_to(M::MIGRATIONS, u32::MAX), context)?;
         batch.finish(None, false)?;
-        let mut batch = writer.begin()?.anchored();
+        let mut batch = Batch::begin(&mut writer)?.anchored();
         batch.enter(context)?;
         batch.change(Work::Command { needs: 0 }, context, |_, tx| fill(old, tx))?;
         batch.finish(None, false)?;

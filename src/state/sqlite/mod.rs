@@ -49,6 +49,7 @@ mod errors;
 mod functions;
 mod guard;
 mod import;
+mod machine;
 mod migrate;
 mod modules;
 mod native;
@@ -67,8 +68,10 @@ mod wal;
 mod writer;
 
 use std::fmt;
+use std::marker::PhantomData;
 use std::net::ToSocketAddrs;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use rusqlite::Connection;
@@ -87,6 +90,7 @@ use crate::store::space::OutOfSpace;
 use crate::types::Index;
 pub use convert::convert;
 pub use import::import;
+use machine::Machine;
 /// Embeds a folder as [`StateMachine::MIGRATIONS`], numbered from 1 in the order of its tool.
 ///
 /// ```text
@@ -218,7 +222,11 @@ pub trait Queries: StateMachine {
 }
 
 /// Names a [`StateMachine`] in SQLite, as in `Handle<Sqlite<Locks>>`.
-pub struct Sqlite<M>(Link<Readers<M>>);
+pub struct Sqlite<M>(
+    Link<Readers>,
+    // The link shares an `M` whose type is erased, so the auto traits are those of an `Arc<M>`.
+    PhantomData<Arc<M>>,
+);
 
 impl<M> fmt::Debug for Sqlite<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -247,7 +255,7 @@ pub fn open_with_codec<M: StateMachine, C: Codec>(
     directory: impl AsRef<Path>,
     machine: M,
 ) -> Result<Store<M, C>> {
-    let writer = open_writer(directory.as_ref(), machine)?;
+    let writer = open_writer(directory.as_ref(), Machine::new(machine))?;
     writer.try_pending()?;
     database::store(directory.as_ref(), writer.shared.clone(), writer)
 }
@@ -261,7 +269,7 @@ pub(crate) fn opener<M: StateMachine>() -> impl Fn(&Path, M) -> Result<Store<M>>
         trial.is_ok_and(|trial| M::MIGRATIONS.iter().all(|next| trial.migrate(*next).is_ok()))
     });
     move |directory, machine| {
-        let writer = open_writer(directory, machine)?;
+        let writer = open_writer(directory, Machine::new(machine))?;
         if !*passes {
             writer.try_pending()?;
         }
@@ -276,7 +284,7 @@ pub(crate) fn opener<M: StateMachine>() -> impl Fn(&Path, M) -> Result<Store<M>>
 /// As [`open`], or if a migration fails.
 #[cfg(feature = "testing")]
 pub fn open_migrated<M: StateMachine>(directory: impl AsRef<Path>, machine: M) -> Result<Store<M>> {
-    let mut writer = open_writer(directory.as_ref(), machine)?;
+    let mut writer = open_writer(directory.as_ref(), Machine::new(machine))?;
     let mut batch = batch::Batch::new(&mut writer).anchored();
     let context = Context::new(0, SystemTime::UNIX_EPOCH);
     batch.enter(&context)?;
@@ -290,11 +298,11 @@ pub(crate) fn version() -> u32 {
     rusqlite::version_number().unsigned_abs()
 }
 
-fn open_writer<M: StateMachine>(directory: &Path, machine: M) -> Result<Writer<M>> {
-    schema::check_order(M::MIGRATIONS).map_err(Error::Invalid)?;
+fn open_writer(directory: &Path, machine: Machine) -> Result<Writer> {
+    schema::check_order(machine.migrations).map_err(Error::Invalid)?;
     database::create_directory(directory)?;
     let shared = readers::new(machine, directory.join(FILE));
-    shared.progress.known.get_or_init(|| M::MIGRATIONS);
+    shared.progress.known.get_or_init(|| shared.machine.migrations);
     Writer::open(shared).map_err(|reason| match OutOfSpace::find(&*reason) {
         Some(lack) => OutOfSpace::needing(lack.needed).into(),
         None => Error::DataDir {

@@ -9,11 +9,12 @@ use std::sync::{Arc, Mutex, Weak};
 use rusqlite::{Connection, OpenFlags, ffi};
 
 use super::guard::{Call, Guard, IntoResult, Mode};
+use super::machine::Machine;
 use super::native::{self, WalIndex};
 use super::progress::Progress;
 use super::space::Space;
 use super::wal::{self, Place, Wal};
-use super::{StateMachine, Transaction, dump, schema};
+use super::{Transaction, dump, schema};
 use crate::base::lock::lock;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
@@ -29,8 +30,8 @@ const CACHED_STATEMENTS: usize = 256;
 const INSTRUCTIONS_PER_CHECK: i32 = 1000;
 
 /// What the writer and the handles of one database share.
-pub(crate) struct OpenDatabase<M> {
-    pub(super) machine: M,
+pub(crate) struct OpenDatabase {
+    pub(super) machine: Machine,
     pub(super) path: PathBuf,
     pub(super) progress: Arc<Progress>,
     pub(super) wal: Wal,
@@ -39,15 +40,15 @@ pub(crate) struct OpenDatabase<M> {
     idle: Arc<Mutex<Vec<Reader>>>,
 }
 
-pub(super) type Readers<M> = Arc<OpenDatabase<M>>;
+pub(super) type Readers = Arc<OpenDatabase>;
 
-pub(super) fn new<M>(machine: M, path: PathBuf) -> Readers<M> {
+pub(super) fn new(machine: Machine, path: PathBuf) -> Readers {
     let (progress, wal, idle) = Default::default();
     let space = Space::new(path.clone());
     Arc::new(OpenDatabase { machine, path, progress, wal, space, idle })
 }
 
-impl<M: StateMachine> OpenDatabase<M> {
+impl OpenDatabase {
     /// Opens a connection with the settings that must not depend on how SQLite was built.
     pub(super) fn connect(
         &self,
@@ -58,7 +59,7 @@ impl<M: StateMachine> OpenDatabase<M> {
         let flags = flags | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         let db = native::open_with(&self.path, flags, self.space.directory(), space, index)?;
         db.set_prepared_statement_cache_capacity(CACHED_STATEMENTS);
-        M::extend(&db)?;
+        (self.machine.extend)(&db)?;
         db.execute_batch(
             "PRAGMA foreign_keys = ON; PRAGMA recursive_triggers = OFF; PRAGMA trusted_schema = ON;
              PRAGMA automatic_index = ON; PRAGMA fullfsync = ON",
@@ -96,7 +97,7 @@ impl<M: StateMachine> OpenDatabase<M> {
     }
 }
 
-impl<M: StateMachine> database::Readers for Readers<M> {
+impl database::Readers for Readers {
     type View = View;
 
     fn view(&self) -> Result<View> {

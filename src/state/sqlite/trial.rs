@@ -10,7 +10,7 @@ use super::rules::Rules;
 use super::schema::{self, Extend, Migrations};
 use super::script::{self, Rows};
 use super::writer::{SEQUENCE, Writer};
-use super::{StateMachine, dump, errors, text};
+use super::{dump, errors, text};
 use crate::error::{Error, Result};
 use crate::store::stream::BoxError;
 
@@ -73,11 +73,12 @@ pub(super) fn check(db: &Connection, pending: Migrations, extend: Extend) -> Res
     pending.iter().try_for_each(|migration| trial.migrate(*migration))
 }
 
-impl<M: StateMachine> Writer<M> {
+impl Writer {
     /// Refuses the start of a program with a mistake in a migration that has not run.
     pub(super) fn try_pending(&self) -> Result<()> {
         let done = self.schema.migrations.len();
-        match check(&self.db, M::MIGRATIONS.get(done..).unwrap_or_default(), M::extend) {
+        let machine = &self.shared.machine;
+        match check(&self.db, machine.migrations.get(done..).unwrap_or_default(), machine.extend) {
             Ok(()) => {}
             // It may be about to get an imported state, for which that migration never runs.
             Err(reason) if done == 0 => self.shared.progress.set_refused(0, reason.to_string(), 0),

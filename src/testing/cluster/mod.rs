@@ -28,6 +28,7 @@ use std::marker::PhantomData;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use futures::FutureExt;
 use slog::Logger;
 use tokio::task::JoinHandle;
 
@@ -225,11 +226,13 @@ impl<S, H> Cluster<S, H> {
             setup(id, &node.handle)?;
         }
         let run = node.run;
-        let task = tokio::spawn(async move {
+        let run = async move {
             // A node outlives a cluster that is dropped, and so must its directory.
             let _root = root;
             run.await
-        });
+        };
+        // Boxed, so that the code of a task is not compiled again for each type of cluster.
+        let task = tokio::spawn(run.boxed());
         slot.running = Some(Running {
             mailbox: node.mailbox.clone(),
             handle: node.handle,

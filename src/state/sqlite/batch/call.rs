@@ -13,17 +13,18 @@ use super::{Batch, Work};
 use crate::error::{Error, Result};
 use crate::state::sqlite::errors::{self, Cause, Misfit, Source};
 use crate::state::sqlite::guard::{Agreed, Call, Mode};
+use crate::state::sqlite::machine::Machine;
 use crate::state::sqlite::rules::Rules;
 use crate::state::sqlite::schema::Migrations;
 use crate::state::sqlite::writer::Writer;
-use crate::state::sqlite::{StateMachine, Transaction, native, pending};
+use crate::state::sqlite::{Transaction, native, pending};
 
-impl<M: StateMachine> Batch<'_, M> {
+impl Batch<'_> {
     pub(super) fn call<T>(
         &mut self,
         kind: Work,
         agreed: Option<Agreed>,
-        work: impl FnOnce(&M, &Transaction<'_>) -> Result<T>,
+        work: impl FnOnce(&Machine, &Transaction<'_>) -> Result<T>,
     ) -> Result<(T, Call)> {
         let (Writer { shared, db, guard, rules, .. }, schema) = (&*self.writer, self.schema());
         let (rules, tx) = (*rules, Transaction { db, schema_version: schema.version() });
@@ -98,7 +99,8 @@ impl<M: StateMachine> Batch<'_, M> {
     }
 
     fn pending(&self) -> Migrations {
-        M::MIGRATIONS.get(self.schema().migrations.len()..).unwrap_or_default()
+        let known = self.writer.shared.machine.migrations;
+        known.get(self.schema().migrations.len()..).unwrap_or_default()
     }
 
     /// Removes the errors that one of the `traced` statements gives when it runs again.
@@ -139,7 +141,8 @@ impl<M: StateMachine> Batch<'_, M> {
             Work::Migration => return Ok(None),
             Work::Command { needs } if next <= needs => return Ok(Some(next)),
             Work::Command { .. } | Work::Wake => {
-                pending::curable(&self.writer.db, (pending, M::extend), misfits)
+                let Writer { db, shared, .. } = &*self.writer;
+                pending::curable(db, (pending, shared.machine.extend), misfits)
             }
         };
         // If the trial fails, stopping is the safe choice.

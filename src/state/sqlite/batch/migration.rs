@@ -8,11 +8,12 @@ use crate::base::protocol::{CASCADING_DROPS, TOOL_CASCADES};
 use crate::error::{Error, Result};
 use crate::state::sqlite::errors::Cause;
 use crate::state::sqlite::guard::{Agreed, Call};
+use crate::state::sqlite::machine::Machine;
 use crate::state::sqlite::progress::Failure;
 use crate::state::sqlite::rules::Rules;
 use crate::state::sqlite::schema::{self, Applied, Schema};
 use crate::state::sqlite::script::{self, Drops, Rows, enforce_foreign_keys};
-use crate::state::sqlite::{StateMachine, Transaction, cascades, checks, functions, text, tokens};
+use crate::state::sqlite::{Transaction, cascades, checks, functions, text, tokens};
 use crate::store::Context;
 use crate::store::stream::BoxError;
 
@@ -20,7 +21,7 @@ use crate::store::stream::BoxError;
 const UNREGISTERED: &[&str] =
     &["no such function", "unknown function", "no such collation", "no such module"];
 
-impl<M: StateMachine> Batch<'_, M> {
+impl Batch<'_> {
     /// Runs those of `migrations` that the database has not had: all of them, or none.
     pub(in crate::state::sqlite) fn migrate(
         &mut self,
@@ -56,7 +57,8 @@ impl<M: StateMachine> Batch<'_, M> {
         self.writer.db.flush_prepared_statement_cache();
         let schema = migrated.map_err(|error| self.failed(migrations, context.protocol, error))?;
         // Checked only now, so that a program with a fix can replay the failed attempt.
-        schema::check_known(&schema.migrations, M::MIGRATIONS).map_err(Error::fatal)?;
+        schema::check_known(&schema.migrations, self.writer.shared.machine.migrations)
+            .map_err(Error::fatal)?;
         self.migrated = Some(schema);
         Ok(())
     }
@@ -65,16 +67,17 @@ impl<M: StateMachine> Batch<'_, M> {
     fn failed(&self, migrations: &[Applied], protocol: u32, error: Error) -> Error {
         let Error::Rejected(reason) = &error else { return error };
         let newest = migrations.last().map_or(0, |(version, _)| *version);
+        let known = self.writer.shared.machine.migrations;
         // It may have succeeded elsewhere, with a function that only a newer program registers. That
         // program has not waited for this member, or this one was rolled back since.
         let may_have_run = match self.lacks_schema() {
-            true => M::MIGRATIONS.iter().all(|(own, _)| *own < newest),
+            true => known.iter().all(|(own, _)| *own < newest),
             false => {
                 self.writer.rules == Rules::Current
                     && UNREGISTERED.iter().any(|error| reason.contains(error))
             }
         };
-        if may_have_run && schema::check_known(migrations, M::MIGRATIONS).is_err() {
+        if may_have_run && schema::check_known(migrations, known).is_err() {
             return Error::fatal(format!(
                 "{reason}. This program does not know that migration: run version {newest} of the \
                  program, or a later one"
@@ -134,7 +137,7 @@ impl<M: StateMachine> Batch<'_, M> {
         let is_new = self.lacks_schema();
         let may_cascade = protocol >= CASCADING_DROPS && text::tool(sql).is_some();
         let drops = if may_cascade { Drops::Cascade } else { Drops::Keep };
-        let work = |_: &M, tx: &Transaction<'_>| match rules {
+        let work = |_: &Machine, tx: &Transaction<'_>| match rules {
             Rules::Original => Ok(tx.execute_batch(sql)?),
             Rules::Current if protocol >= TOOL_CASCADES => {
                 cascades::run(tx.db, &guard, sql, is_new)

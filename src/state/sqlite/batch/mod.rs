@@ -16,10 +16,11 @@ use rusqlite::{Connection, OptionalExtension, Params};
 
 use super::errors::Cause;
 use super::guard::Agreed;
+use super::machine::Machine;
 use super::rules::Rules;
 use super::schema::{self, Schema};
 use super::writer::{Writer, vacuum, write_mark};
-use super::{StateMachine, Transaction, checks, checksums, modules, native};
+use super::{Transaction, checks, checksums, modules, native};
 use crate::error::{Error, Result};
 use crate::state::typed::database::Records;
 use crate::store::Context;
@@ -29,8 +30,8 @@ use crate::store::stream::BoxError;
 /// The lowest default of `max_page_count` in any version of SQLite.
 const UNLIMITED_PAGES: u32 = (1 << 30) - 1;
 
-pub(crate) struct Batch<'a, M> {
-    pub(super) writer: &'a mut Writer<M>,
+pub(crate) struct Batch<'a> {
+    pub(super) writer: &'a mut Writer,
     /// The schema after a migration in this batch.
     migrated: Option<Schema>,
     format: Rules,
@@ -65,8 +66,8 @@ fn run(db: &Connection, sql: &str, params: impl Params) -> Result<()> {
     changed.map(drop).map_err(Error::fatal)
 }
 
-impl<'a, M: StateMachine> Batch<'a, M> {
-    pub(super) fn new(writer: &'a mut Writer<M>) -> Self {
+impl<'a> Batch<'a> {
+    pub(super) fn new(writer: &'a mut Writer) -> Self {
         let (format, doubts) = (writer.format, Vec::new());
         Self {
             is_anchored: std::mem::take(&mut writer.needs_anchor),
@@ -78,6 +79,15 @@ impl<'a, M: StateMachine> Batch<'a, M> {
             is_repaired: false,
             has_begun: false,
         }
+    }
+
+    /// Like [`Batch::new`], and first replaces the writer's connection if it is stale.
+    pub(super) fn begin(writer: &'a mut Writer) -> Result<Self> {
+        writer.shared.space.begin();
+        let connected = writer.reconnect_if_stale();
+        writer.shared.space.check()?;
+        connected?;
+        Ok(Self::new(writer))
     }
 
     /// For a caller that cannot repeat the transaction.
@@ -136,8 +146,23 @@ impl<'a, M: StateMachine> Batch<'a, M> {
         &mut self,
         kind: Work,
         context: &Context,
-        work: impl FnOnce(&M, &Transaction<'_>) -> Result<T>,
+        work: impl FnOnce(&Machine, &Transaction<'_>) -> Result<T>,
     ) -> Result<T> {
+        let (mut work, mut value) = (Some(work), None);
+        self.run_change(kind, context, &mut |machine, tx| {
+            value = work.take().map(|work| work(machine, tx)).transpose()?;
+            Ok(())
+        })?;
+        Ok(value.expect("invariant: a change that succeeds has run its work"))
+    }
+
+    /// Calls `work` at most once. It is not generic, so that it is compiled once for all programs.
+    fn run_change(
+        &mut self,
+        kind: Work,
+        context: &Context,
+        work: &mut dyn FnMut(&Machine, &Transaction<'_>) -> Result<()>,
+    ) -> Result<()> {
         if self.lacks_schema() {
             return Err(Error::rejected(
                 "the database has no schema yet: propose through its Handle, which runs the \
@@ -172,7 +197,8 @@ impl<'a, M: StateMachine> Batch<'a, M> {
         }
         let _call = self.writer.shared.progress.calls.begin(None);
         let before = self.db()?.total_changes();
-        let result = self.call(Work::Wake, None, M::next_wake).map(|(deadline, _)| deadline);
+        let next_wake = self.writer.shared.machine.next_wake;
+        let result = self.call(Work::Wake, None, next_wake).map(|(deadline, _)| deadline);
         if matches!(result, Ok(_) | Err(Error::Rejected(_))) {
             if self.is_aborted || self.writer.db.total_changes() != before {
                 return Err(Error::fatal("next_wake has changed the database: it must only read"));
@@ -284,7 +310,7 @@ impl<'a, M: StateMachine> Batch<'a, M> {
     }
 }
 
-impl<M: StateMachine> Records for Batch<'_, M> {
+impl Records for Batch<'_> {
     fn record(&mut self, key: &[u8]) -> Result<Option<Vec<u8>>> {
         self.metered(|batch| {
             let select =
@@ -305,7 +331,7 @@ impl<M: StateMachine> Records for Batch<'_, M> {
     }
 }
 
-impl<M> Drop for Batch<'_, M> {
+impl Drop for Batch<'_> {
     fn drop(&mut self) {
         if !self.writer.db.is_autocommit() {
             // If this fails, so does the next `BEGIN`.

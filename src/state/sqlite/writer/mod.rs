@@ -23,7 +23,7 @@ use super::guard::Guard;
 use super::native::WalIndex;
 use super::readers::Readers;
 use super::rules::Rules;
-use super::schema::{self, Extend, Schema};
+use super::schema::{self, Extend, Migrations, Schema};
 use super::space::Space;
 use super::wal::BUSY_TIMEOUT;
 use super::{StateMachine, checks, functions, modules, native, script};
@@ -56,9 +56,9 @@ const SETTINGS: &str = "
 /// The trial of a backup leaves this many bytes free for the log.
 const TRIAL_KEEPS: u64 = 2 << 20;
 
-pub(crate) struct Writer<M> {
+pub(crate) struct Writer {
     /// It comes before `db`, because only a writable connection removes the WAL when it closes.
-    pub(super) shared: Readers<M>,
+    pub(super) shared: Readers,
     pub(super) db: Connection,
     pub(super) guard: Guard,
     /// The schema of the last commit.
@@ -79,15 +79,15 @@ pub(crate) struct Writer<M> {
     checkpoints: checkpoints::Checkpoints,
 }
 
-impl<M> Drop for Writer<M> {
+impl Drop for Writer {
     fn drop(&mut self) {
         // After an error the WAL stays, and the next start copies it again.
         drop(self.checkpoints.wait(&self.db));
     }
 }
 
-impl<M: StateMachine> Writer<M> {
-    pub(super) fn open(shared: Readers<M>) -> Result<Self, BoxError> {
+impl Writer {
+    pub(super) fn open(shared: Readers) -> Result<Self, BoxError> {
         // `.ci/sqlite-versions` tests these. In 3.42 a search can fail on one replica only, and 3.44
         // cannot check a full-text index for an import.
         if !matches!(rusqlite::version_number() / 1000, 3_040 | 3_043 | 3_045..) {
@@ -116,10 +116,10 @@ impl<M: StateMachine> Writer<M> {
         Ok(writer)
     }
 
-    fn open_with(shared: Readers<M>, index: WalIndex) -> Result<Self, BoxError> {
+    fn open_with(shared: Readers, index: WalIndex) -> Result<Self, BoxError> {
         let (db, guard) = Self::connect(&shared, index)?;
         let (format, schema) = (schema::format(&db)?, Schema::read(&db)?);
-        schema::check_known(&schema.migrations, M::MIGRATIONS)?;
+        schema::check_known(&schema.migrations, shared.machine.migrations)?;
         let mut writer = Self {
             shared,
             db,
@@ -140,7 +140,7 @@ impl<M: StateMachine> Writer<M> {
         Ok(writer)
     }
 
-    fn connect(shared: &Readers<M>, index: WalIndex) -> Result<(Connection, Guard), BoxError> {
+    fn connect(shared: &Readers, index: WalIndex) -> Result<(Connection, Guard), BoxError> {
         let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE;
         let mut db = shared.connect(flags, index)?;
         db.busy_timeout(BUSY_TIMEOUT)?;
@@ -183,7 +183,7 @@ impl<M: StateMachine> Writer<M> {
 
     /// Takes over the schema of a commit.
     pub(super) fn publish(&mut self, schema: Schema) {
-        let deviating = schema::deviating(&schema.migrations, M::MIGRATIONS);
+        let deviating = schema::deviating(&schema.migrations, self.shared.machine.migrations);
         *lock(&self.shared.progress.deviating) = deviating;
         self.shared.progress.set_count(schema.migrations.len());
         self.schema = schema;
@@ -254,7 +254,7 @@ impl<M: StateMachine> Writer<M> {
     fn load(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<Connection, BoxError> {
         let mut input = BufReader::new(snapshot);
         let loader = Loader::open(&mut input)?;
-        schema::check_known(&loader.migrations, M::MIGRATIONS)?;
+        schema::check_known(&loader.migrations, self.shared.machine.migrations)?;
         self.checkpoints.wait(&self.db)?;
         let db = self.shared.connect(OpenFlags::SQLITE_OPEN_READ_WRITE, self.index)?;
         tune(&db)?;
@@ -282,23 +282,27 @@ fn tune(db: &Connection) -> rusqlite::Result<()> {
 /// Restores a backup into a temporary database. Of any other snapshot it creates only the schema,
 /// because the rows are from a working replica.
 pub(super) fn check_snapshot<M: StateMachine>(snapshot: &mut Snapshot) -> Result<(), BoxError> {
-    let Some(directory) = &snapshot.scratch else { return try_snapshot::<M>(snapshot, None) };
+    let Some(directory) = &snapshot.scratch else {
+        return try_snapshot(snapshot, None, M::MIGRATIONS, M::extend);
+    };
     let space = Space::new(directory.join("temporary"));
     space.keep_free(TRIAL_KEEPS);
     space.begin();
-    let tried = try_snapshot::<M>(snapshot, Some(&space));
+    let tried = try_snapshot(snapshot, Some(&space), M::MIGRATIONS, M::extend);
     space.check()?;
     tried
 }
 
-fn try_snapshot<M: StateMachine>(
+fn try_snapshot(
     snapshot: &mut Snapshot,
     space: Option<&Arc<Space>>,
+    known: Migrations,
+    extend: Extend,
 ) -> Result<(), BoxError> {
     let mut input = BufReader::new(snapshot);
     let loader = Loader::open(&mut input)?;
-    schema::check_known(&loader.migrations, M::MIGRATIONS)?;
-    let db = scratch(space, M::extend)?;
+    schema::check_known(&loader.migrations, known)?;
+    let db = scratch(space, extend)?;
     loader.load(&db, space.is_some())?;
     let schema = Schema::read(&db)?;
     if space.is_some() {

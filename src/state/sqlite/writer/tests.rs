@@ -11,9 +11,11 @@ use super::{WalIndex, Writer, check_snapshot};
 use crate::base::lock::lock;
 use crate::error::{Error, Result};
 use crate::runtime::driver::resources::FREE_SPACE;
+use crate::state::sqlite::batch::Batch;
+use crate::state::sqlite::machine::Machine;
 use crate::state::sqlite::space::Role;
-use crate::state::sqlite::{StateMachine, Transaction, migrate, open_writer};
-use crate::state::typed::database::{Readers as _, Transaction as _, View as _, Writer as _};
+use crate::state::sqlite::{Sqlite, StateMachine, Transaction, migrate, open_writer};
+use crate::state::typed::database::{self, Readers as _, Transaction as _, View as _, Writer as _};
 use crate::store::Context;
 use crate::store::durable::Mark;
 use crate::store::space::OutOfSpace;
@@ -58,23 +60,28 @@ fn insert(rows: u32) -> String {
     )
 }
 
-fn open(directory: &Path) -> Writer<Sql> {
-    let mut writer = open_writer(directory, Sql).unwrap();
-    let mut batch = writer.begin().unwrap();
-    batch.migrate(&migrate::up_to(Sql::MIGRATIONS, 1), &context()).unwrap();
-    batch.commit(mark(), true).unwrap();
-    writer.keep_free(KEEP);
+/// The writer as the layer above sees it. A `Writer` alone does not name its state machine.
+fn typed(writer: &mut Writer) -> &mut impl database::Writer<Sqlite<Sql>> {
     writer
 }
 
-fn apply(writer: &mut Writer<Sql>, sql: &str) -> Result<()> {
-    let mut batch = writer.begin()?;
+fn open(directory: &Path) -> Writer {
+    let mut writer = open_writer(directory, Machine::new(Sql)).unwrap();
+    let mut batch = Batch::begin(&mut writer).unwrap();
+    batch.migrate(&migrate::up_to(Sql::MIGRATIONS, 1), &context()).unwrap();
+    batch.finish(Some(mark()), true).unwrap();
+    typed(&mut writer).keep_free(KEEP);
+    writer
+}
+
+fn apply(writer: &mut Writer, sql: &str) -> Result<()> {
+    let mut batch = typed(writer).begin()?;
     batch.begin_entry(&context())?;
     batch.apply(sql.to_owned(), &context())?;
     batch.commit(mark(), false)
 }
 
-fn rows(writer: &Writer<Sql>) -> u32 {
+fn rows(writer: &Writer) -> u32 {
     let view = writer.shared.view().unwrap();
     view.read(|tx| Ok(tx.db.query_row("SELECT count(*) FROM t", [], |row| row.get(0))?)).unwrap()
 }
@@ -99,10 +106,10 @@ fn a_commit_needs_room_for_its_checkpoint_and_a_failed_one_leaves_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let mut writer = open(dir.path());
     set_free(dir.path(), KEEP + 3 * MIB);
-    let view = writer.freeze().unwrap();
+    let view = typed(&mut writer).freeze().unwrap();
     let bytes = needed(apply(&mut writer, &insert(20)));
     assert!((KEEP + 3 * MIB..KEEP + 4 * MIB).contains(&bytes), "{bytes}");
-    writer.recover().unwrap();
+    typed(&mut writer).recover().unwrap();
     assert!(length(dir.path(), "state.db-wal") < MIB / 8);
     assert_eq!(rows(&writer), 0);
     drop(view);
@@ -120,12 +127,12 @@ fn a_program_cannot_hide_a_lack_of_space() {
     for protocol in [3, context().protocol] {
         for way in ["return", "swallow", "rewrap", "unwrap"] {
             let context = Context { protocol, ..context() };
-            let mut batch = writer.begin().unwrap();
+            let mut batch = typed(&mut writer).begin().unwrap();
             batch.begin_entry(&context).unwrap();
             // The journal of the savepoint does not fit.
             needed(batch.apply(format!("UPDATE t SET a = hex(a) -- {way}"), &context));
             drop(batch);
-            writer.recover().unwrap();
+            typed(&mut writer).recover().unwrap();
         }
     }
     apply(&mut writer, "INSERT INTO t VALUES(1)").unwrap();
@@ -137,7 +144,7 @@ fn check_space_names_the_command_that_does_not_fit() {
     let dir = tempfile::tempdir().unwrap();
     let mut writer = open(dir.path());
     set_free(dir.path(), KEEP + 3 * MIB);
-    let mut batch = writer.begin().unwrap();
+    let mut batch = typed(&mut writer).begin().unwrap();
     batch.apply(insert(10), &context()).unwrap();
     batch.check_space().unwrap();
     batch.apply(insert(10), &context()).unwrap();
@@ -150,12 +157,13 @@ fn a_temporary_table_lacks_space_before_the_commit_frame() {
     let mut writer = open(dir.path());
     set_free(dir.path(), KEEP + MIB);
     // As in a migration. Most of the table stays in the cache until the commit.
-    let mut batch = writer.begin().unwrap();
-    batch.apply("INSERT INTO t VALUES(1)".to_owned(), &context()).unwrap();
+    let mut batch = Batch::begin(&mut writer).unwrap();
+    let sql = "INSERT INTO t VALUES(1)".to_owned();
+    database::Transaction::<Sqlite<Sql>>::apply(&mut batch, sql, &context()).unwrap();
     batch.writer.is_stale = true;
     batch.writer.db.execute_batch("CREATE TEMP TABLE x AS SELECT zeroblob(2400000)").unwrap();
-    needed(batch.commit(mark(), false));
-    writer.recover().unwrap();
+    needed(batch.finish(Some(mark()), false));
+    typed(&mut writer).recover().unwrap();
     assert_eq!(rows(&writer), 0);
 }
 
@@ -175,14 +183,14 @@ fn the_growth_in_the_wal_is_owed_until_the_database_is_trimmed() {
     let mut writer = open(dir.path());
     let growth = writer.shared.growth().unwrap();
     apply(&mut writer, &insert(11)).unwrap();
-    assert!(growth.owed.total() > MIB && writer.can_trim());
+    assert!(growth.owed.total() > MIB && typed(&mut writer).can_trim());
     // A checkpoint that cannot end does not begin.
     set_free(dir.path(), MIB / 2);
-    writer.trim().unwrap();
+    typed(&mut writer).trim().unwrap();
     assert!(length(dir.path(), "state.db") < MIB / 8);
     set_free(dir.path(), 2 * MIB);
-    writer.trim().unwrap();
-    assert_eq!((growth.owed.total(), writer.can_trim(), rows(&writer)), (0, false, 11));
+    typed(&mut writer).trim().unwrap();
+    assert_eq!((growth.owed.total(), typed(&mut writer).can_trim(), rows(&writer)), (0, false, 11));
 }
 
 #[test]
@@ -190,10 +198,10 @@ fn a_small_delete_on_a_tight_disk_shrinks_the_file() {
     let dir = tempfile::tempdir().unwrap();
     let mut writer = open(dir.path());
     apply(&mut writer, &insert(20)).unwrap();
-    writer.trim().unwrap();
+    typed(&mut writer).trim().unwrap();
     let before = length(dir.path(), "state.db");
     set_free(dir.path(), 4 * MIB);
-    writer.keep_free(KEEP / 3);
+    typed(&mut writer).keep_free(KEEP / 3);
     apply(&mut writer, "DELETE FROM t WHERE rowid <= 3").unwrap();
     assert!(length(dir.path(), "state.db") + length(dir.path(), "state.db-wal") < before - MIB / 4);
 }
@@ -205,16 +213,16 @@ fn a_restore_and_its_trial_report_a_lack_of_space() {
     // Only a trial that exceeds its cache writes a file.
     apply(&mut writer, &insert(180)).unwrap();
     let mut bytes = Vec::new();
-    writer.freeze().unwrap().write_snapshot(&mut bytes).unwrap();
+    typed(&mut writer).freeze().unwrap().write_snapshot(&mut bytes).unwrap();
     let snapshot = || Snapshot::new(1, bytes.len() as u64, Cursor::new(bytes.clone()));
     let mut writer = open(dir.path());
     set_free(dir.path(), MIB);
     needed(check_snapshot::<Sql>(&mut snapshot().beside(&dir.path().join("backup"))));
-    needed(writer.restore(&mut snapshot(), mark()));
-    writer.recover().unwrap();
+    needed(typed(&mut writer).restore(&mut snapshot(), mark()));
+    typed(&mut writer).recover().unwrap();
     assert_eq!(rows(&writer), 0);
     set_free(dir.path(), 50 * MIB);
-    writer.restore(&mut snapshot(), mark()).unwrap();
+    typed(&mut writer).restore(&mut snapshot(), mark()).unwrap();
     assert_eq!(rows(&writer), 180);
 }
 
@@ -226,7 +234,7 @@ fn a_database_works_with_the_index_of_its_wal_in_memory() {
     for count in 1..=2 {
         apply(&mut writer, &insert(1)).unwrap();
         assert_eq!(rows(&writer), count);
-        writer.recover().unwrap();
+        typed(&mut writer).recover().unwrap();
     }
     assert_eq!(dir.path().join("state.db-shm").exists(), cfg!(windows));
 }
@@ -248,7 +256,7 @@ fn a_new_connection_a_restore_and_a_sync_wait_for_a_descriptor() {
     let mut writer = open(dir.path());
     apply(&mut writer, &insert(2)).unwrap();
     let mut bytes = Vec::new();
-    writer.freeze().unwrap().write_snapshot(&mut bytes).unwrap();
+    typed(&mut writer).freeze().unwrap().write_snapshot(&mut bytes).unwrap();
     let mut snapshot = Snapshot::new(1, bytes.len() as u64, Cursor::new(bytes));
     // SQLite keeps the descriptor of this reader, and would give it to a writer.
     writer.shared.close();
@@ -272,7 +280,7 @@ fn a_new_connection_a_restore_and_a_sync_wait_for_a_descriptor() {
     writer.is_stale = true;
     starved(&mut || apply(&mut writer, &insert(1)).unwrap());
     assert_eq!(rows(&writer), 3);
-    starved(&mut || writer.restore(&mut snapshot, mark()).unwrap());
+    starved(&mut || typed(&mut writer).restore(&mut snapshot, mark()).unwrap());
     assert_eq!(rows(&writer), 2);
     starved(&mut || writer.shared.space.open_wal().unwrap().sync_all().unwrap());
 }

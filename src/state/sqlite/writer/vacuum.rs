@@ -8,9 +8,9 @@ use rusqlite::backup::{Backup, StepResult};
 use super::{Writer, scratch};
 use crate::state::sqlite::dump::{self, Loader};
 use crate::state::sqlite::rules::Rules;
+use crate::state::sqlite::schema;
 use crate::state::sqlite::script::exhaust;
 use crate::state::sqlite::space::PAGE;
-use crate::state::sqlite::{StateMachine, schema};
 use crate::store::stream::BoxError;
 
 /// A file shrinks if at least this many pages, and more than half of all, are free.
@@ -38,7 +38,7 @@ pub(in crate::state::sqlite) fn number(db: &Connection, pragma: &str) -> rusqlit
     db.prepare_cached(pragma)?.query_row([], |row| row.get(0))
 }
 
-impl<M: StateMachine> Writer<M> {
+impl Writer {
     /// Call it after a commit that has left `free` pages. A failure changes nothing, and is likely
     /// on a full disk, so it does not stop the node.
     pub(super) fn vacuum(&mut self, free: u32) -> Result<(), BoxError> {
@@ -127,7 +127,7 @@ impl<M: StateMachine> Writer<M> {
         let mut bytes = Vec::new();
         dump::write(&self.db, &self.schema.migrations, Rules::Current, &mut bytes)?;
         dump::write_records(&self.db, &mut bytes)?;
-        let copy = scratch(Some(&self.shared.space), M::extend)?;
+        let copy = scratch(Some(&self.shared.space), self.shared.machine.extend)?;
         Loader::open(&mut bytes.as_slice())?.load(&copy, true)?;
         let mark: Option<Vec<u8>> =
             self.db.query_row("SELECT mark FROM raftline_mark", [], |row| row.get(0))?;
