@@ -1,7 +1,7 @@
 //! Random numbers and the wall clock. The simulator replaces both on its own thread, so that a seed
 //! determines the run of whole nodes.
 
-#[cfg(any(test, feature = "internal"))]
+#[cfg(all(feature = "internal", not(test)))]
 pub(crate) use simulated::Simulation;
 #[cfg(any(test, feature = "internal"))]
 pub use simulated::advance_wall_clock;
@@ -74,6 +74,7 @@ mod simulated {
         pub(crate) wall_clock: Box<dyn Fn() -> Duration>,
     }
 
+    #[cfg(all(feature = "internal", not(test)))]
     impl Simulation {
         /// Makes this thread use the simulator's replacements until it ends.
         pub(crate) fn install(self) {

@@ -252,7 +252,7 @@ impl Groups {
     }
 
     /// For the simulator: keeps the data directory on this file system.
-    #[cfg(any(test, feature = "internal"))]
+    #[cfg(all(feature = "internal", not(test)))]
     pub(crate) fn on_disk(mut self, vfs: Arc<dyn crate::storage::vfs::Vfs>) -> Self {
         self.settings.vfs = vfs.clone();
         Self { raft: self.raft.on_disk(vfs), ..self }

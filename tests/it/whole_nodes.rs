@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use ::support::seed_count;
 use raftline::testing::crash_states::Report;
-use raftline::testing::sim::lifecycle::groups::tenants::archive;
+use raftline::testing::sim::lifecycle::groups::tenants::{archive, verdict};
 use raftline::testing::sim::lifecycle::groups::{flawed, tenants};
 use raftline::testing::sim::lifecycle::{self, failures, groups, plain};
 
@@ -96,4 +96,28 @@ fn names_keep_their_promises_and_a_seed_repeats_its_run() {
 #[test]
 fn r55_past_states_are_right_and_a_seed_repeats_its_run() {
     assert_holds(archive::check, first_seeds(), &["opened points"]);
+}
+
+#[test]
+fn forged_histories_are_refused() {
+    let legal = "write 1 1/1/1; delete; miss; write 2 2/2/2; restore 2 1/1/1; read 2 1/1/1";
+    assert_eq!(verdict(legal), "");
+    for (script, expected) in [
+        ("read 1; miss", "without a delete"),
+        ("read 1; delete; read 2; read 3", "without a delete"),
+        ("read 1; delete; miss; read 1", "and answers"),
+        ("write 1 1/1/1; read 1", "no order"),
+        ("write 1 1/1/1; delete; read 2 1/1/1", "another group"),
+        ("write 1 1/1/1; delete; read 2 1/2/2", "T2: write 1"),
+        ("write 1 1/1/1; restore 1; read 1 1/1/1", "T3"),
+        ("write 1 1/1/2; delete; write 2 2/2/1", "T4: a gives"),
+        ("write 1 1/1/1; elsewhere; write 2 2/2/1", "repeats"),
+        ("read 1 wake-1/1/1 wake-1/1/2", "T5: wake-1"),
+        ("read 1 wake/1/1", "no timer is due"),
+        ("read 1 overdue/1/1", "overdue"),
+        ("write 1 1/1/1/0; read 1 1/1/1/1", "T11: another replica"),
+        ("write 2 1/2/1/0", "T11: a group begins"),
+    ] {
+        assert!(verdict(script).contains(expected), "{script}: {}", verdict(script));
+    }
 }

@@ -197,3 +197,13 @@ fn a_request_that_hangs_does_not_keep_the_runtime_alive() {
     drop(runtime);
     assert!(release.send(()).is_ok(), "the runtime has waited for the request");
 }
+
+#[cfg(test)]
+#[tokio::test]
+async fn a_folder_that_holds_only_folders_is_listed() -> io::Result<()> {
+    let vfs = Arc::new(crate::testing::vfs::FaultyVfs::new());
+    let destination = Directory::new(vfs, "/archive".into());
+    destination.put("cluster/ledgers/first", Vec::new()).await?;
+    assert_eq!(destination.list("").await?, ["cluster"]);
+    Ok(())
+}

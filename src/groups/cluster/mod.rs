@@ -220,7 +220,7 @@ impl Cluster {
     }
 
     /// For the simulator.
-    #[cfg(any(test, feature = "internal"))]
+    #[cfg(all(feature = "internal", not(test)))]
     pub(crate) fn catalogue(&self) -> std::sync::RwLockReadGuard<'_, Catalogue> {
         self.shared.catalogue.read()
     }

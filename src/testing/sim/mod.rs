@@ -97,7 +97,8 @@ mod exits;
 mod keys;
 mod ledger;
 mod life;
-#[cfg(any(test, feature = "internal"))]
+// Its tests are in `tests/it`, so the unit tests need not compile it a second time.
+#[cfg(all(feature = "internal", not(test)))]
 #[doc(hidden)]
 pub mod lifecycle;
 mod machine;

@@ -29,7 +29,7 @@ impl Trace {
     }
 
     /// Takes the time from the clock of the current runtime.
-    #[cfg(any(test, feature = "internal"))]
+    #[cfg(all(feature = "internal", not(test)))]
     pub(super) fn since(self, began: Instant) -> Self {
         Self { began: Some(began), ..self }
     }

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::account::{OVERDUE, WAKE};
 use crate::storage::log::shared::GroupId;
 use crate::store::token::Token;
+use crate::testing::contain::contained;
 
 /// The end of a call that has failed, and may still take effect.
 pub(super) const OPEN: u64 = u64::MAX;
@@ -257,68 +258,40 @@ impl Calls {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::testing::contain::contained;
-
-    /// Judges calls that follow each other. A row is written as `what/group/index[/version]`.
-    fn verdict(script: &str) -> String {
-        let mut history = History { changeover: Some(Changeover::default()), ..History::default() };
-        history.versions.insert(2, 1);
-        let mut name = "a";
-        for step in script.split("; ") {
-            let (span, words) =
-                (Span(history.now(), history.now()), Vec::from_iter(step.split(' ')));
-            let row = |word: &&str| {
-                let parts = Vec::from_iter(word.split('/'));
-                let token =
-                    Token { index: parts[2].parse().expect("a number"), ..Token::default() };
-                let version = parts.get(3).unwrap_or(&"1");
-                format!("{} {} {token} {} {version}\n", parts[0], parts[1], parts[2])
-            };
-            let (rows, calls) =
-                (String::from_iter(words.iter().skip(2).map(row)), history.of(name));
-            let mut answer = |call| {
-                let group = words[1].parse().expect("a number");
-                calls.answers.push(Answer { span, call, group, rows: rows.clone() });
-            };
-            match words[0] {
-                "read" => answer(Call::Read),
-                "write" => answer(Call::Write),
-                "restore" => {
-                    answer(Call::Restore);
-                    calls.restores.push((span, rows));
-                }
-                "miss" => calls.misses.push((span, None)),
-                "delete" => calls.deletes.push(span),
-                _ => name = "b",
+/// Judges a forged history, to test the checks. Returns the violation, or an empty string.
+///
+/// The script lists calls that follow each other. A row is written as `what/group/index[/version]`.
+///
+/// # Panics
+/// If the script is malformed.
+pub fn verdict(script: &str) -> String {
+    let mut history = History { changeover: Some(Changeover::default()), ..History::default() };
+    history.versions.insert(2, 1);
+    let mut name = "a";
+    for step in script.split("; ") {
+        let (span, words) = (Span(history.now(), history.now()), Vec::from_iter(step.split(' ')));
+        let row = |word: &&str| {
+            let parts = Vec::from_iter(word.split('/'));
+            let token = Token { index: parts[2].parse().expect("a number"), ..Token::default() };
+            let version = parts.get(3).unwrap_or(&"1");
+            format!("{} {} {token} {} {version}\n", parts[0], parts[1], parts[2])
+        };
+        let (rows, calls) = (String::from_iter(words.iter().skip(2).map(row)), history.of(name));
+        let mut answer = |call| {
+            let group = words[1].parse().expect("a number");
+            calls.answers.push(Answer { span, call, group, rows: rows.clone() });
+        };
+        match words[0] {
+            "read" => answer(Call::Read),
+            "write" => answer(Call::Write),
+            "restore" => {
+                answer(Call::Restore);
+                calls.restores.push((span, rows));
             }
-        }
-        contained(|| history.check()).err().map(|panicked| panicked.text).unwrap_or_default()
-    }
-
-    #[test]
-    fn forged_histories_are_refused() {
-        let legal = "write 1 1/1/1; delete; miss; write 2 2/2/2; restore 2 1/1/1; read 2 1/1/1";
-        assert_eq!(verdict(legal), "");
-        for (script, expected) in [
-            ("read 1; miss", "without a delete"),
-            ("read 1; delete; read 2; read 3", "without a delete"),
-            ("read 1; delete; miss; read 1", "and answers"),
-            ("write 1 1/1/1; read 1", "no order"),
-            ("write 1 1/1/1; delete; read 2 1/1/1", "another group"),
-            ("write 1 1/1/1; delete; read 2 1/2/2", "T2: write 1"),
-            ("write 1 1/1/1; restore 1; read 1 1/1/1", "T3"),
-            ("write 1 1/1/2; delete; write 2 2/2/1", "T4: a gives"),
-            ("write 1 1/1/1; elsewhere; write 2 2/2/1", "repeats"),
-            ("read 1 wake-1/1/1 wake-1/1/2", "T5: wake-1"),
-            ("read 1 wake/1/1", "no timer is due"),
-            ("read 1 overdue/1/1", "overdue"),
-            ("write 1 1/1/1/0; read 1 1/1/1/1", "T11: another replica"),
-            ("write 2 1/2/1/0", "T11: a group begins"),
-        ] {
-            assert!(verdict(script).contains(expected), "{script}: {}", verdict(script));
+            "miss" => calls.misses.push((span, None)),
+            "delete" => calls.deletes.push(span),
+            _ => name = "b",
         }
     }
+    contained(|| history.check()).err().map(|panicked| panicked.text).unwrap_or_default()
 }

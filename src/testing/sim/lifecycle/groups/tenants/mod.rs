@@ -50,6 +50,7 @@ use crate::testing::sim::trace::Trace;
 use crate::types::{NodeId, RaftId};
 use account::{NAMES, OLD_NAMES, Release, Write, kind_of};
 use calls::{Backup, Client};
+pub use history::verdict;
 use history::{Changeover, History};
 
 /// `Config::disk_reserve`. It is much more than the log allocates in advance.

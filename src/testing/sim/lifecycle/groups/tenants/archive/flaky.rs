@@ -114,11 +114,3 @@ impl Destination for Flaky {
         })
     }
 }
-
-#[tokio::test]
-async fn a_folder_that_holds_only_folders_is_listed() -> io::Result<()> {
-    let destination = Flaky::new();
-    destination.put("cluster/ledgers/first", Vec::new()).await?;
-    assert_eq!(destination.list("").await?, ["cluster"]);
-    Ok(())
-}
