@@ -5,7 +5,7 @@
 declare -A lanes=(
   [quick]='format scripts build kv-cluster tests clients lints'
   [faults]='optimised clusters found life operations statefulset gate porcupine growth deploys full-disks released-builds upgrades simulations pauses guard'
-  [matrix]='main-job dependencies alerts workflows released-programs released-tests generated features docs lowest oldest-rust oldest-sqlite dependent platforms s3 more-seeds short-simulations short-chaos manual'
+  [matrix]='main-job dependencies alerts workflows released-programs released-tests generated features docs lowest oldest-rust oldest-sqlite dependent platforms s3 full-sizes more-seeds short-simulations short-chaos manual'
   [long]='shared-runtime all-sqlites fuzzers wine'
 )
 
@@ -24,8 +24,8 @@ schedule_quick() {
 schedule_full() {
   beside optimised platforms
   run format scripts dependencies alerts workflows main-job build kv-cluster clients short-chaos manual tests
-  run short-simulations lints more-seeds released-programs generated features docs lowest oldest-rust oldest-sqlite
-  run released-tests dependent s3 released-builds
+  run short-simulations lints full-sizes more-seeds released-programs generated features docs lowest oldest-rust
+  run oldest-sqlite released-tests dependent s3 released-builds
   await
   beside simulations
   run clusters found life operations statefulset gate porcupine growth deploys upgrades
@@ -230,8 +230,12 @@ step_released_programs() { tests/released/programs; }
 
 step_released_tests() { tests/released/run-tests; }
 
+# The step `tests` runs the slowest tests at a small size.
+step_full_sizes() { RAFTLINE_FULL=1 cargo test --locked --no-fail-fast --lib --test={it,conformance}; }
+
 # The step `tests` runs a sample of each. Unlike `simulations`, these have debug assertions.
 step_more_seeds() {
+  local -x RAFTLINE_FULL=1
   RAFTLINE_SEEDS=300 cargo test --locked --lib --test it -- random_walk regressions_hold random_inputs_are_survived
   RAFTLINE_SEEDS=20 cargo test --locked --lib -- good_stores_pass engine_survives_whatever \
     every_loss_of_power_leaves a_loss_of_power_while_a_thread explanations_are_small

@@ -52,6 +52,12 @@ pub(crate) fn seed_count(default: u64) -> u64 {
     std::env::var("RAFTLINE_SEEDS").ok().and_then(|count| count.parse().ok()).unwrap_or(default)
 }
 
+/// The size of a slow test. `.ci/run full-sizes` sets `RAFTLINE_FULL` to select the full one.
+#[cfg(test)]
+pub(crate) fn sized<T>(small: T, full: T) -> T {
+    if std::env::var_os("RAFTLINE_FULL").is_some() { full } else { small }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -2,6 +2,7 @@
 //! repeated.
 
 use super::*;
+use crate::base::rng::sized;
 use crate::config::Config;
 use crate::consensus::node::Node;
 use crate::consensus::node::effect::Effect;
@@ -80,12 +81,14 @@ fn interrupt_recovery(disk: FaultyVfs) {
     let total = whole.calls();
     let (mut old, mut new, mut failed) = (0, 0, 0);
     for call in 1..=total {
-        for fault in [Fault::PowerOff, Fault::Io, Fault::Full, Fault::Short] {
+        let errors = [Fault::Io, Fault::Full, Fault::Short].into_iter().cycle();
+        let errors = errors.skip(call as usize % 3).take(sized(1, 3));
+        for fault in [Fault::PowerOff].into_iter().chain(errors) {
             let tried = disk.duplicate();
             tried.fail_at(call, fault);
             failed += usize::from(recover_alone(&tried, 1).is_err());
             // Either the power fails, or the process ends by itself after the failed call.
-            let seeds = if fault == Fault::PowerOff { 0..3 } else { 0..0 };
+            let seeds = if fault == Fault::PowerOff { 0..sized(1, 3) } else { 0..0 };
             let seeded = seeds.map(|i| CrashStyle::Seeded(call * 10 + i));
             for style in [CrashStyle::KeepAll, CrashStyle::LoseAll].into_iter().chain(seeded) {
                 let what = format!("{fault:?} at call {call} of {total}, {style:?}");
@@ -93,7 +96,11 @@ fn interrupt_recovery(disk: FaultyVfs) {
             }
         }
     }
-    assert!(old > 100 && new > 50 && failed > 100, "{old} old, {new} new, {failed} failed");
+    let least = sized(12, 50);
+    assert!(
+        old > 2 * least && new > least && failed > 2 * least,
+        "{old} old, {new} new, {failed} failed"
+    );
 }
 
 #[test]

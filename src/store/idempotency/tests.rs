@@ -5,7 +5,7 @@ use super::generated::GENERATED;
 use super::lifetimes::Verdict;
 use super::section::MAGIC;
 use super::*;
-use crate::base::rng::Rng;
+use crate::base::rng::{Rng, sized};
 use crate::consensus::node::envelope;
 use crate::store::Context;
 use crate::types::generated_key::{SHORT_LIVED, chained, key_at};
@@ -251,8 +251,10 @@ fn is_known(cache: &mut IdempotencyCache, key: &[u8], protocol: u32) -> bool {
 
 #[test]
 fn long_keys_push_others_out_only_while_release_0_2_may_be_a_member() {
-    let fit = MAX_KEY_BYTES / 1024;
+    let fit = sized(100, MAX_KEY_BYTES / 1024);
     let mut cache = IdempotencyCache::default();
+    // The small run begins close to the limit.
+    cache.queues[PROGRAM].key_bytes = MAX_KEY_BYTES - fit * 1024;
     for number in 0..=fit {
         assert!(!is_known(&mut cache, &long_key(number), 2));
     }

@@ -4,7 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use super::*;
-use crate::base::rng::seed_count;
+use crate::base::rng::{seed_count, sized};
 use crate::storage::log::Recovered;
 use crate::types::{Entry, HardState, Position};
 
@@ -12,6 +12,17 @@ fn require_clean(report: &Report) {
     if let Some(Failure { case, what }) = &report.failure {
         panic!("seed 1, case {case}, after {} states: {what}", report.distinct);
     }
+}
+
+/// Runs these cases of a check, and adds up their counts.
+fn sample(cases: impl IntoIterator<Item = u64>, check: impl Fn(Options) -> Report) -> Counts {
+    let mut counts = Counts::default();
+    for case in cases {
+        let report = check(Options { only: Some(case), ..Options::default() });
+        require_clean(&report);
+        counts.merge(&report.counts);
+    }
+    counts
 }
 
 #[test]
@@ -55,7 +66,8 @@ fn a_snapshot_that_is_being_sent_is_replaced_and_removed_safely_on_both_systems(
 fn a_case_is_the_same_each_time() {
     let run = || {
         let options = Options { only: Some(19), ..Options::default() };
-        let effort = Effort { first: 3, later: 2, dig: 50, kill: 8, lives: 2, steps: 4 };
+        let (dig, kill) = sized((200, 50), (50, 8));
+        let effort = Effort { first: 3, later: 2, dig, kill, lives: 2, steps: 4 };
         let report = explore(&options, |_| effort);
         (report.distinct, report.counts.to_string())
     };
@@ -65,7 +77,7 @@ fn a_case_is_the_same_each_time() {
 #[test]
 fn a_sample_of_flipped_bits_is_refused_harmless_or_costs_an_unacknowledged_looking_write() {
     // An odd stride reaches every bit position of a byte.
-    let report = flips(&Options { stride: 83, ..Options::default() });
+    let report = flips(&Options { stride: sized(249, 83), ..Options::default() });
     require_clean(&report);
     for name in [
         "log: harmless",
@@ -82,10 +94,12 @@ fn a_sample_of_flipped_bits_is_refused_harmless_or_costs_an_unacknowledged_looki
 fn a_sample_of_failing_calls_stops_the_log_and_loses_nothing() {
     let samples = seed_count(1);
     let stride = 211_usize.div_ceil(samples as usize);
-    let report = io_faults(&Options { stride, ..Options::default() });
-    require_clean(&report);
+    // Eight cases in a row have each fault on each system, so an odd step reaches all of them.
+    let (total, step) = (script::scripts().len() * SEGMENTS.len() * 8, sized(5, 1));
+    let cases = (0..total as u64).step_by(step);
+    let counts = sample(cases, |options| io_faults(&Options { stride, ..options }));
     for name in ["IO error", "disk full", "half-way", "power off"] {
-        assert!(report.counts.of(name) > 25 * samples, "{name}: {}", report.counts);
+        assert!(counts.of(name) > 25 * samples / step as u64, "{name}: {counts}");
     }
 }
 
@@ -142,8 +156,9 @@ fn every_verdict_is_given() {
 #[test]
 #[cfg(feature = "groups")]
 fn a_shared_log_survives_restarts_crashes_damage_and_failing_calls() {
-    let report = shared_log(&Options::default(), 10);
-    require_clean(&report);
+    // The small sample has each check on one system, and the crash states on both.
+    let cases = sized(vec![0, 2, 3, 5, 6, 9], (0..10).collect());
+    let counts = sample(cases, |options| shared_log(&options, 10));
     for name in [
         "carried bytes",
         "carried bytes in crash states",
@@ -155,6 +170,6 @@ fn a_shared_log_survives_restarts_crashes_damage_and_failing_calls() {
         "poisoned logs",
         "starts on a full disk",
     ] {
-        assert!(report.counts.of(name) > 0, "never met: {name}; {}", report.counts);
+        assert!(counts.of(name) > 0, "never met: {name}; {counts}");
     }
 }

@@ -3,6 +3,7 @@
 use super::cluster::Cluster;
 use super::comparison::compare;
 use crate::base::internal::{Answer, Turn};
+use crate::base::rng::sized;
 use crate::config::Checks;
 use crate::consensus::node::Node;
 use crate::status::comparison::{Comparison, LeftOut};
@@ -146,7 +147,7 @@ fn r41_a_former_leader_of_release_0_5_gets_the_end_of_its_turn() {
 
 #[test]
 fn r41_a_rolling_restart_is_compared_without_a_pause_at_any_pace() {
-    for ticks in (20..70).step_by(3) {
+    for ticks in (20..70).step_by(sized(15, 3)) {
         let mut c = led(3);
         for id in [3, 2, 1] {
             c.crash(id);

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use super::calls::{Answer, join};
 use super::cluster::{Cluster, Load};
 use super::text;
-use crate::base::rng::Rng;
+use crate::base::rng::{Rng, sized};
 use crate::consensus::node::Node;
 use crate::consensus::node::event::{Change, Freshness};
 use crate::error::Outcome;
@@ -323,7 +323,7 @@ fn random_walk() {
     let number = |name| std::env::var(name).ok().and_then(|v: String| v.parse::<u64>().ok());
     let seeds = match number("RAFTLINE_SEED") {
         Some(seed) => seed..seed + 1,
-        None => 0..number("RAFTLINE_SEEDS").unwrap_or(SEEDS),
+        None => 0..number("RAFTLINE_SEEDS").unwrap_or(sized(4, SEEDS)),
     };
     let mut writes = 0;
     for seed in seeds {

@@ -101,6 +101,7 @@ fn remove(vfs: &dyn Vfs, dir: &Path, matches: impl Fn(&str) -> bool) -> Result<(
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;
+    use crate::base::rng::sized;
     use crate::storage::vfs::OpenMode;
     use crate::testing::vfs::{CrashStyle, Fault, FaultyVfs};
     use crate::types::ClusterId;
@@ -153,7 +154,9 @@ mod tests {
             let whole = directory(old, empty);
             hand_over(&whole, old).unwrap();
             assert_eq!(state_of(&whole.crash(CrashStyle::LoseAll)), after);
-            for (call, seed) in (0..whole.calls()).flat_map(|c| (0..16).map(move |s| (c, s))) {
+            for (call, seed) in
+                (0..whole.calls()).flat_map(|c| (0..sized(4, 16)).map(move |s| (c, s)))
+            {
                 let vfs = directory(old, empty);
                 vfs.fail_at(call, Fault::PowerOff);
                 drop(hand_over(&vfs, old));

@@ -8,7 +8,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
 use super::{TARGETS, Target, gate};
-use crate::base::rng::Rng;
+use crate::base::rng::{Rng, sized};
 use crate::store::panic_text;
 
 /// How many random inputs each function gets.
@@ -86,7 +86,7 @@ fn the_corpus_of_the_gate_sees_every_role() {
 
 #[test]
 fn an_input_repeats_its_run() {
-    for (file, data) in inputs("gate") {
+    for (file, data) in inputs("gate").into_iter().step_by(sized(4, 1)) {
         assert_eq!(gate::run(&data), gate::run(&data), "{file}");
     }
 }

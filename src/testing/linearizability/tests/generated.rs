@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::{Operation, OperationOf, Outcome, check_log};
 use super::*;
-use crate::base::rng::{Rng, seed_count};
+use crate::base::rng::{Rng, seed_count, sized};
 
 /// A run of the object. Every operation takes effect at one instant between its call and its
 /// return, or after its return if the client has given up.
@@ -247,7 +247,7 @@ fn a_changed_history_gets_the_verdict_of_the_brute_force_search() {
 #[test]
 fn checks_agree_on_longer_histories() {
     let mut found = 0;
-    for seed in 0..100 {
+    for seed in 0..sized(30, 100) {
         let mut rng = Rng::new(seed);
         let run = run(&mut rng, LARGE);
         let Some((what, history)) = mutate(&mut rng, &run) else { continue };
@@ -259,7 +259,7 @@ fn checks_agree_on_longer_histories() {
             assert!(indices.is_illegal(), "seed {seed}, {what}: {indices}");
         }
     }
-    assert!(found > 10, "only {found} were illegal");
+    assert!(found > sized(1, 10), "only {found} were illegal");
 }
 
 /// The operations in an explanation are illegal by themselves, from the states at which they start.

@@ -1,8 +1,9 @@
-//! Checks that a large history with many keys is verified in reasonable time.
+//! Checks that a large history with many keys is verified in reasonable time. The small run
+//! has a tenth of the operations.
 
 use super::super::check_log;
 use super::*;
-use crate::base::rng::Rng;
+use crate::base::rng::{Rng, sized};
 
 #[test]
 fn a_hundred_thousand_operations_over_a_thousand_keys() {
@@ -11,7 +12,7 @@ fn a_hundred_thousand_operations_over_a_thousand_keys() {
     let mut state = Kv.initial();
     let mut log = Vec::new();
     // 16 clients take turns. Each call takes effect in its middle, while 8 others are running.
-    for n in 0..100_000u64 {
+    for n in 0..sized(10_000, 100_000u64) {
         let (start, end) = (n * 10, n * 10 + 160);
         let key = format!("key-{}", rng.below(1000));
         let call = match rng.below(4) {

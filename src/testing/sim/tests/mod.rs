@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use super::check::search;
 use super::*;
 use crate::base::lock::lock;
-use crate::base::rng::{Rng, seed_count};
+use crate::base::rng::{Rng, seed_count, sized};
 use crate::error::{Error, Result as StoreResult};
 use crate::store::{Committed, Store};
 
@@ -22,7 +22,7 @@ const REGRESSIONS: &str = include_str!("../regressions.txt");
 #[test]
 fn seeds_hold() {
     let mut summary = Summary::default();
-    for seed in seeds(seed_count(2)) {
+    for seed in seeds(seed_count(sized(1, 2))) {
         match run(&Plan::draw(seed)) {
             Ok(report) => summary.add(&report),
             Err(failure) => panic!("RAFTLINE_SEED={seed}: {failure}"),
@@ -35,7 +35,7 @@ fn seeds_hold() {
 fn regressions_hold() {
     let lines = REGRESSIONS.lines().filter(|l| !l.starts_with('#') && !l.trim().is_empty());
     // The newest plans are at the end.
-    for line in lines.rev().take(seed_count(2) as usize) {
+    for line in lines.rev().take(seed_count(sized(1, 2)) as usize) {
         let plan: Plan = line.parse().unwrap_or_else(|e| panic!("{line}: {e}"));
         run(&plan).unwrap_or_else(|failure| panic!("{failure}"));
     }
@@ -178,8 +178,8 @@ fn flawed(flaw: Flaw) -> Subject {
 #[test]
 fn flaws_of_user_stores_are_found() {
     for fine in [Flaw::None, Flaw::Sleeps] {
-        let summary = search((0..seed_count(2)).map(Plan::draw), || flawed(fine), false)
-            .unwrap_or_else(|f| panic!("{f}"));
+        let plans = (0..seed_count(sized(1, 2))).map(Plan::draw);
+        let summary = search(plans, || flawed(fine), false).unwrap_or_else(|f| panic!("{f}"));
         assert!(summary.stats.succeeded > 0);
     }
     for flaw in [Flaw::Answers, Flaw::Snapshot, Flaw::Restore] {
@@ -311,7 +311,7 @@ fn durable(overstates: bool) -> Subject {
 #[test]
 fn flaws_of_durable_user_stores_are_found() {
     let plans = |count| (0..count).map(Plan::draw);
-    let runs = seed_count(2);
+    let runs = seed_count(sized(1, 2));
     let summary = search(plans(runs), || durable(false), false).unwrap_or_else(|f| panic!("{f}"));
     let text = summary.to_string();
     let held = format!("everything held in {runs} runs, which simulated 0.");

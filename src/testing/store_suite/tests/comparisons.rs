@@ -1,11 +1,16 @@
 //! Tests of idempotency keys, digests, hidden order and typed state machines.
 
+use crate::base::rng::sized;
 use crate::testing::flawed::{Flaw, Journal, Picks, Waiters};
 use crate::testing::store_suite::{Broken, Law, find_durable, find_typed};
 
 fn found(flaw: Flaw) -> Result<(), Broken> {
+    found_within(5, flaw)
+}
+
+fn found_within(seeds: u64, flaw: Flaw) -> Result<(), Broken> {
     let open = Journal::opener(flaw);
-    find_durable(move |n| open(n as u64, false), Journal::command, |_| Vec::new(), 0..5)
+    find_durable(move |n| open(n as u64, false), Journal::command, |_| Vec::new(), 0..seeds)
 }
 
 #[track_caller]
@@ -21,7 +26,7 @@ fn correct_stores_pass_whatever_order_they_write() {
     use Flaw::{EncodedMaps, EncodedMapsInJson, NoDigest, TakesNoKeys, UnsortedSnapshots};
     let unordered = [UnsortedSnapshots, EncodedMaps, EncodedMapsInJson];
     for flaw in [Flaw::None, TakesNoKeys, NoDigest].into_iter().chain(unordered) {
-        found(flaw).unwrap_or_else(|broken| panic!("{flaw:?}: {broken}"));
+        found_within(sized(1, 5), flaw).unwrap_or_else(|broken| panic!("{flaw:?}: {broken}"));
     }
 }
 

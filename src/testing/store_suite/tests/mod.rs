@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 use async_trait::async_trait;
 
 use super::*;
-use crate::base::rng::seed_count;
+use crate::base::rng::{seed_count, sized};
 use crate::error::{Error, Result};
 use crate::store::Committed;
 use crate::types::Index;
@@ -252,7 +252,7 @@ fn find_on_disk(flaw: Flaw) -> std::result::Result<(), Broken> {
 
 /// A search ends at the first broken law, so only a good Store pays for all its seeds.
 fn seeds_for(flaw: Flaw) -> std::ops::Range<u64> {
-    if matches!(flaw, Flaw::None | Flaw::Sleeps) { 0..seed_count(4) } else { 0..20 }
+    if matches!(flaw, Flaw::None | Flaw::Sleeps) { 0..seed_count(sized(2, 4)) } else { 0..20 }
 }
 
 #[test]

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use raft_rs::eraftpb::{EntryType, SnapshotMetadata};
 
 use super::*;
-use crate::base::rng::Rng;
+use crate::base::rng::{Rng, sized};
 use crate::consensus::node::context::ReadContext;
 use crate::consensus::node::tests::messages::{TYPES, append, entry, message, snapshot};
 use crate::types::{ClusterId, ConfState, Position, SnapshotMeta};
@@ -296,7 +296,7 @@ fn rule_9_admits_exactly_what_raft_restores() {
     let seed = seed();
     let mut rng = Rng::new(seed);
     let (mut good, mut bad) = (0, 0);
-    for _ in 0..20_000 {
+    for _ in 0..sized(4000, 20_000) {
         let (joint, auto_leave) = (rng.below(2), rng.one_in(10));
         // Voters, learners, outgoing voters and next learners, each up to this length.
         let lists: [Vec<u64>; 4] = [3, 2, 3 * joint, joint]

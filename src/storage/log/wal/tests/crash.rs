@@ -1,15 +1,18 @@
 //! Power losses: at every call of every workload, with every outcome for unsynced data.
 
 use super::*;
-use crate::base::rng::{Rng, seed_count};
+use crate::base::rng::{Rng, seed_count, sized};
 use crate::testing::log_suite::random_batch;
 use crate::testing::vfs::{CrashStyle, Fault};
 
 /// How many random outcomes are tried for each call of a workload, unless `RAFTLINE_SEEDS` is set.
 const FATES: u64 = 2;
-/// Random sequences of calls, with many crashes each.
-const WALKS: u64 = 200;
 const CRASHES_PER_WALK: usize = 12;
+
+/// How many random sequences of calls run, with many crashes each.
+fn walks() -> u64 {
+    sized(50, 200)
+}
 
 fn styles() -> impl Iterator<Item = CrashStyle> {
     let seeded = (0..seed_count(FATES)).map(CrashStyle::Seeded);
@@ -105,7 +108,7 @@ fn recovery_may_be_interrupted_anywhere() {
         let vfs = FaultyVfs::new();
         run_until_failure(&vfs, &steps);
         let total = vfs.calls();
-        for call in (1..=total).step_by(3) {
+        for call in (1..=total).step_by(sized(9, 3)) {
             let vfs = FaultyVfs::new();
             vfs.fail_at(call, Fault::PowerOff);
             let (allowed, _) = run_until_failure(&vfs, &steps);
@@ -132,7 +135,7 @@ fn recovery_may_be_interrupted_anywhere() {
 #[test]
 fn a_long_life_with_many_crashes_loses_nothing() {
     let mut tails = 0;
-    for seed in 0..WALKS {
+    for seed in 0..walks() {
         let mut rng = Rng::new(seed);
         let mut vfs = FaultyVfs::SYSTEMS[seed as usize % 2]();
         let mut allowed = vec![Recovered::default()];
@@ -157,7 +160,7 @@ fn a_long_life_with_many_crashes_loses_nothing() {
             vfs = restart(vfs, fault, &mut rng);
         }
     }
-    assert!(tails > WALKS as usize / 2, "only {tails} dropped tails");
+    assert!(tails > sized(15, 100), "only {tails} dropped tails");
 }
 
 fn random_fault(rng: &mut Rng) -> Fault {
@@ -204,7 +207,7 @@ fn live(wal: &mut Wal, model: Recovered, rng: &mut Rng) -> Vec<Recovered> {
 #[test]
 fn a_loss_of_power_while_an_unproven_write_is_taken_over_is_no_damage() {
     let mut found = [0, 0];
-    for seed in 0..200 {
+    for seed in 0..sized(40, 200) {
         let (vfs, mut wal) = new_log(SEGMENT, [vote(1, 1), entries(1, 2, 1, 300)]);
         vfs.fail_at(2, Fault::Short);
         wal.append(&[entries(3, 3, 1, 700)]).unwrap_err();
@@ -223,15 +226,16 @@ fn a_loss_of_power_while_an_unproven_write_is_taken_over_is_no_damage() {
             found[recovered.entries.len() - 2] += 1;
         }
     }
-    assert!(found[0] > 50 && found[1] > 50, "{found:?}");
+    let least = sized(5, 50);
+    assert!(found[0] > least && found[1] > least, "{found:?}");
 }
 
 /// The same as `a_long_life_with_many_crashes_loses_nothing`, but at most starts the disk is full
 /// or nearly full.
 #[test]
 fn a_long_life_on_a_full_disk_loses_nothing() {
-    let (mut refused, begun) = (0, WALKS as usize * CRASHES_PER_WALK);
-    for seed in 0..WALKS {
+    let (mut refused, begun) = (0, walks() as usize * CRASHES_PER_WALK);
+    for seed in 0..walks() {
         let mut rng = Rng::new(seed);
         let mut vfs = FaultyVfs::SYSTEMS[seed as usize % 2]();
         let mut allowed = vec![Recovered::default()];

@@ -2,13 +2,16 @@
 //! data directories: sealed or not, with several segments, and with recycled files.
 
 use super::*;
+use crate::base::rng::sized;
 
 /// A vote is sealed at once, so damage to it is refused even if the log was not closed.
 #[test]
 fn a_flipped_bit_of_the_last_vote_is_refused() {
     let (vfs, _) = new_log(SEGMENT, [vote(8, 2)]);
     let (path, whole, mut refused) = (segments(&vfs).remove(0), recovered(&vfs), 0);
-    for bit in 0..SEGMENT as usize * 8 {
+    // A step of 7 reaches every byte and every bit position.
+    let step = sized(7, 1);
+    for bit in (0..SEGMENT as usize * 8).step_by(step) {
         let vfs = vfs.fork();
         edit(&vfs, &path, |bytes| bytes[bit / 8] ^= 1 << (bit % 8));
         match load(&vfs) {
@@ -16,7 +19,7 @@ fn a_flipped_bit_of_the_last_vote_is_refused() {
             loaded => assert_eq!(loaded.unwrap().1, whole, "bit {bit}"),
         }
     }
-    assert!(refused > 8 * 200, "{refused}");
+    assert!(refused > 8 * 200 / step, "{refused}");
 }
 
 /// The last write of the log is the first one of a new segment. It may be dropped, which is
@@ -28,7 +31,8 @@ fn a_flipped_bit_around_a_change_of_segments() {
     wal.append(&[entries(4, 4, 1, 700)]).unwrap();
     let (paths, whole, mut dropped) = (segments(&vfs), recovered(&vfs), 0);
     assert_eq!(paths.len(), 2);
-    for bit in (0..2 * SEGMENT as usize * 8).step_by(3) {
+    let step = sized(21, 3);
+    for bit in (0..2 * SEGMENT as usize * 8).step_by(step) {
         let (vfs, file, at) = (vfs.fork(), bit / 8 / SEGMENT as usize, bit / 8 % SEGMENT as usize);
         edit(&vfs, &paths[file], |bytes| bytes[at] ^= 1 << (bit % 8));
         match load(&vfs) {
@@ -37,7 +41,7 @@ fn a_flipped_bit_around_a_change_of_segments() {
             loaded => assert_eq!(loaded.unwrap().1, whole, "bit {bit}"),
         }
     }
-    assert!(dropped > 8 * 700 / 3, "{dropped}");
+    assert!(dropped > 8 * 700 / step, "{dropped}");
 }
 
 /// Truncating an old segment is not synced. If a power loss undoes that, the old segment still

@@ -2,6 +2,7 @@
 //! leaves the directory unchanged.
 
 use super::*;
+use crate::base::rng::sized;
 use crate::storage::log::wal::segment::slot_of;
 use crate::storage::vfs::OpenMode;
 use crate::testing::vfs::{CrashStyle, Fault};
@@ -70,7 +71,7 @@ fn a_log_on_a_full_disk_starts_again_and_again_and_keeps_its_room() {
             let mut model = load(&vfs.fork()).unwrap().1;
             vfs.leave_room(Some(0));
             let mut first = None;
-            for number in 2..2 + STARTS {
+            for number in 2..2 + sized(25, STARTS) {
                 let room = start(&vfs, &mut model, number, &what);
                 if greedy {
                     vfs.leave_room(Some(0));
@@ -230,7 +231,7 @@ fn a_file_that_the_last_write_alone_gives_up_is_not_written_over() {
         vfs.fail_at(call, Fault::PowerOff);
         let done = wal.identify(&identity(2)).is_ok();
         drop(wal);
-        for seed in 0..20 {
+        for seed in 0..sized(5, 20) {
             let found = load(&vfs.crash(CrashStyle::Seeded(seed))).unwrap().1;
             assert!(found.compacted == at(11, 1) || !done && found.entries.len() == 16, "{call}");
         }

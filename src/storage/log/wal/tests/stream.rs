@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use super::*;
-use crate::base::rng::Rng;
+use crate::base::rng::{Rng, sized};
 use crate::storage::log::wal::stream::Stream;
 
 fn stream(vfs: &FaultyVfs, wanted: RangeInclusive<u64>) -> Stream {
@@ -12,7 +12,7 @@ fn stream(vfs: &FaultyVfs, wanted: RangeInclusive<u64>) -> Stream {
 
 #[test]
 fn a_stream_has_the_entries_of_a_start_after_any_writes() {
-    for seed in 0..20 {
+    for seed in 0..sized(6, 20) {
         let (mut rng, (vfs, mut wal)) = (Rng::new(seed), new_log(SEGMENT, []));
         let (mut compacted, mut last) = (0, 0);
         for step in 1..30 {

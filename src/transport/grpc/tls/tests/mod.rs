@@ -16,6 +16,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
 use crate::base::pb;
+use crate::base::rng::sized;
 use crate::transport::grpc::frames::Frames;
 use crate::transport::grpc::{GrpcOptions, GrpcTransport, status};
 use crate::transport::recorder::{peers, recorder};
@@ -259,7 +260,7 @@ async fn a_call_with_a_refused_certificate_says_so_every_time() {
     two.start(handler.arc()).unwrap();
     let one = GrpcTransport::mounted(options(Tls { ca: ca.node().ca, ..other.node() }));
     let addr = two.local_addr().unwrap().to_string();
-    for size in (0..30).map(|n| n << 14) {
+    for size in (0..30).step_by(sized(4, 1)).map(|n| n << 14) {
         let request = pb::Request { order: vec![0; size].into(), ..Default::default() };
         let error = one.call(&addr, request, Duration::from_secs(60)).await.unwrap_err();
         assert!(matches!(error, TransportError::Unreachable { .. }), "{error}");

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use tonic::transport::server::{Server, TcpIncoming};
 
 use super::*;
+use crate::base::rng::sized;
 
 fn options(tls: Option<Tls>) -> GrpcOptions {
     GrpcOptions { tls, connect_timeout: Duration::from_secs(60), ..GrpcOptions::default() }
@@ -19,7 +20,7 @@ async fn assert_probes(tls: Option<Tls>, at: SocketAddr, is_answer: bool) {
         let error = one.call(&addr, request, Duration::from_secs(60)).await.unwrap_err();
         assert_eq!(matches!(error, TransportError::Refused(_)), is_answer, "{error:?}");
     };
-    for _ in 0..20 {
+    for _ in 0..sized(4, 20) {
         tokio::join!(probe(), probe());
     }
 }
