@@ -25,7 +25,7 @@ use tokio::sync::Semaphore;
 
 use crate::support::{
     ANY_PORT, Faulty, Journal, Spawn, assert_contains, assert_err, assert_fails, logger, number,
-    on_disk, volatile, within_limit,
+    on_disk, sized, volatile, within_limit,
 };
 use nodes::{Node, SEGMENT, Site, stop};
 
@@ -41,7 +41,7 @@ async fn length(node: &Node, name: &str) -> u64 {
 #[tokio::test]
 async fn every_node_serves_every_group_also_after_all_have_crashed() {
     let (site, nodes) = Site::start(4, 3).await;
-    let names: Vec<String> = (0..8).map(|n| format!("shop {n}")).collect();
+    let names: Vec<String> = (0..sized(4, 8)).map(|n| format!("shop {n}")).collect();
     let mut without_replica = 0;
     for (written, node) in (1..).zip(&nodes) {
         for name in &names {
@@ -58,7 +58,8 @@ async fn every_node_serves_every_group_also_after_all_have_crashed() {
     let nodes: Vec<Node> = (1..=4).map(|id| site.restart(id)).collect();
     for node in &nodes {
         assert_eq!(node.journals.list().await.unwrap(), names);
-        assert_eq!(join_all(names.iter().map(|name| length(node, name))).await, [4; 8]);
+        let lengths = join_all(names.iter().map(|name| length(node, name))).await;
+        assert_eq!(lengths, vec![4; names.len()]);
         let group = node.journals.open(&names[0]).await.unwrap();
         assert_eq!(append(&group, "2", "x").await, 2, "the key is remembered");
     }

@@ -156,7 +156,7 @@ async fn a_client_calls_groups_with_and_without_a_replica_over_one_connection() 
     let nodes = setup.start().await;
     let client = client_of(&nodes[0].addr);
     let (lists, journals) = (client.kind::<List>("list"), client.kind::<Raw>("journal"));
-    let names: Vec<String> = (0..9).map(|n| n.to_string()).collect();
+    let names: Vec<String> = (0..sized(4, 9)).map(|n| n.to_string()).collect();
     for (number, name) in (0..).zip(&names) {
         assert!(lists.get(name).await.unwrap().is_none());
         let list = lists.open(name).await.unwrap();

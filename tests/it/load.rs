@@ -9,22 +9,21 @@ use tokio::task::JoinSet;
 use tonic::transport::server::TcpIncoming;
 
 use crate::support::{
-    Calls, DEADLINE, Journal, Spawn, config, journals, listen, logger, number, on_disk,
+    Calls, DEADLINE, Journal, Spawn, config, journals, listen, logger, number, on_disk, sized,
     start_voters, trio,
 };
 
 const CLIENTS: u64 = 60;
-const EACH: u64 = 20;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_write_of_many_clients_is_applied_once_on_every_node() {
-    let cluster = journals(3, config()).await;
+    let (cluster, each) = (journals(3, config()).await, sized(5, 20));
     let mut clients = JoinSet::new();
     for client in 0..CLIENTS {
         let mailbox = cluster.mailbox(client % 3 + 1).unwrap();
         clients.spawn(async move {
             let mut last = 0;
-            for i in 0..EACH {
+            for i in 0..each {
                 let answer = mailbox.propose_indexed(format!("{client}/{i}")).await.unwrap();
                 assert!(answer.index >= last, "later writes of a client come later");
                 last = answer.index;
@@ -36,8 +35,8 @@ async fn every_write_of_many_clients_is_applied_once_on_every_node() {
     for id in 1..=3 {
         let mailbox = cluster.mailbox(id).unwrap();
         let count = mailbox.query_with(Vec::new(), Consistency::AtLeast(last)).await.unwrap();
-        assert_eq!(number(&count.data), CLIENTS * EACH);
-        assert_eq!(mailbox.count().await, CLIENTS * EACH);
+        assert_eq!(number(&count.data), CLIENTS * each);
+        assert_eq!(mailbox.count().await, CLIENTS * each);
     }
 }
 
@@ -60,7 +59,7 @@ async fn outcomes_stay_true_on_a_network_that_loses_and_reorders() {
         let mailbox = cluster.mailbox(client % 3 + 1).unwrap();
         clients.spawn(async move {
             let (mut sure, mut maybe) = (0u64, 0u64);
-            for i in 0..10 {
+            for i in 0..sized(4, 10) {
                 match mailbox.propose(format!("{client}/{i}")).await {
                     Ok(_) => sure += 1,
                     Err(e) if e.outcome_unknown() => maybe += 1,

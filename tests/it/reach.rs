@@ -14,7 +14,7 @@ use slog::{Level, Logger};
 use crate::durable::ByHand;
 use crate::support::{
     Calls, Hooks, Journal, Lines, Running, Spawn, addrs, assert_contains, crash_all, hooked,
-    logger, number, on_disk, within_limit,
+    logger, number, on_disk, sized, within_limit,
 };
 
 /// An address that accepts every call, and never answers.
@@ -192,7 +192,7 @@ async fn a_start_that_is_refused_a_hundred_times_leaves_the_directory_as_it_was(
             std::fs::write(path, bytes).unwrap();
         }
         let before = image(&dir);
-        for _ in 0..100 {
+        for _ in 0..sized(10, 100) {
             let raft = rack.raft(1, Journal::default(), logger(), at(&dir));
             assert_contains(raft.spawn_start(id, &[]).error().await, &[message]);
         }
@@ -212,7 +212,7 @@ async fn an_empty_directory_stays_empty_until_its_node_belongs_somewhere() {
     let rack = Rack::new();
     let node = rack.single();
     node.voters(1).await;
-    for _ in 0..100 {
+    for _ in 0..sized(10, 100) {
         let config = Config { peers: vec![addr(1)], ..at(&rack.dir(2)) };
         let error = rack.raft(2, Journal::default(), logger(), config).lead(2).await.unwrap_err();
         assert!(matches!(error, raftline::Error::ClusterExists { .. }), "{error}");

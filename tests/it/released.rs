@@ -22,7 +22,7 @@ use raftline::{Config, Raft, Status, Store};
 use tempfile::TempDir;
 
 use crate::support::{
-    Calls, Running, Spawn, assert_contains, config, crash_all, logger, one_cluster,
+    Calls, Running, Spawn, assert_contains, config, crash_all, logger, one_cluster, sized,
 };
 use generator::{Lines, addr, moved};
 use parts::{Files, Log, Sum, Wire};
@@ -67,14 +67,17 @@ struct Released {
 }
 
 impl Released {
-    /// The directories of every release for this state.
+    /// The directories of every release for this state. A small run has only the oldest and the
+    /// newest release.
     fn all(state: &str) -> Vec<Self> {
         Self::without(&[], state)
     }
 
     /// Like [`Self::all`], without the `earlier` releases, which cannot produce this state.
     fn without(earlier: &[&str], state: &str) -> Vec<Self> {
-        releases(earlier).iter().map(|release| Self::copy(release, state)).collect()
+        let all = releases(earlier);
+        let step = sized((all.len() - 1).max(1), 1);
+        all.iter().step_by(step).map(|release| Self::copy(release, state)).collect()
     }
 
     fn copy(release: &Release, state: &str) -> Self {

@@ -21,7 +21,7 @@ use tempfile::TempDir;
 
 use crate::support::{
     Calls, Lines, Running, Spawn, addrs, assert_contains, config, crash_all, in_memory, listen,
-    on_disk, volatile, within_limit,
+    on_disk, sized, volatile, within_limit,
 };
 
 /// The words and the mark.
@@ -436,8 +436,8 @@ async fn a_fixed_node_that_has_failed_waits_for_a_member_that_is_down() {
 
 #[test]
 fn r35_simulated_members_skip_the_same_commands_in_any_order_of_restarts() {
-    let with_skips = skips::check(0..1000).unwrap();
-    assert!(with_skips > 500, "{with_skips}");
+    let with_skips = skips::check(0..sized(200, 1000)).unwrap();
+    assert!(with_skips > sized(70, 500), "{with_skips}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

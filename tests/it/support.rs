@@ -13,6 +13,7 @@ use std::time::Duration;
 use raftline::{Config, Durability, Error, Result, Store, async_trait};
 use tokio::sync::{Notify, Semaphore};
 
+pub(crate) use ::support::sized;
 pub(crate) use asserts::{assert_contains, assert_err, assert_fails};
 pub(crate) use hooks::{Hooks, hooked};
 pub(crate) use nodes::*;
@@ -147,7 +148,9 @@ pub(crate) fn config() -> Config {
     #[cfg(unix)]
     allow_open_files();
     // A sync takes about 20 ms on macOS, and the timers of Windows have steps of about 16 ms.
-    let heartbeat = Duration::from_millis(if cfg!(target_os = "linux") { 10 } else { 50 });
+    // Shorter ticks cost CPU time while a test waits.
+    let millis = if cfg!(target_os = "linux") { sized(20, 10) } else { 50 };
+    let heartbeat = Duration::from_millis(millis);
     Config {
         own_thread: std::env::var_os("RAFTLINE_SHARED_RUNTIME").is_none(),
         heartbeat,

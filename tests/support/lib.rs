@@ -38,6 +38,11 @@ pub fn seed_count(default: u64) -> u64 {
     std::env::var("RAFTLINE_SEEDS").ok().and_then(|count| count.parse().ok()).unwrap_or(default)
 }
 
+/// The size of a slow test. `.ci/run full-sizes` sets `RAFTLINE_FULL` to select the full one.
+pub fn sized<T>(small: T, full: T) -> T {
+    if std::env::var_os("RAFTLINE_FULL").is_some() { full } else { small }
+}
+
 /// The path of `raftctl`. A macro, because Cargo passes the path only to tests and benchmarks.
 #[macro_export]
 macro_rules! raftctl {

@@ -9,6 +9,7 @@ use raftline::archive::{History, Point};
 use raftline::redb::Redb;
 use raftline::sqlite::Sqlite;
 use raftline::{Consistency, Index, Result};
+use support::{seed_count, sized};
 
 use super::outcomes::upgrade;
 use crate::State;
@@ -38,6 +39,11 @@ async fn past(site: &Site, point: Point) -> Result<Vec<u32>> {
     }
 }
 
+/// A sample from the middle of the first [`load`].
+fn middle(samples: &[Sample]) -> &Sample {
+    &samples[sized(6, 20)]
+}
+
 /// Concurrent writers, each of which reads after every write.
 async fn load(site: &Site) -> Vec<Sample> {
     let step = async |number| {
@@ -49,7 +55,7 @@ async fn load(site: &Site) -> Vec<Sample> {
         site.write(command).await;
         until(async || site.calls.query_with(Consistency::Linearizable).await.ok()).await
     };
-    stream::iter(0..36).map(step).buffer_unordered(2).collect().await
+    stream::iter(0..sized(10, 36)).map(step).buffer_unordered(2).collect().await
 }
 
 /// A replica on another node than `home`: the leader, if that is one.
@@ -69,7 +75,7 @@ async fn roll_out(site: &mut Site) -> Vec<Sample> {
     }
     samples.extend(tokio::join!(load(site), site.write(Command::Needs(2))).0);
     let migrates = site.state == State::Sqlite && site.way.has_groups();
-    until(async || (site.items().await.starts_with(&samples[20].0) != migrates).then_some(()))
+    until(async || (site.items().await.starts_with(&middle(&samples).0) != migrates).then_some(()))
         .await;
     samples
 }
@@ -79,7 +85,7 @@ pub(crate) async fn past_states(site: &mut Site) {
     let earlier = roll_out(site).await;
     let first = site.calls.propose_once("before", Command::Push(1)).await.unwrap();
     let mut samples = load(site).await;
-    let (_, kept) = samples[20];
+    let kept = middle(&samples).1;
     site.calls.propose_once("undone", Command::Push(2)).await.unwrap();
 
     let killed = victim(site).await;
@@ -103,7 +109,7 @@ pub(crate) async fn past_states(site: &mut Site) {
 
     let before = site.items().await;
     let restored = history(site).restore(Point::Index(kept)).await.unwrap();
-    assert!(restored.is_archived && site.items().await.starts_with(&samples[20].0));
+    assert!(restored.is_archived && site.items().await.starts_with(&middle(&samples).0));
     assert_eq!(site.calls.propose_once("before", Command::Push(1)).await.unwrap(), first);
     assert!(site.calls.propose_once("undone", Command::Push(2)).await.unwrap() < before.len());
     assert!(site.items().await.iter().rev().take(2).any(|item| *item == 2), "its key is forgotten");
@@ -119,9 +125,9 @@ pub(crate) async fn past_states(site: &mut Site) {
         hasher.finish()
     });
     samples.dedup();
-    assert!(samples.len() >= 100);
+    assert!(samples.len() >= sized(20, 100));
     // Each point costs a replay. `.ci/run more-seeds` checks 100.
-    let count = support::seed_count(3) as usize;
+    let count = seed_count(sized(2, 3)) as usize;
     let (site, points) = (&*site, stream::iter(samples).take(count));
     let check = |(items, index): Sample| async move {
         let found = past(site, Point::Index(index)).await.map_err(|error| error.to_string());

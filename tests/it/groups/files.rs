@@ -25,7 +25,7 @@ use super::nodes::{SEGMENT, copies};
 use crate::raftctl::raftctl;
 use crate::support::{
     ANY_PORT, Calls, Journal, Lines, Running, assert_contains, assert_fails, config, logger,
-    on_disk, within_limit,
+    on_disk, sized, within_limit,
 };
 
 const SECRET: &str = "the data of a tenant";
@@ -320,7 +320,7 @@ async fn all_groups_of_a_node_share_its_capture_rate_and_wait_for_it_without_a_v
 
 #[tokio::test(flavor = "multi_thread")]
 async fn all_groups_of_a_node_share_its_snapshot_rate() {
-    let (count, size, snapshot_rate) = (20, 2000, 1 << 20);
+    let (count, size, snapshot_rate) = (sized(6, 20), 2000, 1 << 20);
     let config = Config { snapshot_rate, ..config() };
     let mut cluster = Cluster::groups(1, config, |_, mut groups| {
         let kind = groups.stores("journal", copies(Journal::default()));

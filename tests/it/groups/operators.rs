@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::nodes::{Node, Site, stop};
 use super::{append, length};
 use crate::raftctl::{program, raftctl};
-use crate::support::{Calls, assert_contains, assert_err, assert_fails, within_limit};
+use crate::support::{Calls, assert_contains, assert_err, assert_fails, sized, within_limit};
 
 pub(super) async fn ctl(site: &Site, node: &Node, line: &str, code: i32) -> Value {
     raftctl(site.root(), &node.running.addr, line, code).await
@@ -81,23 +81,26 @@ fn held_by(groups: &[GroupStatus], node: u64) -> usize {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_node_gets_its_share_and_a_removed_one_leaves_no_data() {
     let (site, mut nodes) = Site::start(3, 3).await;
-    let names = fill(&nodes[0], 8).await;
+    let (count, share) = sized((4, 3), (8, 6));
+    let names = fill(&nodes[0], count).await;
     assert_contains(&ctl(&site, &nodes[0], "drain 3", 1).await["error"], &["too few nodes"]);
     nodes.push(site.join(4));
-    until(&nodes[0], |all| have(3)(all) && (1..=4).all(|node| held_by(all, node) == 6)).await;
+    until(&nodes[0], |all| have(3)(all) && (1..=4).all(|node| held_by(all, node) == share)).await;
 
     ctl(&site, &nodes[0], "drain 2", 0).await;
-    within_limit(nodes[1].deleted.clone().wait_for(|deleted| deleted.len() == 8)).await.unwrap();
+    within_limit(nodes[1].deleted.clone().wait_for(|deleted| deleted.len() == count))
+        .await
+        .unwrap();
     assert_eq!(length(&nodes[1], &names[0]).await, 1, "a drained node still serves calls");
     assert_fails(nodes[0].running.change_membership(&[1, 2, 3], &[]).await, "not drained");
     ctl(&site, &nodes[0], "undrain 2", 0).await;
-    until(&nodes[0], |all| have(3)(all) && held_by(all, 2) == 6).await;
+    until(&nodes[0], |all| have(3)(all) && held_by(all, 2) == share).await;
 
     ctl(&site, &nodes[0], "remove 3 --yes --force", 1).await;
     ctl(&site, &nodes[0], "remove 3 --yes", 0).await;
     assert_err!(within_limit(nodes.remove(2).running.task).await.unwrap(), Error::Removed { .. });
     until(&nodes[0], |all| have(3)(all) && held_by(all, 3) == 0).await;
-    assert_eq!(join_all(names.iter().map(|name| length(&nodes[2], name))).await, [1; 8]);
+    assert_eq!(join_all(names.iter().map(|name| length(&nodes[2], name))).await, vec![1; count]);
     stop(nodes).await;
 }
 
@@ -274,7 +277,7 @@ async fn a_poisoned_group_is_repaired_without_a_restart() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_group_that_has_lost_its_majority_is_recovered_from_the_survivor() {
     let (site, mut nodes) = Site::start(5, 3).await;
-    let names = fill(&nodes[0], 5).await;
+    let names = fill(&nodes[0], sized(3, 5)).await;
     // Pinned, so that the planner begins no move before the nodes are lost.
     let pin = async || {
         let preferred = until(&nodes[0], have(3)).await[0].preferred;

@@ -19,7 +19,7 @@ use raftline::{Config, Consistency, Error};
 use rows::{Put, Rows, TIMER, Table, Task};
 use tempfile::TempDir;
 
-use crate::support::{Calls, assert_contains, assert_err, on_disk, steady, within_limit};
+use crate::support::{Calls, assert_contains, assert_err, on_disk, sized, steady, within_limit};
 
 const RESERVE: u64 = 4 << 20;
 /// With this much free space, small rows fit, and a huge one does not.
@@ -294,6 +294,6 @@ async fn r35_a_skipped_migration_has_failed_and_runs_again_when_the_operator_ask
 
 #[test]
 fn r58_simulated_members_agree_with_unequal_disks_kills_and_outages() {
-    let with_refusals = no_space::check(0..2000).unwrap();
-    assert!(with_refusals > 400, "{with_refusals}");
+    let with_refusals = no_space::check(0..sized(400, 2000)).unwrap();
+    assert!(with_refusals > sized(50, 400), "{with_refusals}");
 }

@@ -8,7 +8,7 @@ use super::super::append;
 use super::super::nodes::copies;
 use super::super::operators::have;
 use super::{Nodes, open, start, until};
-use crate::support::{Calls, Journal, config, number, volatile};
+use crate::support::{Calls, Journal, config, number, sized, volatile};
 
 const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 
@@ -40,7 +40,8 @@ async fn sleeping_groups_serve_on_all_nodes_and_their_leaders_return() {
         // With short timeouts, a busy machine moves leaders for other reasons.
         let config = Config { heartbeat: Config::default().heartbeat, ..config() };
         let nodes = start(config, 3, |_| copies(Journal::default())).await;
-        call_all(&nodes, &NAMES, 0).await;
+        let names = &NAMES[..sized(3, NAMES.len())];
+        call_all(&nodes, names, 0).await;
         let are_home = async |node: super::Node| {
             let all = node.groups().await;
             let is_calm = have(3)(&all) && node.stats.awake() == 0;
@@ -53,7 +54,7 @@ async fn sleeping_groups_serve_on_all_nodes_and_their_leaders_return() {
             true => nodes.network().cut_one_way(&addr(first), &addr(second)),
             false => nodes.network().cut(&addr(first), &addr(second)),
         }
-        call_all(&nodes, &NAMES, 3).await;
+        call_all(&nodes, names, 3).await;
         for id in 1..=3 {
             open(&nodes, id, &format!("new {id}")).await;
             call_all(&nodes, &[&format!("new {id}")], 0).await;

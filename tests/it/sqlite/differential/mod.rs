@@ -8,9 +8,9 @@ use raftline::testing::rng::Rng;
 use rusqlite::Connection;
 
 use super::{Replica, select};
+use crate::support::sized;
 use draw::Schema;
 
-const SEEDS: u64 = 2;
 const ROUNDS: usize = 5;
 const COMMANDS: usize = 100;
 
@@ -82,7 +82,7 @@ async fn run(seed: u64) -> usize {
 #[tokio::test]
 async fn r53_replicas_answer_as_plain_sqlite_does() {
     let number = |name| std::env::var(name).ok().map(|value| value.parse::<u64>().unwrap());
-    let all = 0..number("RAFTLINE_SEEDS").unwrap_or(SEEDS);
+    let all = 0..number("RAFTLINE_SEEDS").unwrap_or(sized(1, 2));
     for seed in number("RAFTLINE_SEED").map_or(all, |seed| seed..seed + 1) {
         let applied = run(seed).await;
         assert!(applied > ROUNDS * COMMANDS / 4, "RAFTLINE_SEED={seed}: only {applied} applied");
