@@ -298,7 +298,7 @@ async fn r39_each_command_is_applied_once_while_the_node_of_the_client_fails() {
         within_limit(async { while watched.query(()).await.unwrap().len() < 5 {} }).await;
         first.running.crash().await;
     };
-    tokio::join!(join_all((0..8).map(fill)), crash);
+    tokio::join!(join_all((0..sized(3, 8)).map(fill)), crash);
 }
 
 #[tokio::test]
