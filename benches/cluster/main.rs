@@ -12,7 +12,7 @@
 //! cargo bench --bench cluster -- join                     # 100 MB, and 1,000,000 entries
 //! cargo bench --bench cluster -- big-proposal
 //! cargo bench --bench cluster -- steady                   # 60 s, with snapshots
-//! cargo bench --bench cluster -- overload                 # three times its capacity
+//! cargo bench --bench cluster -- flood                    # three times its capacity
 //! cargo bench --bench cluster -- join-under-load
 //! cargo bench --bench cluster -- restart                  # with 1,000,000 commands
 //! cargo bench --bench cluster -- state --mb 1,100
@@ -100,8 +100,8 @@ enum What {
         #[arg(long, default_value_t = 60)]
         seconds: u64,
     },
-    /// Offers three times the load that a node can handle.
-    Overload {
+    /// Offers three times the load that a node with a fast Store can handle.
+    Flood {
         /// Measured seconds.
         #[arg(long, default_value_t = 60)]
         seconds: u64,
@@ -183,7 +183,7 @@ fn main() {
         What::Join => scenarios::join(),
         What::BigProposal => scenarios::big_proposal(),
         What::Steady { seconds } => stress::steady(seconds),
-        What::Overload { seconds, payload } => stress::overload(seconds, payload),
+        What::Flood { seconds, payload } => stress::flood(seconds, payload),
         What::JoinUnderLoad => stress::join_under_load(),
         What::Restart => stress::restart(),
         What::State { mb } => stress::state(&mb),

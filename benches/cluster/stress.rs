@@ -1,5 +1,5 @@
-//! Scenarios that stress a cluster: snapshots, overload, a join under load, a restart, large
-//! states.
+//! Scenarios that stress a cluster: snapshots, a flood of calls, a join under load, a restart,
+//! large states.
 
 use std::time::{Duration, Instant};
 
@@ -58,7 +58,7 @@ pub(crate) fn steady(seconds: u64) {
     );
 }
 
-pub(crate) fn overload(seconds: u64, payload: usize) {
+pub(crate) fn flood(seconds: u64, payload: usize) {
     let mut cluster = Cluster::start(&[]);
     let leader = cluster.leader();
     let node = &mut cluster.nodes[leader];
