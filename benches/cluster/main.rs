@@ -13,6 +13,8 @@
 //! cargo bench --bench cluster -- big-proposal
 //! cargo bench --bench cluster -- steady                   # 60 s, with snapshots
 //! cargo bench --bench cluster -- flood                    # three times its capacity
+//! cargo bench --bench cluster -- overload                 # slow Stores, up to ten times theirs
+//! cargo bench --bench cluster -- overload path=client load=2,10 command-ms=20
 //! cargo bench --bench cluster -- join-under-load
 //! cargo bench --bench cluster -- restart                  # with 1,000,000 commands
 //! cargo bench --bench cluster -- state --mb 1,100
@@ -47,6 +49,7 @@ mod instructions;
 mod load;
 mod node;
 mod open;
+mod overload;
 mod paths;
 mod pauses;
 mod relay;
@@ -109,6 +112,10 @@ enum What {
         #[arg(long, default_value_t = 1024)]
         payload: usize,
     },
+    /// Offers more load than a slow Store can take, and measures goodput, outcomes and recovery.
+    Overload(overload::OverloadArgs),
+    #[command(hide = true)]
+    OverloadCell(overload::measure::CellArgs),
     /// Measures the effect on clients when an empty node joins under load.
     JoinUnderLoad,
     /// Measures the restart of all nodes with a million commands in the log.
@@ -169,7 +176,11 @@ fn main() {
     let what = Args::parse().what;
     let is_node = matches!(
         what,
-        What::Node(_) | What::GroupsNode(_) | What::PausesNode(_) | What::Echo { .. }
+        What::Node(_)
+            | What::GroupsNode(_)
+            | What::PausesNode(_)
+            | What::OverloadCell(_)
+            | What::Echo { .. }
     );
     if !is_node && !matches!(what, What::DigestLoad(_) | What::LoneCalls | What::TypedCalls) {
         support::enter_root();
@@ -184,6 +195,8 @@ fn main() {
         What::BigProposal => scenarios::big_proposal(),
         What::Steady { seconds } => stress::steady(seconds),
         What::Flood { seconds, payload } => stress::flood(seconds, payload),
+        What::Overload(args) => overload::run(&args),
+        What::OverloadCell(args) => overload::measure::run(&args),
         What::JoinUnderLoad => stress::join_under_load(),
         What::Restart => stress::restart(),
         What::State { mb } => stress::state(&mb),
