@@ -142,6 +142,7 @@ bugs! {
     LoserUntold "loser-untold" "I14" Sim(500), "whoever waits for an entry that another one took the place of is told nothing";
     StaleHint "stale-hint" "I15" Sim(100), "a node names the first leader that it heard of for ever";
     RoleUntold "role-untold" "I15" Sim(100), "a node that comes to lead goes on refusing requests";
+    ShedAppended "shed-appended" "R69" Lean(300, "nodes=3 command_us=20000 burst=2000 transfer=4000 disk_us=30000"), "an overloaded leader also refuses late commands that are in its log";
     AnswersSwapped "answers-swapped" "R14" Sim(500), "the answers of a packed entry go to its proposers in the wrong order";
     StoreErrorIgnored "store-error-ignored" "R3" Sim(500), "a Store that failed is given the next entries";
 

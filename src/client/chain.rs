@@ -63,6 +63,9 @@ impl Calls {
         };
         let mut calls = self.current();
         while let Some(rest @ [_, ..]) = commands.get(progress.replies.len()..) {
+            if progress.is_shed() {
+                break;
+            }
             // Commands in doubt stay with the group that may have applied them.
             if progress.links.is_empty() {
                 calls = self.current();
@@ -80,13 +83,14 @@ impl Calls {
                 break;
             }
         }
+        let unsent = if progress.is_shed() { Error::shed } else { || Error::Dropped };
         let Progress { mut replies, links, .. } = progress;
         let reason = "it was sent together with an earlier command whose outcome is unknown";
         replies.extend(links.iter().map(|link| match link.doubt {
             Some(_) => Err(Error::unknown(reason)),
-            None => Err(Error::Dropped),
+            None => Err(unsent()),
         }));
-        replies.resize_with(commands.len(), || Err(Error::Dropped));
+        replies.resize_with(commands.len(), || Err(unsent()));
         replies
     }
 
@@ -112,6 +116,12 @@ impl Calls {
 }
 
 impl Progress {
+    /// Whether the leader has shed the last command. The rest is then not sent, because the list
+    /// would get a hole (R69).
+    fn is_shed(&self) -> bool {
+        self.replies.last().is_some_and(|reply| reply.as_ref().is_err_and(Error::is_shed))
+    }
+
     /// Records the outcome of the next command.
     fn finish(&mut self, reply: Result<Vec<u8>>) {
         self.links.pop_front();
@@ -266,8 +276,11 @@ fn size(commands: &[Encoded]) -> usize {
 
 impl Link {
     fn is_refused_for_good(&self, failure: &Failure) -> bool {
-        retries::is_final(failure, self.doubt.is_some())
-            && !matches!(failure, Failure::Error(Error::NoSuchGroup { .. }))
+        match failure {
+            Failure::Error(Error::NoSuchGroup { .. }) => false,
+            Failure::Error(error) if error.is_shed() => self.doubt.is_none(),
+            _ => retries::is_final(failure, self.doubt.is_some()),
+        }
     }
 
     /// Whether the command was never applied, and a retry would only make its outcome unknown.

@@ -101,7 +101,9 @@ fn describe(error: Error) -> (Kind, String, [u64; 3]) {
         Error::NoLeader | Error::NotLeader { .. } => (Kind::NoLeader, text, [0; 3]),
         Error::Timeout => (Kind::Timeout, text, [0; 3]),
         Error::TooLarge { size, limit } => (Kind::TooLarge, text, [size, limit, 0]),
-        Error::Overloaded { bound, .. } => (Kind::Overloaded, text, [0, bound, 0]),
+        Error::Overloaded { bound, .. } => {
+            (Kind::Overloaded, text, [0, error.encode_bound(bound), 0])
+        }
         Error::DiskFull { node, free, reserve } => (Kind::DiskFull, text, [free, reserve, node]),
         // The rest concerns this node alone, so another one may succeed.
         other if other.outcome_unknown() => (Kind::Unknown, text, [0; 3]),
@@ -137,7 +139,7 @@ impl Failure {
             Kind::NoLeader => Error::NoLeader,
             Kind::NotReady => Error::NotReady { reason },
             Kind::Timeout => Error::Timeout,
-            Kind::Overloaded => Error::Overloaded { what: "the node", bound: limit },
+            Kind::Overloaded => Error::decode_overloaded("the node", limit),
             Kind::DiskFull => Error::DiskFull { node, free: size, reserve: limit },
             Kind::WrongCluster => Error::WrongCluster(reason),
             Kind::NoSuchGroup => Error::NoSuchGroup { name: reason },

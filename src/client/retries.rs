@@ -104,6 +104,10 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
                 if is_final(&failure, doubt.is_some()) || is_bad_read(calls, effect, store_errors) {
                     return Err(failure);
                 }
+                // The call has waited for most of its time, so a retry would end without an outcome.
+                if matches!(&failure, Failure::Error(error) if error.is_shed()) {
+                    return Err(conclude(doubt.map(|(_, first)| first), failure.into()).into());
+                }
                 if let Failure::KeyExpired(index) = failure {
                     calls.saw_committed(index);
                 }

@@ -7,6 +7,7 @@ mod codes;
 mod convert;
 mod debug;
 pub(crate) mod legacy;
+mod shed;
 mod text;
 
 use std::fmt::Display;
@@ -84,8 +85,8 @@ pub enum Error {
     /// Another entry was committed in this one's place. Not applied, and never will be. Try again.
     #[error("the proposal was replaced by another leader's entry and did not take effect")]
     Dropped,
-    /// Backpressure: more work is pending than the configured limits allow. Not applied. Slow down,
-    /// then retry.
+    /// Backpressure: more work is pending than the configured limits allow, or than the Store can do
+    /// before the deadline of the call. Not applied. Slow down, then retry.
     #[error("overloaded: {what} has reached its limit of {bound}; try again later")]
     #[doc(alias = "backpressure")]
     Overloaded {

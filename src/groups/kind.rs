@@ -195,7 +195,7 @@ impl Untyped {
             return Ok(Some(id));
         }
         let root = self.root();
-        root.explain(root.read(None, Freshness::Stale).await)?;
+        root.explain(root.read(None, Freshness::QUEUED).await)?;
         Ok(self.find(name))
     }
 

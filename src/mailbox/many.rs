@@ -9,9 +9,14 @@ use crate::call::reply::clock::Time;
 use crate::call::reply::{Reply, Waiter};
 use crate::consensus::node::event::{Again, Applied, Event, Proposal};
 use crate::error::{Error, Result};
+use crate::runtime::host::Host;
+use crate::types::deadline::Deadline;
 
 /// An upper bound for the bytes of a command besides its data, in a request and in the response.
 const COMMAND_OVERHEAD: u64 = 64;
+/// A part takes at most one in this many of the requests and bytes that a node admits, so that other
+/// callers find room there and on the leader. Each further part costs a round trip.
+const PARTS_PER_LIMIT: u64 = 4;
 
 impl Mailbox {
     /// Replicates many commands at once; each has an outcome of its own. Those that are applied are
@@ -20,13 +25,14 @@ impl Mailbox {
     ///
     /// To keep their order, they are sent once: if the leader fails, the outcome of some may be
     /// unknown. Commands that were not sent by then fail with `Dropped`. One deadline holds for the
-    /// whole call.
+    /// whole call. If the Store cannot apply all commands by then, the rest of the list fails with
+    /// `Overloaded`.
     pub async fn propose_many<M: Into<Bytes>>(
         &self,
         messages: impl IntoIterator<Item = M>,
     ) -> Vec<Result<Vec<u8>>> {
         let commands: Vec<Bytes> = messages.into_iter().map(Into::into).collect();
-        let mut call = InOrder::new(&commands, self.timeout);
+        let mut call = InOrder::new(&commands, self.timeout, &self.replica.host);
         let admit = |data: &Bytes| self.check(data).and_then(|()| self.admit(data));
         while let Some(Part { proposals, waiters }) = call.next_part(u64::MAX, &admit) {
             self.replica.inbox.request(Event::ProposeAll(proposals));
@@ -46,7 +52,12 @@ pub(crate) struct InOrder<'a> {
     commands: &'a [Bytes],
     began: Time,
     timeout: Duration,
+    deadline: Deadline,
+    /// The most commands and bytes in a part.
+    max_commands: usize,
+    max_bytes: u64,
     in_doubt: bool,
+    is_shed: bool,
     pub(crate) outcomes: Vec<Result<Vec<u8>>>,
 }
 
@@ -60,9 +71,19 @@ pub(crate) struct Part {
 type Admitted = Result<(Reply<Applied>, Waiter<Applied>)>;
 
 impl<'a> InOrder<'a> {
-    pub(crate) fn new(commands: &'a [Bytes], timeout: Duration) -> Self {
-        let outcomes = Vec::with_capacity(commands.len());
-        Self { commands, began: Time::now(), timeout, in_doubt: false, outcomes }
+    pub(crate) fn new(commands: &'a [Bytes], timeout: Duration, host: &Host) -> Self {
+        let max_commands = (host.config.max_pending_requests / PARTS_PER_LIMIT).max(1);
+        Self {
+            commands,
+            began: Time::now(),
+            timeout,
+            deadline: host.deadline(timeout),
+            max_commands: usize::try_from(max_commands).unwrap_or(usize::MAX),
+            max_bytes: host.config.max_uncommitted_size / PARTS_PER_LIMIT,
+            in_doubt: false,
+            is_shed: false,
+            outcomes: Vec::with_capacity(commands.len()),
+        }
     }
 
     pub(crate) fn left(&self) -> Duration {
@@ -77,6 +98,11 @@ impl<'a> InOrder<'a> {
         admit: &(dyn Fn(&Bytes) -> Admitted + Sync),
     ) -> Option<Part> {
         let rest = self.commands.get(self.outcomes.len()..).filter(|rest| !rest.is_empty())?;
+        // A later part might get through, and the list would have a hole (R69).
+        if self.is_shed {
+            self.outcomes.extend(rest.iter().map(|_| Err(Error::shed())));
+            return None;
+        }
         // After an unknown outcome, send no more: that command may still be applied, and must not
         // come after a later one.
         if self.in_doubt || self.left().is_zero() {
@@ -87,15 +113,20 @@ impl<'a> InOrder<'a> {
         let mut proposals = Vec::new();
         let mut waiters = Vec::new();
         let mut bytes = 0;
-        for data in rest {
+        for data in rest.iter().take(self.max_commands) {
             bytes += data.len() as u64 + COMMAND_OVERHEAD;
-            if bytes > max_bytes && !proposals.is_empty() {
+            if bytes > max_bytes.min(self.max_bytes) && !proposals.is_empty() {
                 break;
             }
             match admit(data) {
                 Ok((reply, waiter)) => {
-                    let data = data.clone();
-                    proposals.push(Proposal { data, keyed: false, reply, again: Again::Never });
+                    proposals.push(Proposal {
+                        data: data.clone(),
+                        keyed: false,
+                        reply,
+                        again: Again::Never,
+                        deadline: self.deadline,
+                    });
                     waiters.push(Ok(waiter));
                 }
                 // The rest is sent once these commands are answered, which frees their permits.
@@ -109,6 +140,7 @@ impl<'a> InOrder<'a> {
     /// Takes the outcome of the next command.
     pub(crate) fn record(&mut self, result: Result<Applied>) {
         self.in_doubt |= result.as_ref().is_err_and(Error::outcome_unknown);
+        self.is_shed |= result.as_ref().is_err_and(Error::is_shed);
         self.outcomes.push(result.map(|applied| applied.data));
     }
 }

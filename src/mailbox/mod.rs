@@ -179,7 +179,7 @@ impl Mailbox {
         let protocol = if since > 0 { KEY_HORIZON } else { V2 };
         // Every member must understand the key, or the replicas would diverge on a retry.
         let left = self.await_versions(protocol, self.program_for_keys()).await?;
-        let (event, waiter) = self.proposal(data, true)?;
+        let (event, waiter) = self.proposal(data, true, left)?;
         // Only the commands of clients have a `since`. Clients send batches, so deferring the
         // wake-up lets the event loop take a whole batch in one turn.
         match since {
@@ -405,7 +405,7 @@ impl Mailbox {
 
     fn submit(&self, data: Bytes) -> Result<Waiter<Applied>> {
         self.check(&data)?;
-        self.post(data)
+        self.post(data, self.timeout)
     }
 
     pub(crate) fn check(&self, data: &Bytes) -> Result<()> {
@@ -427,20 +427,26 @@ impl Mailbox {
         Ok(())
     }
 
-    /// Queues a command that the Store's `check` accepts.
-    pub(crate) fn post(&self, data: Bytes) -> Result<Waiter<Applied>> {
-        let (event, waiter) = self.proposal(data, false)?;
+    /// Queues a command that the Store's `check` accepts. Its caller waits for this time.
+    pub(crate) fn post(&self, data: Bytes, timeout: Duration) -> Result<Waiter<Applied>> {
+        let (event, waiter) = self.proposal(data, false, timeout)?;
         self.replica.inbox.request(event);
         Ok(waiter)
     }
 
     #[inline]
-    fn proposal(&self, data: Bytes, keyed: bool) -> Result<(Event, Waiter<Applied>)> {
+    fn proposal(
+        &self,
+        data: Bytes,
+        keyed: bool,
+        timeout: Duration,
+    ) -> Result<(Event, Waiter<Applied>)> {
         let admitted = self.admit(&data);
         let (reply, waiter) =
             admitted.inspect_err(|e| self.replica.metrics().proposal_ended(Some(e)))?;
+        let deadline = self.replica.host.deadline(timeout);
         // Replicas skip duplicates, so the node may resend the command to a new leader (R23).
-        let proposal = Proposal { data, keyed, reply, again: Again::Allowed };
+        let proposal = Proposal { data, keyed, reply, again: Again::Allowed, deadline };
         Ok((Event::Propose(proposal), waiter))
     }
 
@@ -484,7 +490,7 @@ impl Mailbox {
 
     fn post_read(&self, query: Option<Vec<u8>>, freshness: Freshness) -> Result<Waiter<Applied>> {
         let share = self.admit_to_share(query.as_ref().map_or(0, Vec::len))?;
-        Ok(self.replica.read(query, freshness)?.holding(share))
+        Ok(self.replica.read(query, freshness, self.timeout)?.holding(share))
     }
 
     /// Records the result of a linearizable read for health. A timeout counts only if the deadline

@@ -8,6 +8,7 @@
 mod addr;
 #[doc(hidden)]
 pub(crate) mod commands;
+pub(crate) mod deadline;
 pub(crate) mod digest;
 pub(crate) mod fields;
 pub(crate) mod generated_key;

@@ -238,6 +238,7 @@ fn committed(
         protocol,
         program,
         is_suspect: false,
+        estimate: Default::default(),
         data: data.clone(),
         replies: Default::default(),
     }

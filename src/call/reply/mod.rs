@@ -11,6 +11,7 @@
 pub(crate) mod admission;
 pub(crate) mod batch;
 pub(crate) mod clock;
+pub(crate) mod shedding;
 
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};

@@ -285,9 +285,10 @@ impl MultiRaft {
         }
     }
 
-    /// Sets this node's wall clock, in milliseconds since 1970. Call it first in each turn.
-    pub(crate) fn set_clock(&mut self, wall_millis: u64) {
-        self.common.pulses.clock = wall_millis;
+    /// Sets this node's clocks. Call it first in each turn.
+    pub(crate) fn set_clock(&mut self, now: Now) {
+        self.common.pulses.uptime = now.uptime;
+        self.common.pulses.clock = now.wall_millis;
     }
 
     /// Takes a bundle of another node, whose handshake has shown who it is.

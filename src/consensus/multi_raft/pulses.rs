@@ -21,6 +21,7 @@ use std::collections::BTreeMap;
 use super::node_of;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::health::failure_detector::UNREACHABLE_TIMEOUTS;
+use crate::consensus::replica::Uptime;
 use crate::types::RaftId;
 
 /// The numbers of awake replicas at which the pace grows by one. It stays the same from 750 to
@@ -108,6 +109,7 @@ pub(super) struct Pulses {
     /// The ticks of this node, and its clock in milliseconds since 1970.
     pub(super) tick: u64,
     pub(super) clock: u64,
+    pub(super) uptime: Uptime,
     /// The pace that this node's own load needs.
     pace: u64,
     /// Counts the replicas that start on this node, and loses an eighth on each tick.
@@ -129,6 +131,7 @@ impl Pulses {
             peers: BTreeMap::new(),
             tick: 0,
             clock: 0,
+            uptime: Uptime::ZERO,
             pace: 1,
             recent_starts: 0,
             readiness: Readiness::Ready,

@@ -212,7 +212,7 @@ impl Slot {
 
     fn try_step(&mut self, common: &mut Common, due: StepTicks) -> bool {
         let (node, ticks) = (self.replica.node_mut(), due.any());
-        node.set_clock(common.pulses.clock);
+        node.set_clock(common.pulses.uptime, common.pulses.clock);
         node.set_agreed_program(common.program);
         node.set_lag_of_all(common.lag);
         node.set_straggler_bytes(common.straggler_bytes);

@@ -47,6 +47,8 @@ pub(super) struct Core {
     pub(super) tick: u64,
     /// The wall clock, in milliseconds since 1970.
     pub(super) clock: u64,
+    /// The monotonic time of this step, which the deadlines of callers refer to.
+    pub(super) uptime: Duration,
     /// The applied membership. None until a joining node has received its first snapshot.
     pub(super) membership: Option<Membership>,
     pub(super) sessions: SessionLog,

@@ -135,12 +135,21 @@ pub(crate) struct Committed {
     pub(crate) program: u32,
     /// The Store of a leader has failed in a call with this entry, so it is a batch of its own.
     pub(crate) is_suspect: bool,
+    pub(crate) estimate: Estimate,
     /// The body of an [`super::envelope::Envelope::Commands`]. The node has opened and checked it;
     /// decode it with [`super::envelope::marked_commands`].
     pub(crate) data: Bytes,
     /// The reply handles of the proposers, in the order of the commands. Empty if the commands were
     /// proposed on another node.
     pub(crate) replies: Replies,
+}
+
+/// How long the commands of an entry will probably take the Store (R69).
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Estimate {
+    pub(crate) commands: f32,
+    /// In seconds, as far as the node knew when it emitted the entry.
+    pub(crate) per_command: f32,
 }
 
 /// The reply handles of the proposers of one entry.

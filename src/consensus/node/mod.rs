@@ -61,12 +61,14 @@ pub(crate) mod inspect;
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
 use self::core::Core;
 use crate::base::zoo::{self, Bug};
 use crate::error::Leader;
 use crate::types::{Index, Message, RaftId};
 use effect::{Effect, Forward, Job, Spares};
-use event::{Event, Read};
+use event::{Applied, Event, Freshness, Read, Work};
 use flow::commit_notices;
 use health::{apply_progress, failure_detector, report, vitals};
 #[cfg(feature = "groups")]
@@ -113,9 +115,11 @@ impl std::fmt::Debug for Node {
 }
 
 impl Node {
-    /// Sets the wall clock, in milliseconds since 1970. The driver does so before each turn.
-    pub(crate) fn set_clock(&mut self, millis: u64) {
-        self.core.clock = millis;
+    /// Sets the monotonic clock, and the wall clock in milliseconds since 1970. The driver does so
+    /// before each turn.
+    pub(crate) fn set_clock(&mut self, uptime: Duration, wall_millis: u64) {
+        self.core.uptime = uptime;
+        self.core.clock = wall_millis;
     }
 
     /// Takes one event. [`Node::poll`] returns its effects.
@@ -154,7 +158,7 @@ impl Node {
             // The log and the Store, which complete the effects of earlier polls.
             E::Persisted { number } => self.on_persisted(number),
             E::LogRead(from, read) => self.eviction.on_log_read(core, from, read),
-            E::Applied { index } => self.on_applied(index),
+            E::Applied { index, batch } => self.on_applied(index, batch),
             E::Installed { index } => self.on_installed(index),
             E::Snapshot(event) => self.on_snapshot_event(event),
 
@@ -254,8 +258,9 @@ impl Node {
         self.proposals.replay.on_started(&mut self.core);
     }
 
-    fn on_applied(&mut self, index: Index) {
+    fn on_applied(&mut self, index: Index, batch: Work) {
         self.core.store.applied = self.core.store.applied.max(index);
+        self.proposals.pace.on_applied(index, batch);
         self.comparer.on_applied(&mut self.core, index);
         if self.core.stopping {
             self.core.schedule_replies(self.snapshots.newest());
@@ -264,16 +269,29 @@ impl Node {
 
     fn on_installed(&mut self, index: Index) {
         snapshots::on_installed(&mut self.core, index);
+        self.proposals.pace.on_applied(index, Work::default());
         self.comparer.on_installed(&mut self.core, index);
     }
 
-    fn on_read(&mut self, read: Read) {
+    fn on_read(&mut self, mut read: Read) {
         let core = &mut self.core;
         // A replica that has diverged from the majority would answer from a wrong state (R49).
         if core.is_isolated(core.raft_id()) {
             let reason = self.comparer.replicas(core).refusal();
-            read.reply.send(Err(crate::error::Error::NotReady { reason }));
-        } else if let Some(read) = self.reads.push(read, core.store.emitted) {
+            return read.reply.send(Err(crate::error::Error::NotReady { reason }));
+        }
+
+        // A stale read waits for a short queue, because it then sees a newer state. It does not
+        // wait for a backlog (R15).
+        if read.freshness == Freshness::Stale {
+            if !self.apply_progress.has_backlog(core) {
+                read.freshness = Freshness::QUEUED;
+            } else if read.query.is_none() {
+                let index = core.store.applied;
+                return read.reply.send(Ok(Applied { index, data: Vec::new() }));
+            }
+        }
+        if let Some(read) = self.reads.push(read, core.store.emitted) {
             // The read needs no entry beyond those that are already queued for the Store.
             core.queue_for_store(Effect::Store(Job::Query(vec![read])));
         }
@@ -294,7 +312,8 @@ impl Node {
         }
 
         // Without a leader, the requests of callers that have timed out would pile up.
-        self.proposals.sweep();
+        self.proposals.sweep(self.core.uptime);
+        self.proposals.shed(&mut self.core);
         self.reads.sweep();
         // A leader drops a ReadIndex request that arrives before its first commit, so rounds that
         // time out are retried.
@@ -396,7 +415,8 @@ impl Node {
         let may_append = proposals.has_queued()
             && !changes.poll_versions(core, leadership, proposals.replay.is_done());
         if may_append && proposals.admit(core) {
-            while self.proposals.has_queued() && self.proposals.append_next(&mut self.core) {
+            let mut room = proposals.room(core);
+            while self.proposals.append_next(&mut self.core, &mut room) {
                 self.drain_if_batch_full();
             }
         }
@@ -422,6 +442,12 @@ impl Node {
     /// Refuses new requests, and writes the commit index before the log is closed (R4).
     fn on_stop(&mut self) {
         self.core.stopping = true;
+        // A burst that is only held for its turn is still served. Under overload, it would delay
+        // the stop for callers that get no reply in time (R69).
+        if self.proposals.is_holding() && !self.proposals.is_overloaded() {
+            self.append_proposals();
+            self.drain();
+        }
         self.proposals.stop();
         self.changes.stop();
         self.reads.clear();
@@ -451,6 +477,12 @@ impl Node {
     /// Whether the Store has applied the log that this node found at startup (R31).
     pub(crate) fn has_replayed(&self) -> bool {
         self.proposals.replay.is_done()
+    }
+
+    /// Whether commands wait for the Store to make progress, in a replay or under load. The driver
+    /// must then report each applied batch at once.
+    pub(crate) fn awaits_store(&self) -> bool {
+        !self.has_replayed() || self.proposals.is_holding()
     }
 
     /// The size of the entries that the Store has not applied yet, in bytes (R19).

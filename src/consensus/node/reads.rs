@@ -333,7 +333,7 @@ mod tests {
     use crate::call::reply::Reply;
 
     fn read(freshness: Freshness) -> Read {
-        Read { query: None, freshness, reply: Reply::to_nobody() }
+        Read::new(None, freshness, Reply::to_nobody())
     }
 
     #[test]

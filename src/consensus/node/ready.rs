@@ -9,7 +9,7 @@ use raft_rs::eraftpb;
 
 use super::context::ReadContext;
 use super::core::Core;
-use super::effect::{Committed, Effect, Job, Replies};
+use super::effect::{Committed, Effect, Estimate, Job, Replies};
 use super::envelope::{self, Envelope};
 use super::event::Applied;
 use super::membership::{apply, replacement};
@@ -250,7 +250,9 @@ impl Node {
                 } else if may_miss_a_refusal(core) {
                     replies.drain(..).for_each(|reply| reply.leave_undecided());
                 }
-                items.push(for_store(core, &entry, data, replies));
+                let commands = envelope::marked_commands(&data).count();
+                let estimate = proposals.pace.on_emitted(index, commands);
+                items.push(for_store(core, &entry, data, replies, estimate));
             }
         }
         let counted = if zoo::has(Bug::CountUncommitted) { core.last_index() } else { last };
@@ -407,7 +409,13 @@ fn may_miss_a_refusal(core: &Core) -> bool {
 
 /// An entry as the Store gets it. `data` has its commands without the repeats.
 #[inline]
-fn for_store(core: &Core, entry: &Entry, data: Bytes, replies: Replies) -> Committed {
+fn for_store(
+    core: &Core,
+    entry: &Entry,
+    data: Bytes,
+    replies: Replies,
+    estimate: Estimate,
+) -> Committed {
     Committed {
         index: entry.index,
         term: entry.term,
@@ -418,6 +426,7 @@ fn for_store(core: &Core, entry: &Entry, data: Bytes, replies: Replies) -> Commi
             false => core.sessions.current.program(),
         },
         is_suspect: core.store.suspects.contains(&entry.index),
+        estimate,
         data,
         replies,
     }

@@ -213,6 +213,7 @@ impl Node {
                 identity: boot.identity,
                 tick: 0,
                 clock: 0,
+                uptime: std::time::Duration::ZERO,
                 membership: boot.membership,
                 sessions: SessionLog::new(boot.sessions, applied, snapshots.newest(), config),
                 replacements: Default::default(),

@@ -118,6 +118,7 @@ mod tests {
     fn an_entry_that_a_caller_waits_for_is_not_held() {
         let entry = |replies| Committed {
             is_suspect: false,
+            estimate: Default::default(),
             program: 0,
             index: 1,
             term: 1,

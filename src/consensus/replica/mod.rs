@@ -106,7 +106,7 @@ impl Replica {
             self.node.handle(Event::Stop);
             self.drain_deadline.get_or_insert(now.uptime + self.request_timeout);
         }
-        self.node.set_clock(now.wall_millis);
+        self.node.set_clock(now.uptime, now.wall_millis);
         if !input.retries.is_empty() {
             self.retries.append(&mut input.retries);
         }
@@ -148,7 +148,7 @@ impl Replica {
     /// A step that takes only completions, and does not tick. The driver calls it when it has written
     /// the log itself, to acknowledge the write before it reads further input.
     pub(crate) fn complete(&mut self, now: Now, events: &mut Vec<Event>, out: &mut Vec<Effect>) {
-        self.node.set_clock(now.wall_millis);
+        self.node.set_clock(now.uptime, now.wall_millis);
         // The usual case is one finished write, which rarely needs a whole poll.
         if let [Event::Persisted { number }] = events[..] {
             events.clear();

@@ -57,7 +57,8 @@ pub(crate) fn refuse(error: &Error, leader: Option<Leader>) -> pb::Refused {
         _ => None,
     };
     let limit = match error {
-        Error::TooLarge { limit, .. } | Error::Overloaded { bound: limit, .. } => *limit,
+        Error::TooLarge { limit, .. } => *limit,
+        Error::Overloaded { bound, .. } => error.encode_bound(*bound),
         _ => 0,
     };
     let leader = error.leader().cloned().or(leader);
@@ -85,7 +86,7 @@ pub(crate) fn error(refused: &pb::Refused, size: u64, limit: u64) -> Error {
     match Code::try_from(refused.code) {
         Ok(Code::Overloaded) => match refused.disk {
             Some(pb::DiskFull { node, free, reserve }) => Error::DiskFull { node, free, reserve },
-            None => Error::Overloaded { what: "work in flight on the leader", bound: limit },
+            None => Error::decode_overloaded("work in flight on the leader", limit),
         },
         Ok(Code::UnknownOutcome) => Error::unknown(message),
         Ok(Code::NotLeader) => Error::NotLeader { leader: leader(refused) },

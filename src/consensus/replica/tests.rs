@@ -10,6 +10,7 @@ use crate::consensus::node::event::{Again, Applied, Event, Proposal};
 use crate::error::Error;
 use crate::testing::stepped::Machine;
 use crate::testing::stepped::disk::{Disk, membership, voters};
+use crate::types::deadline::Deadline;
 use crate::types::eraftpb::{self, MessageType};
 use crate::types::{Message, NodeId};
 
@@ -20,7 +21,13 @@ fn with_retry() -> (Machine, Waiter<Applied>) {
     follower.start(&Config::default(), 7, None).unwrap();
     follower.push(heartbeat(2, 1));
     let (reply, waiter) = reply(None);
-    let proposal = Proposal { data: "a".into(), keyed: false, reply, again: Again::Allowed };
+    let proposal = Proposal {
+        data: "a".into(),
+        keyed: false,
+        reply,
+        again: Again::Allowed,
+        deadline: Deadline::UNKNOWN,
+    };
     follower.push(Event::Propose(proposal));
     assert_eq!(tried(&mut follower, Machine::step), [2]);
     (follower, waiter)

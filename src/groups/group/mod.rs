@@ -167,7 +167,7 @@ impl<M: Queryable> Group<M> {
         consistency: Consistency,
     ) -> Result<(M::Answer, Index)> {
         let mut call = self.target.attempts();
-        if let Some(handle) = Self::typed(&call.target, call.target.serving())
+        if let Some(handle) = Self::typed(&call.target, call.target.reading(consistency))
             && let Some(least) = call.read_locally(handle.mailbox(), consistency).await?
         {
             let error = match call.target.settle(handle.answer_from(least, query).await) {
@@ -281,7 +281,7 @@ impl Group<Raw> {
     ) -> Result<Answer> {
         let mut call = self.target.attempts();
         let query = query.into();
-        if let Some(mailbox) = call.target.mailbox(call.target.serving()) {
+        if let Some(mailbox) = call.target.mailbox(call.target.reading(consistency)) {
             match call.target.settle(mailbox.query_with(query.clone(), consistency).await) {
                 Ok(Some(answer)) => return Ok(call.answered(answer, consistency)),
                 Ok(None) => {}

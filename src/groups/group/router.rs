@@ -21,7 +21,7 @@ use crate::call::reply::{Reply, Waiter, clock, reply};
 use crate::consensus::multi_raft::node_of;
 use crate::consensus::node::envelope;
 use crate::consensus::node::event::{Again, Applied, Freshness, Proposal};
-use crate::consensus::replica::forward::{self, commands};
+use crate::consensus::replica::forward::{self, commands, deadlines};
 use crate::consensus::replica::outcomes;
 use crate::error::{Error, Leader, Result, legacy};
 use crate::groups::route::{Route, State};
@@ -184,7 +184,8 @@ async fn propose_numbered(
     let route = Route::of(target)?;
     let (reply, waiter) = route.admit(target, &data)?;
     let number = route.number();
-    let proposal = Proposal { data, keyed, reply, again: Again::Never };
+    let deadline = target.shared.hub.host.deadline(target.timeout);
+    let proposal = Proposal { data, keyed, reply, again: Again::Never, deadline };
     let cause = Cause::default();
     let sending = send(target, (&route, &cause), Some(number.1), vec![proposal], program);
     let result = cause.explain(beside(sending, waiter.wait(target.timeout)).await);
@@ -201,7 +202,7 @@ pub(super) async fn propose_many(target: &Target, commands: &[Bytes], program: u
     let admit = |data: &Bytes| {
         shared.root.check_with(target.check, data).and_then(|()| route.admit(target, data))
     };
-    let mut call = InOrder::new(commands, target.timeout);
+    let mut call = InOrder::new(commands, target.timeout, &shared.hub.host);
     while let Some(part) = call.next_part(shared.config.max_entry_size, &admit) {
         let rest = Target { timeout: call.left(), ..target.clone() };
         let cause = Cause::default();
@@ -256,6 +257,7 @@ async fn send(
             let request = pb::Request {
                 cluster_id: Bytes::copy_from_slice(&cluster.to_bytes()),
                 kind: Some(pb::request::Kind::Propose(commands::pack(&proposals))),
+                order: deadlines::encode(&proposals, shared.hub.host.uptime()),
                 ..pb::Request::default()
             };
             let patience = Some(patience(target.timeout.saturating_sub(began.elapsed())));

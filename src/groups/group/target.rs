@@ -48,6 +48,11 @@ impl Target {
         self.hosted().filter(|h| stays(h) && keeps_up(h) && h.replica.check_sound().is_ok())
     }
 
+    /// The replica that serves, unless this read would wait for its backlog.
+    pub(super) fn reading(&self, consistency: Consistency) -> Option<Arc<Hosted>> {
+        self.serving().filter(|hosted| !hosted.lags_for(consistency.into()))
+    }
+
     pub(super) fn mailbox(&self, hosted: Option<Arc<Hosted>>) -> Option<Mailbox> {
         let mut mailbox = Mailbox::new(hosted?.replica.clone());
         mailbox.timeout = self.timeout;
@@ -94,7 +99,7 @@ impl Target {
 
     async fn try_read(&self, query: Option<Bytes>, consistency: Consistency) -> Result<Answer> {
         let began = Time::now();
-        if let Some(hosted) = self.serving() {
+        if let Some(hosted) = self.reading(consistency) {
             let read = hosted.read(query.clone(), consistency.into());
             let read = clock::timeout(self.timeout, read).await;
             // A replica that is behind or leaderless gives up after `request_timeout`. A caller with

@@ -139,7 +139,7 @@ async fn list(cluster: &Cluster, which: Selection, after: &str, limit: u64) -> P
 async fn newer(cluster: &Cluster) -> Result<Vec<Newer>> {
     let shared = &cluster.shared;
     // This returns once the node has replayed its log.
-    shared.root.with_timeout(cluster.timeout).read(None, Freshness::Stale).await?;
+    shared.root.with_timeout(cluster.timeout).read(None, Freshness::QUEUED).await?;
     if !shared.catalogue.read().is_member(shared.node()) {
         return Err(not_ready("this node has no catalogue: name one that has its data with --at"));
     }

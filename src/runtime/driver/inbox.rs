@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::base::lock::lock;
-use crate::consensus::node::event::{ComparisonEvent, Event, FeedEvent, TimeEvent};
+use crate::consensus::node::event::{ComparisonEvent, Event, FeedEvent, TimeEvent, Work};
 use crate::consensus::replica::forward::Retry;
 use crate::consensus::replica::input::{Input, Stop};
 use crate::types::digest::ReplyDigest;
@@ -33,8 +33,8 @@ const GATHER_FOR: Duration = Duration::from_millis(1);
 #[derive(Debug, Default)]
 pub(crate) struct Inbox {
     state: Mutex<State>,
-    /// Whether the Store has applied the log that the node found at its start.
-    replayed: AtomicBool,
+    /// Whether no command waits for the Store, so that an applied batch need not wake the loop.
+    ignores_store: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -91,18 +91,17 @@ impl Inbox {
     }
 
     /// Posts the applied index and the digests of the replies. A wake-up per batch is too costly, so
-    /// it wakes the loop only during the replay after a start, for which commands wait.
-    pub(crate) fn applied(&self, index: Index, digests: &[(Index, ReplyDigest)]) {
-        let put = |state: &mut State| {
-            let replied = digests.iter().map(|&(index, digest)| {
-                Event::Comparison(ComparisonEvent::Replied { index, digest })
-            });
-            state.input.completions.extend(replied);
-            state.input.completions.push(Event::Applied { index });
-        };
-        match self.replayed.load(Ordering::Relaxed) {
-            true => put(&mut lock(&self.state)),
-            false => self.post(put),
+    /// it wakes the loop only after [`Inbox::await_store`].
+    pub(crate) fn applied(&self, index: Index, batch: Work, digests: &[(Index, ReplyDigest)]) {
+        let replied = digests
+            .iter()
+            .map(|&(index, digest)| Event::Comparison(ComparisonEvent::Replied { index, digest }));
+        let mut state = lock(&self.state);
+        state.input.completions.extend(replied);
+        state.input.completions.push(Event::Applied { index, batch });
+        drop(state);
+        if !self.ignores_store.load(Ordering::Relaxed) {
+            self.nudge();
         }
     }
 
@@ -111,10 +110,16 @@ impl Inbox {
         lock(&self.state).input.completions.push(Event::Time(TimeEvent::Deadline(deadline)));
     }
 
-    /// Records that the node has replayed its log, so a new applied index no longer wakes the loop.
-    pub(crate) fn end_replay(&self) {
-        if !self.replayed.load(Ordering::Relaxed) {
-            self.replayed.store(true, Ordering::Relaxed);
+    /// Sets whether a new applied index wakes the loop. At first it does.
+    pub(crate) fn await_store(&self, awaits: bool) {
+        if self.ignores_store.load(Ordering::Relaxed) != awaits {
+            return;
+        }
+        self.ignores_store.store(!awaits, Ordering::Relaxed);
+        // A batch may have ended since the loop took its input. The lock orders every later one
+        // behind the change.
+        if awaits && !lock(&self.state).input.completions.is_empty() {
+            self.nudge();
         }
     }
 

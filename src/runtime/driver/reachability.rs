@@ -27,16 +27,29 @@ const QUIET_TIMEOUTS: u32 = 3;
 /// Upper limit of [`failure_period`], unless two election timeouts are longer.
 const MAX_FAILURE_PERIOD: Duration = Duration::from_secs(10);
 
+const QUERIES_SHED: &str = "more queries arrive than the Store can answer, so those that have \
+    waited for half of their timeout are refused";
+
 /// For how long calls must fail before health reports it: about as long as a caller waits.
 pub(crate) fn failure_period(host: &Host) -> Duration {
     host.config.request_timeout.min(MAX_FAILURE_PERIOD).max(2 * host.config.election_timeout())
 }
 
-/// Probes periodically, and raises or clears the `CallsFail` alarm.
+/// Probes periodically, and raises or clears the alarms about calls.
 pub(super) async fn watch(replica: &ReplicaHandle, mut pace: Interval) -> Infallible {
-    let (mut links, mut rounds) = (Links::default(), 0);
+    let mut links = Links::default();
+    let mut rounds = 0;
+    let mut was_slow = false;
     loop {
         pace.tick().await;
+        // The timeouts of a slow follower's reads say nothing about it once it has caught up.
+        let is_slow = is_slow_follower(replica);
+        if std::mem::replace(&mut was_slow, is_slow) && !is_slow {
+            replica.calls.succeeded(Path::Read);
+        }
+        let sheds = replica.shedding.refuses().then(|| QUERIES_SHED.to_owned());
+        replica.set_alarm(Kind::StoreOverloaded, sheds);
+
         rounds = (rounds + 1) % QUIET_TIMEOUTS;
         if rounds == 0 || replica.calls.has_failures() {
             probe(replica).await;
@@ -53,6 +66,13 @@ pub(super) async fn watch(replica: &ReplicaHandle, mut pace: Interval) -> Infall
             replica.inbox.complete(Event::Links(links.clone()));
         }
     }
+}
+
+/// Whether the Store of this node is behind, while a load balancer could send its reads to the
+/// leader. A node with many groups does not count, because one slow group must not take it out.
+fn is_slow_follower(replica: &ReplicaHandle) -> bool {
+    let status = replica.status.borrow();
+    status.store == StoreState::Behind && !status.is_leader() && !replica.is_catalogue()
 }
 
 /// Probes forwarding and reads once each, unless the leader changes meanwhile.
@@ -74,6 +94,9 @@ async fn probe(replica: &ReplicaHandle) {
         // snapshot that is about to be replaced.
         if replica.status.borrow().store == StoreState::Current {
             try_path(replica, Path::Read, read(replica)).await;
+        } else if is_slow_follower(replica) {
+            // The reads of its callers alone decide whether it is ready.
+            replica.calls.probed(Path::Read, Instant::now(), Ok(()));
         } else {
             replica.calls.succeeded(Path::Read);
         }
@@ -113,8 +136,8 @@ async fn forward(host: &Host, Leader { id, addr }: &Leader) -> Result<(), String
 
 /// Does a linearizable read without a query. It takes no permit, so it also works under overload.
 async fn read(replica: &ReplicaHandle) -> Result<(), String> {
-    let ((reply, waiter), freshness) = (reply(None), Freshness::Linearizable);
-    replica.inbox.request(Event::Read(Read { query: None, freshness, reply }));
+    let (reply, waiter) = reply(None);
+    replica.inbox.request(Event::Read(Read::new(None, Freshness::Linearizable, reply)));
     let read = waiter.wait(failure_period(&replica.host)).await;
     // The Store has fallen behind during the probe, which the status reports itself.
     if replica.status.borrow().store != StoreState::Current {

@@ -21,11 +21,13 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, Weak};
+use std::time::Duration;
 
 use slog::{Logger, info, warn};
 use tokio::sync::{Notify, watch};
 
 use crate::base::lock::lock;
+use crate::call::reply::clock::Time;
 use crate::config::Config;
 use crate::consensus::node::event::Change;
 use crate::consensus::replica::changes;
@@ -33,6 +35,7 @@ use crate::error::{Error, Result};
 use crate::offline::Moved;
 use crate::status::Status;
 use crate::transport::{Peer, Transport};
+use crate::types::deadline::Deadline;
 use crate::types::{Member, Membership, RaftId, metadata};
 use boot_counters::BootCounters;
 use bootstrap_inbox::BootstrapInbox;
@@ -60,6 +63,8 @@ pub(crate) struct Host {
     /// The node still works, but is no longer ready, so that load balancers turn away from it.
     pub(crate) is_about_to_stop: AtomicBool,
     pub(crate) rates: pace::Rates,
+    /// When the event loop has begun to count its uptime.
+    started: OnceLock<Time>,
     /// What the program wants in the metadata of this member.
     pub(crate) published: watch::Sender<metadata::Values>,
     /// Weak, because handles outlive the node, and must not keep its port.
@@ -85,6 +90,7 @@ impl Host {
     pub(crate) fn new(config: Config, logger: Logger) -> Arc<Self> {
         Arc::new(Self {
             rates: pace::Rates::new(&config),
+            started: OnceLock::new(),
             scope: Scope::new(Arc::new(config), logger),
             bootstrap: BootstrapInbox::default(),
             has_groups: AtomicBool::new(false),
@@ -103,6 +109,21 @@ impl Host {
             removed: AtomicBool::new(false),
             departure: Notify::new(),
         })
+    }
+
+    /// The event loop calls it when its own uptime is zero.
+    pub(crate) fn start_uptime(&self) {
+        self.started.get_or_init(Time::now);
+    }
+
+    /// The uptime of the event loop, on any thread. It is zero until the loop starts.
+    pub(crate) fn uptime(&self) -> Duration {
+        self.started.get().map_or(Duration::ZERO, Time::elapsed)
+    }
+
+    /// The deadline of a call that begins now.
+    pub(crate) fn deadline(&self, timeout: Duration) -> Deadline {
+        Deadline::after(self.uptime(), timeout)
     }
 
     /// The `group` of this node's requests to bootstrap or join a cluster.

@@ -52,7 +52,7 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
     pub async fn propose_indexed(&self, command: M::Command) -> Result<(M::Reply, Index)> {
         let command = encode_command::<M, C>(command)?;
         let left = self.gated(command.protocol, command.program).await?;
-        let waiter = self.mailbox.post(self.checked(command)?)?;
+        let waiter = self.mailbox.post(self.checked(command)?, left)?;
         let answer = self.mailbox.await_proposal(waiter, left).await?;
         let reply = decode_reply::<M, C>(&answer.data)?;
         buffers::recycle(answer.data);

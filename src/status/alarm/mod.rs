@@ -103,10 +103,12 @@ pub enum Kind {
     CopyRuns,
     /// A member has replayed its log to other replies than it gave before its restart.
     ReplayDiffers,
+    /// More commands or queries arrive than the Store can take, so some are refused.
+    StoreOverloaded,
 }
 
 impl Kind {
-    const COUNT: usize = Self::ReplayDiffers as usize + 1;
+    const COUNT: usize = Self::StoreOverloaded as usize + 1;
 
     pub(crate) fn level(self) -> Level {
         self.wording().level

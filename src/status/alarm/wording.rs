@@ -391,4 +391,13 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
             Checks::accept_changed_replay. See docs/changing.md#the-health-problem-replay-differs",
         command: None,
     },
+    Wording {
+        kind: Kind::StoreOverloaded,
+        code: "store-overloaded",
+        level: Level::Degraded,
+        summary: "the Store is overloaded, so some calls are refused",
+        remedy: "send fewer calls, or make Store::apply and Store::query faster. See \
+            docs/planning.md#overload",
+        command: None,
+    },
 ];

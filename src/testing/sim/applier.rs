@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::io::Cursor;
+use std::time::Duration;
 
 use super::caller::Caller;
 use super::comparison;
@@ -15,7 +16,8 @@ use super::subject::{DIGEST, mix};
 use super::world::{What, World};
 use crate::base::rng::Rng;
 use crate::consensus::node::effect::{Committed, Job};
-use crate::consensus::node::event::{Applied, ComparisonEvent, Event, Read, SnapshotEvent};
+use crate::consensus::node::envelope::marked_commands;
+use crate::consensus::node::event::{Applied, ComparisonEvent, Event, Read, SnapshotEvent, Work};
 use crate::consensus::replica::batch::{Answers, Batch, Panic, answer, examine};
 use crate::consensus::replica::job_queue::skip_covered;
 use crate::consensus::replica::whole_state::{check_restore, check_sync};
@@ -54,13 +56,22 @@ impl World {
     fn start_store(&mut self, id: NodeId) {
         self.check_slow_snapshot(id);
         let delay = Self::around(&mut self.chance.disk, self.plan.get(Knob::StoreUs));
+        let per_command = if self.healed { 0 } else { self.plan.get(Knob::CommandUs) };
         let now = self.now();
-        let m = self.at(id);
-        let at = (now + delay).max(m.store_hangs_until).max(m.paused_until);
+        let Some(m) = self.machines.get_mut(&id) else { return };
+        let earliest = m.store_hangs_until.max(m.paused_until);
         let epoch = m.epoch;
         let Some(r) = m.running().filter(|r| r.job.is_none() && !r.jobs.is_empty()) else { return };
-        r.job = r.jobs.pop();
-        self.schedule.at(at, What::Stored(id, epoch));
+        r.job = r.jobs.pop(&self.config);
+        r.job_began = now;
+        let commands = match &r.job {
+            Some(Job::Apply(entries)) => {
+                entries.iter().flat_map(|e| marked_commands(&e.data)).count()
+            }
+            _ => 0,
+        };
+        let done = now + delay + per_command * commands as Time;
+        self.schedule.at(done.max(earliest), What::Stored(id, epoch));
     }
 
     pub(super) fn stored(&mut self, id: NodeId, epoch: u64) {
@@ -106,6 +117,7 @@ impl World {
 
     fn apply(&mut self, id: NodeId, epoch: u64, mut entries: Vec<Committed>) -> Ended {
         let skip = BTreeSet::new();
+        let now = self.now();
         let mut rest = entries.as_mut_slice();
         while let Some(first) = rest.first().map(|entry| entry.index) {
             let Some(m) = self.machines.get_mut(&id) else { break };
@@ -127,6 +139,8 @@ impl World {
             let given = !batch.proposals.is_empty();
             let store_fault = if given { r.store_fault.take() } else { None };
             let (counts, last) = (batch.counts.to_vec(), batch.last);
+            let took = Duration::from_micros(now - std::mem::replace(&mut r.job_began, now));
+            let work = Work { commands: batch.proposals.len(), took };
             let entries = rest.iter().take(counts.len()).map(|entry| entry.index);
             self.oracle.emitted(id, entries, &batch, &mut self.marks);
             self.timers.check(&batch.proposals);
@@ -165,7 +179,7 @@ impl World {
             r.input.completions.extend(replied);
             self.compare_state(id, "after applying commands");
             self.report_deadline(id);
-            self.complete(id, epoch, Event::Applied { index: last });
+            self.complete(id, epoch, Event::Applied { index: last, batch: work });
             rest = rest.get_mut(counts.len()..).unwrap_or_default();
         }
         Ok(())

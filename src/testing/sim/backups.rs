@@ -9,6 +9,7 @@ use super::schedule::SECOND;
 use super::stopping::Cause;
 use super::world::{What, World};
 use crate::call::reply::reply;
+use crate::consensus::node::event::Work;
 use crate::consensus::node::event::{Event, RestoreEvent};
 use crate::consensus::replica::whole_state::{check_backup_index, check_restore};
 use crate::store::skipping::resumes;
@@ -91,7 +92,7 @@ impl World {
         self.hit(Mark::StateReplaced);
         self.compare_state(id, "after restoring a backup");
         self.report_deadline(id);
-        self.complete(id, epoch, Event::Applied { index });
+        self.complete(id, epoch, Event::Applied { index, batch: Work::default() });
         Ok(())
     }
 }

@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
+
 use super::marks::Mark;
 use super::plan::Knob;
 use super::refusals::Refusals;
@@ -13,7 +15,7 @@ use crate::call::reply::batch::BatchWaiter;
 use crate::call::reply::{Waiter, reply};
 use crate::consensus::node::effect::Forward;
 use crate::consensus::node::event::{Applied, Change, Changed, Event};
-use crate::consensus::replica::forward::{self, Forwarding, Next, commands};
+use crate::consensus::replica::forward::{self, Forwarding, Next, commands, deadlines};
 use crate::consensus::replica::{changes, outcomes};
 use crate::error::{Error, Leader, Result};
 use crate::types::{Membership, NodeId};
@@ -21,7 +23,8 @@ use crate::types::{Membership, NodeId};
 /// How far a call has come.
 #[expect(clippy::large_enum_variant, reason = "few calls are open at a time")]
 enum Stage {
-    Sent(Kind),
+    /// With the deadlines of its commands.
+    Sent(Kind, Bytes),
     Proposing(BatchWaiter<Applied>),
     /// The flag is set for a join.
     Changing(Waiter<Changed>, bool),
@@ -61,7 +64,7 @@ impl Calls {
 
 impl Call {
     fn is_served_by(&self, id: NodeId) -> bool {
-        self.at == id && !matches!(self.stage, Stage::Sent(_) | Stage::Answered(..))
+        self.at == id && !matches!(self.stage, Stage::Sent(..) | Stage::Answered(..))
     }
 }
 
@@ -85,7 +88,8 @@ impl World {
         self.calls.count += 1;
         let (number, sent) = (self.calls.count, self.now());
         let has_commands = matches!(request, Kind::Propose(_));
-        let call = Call { home, at, sent, has_commands, forwarding, stage: Stage::Sent(request) };
+        let stage = Stage::Sent(request, forwarding.deadlines(self.uptime(home)));
+        let call = Call { home, at, sent, has_commands, forwarding, stage };
         self.calls.open.insert(number, call);
         self.send_call(home, at, number);
         let timeout = self.config.request_timeout.as_micros() as Time;
@@ -117,8 +121,8 @@ impl World {
         let Some(mut call) = self.calls.open.remove(&number) else { return };
         let home = call.home;
         match call.stage {
-            Stage::Sent(request) => {
-                call.stage = self.serve(at, request).unwrap_or_else(|error| {
+            Stage::Sent(request, order) => {
+                call.stage = self.serve(at, request, &order).unwrap_or_else(|error| {
                     self.calls.refusals.note(home, call.sent);
                     self.note(|| format!("node {at} refuses a request of node {home}: {error}"));
                     Stage::Answered(refused(&error), None)
@@ -141,7 +145,7 @@ impl World {
     }
 
     /// Gives a request to the node that it has reached.
-    fn serve(&mut self, at: NodeId, request: Kind) -> Result<Stage> {
+    fn serve(&mut self, at: NodeId, request: Kind, order: &[u8]) -> Result<Stage> {
         self.serves(at).map_err(|leader| Error::NotLeader { leader })?;
         let change = |change: Change| {
             let (reply, waiter) = reply(None);
@@ -151,7 +155,8 @@ impl World {
         let (event, stage) = match request {
             Kind::Propose(request) => {
                 let count = request.commands.len();
-                let (proposals, waiter) = commands::unpack(request, |_, _| Ok(()));
+                let deadlines = deadlines::decode(order, self.uptime(at));
+                let (proposals, waiter) = commands::unpack(request, deadlines, |_, _| Ok(()));
                 assert_eq!(proposals.len(), count, "a correct member forwards valid commands");
                 (Event::ProposeAll(proposals), Stage::Proposing(waiter))
             }
@@ -241,7 +246,7 @@ impl Stage {
     /// The next stage, once the leader's node has answered.
     fn answered(&mut self) -> Option<Self> {
         let (answer, membership) = match self {
-            Self::Sent(_) | Self::Answered(..) => return None,
+            Self::Sent(..) | Self::Answered(..) => return None,
             Self::Proposing(waiter) => (outcomes::proposed(waiter.answers()?, u64::MAX), None),
             Self::Changing(waiter, is_join) => match waiter.answer()? {
                 Ok(Changed { membership, .. }) if *is_join => {

@@ -16,6 +16,7 @@ use crate::consensus::node::event::{Again, Applied, Event, Freshness, Proposal, 
 use crate::error::{Error, Outcome, Result};
 use crate::store::{Command, Context};
 use crate::testing::text::{shown, shown_command};
+use crate::types::deadline::Deadline;
 use crate::types::generated_key::key_at;
 use crate::types::{Index, NodeId};
 
@@ -257,13 +258,14 @@ impl World {
     /// Sends many proposals to one node, either separately or as one ordered group.
     pub(super) fn burst(&mut self, node: NodeId, count: u64) {
         let is_ordered = self.chance.client.one_in(2);
-        let mut together = Vec::new();
+        let mut together = Vec::<Proposal>::new();
         for _ in 0..count {
             let command = (self.subject.command)(&mut self.chance.client, self.clients.count);
             let timeout = self.deadline();
             match self.begin_call(0, node, ClientRequest::Write(command.into()), true, timeout) {
                 Event::Propose(p) if is_ordered => {
-                    together.push(Proposal { again: Again::Never, ..p })
+                    let deadline = together.first().map_or(p.deadline, |first| first.deadline);
+                    together.push(Proposal { again: Again::Never, deadline, ..p })
                 }
                 event => self.request(node, event),
             }
@@ -317,10 +319,11 @@ impl World {
             ClientRequest::Write(data) => {
                 let keyed = self.clients.keyed.contains(data);
                 let again = if keyed { Again::Allowed } else { again };
-                Event::Propose(Proposal { data: data.clone(), keyed, reply, again })
+                let deadline = Deadline::after(self.uptime(node), Duration::from_micros(timeout));
+                Event::Propose(Proposal { data: data.clone(), keyed, reply, again, deadline })
             }
             ClientRequest::Read { query, freshness } => {
-                Event::Read(Read { query: Some(query.clone()), freshness: *freshness, reply })
+                Event::Read(Read::new(Some(query.clone()), *freshness, reply))
             }
         };
         self.clients.count += 1;
@@ -420,6 +423,7 @@ impl World {
             (_, Err(Error::ReplyLost)) => marks.hit(Mark::ReplyLost),
             (_, Err(Error::Dropped)) => marks.hit(Mark::OutcomeDropped),
             (_, Err(Error::Timeout)) => marks.hit(Mark::OutcomeTimeout),
+            (_, Err(e)) if e.is_shed() => marks.hit(Mark::Shed),
             (_, Err(Error::Overloaded { .. })) => marks.hit(Mark::Overloaded),
             (_, Err(Error::DiskFull { .. })) => marks.hit(Mark::NoRoom),
             (_, Err(e)) => marks.hit_if(Mark::OutcomeUnknown, e.outcome_unknown()),

@@ -44,6 +44,12 @@ impl World {
         2 * JUMP + self.now() / 1000
     }
 
+    /// The monotonic clock of a node. It is zero while the node is down.
+    pub(super) fn uptime(&self, id: NodeId) -> Uptime {
+        let process = self.machines.get(&id).and_then(|m| m.process());
+        process.map_or(Uptime::ZERO, |r| r.clock.uptime(self.now()))
+    }
+
     pub(super) fn wall_clock(&self, id: NodeId) -> u64 {
         let right = self.true_time() + id % 4 * 1000;
         match (self.plan.get(Knob::WrongClock) == id)

@@ -271,6 +271,7 @@ impl World {
             store,
             jobs: JobQueue::default(),
             job: None,
+            job_began: 0,
             suspects,
             applied: applied.unwrap_or(0),
             captures: 0,

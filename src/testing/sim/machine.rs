@@ -63,6 +63,8 @@ pub(super) struct Running {
     pub(super) jobs: JobQueue,
     /// The job that the Store is working on.
     pub(super) job: Option<Job>,
+    /// When it began with that job.
+    pub(super) job_began: Time,
     pub(super) suspects: Suspects,
     /// The index that the Store has applied since the process started.
     pub(super) applied: Index,

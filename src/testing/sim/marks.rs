@@ -153,6 +153,7 @@ marks! {
     NothingToCompare "a run ends with fewer than two running members, so no Store goes wrong";
     DivergenceNamed "every member names the node and the entry at which a Store has gone wrong";
     EarlierProgram "a Store applies an entry of an earlier program version than the cluster has reached";
+    Shed "a held proposal is refused near its deadline, because the Stores are overloaded";
 }
 
 /// How often each situation occurred.

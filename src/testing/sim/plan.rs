@@ -111,6 +111,7 @@ knobs! {
     Timers "timers" 0 "1: the simulator's own Store is a typed state with leases that expire; no seed draws it.";
     SlowCapture "slow_capture" 0 "0: snapshots block nothing; n: milliseconds for which one blocks the Store.";
     Failover "failover" 0 "1: nodes see that the process of a peer exits or starts; 2: they also take broken connections for exits.";
+    CommandUs "command_us" 0 "Time that each command takes a Store until the faults end, so that bursts overload it.";
 }
 
 /// The knobs that are faults. Each can be off.
@@ -216,6 +217,9 @@ impl Plan {
         }
         plan.set(Knob::SlowCapture, rng.pick(&[0, 0, 0, 0, 0, 0, 200, 800]));
         plan.set(Knob::Failover, rng.pick(&[0, 1, 1, 2]));
+        if plan.get(Knob::Burst) > 0 {
+            plan.set(Knob::CommandUs, rng.pick(&[0, 5000, 30_000]));
+        }
         plan
     }
 

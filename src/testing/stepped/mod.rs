@@ -13,7 +13,7 @@ use std::time::Duration;
 use crate::base::pb::response::Kind as Answer;
 use crate::config::Config;
 use crate::consensus::node::Node;
-use crate::consensus::node::effect::Effect;
+use crate::consensus::node::effect::{Effect, Job};
 use crate::consensus::node::event::Event;
 use crate::consensus::replica::forward::{Forwarding, Next};
 use crate::consensus::replica::input::{Input, Stop};
@@ -154,6 +154,12 @@ impl Machine {
         self.step_after(4 * PERIOD)
     }
 
+    /// The uptime during the next [`Machine::tick`] of a leader.
+    #[cfg(test)]
+    pub(crate) fn next_tick(&self) -> Duration {
+        self.now.uptime + 4 * PERIOD
+    }
+
     fn step_after(&mut self, pause: Duration) -> Vec<Effect> {
         let Some(replica) = &mut self.replica else { return Vec::new() };
         let (commit, mut effects) = (replica.node().inspect().commit, Vec::new());
@@ -166,6 +172,10 @@ impl Machine {
         }
         self.busy = !effects.is_empty();
         effects.into_iter().filter_map(|effect| self.carry_out(effect, commit)).collect()
+    }
+
+    pub(crate) fn next_job(&mut self) -> Option<Job> {
+        self.jobs.pop(&self.config)
     }
 
     /// Whether further steps would do nothing.

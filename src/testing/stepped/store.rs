@@ -1,11 +1,13 @@
 //! A Store whose state is the list of commands that it has applied.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use super::Machine;
 use super::disk::File;
 use crate::consensus::node::effect::{Committed, Job};
 use crate::consensus::node::envelope::{self, Envelope};
+use crate::consensus::node::event::Work;
 use crate::consensus::node::event::{
     Applied, ComparisonEvent, Digested, Event, Freshness, Read, SnapshotEvent,
 };
@@ -28,6 +30,10 @@ pub(crate) struct Store {
     pub(crate) hashed_as_leader: u32,
     /// If set, its replies are compared, with these settings.
     pub(crate) checks: Option<crate::config::Checks>,
+    /// The time that it reports for each command. If that is zero, it reports no batches.
+    pub(crate) per_command: Duration,
+    /// What it adds to that for each batch.
+    pub(crate) per_batch: Duration,
     /// Identifies the executable.
     pub(crate) build: u32,
     /// A command that it refuses, and one to which it replies in other words.
@@ -87,7 +93,7 @@ impl Machine {
             Job::Sync { .. } => Event::Snapshot(SnapshotEvent::SyncDeclined),
             Job::Replace { index, .. } => {
                 self.store.applied = index;
-                Event::Applied { index }
+                Event::Applied { index, batch: Work::default() }
             }
             Job::Digest { round, may_decline: true } if self.store.is_slow => {
                 Event::Comparison(ComparisonEvent::Digested { round, digested: Digested::Declined })
@@ -115,6 +121,8 @@ impl Machine {
     }
 
     fn apply(&mut self, mut entries: Vec<Committed>) -> Event {
+        let commands =
+            entries.iter().flat_map(|entry| envelope::marked_commands(&entry.data)).count();
         for (next, entry) in (self.store.index() + 1..).zip(&entries) {
             assert_eq!(entry.index, next, "R8: applied out of order");
             self.check_logged(entry);
@@ -142,7 +150,9 @@ impl Machine {
             batch::answer(&mut entries, &counts, answers, &skip, None);
             entries.drain(..counts.len());
         }
-        Event::Applied { index: self.store.applied }
+        let took = self.store.per_batch + self.store.per_command * commands as u32;
+        let batch = if took.is_zero() { Work::default() } else { Work { commands, took } };
+        Event::Applied { index: self.store.applied, batch }
     }
 
     /// R3, H16: checks that the entry is durable, stays so, and holds these commands.

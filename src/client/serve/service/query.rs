@@ -7,6 +7,7 @@ use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout_at};
 
 use super::{Served, hangs};
+use crate::call::reply::shedding::Halfway;
 use crate::client::failure::Failure;
 use crate::client::serve::callbacks::{self, panicked};
 use crate::client::serve::limits::Call;
@@ -50,12 +51,19 @@ impl Served {
         } else {
             self.until(deadline).read(None, consistency.into()).await?.index
         };
-        let turn = timeout_at(deadline, call.turn()).await.map_err(|_| Error::Timeout)??;
-        // A state in memory knows only the index of its last command, not that of a snapshot.
-        let least = least.max(self.mailbox.replica.status.borrow().applied);
-        call.check_room(0)?;
-        let answering = AssertUnwindSafe(typed.answer(&query, turn)).catch_unwind();
-        let answered = timeout_at(deadline, answering).await.map_err(|_| Error::Timeout)?;
+        let replica = &self.mailbox.replica;
+        let halfway = Halfway::of(deadline.saturating_duration_since(Instant::now()));
+        let answering = async {
+            let turn = call.turn().await?;
+            replica.admit_query(halfway)?;
+            // A state in memory knows only the index of its last command, not that of a snapshot.
+            let least = least.max(replica.status.borrow().applied);
+            call.check_room(0)?;
+            Ok((AssertUnwindSafe(typed.answer(&query, turn)).catch_unwind().await, least))
+        };
+        let in_time =
+            async { timeout_at(deadline, answering).await.unwrap_or(Err(Error::Timeout)) };
+        let (answered, least) = replica.shedding.watch(halfway, in_time).await?;
         let (answer, index) =
             answered.map_err(|panic| panicked("query", &*panic))?.map_err(|error| {
                 match error.outcome() {

@@ -98,7 +98,7 @@ fn r19_reads_name_the_disk_that_keeps_a_new_leader_from_committing() {
     assert_eq!(c.leader_on(3), 2);
     for node in [2, 3] {
         let (reply, mut waiter) = reply(None);
-        let read = Read { query: None, freshness: Freshness::Linearizable, reply };
+        let read = Read::new(None, Freshness::Linearizable, reply);
         c.seen(node, 1).inbox.requests.push(Event::Read(read));
         c.node(node).notify(1);
         c.run_timeouts(2);

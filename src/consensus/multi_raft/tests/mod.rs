@@ -14,11 +14,13 @@ use crate::base::lock::lock;
 use crate::call::reply::{Waiter, reply};
 use crate::consensus::node::Node;
 use crate::consensus::node::effect::{Effect, Job};
+use crate::consensus::node::event::Work;
 use crate::consensus::node::event::{Again, Applied, Event, Proposal, SnapshotEvent};
 use crate::consensus::node::scrub_io::{FileId, Report};
 use crate::consensus::replica::input::Input;
 use crate::storage::log::Repair;
 use crate::testing::stepped::disk::{Disk, membership, voters};
+use crate::types::deadline::Deadline;
 use crate::types::{MessageType, Position};
 
 const NODES: [RaftId; 3] = [1, 2, 3];
@@ -68,7 +70,7 @@ impl Port for TestPort {
             let index = entry.index;
             entry.replies.into_iter().for_each(|r| r.send(Ok(Applied { index, data: Vec::new() })));
             seen.applied = index;
-            seen.inbox.completions.push(Event::Applied { index });
+            seen.inbox.completions.push(Event::Applied { index, batch: Work::default() });
         }
     }
 
@@ -169,7 +171,7 @@ impl Cluster {
     fn turn(&mut self, node: RaftId) {
         let now = self.now();
         let (multi, mut out) = (self.nodes.get_mut(&node).unwrap(), Output::default());
-        multi.set_clock(now.wall_millis);
+        multi.set_clock(now);
         for bundle in self.network.extract_if(.., |bundle| bundle.to() == node) {
             multi.receive(bundle.from(), &bundle, &mut out);
         }
@@ -182,7 +184,7 @@ impl Cluster {
     fn sync(&mut self, node: RaftId) {
         if let Some(number) = self.unsynced.remove(&node) {
             let now = self.now();
-            self.node(node).set_clock(now.wall_millis);
+            self.node(node).set_clock(now);
             self.node(node).on_persisted(number);
         }
         self.turn(node);
@@ -204,7 +206,13 @@ impl Cluster {
     fn propose(&mut self, group: GroupId) -> Waiter<Applied> {
         let (reply, waiter) = reply(None);
         let data = vec![0; 1000].into();
-        let proposal = Proposal { data, keyed: false, reply, again: Again::Never };
+        let proposal = Proposal {
+            data,
+            keyed: false,
+            reply,
+            again: Again::Never,
+            deadline: Deadline::UNKNOWN,
+        };
         self.seen(1, group).inbox.requests.push(Event::Propose(proposal));
         self.node(1).notify(group);
         waiter

@@ -1,13 +1,16 @@
 //! The events that a node takes.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 
 use crate::call::reply::Reply;
+use crate::call::reply::shedding::Halfway;
 use crate::status::Condition;
 use crate::status::comparison::Comparison;
 use crate::storage::log::FreeSpace;
+use crate::types::deadline::Deadline;
 use crate::types::digest::{ReplyDigest, RoundId, StateDigest};
 use crate::types::sessions::{Sender, Sessions};
 use crate::types::{
@@ -49,8 +52,8 @@ pub(crate) enum Event {
     HandOver { reply: Reply<()> },
     /// Every batch up to this number is durable.
     Persisted { number: u64 },
-    /// The Store has applied everything up to this index.
-    Applied { index: Index },
+    /// The Store has applied everything up to this index. `batch` is what has brought it there.
+    Applied { index: Index, batch: Work },
     /// The Store has restored the snapshot at this index.
     Installed { index: Index },
     /// The entries that were read back from this index on, or why there are none.
@@ -305,6 +308,23 @@ pub(crate) struct Proposal {
     pub(crate) keyed: bool,
     pub(crate) reply: Reply<Applied>,
     pub(crate) again: Again,
+    /// The commands of a list have the same one, by which the leader recognises the list (R69).
+    pub(crate) deadline: Deadline,
+}
+
+impl Proposal {
+    /// Whether both commands belong to one list.
+    pub(crate) fn is_listed_with(&self, other: &Self) -> bool {
+        self.again == Again::Never && other.again == Again::Never && self.deadline == other.deadline
+    }
+}
+
+/// A batch of commands that the Store has applied. The default is no batch.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Work {
+    pub(crate) commands: usize,
+    /// This includes the queries for which the batch has waited.
+    pub(crate) took: Duration,
 }
 
 /// Whether a command may be retried when its outcome is unknown.
@@ -336,8 +356,14 @@ pub(crate) enum Freshness {
     Linearizable,
     /// Sees at least this index.
     AtLeast(Index),
-    /// Answers from the current state of the local Store.
+    /// Answers from the current state of the local Store. In the queue of the Store, such a read
+    /// passes the applies. The node lets it do so only while the Store is behind (R15).
     Stale,
+}
+
+impl Freshness {
+    /// Sees every entry that is queued for the Store when the read arrives.
+    pub(crate) const QUEUED: Self = Self::AtLeast(0);
 }
 
 /// A read and its reply handle.
@@ -348,6 +374,14 @@ pub(crate) struct Read {
     pub(crate) query: Option<Vec<u8>>,
     pub(crate) freshness: Freshness,
     pub(crate) reply: Reply<Applied>,
+    pub(crate) halfway: Halfway,
+}
+
+impl Read {
+    /// A read that is never refused for an overloaded Store.
+    pub(crate) fn new(query: Option<Vec<u8>>, freshness: Freshness, reply: Reply<Applied>) -> Self {
+        Self { query, freshness, reply, halfway: Halfway::default() }
+    }
 }
 
 /// A change of the membership. Members are named by node id.

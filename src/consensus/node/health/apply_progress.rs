@@ -42,6 +42,12 @@ impl ApplyProgress {
         self.state != StoreState::Current
     }
 
+    /// Whether the Store works, but is far behind. That is not so during a replay, nor once a
+    /// snapshot or a backup is queued to replace the state.
+    pub(in crate::consensus::node) fn has_backlog(&self, core: &Core) -> bool {
+        self.state == StoreState::Behind && !is_restoring(core)
+    }
+
     /// A leader whose Store waits for a query is behind, but keeps leading: the followers answer
     /// their callers themselves, and the wait ends at the client's deadline (R39).
     pub(in crate::consensus::node) fn on_lent(&mut self, core: &Core) {
@@ -79,8 +85,7 @@ impl ApplyProgress {
     fn classify(&self, core: &Core) -> StoreState {
         let store = &core.store;
         let late = store.applied < store.expected.min(store.emitted);
-        let restores = store.installing.is_some() || store.is_paused;
-        if restores || core.replacements.last(store.emitted) > store.applied {
+        if is_restoring(core) {
             StoreState::Restoring
         } else if late && core.tick - self.moved.0 > core.limits.election_tick {
             StoreState::Hanging
@@ -92,4 +97,10 @@ impl ApplyProgress {
             StoreState::Current
         }
     }
+}
+
+fn is_restoring(core: &Core) -> bool {
+    let store = &core.store;
+    let replaces = core.replacements.last(store.emitted) > store.applied;
+    store.installing.is_some() || store.is_paused || replaces
 }

@@ -121,6 +121,7 @@ impl Node {
         alarms.extend(self.link_alarms());
         alarms.extend(self.scrub.alarm(&self.core));
         alarms.extend(self.timers.alarm());
+        alarms.extend(self.proposals.overload_alarm(&self.core));
         Condition { facts: self.facts(), alarms }
     }
 
@@ -134,8 +135,10 @@ impl Node {
         let tick = self.core.tick;
         let cached = self.published.health.filter(|(at, _)| *at == tick).map(|(_, level)| level);
         let alarms = || {
-            let timer = Vec::from_iter(self.timers.alarm());
-            [self.vitals.alarms(&self.core), self.link_alarms(), timer].concat()
+            let mut alarms = [self.vitals.alarms(&self.core), self.link_alarms()].concat();
+            alarms.extend(self.timers.alarm());
+            alarms.extend(self.proposals.overload_alarm(&self.core));
+            alarms
         };
         let compute = || self.facts().health_for(Audience::Program, &alarms()).level;
         let level = cached.unwrap_or_else(compute);

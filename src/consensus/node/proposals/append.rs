@@ -12,6 +12,7 @@ use crate::consensus::node::flow::backpressure;
 use crate::consensus::node::time::clocks;
 use crate::error::Error;
 use crate::storage::log::FreeSpace;
+use crate::types::deadline::Deadline;
 use crate::types::eraftpb;
 
 impl Proposals {
@@ -82,9 +83,18 @@ impl Proposals {
     }
 
     /// Appends as many queued proposals as fit into one message, because the engine sends each peer
-    /// one message per call. Returns false if there is nothing more to append now.
-    pub(in crate::consensus::node) fn append_next(&mut self, core: &mut Core) -> bool {
+    /// one message per call. Each one uses up one of `room`. Returns false if there is nothing more
+    /// to append now.
+    pub(in crate::consensus::node) fn append_next(
+        &mut self,
+        core: &mut Core,
+        room: &mut usize,
+    ) -> bool {
         while let Some(next) = self.queue.front().filter(|_| !core.failed) {
+            if *room == 0 {
+                self.pace.hold.get_or_insert_default();
+                break;
+            }
             // A full disk must refuse a command now: once appended, a command cannot be taken back.
             // Except in the catalogue, only commands that free space may use the reserve (R19).
             let size = next.data.len() as u64;
@@ -99,7 +109,7 @@ impl Proposals {
             let Some(time) = clocks::timestamp(core) else { break };
             // A command that uses the reserve is packed alone: the next ones may have no such right.
             let others = needs_reserve.then(|| self.queue.split_off(1));
-            let mut packed = self.pack(core.config.max_size_per_msg as usize, protocol, time);
+            let mut packed = self.pack(core.config.max_size_per_msg as usize, room, protocol, time);
             if let Some(mut others) = others {
                 self.queue.append(&mut others);
             }
@@ -123,7 +133,7 @@ impl Proposals {
             }
             // The callers now wait until `decide` sees which entry was committed at each index.
             for (index, proposals) in (first..).zip(proposals) {
-                self.register(core.term(), index, proposals);
+                self.register(core.term(), index, proposals, core.uptime);
             }
             self.spare_packed.put(packed);
             return true;
@@ -146,8 +156,14 @@ impl Proposals {
             reply.send(Err(error));
             return false;
         }
-        let proposal = Proposal { data: Bytes::new(), keyed: false, reply, again: Again::Never };
-        self.register(core.term(), core.last_index(), vec![proposal]);
+        let proposal = Proposal {
+            data: Bytes::new(),
+            keyed: false,
+            reply,
+            again: Again::Never,
+            deadline: Deadline::UNKNOWN,
+        };
+        self.register(core.term(), core.last_index(), vec![proposal], core.uptime);
         true
     }
 

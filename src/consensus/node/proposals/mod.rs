@@ -3,6 +3,8 @@
 //! A proposal is a command with the reply handle of its caller. [`Proposals::propose`] queues it. A
 //! follower forwards the queue ([`Proposals::take_for_leader`]). A leader packs the queue into entries
 //! ([`Proposals::append_next`]), and keeps the proposals until [`Proposals::decide`] sees the commit.
+//! While the Store has enough work, commands stay in the queue ([`pacing`]), where they can still be
+//! refused ([`shedding`]).
 //!
 //! Each run of a node is a *session*, which gives its commands sequence numbers. Replicas apply a
 //! number only once, so the node can retry a command whose outcome it does not know (R23).
@@ -26,13 +28,17 @@
 //!   certainly not applied, otherwise under the same one ([`own`]).
 
 mod append;
+mod cost;
 pub(super) mod deduplication;
 mod numbered;
 pub(super) mod own;
+mod pacing;
 pub(super) mod replay;
 mod replyless;
+mod shedding;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -41,10 +47,12 @@ use super::event::{Again, Proposal};
 use crate::base::pb;
 use crate::base::zoo::{self, Bug};
 use crate::error::Error;
+use crate::types::deadline::Deadline;
 use crate::types::sessions::{Sender, SessionId, Sessions};
 use crate::types::spare::Spare;
 use crate::types::{Index, Position, Term};
 use own::Own;
+use pacing::Pace;
 use replay::Replay;
 use replyless::Replyless;
 
@@ -58,7 +66,7 @@ const RUN_BYTES: usize = 64;
 /// The proposals that are queued, or are in the log and not yet known to be applied or lost.
 #[derive(Debug)]
 pub(super) struct Proposals {
-    /// Proposals that the next poll appends or forwards, if there is a leader.
+    /// Proposals that the next poll appends or forwards, if there is a leader and it has room.
     queue: VecDeque<Proposal>,
     /// Proposals that return to the queue on the next tick. Either this leader cannot take them now
     /// although an earlier copy may have been applied, or they have an idempotency key and the
@@ -74,6 +82,7 @@ pub(super) struct Proposals {
     pub(super) replyless: Replyless,
     /// Proposals that wait until the Store has replayed the log after a start.
     pub(super) replay: Replay,
+    pub(super) pace: Pace,
     // Buffers that are reused, to save allocations for each entry.
     pub(super) spare_packed: Spare<Packed>,
     spare_runs: Spare<pb::Run>,
@@ -87,6 +96,9 @@ struct Waiting {
     proposals: Vec<Proposal>,
     /// The first sequence number of this node's own commands in the entry. See [`Own::append`].
     first: Option<u64>,
+    /// The uptime and the value of `Pace::appended` when the entry was appended.
+    appended_at: Duration,
+    appended_before: u64,
 }
 
 /// The payload of one entry, and its proposals.
@@ -106,6 +118,7 @@ impl Proposals {
             own: Own::new(session),
             replyless: Replyless::default(),
             replay: Replay::default(),
+            pace: Pace::default(),
             spare_packed: Spare::default(),
             spare_runs: Spare::default(),
             spare: Spare::default(),
@@ -126,12 +139,13 @@ impl Proposals {
     pub(super) fn is_idle(&self) -> bool {
         let is_queued =
             self.has_queued() || !self.parked.is_empty() || !self.replay.held.is_empty();
-        !is_queued && self.waiting.is_empty() && self.own.is_idle()
+        !is_queued && !self.is_holding() && self.waiting.is_empty() && self.own.is_idle()
     }
 
     #[cfg(feature = "groups")]
     pub(super) fn shrink(&mut self) {
         self.queue.shrink_to_fit();
+        self.pace.shrink();
         self.spare_runs = Spare::default();
         self.spare = Spare::default();
         self.blocks = Blocks::default();
@@ -154,7 +168,15 @@ impl Proposals {
     /// protocol version has sessions.
     pub(super) fn take_for_leader(&mut self, deduplicates: bool) -> Vec<Proposal> {
         let mut forwarded = Vec::with_capacity(self.queue.len());
-        for proposal in self.queue.drain(..) {
+        // This node has led, and may have appended the beginning of a list that it still holds. If
+        // that is lost, the rest must not be applied, so it waits for the outcome (R69).
+        let lists_wait = self.is_holding() && !self.waiting.is_empty();
+        for _ in 0..self.queue.len() {
+            let Some(proposal) = self.queue.pop_front() else { break };
+            if lists_wait && proposal.again == Again::Never {
+                self.queue.push_back(proposal);
+                continue;
+            }
             // Only the node where a command originated may retry it.
             if matches!(proposal.again, Again::Of(..)) && self.own.number_of(&proposal).is_none() {
                 proposal.reply.send(Err(Error::NotLeader { leader: None }));
@@ -173,26 +195,37 @@ impl Proposals {
     }
 
     /// Drops queued proposals whose callers have timed out.
-    pub(super) fn sweep(&mut self) {
+    pub(super) fn sweep(&mut self, uptime: Duration) {
         self.queue.extend(self.parked.drain(..));
-        self.queue.retain(|proposal| !proposal.reply.is_closed());
+        // A program may drop the future of a command that it wants applied. Holding must not
+        // cancel that command, so it stays until its deadline (R69).
+        let is_holding = self.is_holding();
+        self.queue.retain(|p| !p.reply.is_closed() || (is_holding && p.deadline.is_ahead(uptime)));
         self.own.sweep();
         self.replyless.tick();
         self.replay.held.retain(|proposal| !proposal.reply.is_closed());
     }
 
     /// Packs queued proposals into as many entries as fit into a message of `max_bytes`, but at
-    /// least one. Proposals whose callers have timed out are dropped and never proposed.
-    pub(super) fn pack(&mut self, max_bytes: usize, protocol: u32, time: u64) -> Vec<Packed> {
+    /// least one. Each one uses up one of `room`. Proposals whose callers have timed out are dropped
+    /// and never proposed.
+    pub(super) fn pack(
+        &mut self,
+        max_bytes: usize,
+        room: &mut usize,
+        protocol: u32,
+        time: u64,
+    ) -> Vec<Packed> {
         let sender = self.own.sender();
         let mut out = self.spare_packed.take();
         let mut total = 0;
-        while let Some(next) = self.queue.front() {
+        while let Some(next) = self.queue.front().filter(|_| *room > 0) {
             let size = PACK_BYTES.max(next.data.len()) + OVERHEAD;
             if total > 0 && total + size > max_bytes {
                 break;
             }
-            let packed = self.pack_one(protocol, &sender, time);
+            let packed = self.pack_one(*room, protocol, &sender, time);
+            *room -= packed.proposals.len();
             total += packed.data.len() + OVERHEAD;
             if !packed.proposals.is_empty() {
                 out.push(packed);
@@ -201,18 +234,18 @@ impl Proposals {
         out
     }
 
-    /// Packs proposals from the front of the queue into one entry. Sharing an entry spreads its cost
-    /// in the engine and the log over many commands.
-    fn pack_one(&mut self, protocol: u32, own: &Sender, time: u64) -> Packed {
+    /// Packs up to `room` proposals from the front of the queue into one entry. Sharing an entry
+    /// spreads its cost in the engine and the log over many commands.
+    fn pack_one(&mut self, room: usize, protocol: u32, own: &Sender, time: u64) -> Packed {
         // The buffers are sized as if all commands were as long as the first, with 4 bytes each for
         // the length.
         let first = self.queue.front().map_or(0, |proposal| proposal.data.len());
-        let capacity = PACK_BYTES.min(self.queue.len() * (first + 4)).max(first + 4);
+        let capacity = PACK_BYTES.min(self.queue.len().min(room) * (first + 4)).max(first + 4);
         let mut packer = self.blocks.packer(protocol, capacity + RUN_BYTES);
         let mut notes = pb::Notes { time, runs: self.spare_runs.take(), ..pb::Notes::default() };
         let mut proposals = self.spare.take();
         proposals.reserve_exact(capacity / (first + 4));
-        while let Some(next) = self.queue.front() {
+        while let Some(next) = self.queue.front().filter(|_| proposals.len() < room) {
             let runs_bytes = notes.runs.len() * RUN_BYTES;
             let fits = packer.len() + runs_bytes + next.data.len() + 4 <= PACK_BYTES;
             // A command above `PACK_BYTES` gets an entry of its own.
@@ -251,9 +284,18 @@ impl Proposals {
     }
 
     /// Remembers the proposals in the entry at (term, index).
-    pub(super) fn register(&mut self, term: Term, index: Index, proposals: Vec<Proposal>) {
+    pub(super) fn register(
+        &mut self,
+        term: Term,
+        index: Index,
+        proposals: Vec<Proposal>,
+        uptime: Duration,
+    ) {
         let first = self.own.append(&proposals);
-        self.waiting.insert((index, term), Waiting { proposals, first });
+        let appended_before = self.pace.appended;
+        self.pace.appended += proposals.len() as u64;
+        let waiting = Waiting { proposals, first, appended_at: uptime, appended_before };
+        self.waiting.insert((index, term), waiting);
     }
 
     /// The entry at (term, index) is being applied. Returns its proposals if this node has appended
@@ -281,9 +323,23 @@ impl Proposals {
     /// Retries or fails the proposals of an entry that was not applied, and never will be.
     fn lose(&mut self, waiting: Waiting) {
         self.own.forget(waiting.first);
+        if self.is_holding() {
+            self.drop_rest_of_list(&waiting.proposals);
+        }
         for proposal in waiting.proposals {
             self.retry(proposal, Error::Dropped);
         }
+    }
+
+    /// Fails the held commands of the list whose earlier commands are the last ones in `lost`.
+    fn drop_rest_of_list(&mut self, lost: &[Proposal]) {
+        let Some(last) = lost.last().filter(|last| last.deadline != Deadline::UNKNOWN) else {
+            return;
+        };
+        let (rest, others): (VecDeque<_>, _) =
+            std::mem::take(&mut self.queue).into_iter().partition(|held| held.is_listed_with(last));
+        self.queue = others;
+        rest.into_iter().for_each(|held| held.reply.send(Err(Error::Dropped)));
     }
 
     /// Handles a proposal whose attempt certainly had no effect. Retries it if it has a sequence

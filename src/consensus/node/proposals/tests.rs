@@ -11,8 +11,18 @@ fn proposals() -> Proposals {
     Proposals::new(SessionId { origin: 1, start: 1, token: 1 })
 }
 
+fn ample_room() -> usize {
+    usize::MAX
+}
+
 fn plain(reply: Reply<Applied>) -> Proposal {
-    Proposal { data: Bytes::new(), keyed: false, reply, again: Again::Never }
+    Proposal {
+        data: Bytes::new(),
+        keyed: false,
+        reply,
+        again: Again::Never,
+        deadline: Deadline::UNKNOWN,
+    }
 }
 
 fn propose(p: &mut Proposals, data: &[u8]) -> Waiter<Applied> {
@@ -25,7 +35,7 @@ fn propose(p: &mut Proposals, data: &[u8]) -> Waiter<Applied> {
 fn appended(p: &mut Proposals, (term, index): (Term, Index)) -> Waiter<Applied> {
     let (reply, waiter) = reply(None);
     assert!(reply.begin());
-    p.register(term, index, vec![plain(reply)]);
+    p.register(term, index, vec![plain(reply)], Duration::ZERO);
     waiter
 }
 
@@ -42,7 +52,7 @@ fn many_commands_share_an_entry_and_a_large_one_has_its_own() {
         let Ok(Envelope::Commands(body, _)) = open(&packed.data) else { panic!("not commands") };
         commands(&body).map(<[u8]>::len).collect()
     };
-    let sizes = Vec::from_iter(p.pack(usize::MAX, 1, 0).into_iter().map(sizes));
+    let sizes = Vec::from_iter(p.pack(usize::MAX, &mut ample_room(), 1, 0).into_iter().map(sizes));
     assert_eq!(sizes, [vec![10, 0], vec![PACK_BYTES], vec![5]]);
 }
 
@@ -52,10 +62,10 @@ fn many_commands_share_an_entry_and_a_large_one_has_its_own() {
 fn what_is_proposed_at_once_fits_into_one_message() {
     let mut p = proposals();
     let _waiters: Vec<_> = (0..9).map(|_| propose(&mut p, &[0; 90_000])).collect();
-    let mut packs = || p.pack(200_000, 1, 0).len();
+    let mut packs = || p.pack(200_000, &mut ample_room(), 1, 0).len();
     assert_eq!([packs(), packs(), packs(), packs(), packs(), packs()], [2, 2, 2, 2, 1, 0]);
     let _waiter = propose(&mut p, &[0; 300_000]);
-    assert_eq!(p.pack(200_000, 1, 0).len(), 1, "alone, however large");
+    assert_eq!(p.pack(200_000, &mut ample_room(), 1, 0).len(), 1, "alone, however large");
 }
 
 /// Release 0.1 would take the key for a part of the command.
@@ -66,12 +76,12 @@ fn a_command_with_a_key_waits_until_every_member_knows_keys() {
         let (r, _waiter) = reply(None);
         p.push(Proposal { keyed: true, again: Again::Allowed, ..plain(r) });
         match leads {
-            true => assert!(p.pack(usize::MAX, 1, 0).is_empty()),
+            true => assert!(p.pack(usize::MAX, &mut ample_room(), 1, 0).is_empty()),
             false => assert!(p.take_for_leader(false).is_empty()),
         }
         assert!(!p.has_queued());
-        p.sweep();
-        assert_eq!(p.pack(usize::MAX, V2, 0).len(), 1);
+        p.sweep(Duration::ZERO);
+        assert_eq!(p.pack(usize::MAX, &mut ample_room(), V2, 0).len(), 1);
     }
 }
 
@@ -79,7 +89,7 @@ fn a_command_with_a_key_waits_until_every_member_knows_keys() {
 fn an_abandoned_proposal_is_never_packed() {
     let mut p = proposals();
     assert!(propose(&mut p, b"gone").give_up(Duration::ZERO).is_err());
-    assert!(p.pack(usize::MAX, 1, 0).is_empty());
+    assert!(p.pack(usize::MAX, &mut ample_room(), 1, 0).is_empty());
 }
 
 #[test]

@@ -7,6 +7,7 @@ use crate::consensus::node::event::{
 };
 use crate::error::Result;
 use crate::testing::stepped::disk::{addr, incarnation};
+use crate::types::deadline::Deadline;
 use crate::types::{Incarnation, Membership, NodeId, Progress};
 
 /// The result of a call.
@@ -45,7 +46,16 @@ impl Cluster {
     fn propose_as(&mut self, id: NodeId, command: &str, again: Again) {
         let reply = self.call(&format!("propose {command}"), Answer::Applied);
         let data = command.to_owned().into();
-        self.push(id, Event::Propose(Proposal { data, keyed: false, reply, again }));
+        self.push(
+            id,
+            Event::Propose(Proposal {
+                data,
+                keyed: false,
+                reply,
+                again,
+                deadline: Deadline::UNKNOWN,
+            }),
+        );
     }
 
     /// Proposes a command through node 1, and drives that node. Its messages stay in the network.
@@ -78,7 +88,7 @@ impl Cluster {
 
     pub(super) fn read(&mut self, id: NodeId, freshness: Freshness, name: &str) {
         let reply = self.call(name, Answer::Applied);
-        self.push(id, Event::Read(Read { query: Some(Vec::new()), freshness, reply }));
+        self.push(id, Event::Read(Read::new(Some(Vec::new()), freshness, reply)));
     }
 
     pub(super) fn change(&mut self, id: NodeId, change: Change, name: &str) {

@@ -237,7 +237,7 @@ impl Cluster {
     /// Lets the Store run up to `count` jobs.
     pub(super) fn run_store(&mut self, id: NodeId, count: usize) {
         for _ in 0..count {
-            let Some(job) = self.at(id).jobs.pop() else { break };
+            let Some(job) = self.at(id).next_job() else { break };
             self.check_job(id, &job);
             self.at(id).run_job(job);
         }

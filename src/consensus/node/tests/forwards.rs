@@ -10,6 +10,7 @@ use crate::consensus::node::event::{Change, Changed, Event};
 use crate::consensus::replica::forward::{Forwarding, commands};
 use crate::consensus::replica::{changes, outcomes};
 use crate::error::{Error, Result};
+use crate::types::deadline::Deadline;
 use crate::types::{Membership, NodeId};
 
 /// An answer, and the leader's membership after a change.
@@ -94,7 +95,8 @@ fn decode(request: Kind) -> Result<(Event, Pending)> {
 }
 
 fn propose(request: pb::Propose) -> (Event, Pending) {
-    let (proposals, mut waiter) = commands::unpack(request, |_, _| Ok(()));
+    let (proposals, mut waiter) =
+        commands::unpack(request, std::iter::repeat(Deadline::UNKNOWN), |_, _| Ok(()));
     let pending = move || Some(Ok((outcomes::proposed(waiter.answers()?, u64::MAX), None)));
     (Event::ProposeAll(proposals), Box::new(pending))
 }

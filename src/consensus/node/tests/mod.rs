@@ -32,6 +32,7 @@ mod log_eviction;
 pub(super) mod messages;
 #[cfg(feature = "groups")]
 mod moves;
+mod overload;
 mod probe_throttle;
 mod replay;
 mod resync;

@@ -13,12 +13,13 @@ use crate::consensus::node::envelope;
 use crate::consensus::node::event::{Again, Applied, Proposal};
 use crate::consensus::replica::outcomes;
 use crate::error::{Error, Result};
+use crate::types::deadline::Deadline;
 use crate::types::sessions::{self, Sender, SessionId};
 
 /// An upper bound for the bytes of a request besides its commands.
 const REQUEST_OVERHEAD: u64 = 1 << 10;
 /// An upper bound for the bytes of a command in a request besides its data.
-const COMMAND_OVERHEAD: u64 = 16;
+const COMMAND_OVERHEAD: u64 = 20;
 /// A command up to this size is copied into its request, in bytes.
 const MAX_COPIED: usize = 256;
 
@@ -74,9 +75,11 @@ fn shared_data(proposals: &[Proposal]) -> Vec<Bytes> {
 }
 
 /// Validates the commands of a request, and passes each one with whether it has a key to `admit`.
-/// Returns the admitted proposals, and the waiter for the outcomes of all commands.
+/// Returns the admitted proposals, and the waiter for the outcomes of all commands. `deadlines` must
+/// not end before the commands.
 pub(crate) fn unpack(
     request: pb::Propose,
+    deadlines: impl Iterator<Item = Deadline>,
     mut admit: impl FnMut(&[u8], bool) -> Result<()>,
 ) -> (Vec<Proposal>, BatchWaiter<Applied>) {
     let pb::Propose { commands, session, numbers, keyed } = request;
@@ -92,7 +95,9 @@ pub(crate) fn unpack(
     let mut proposals = Vec::with_capacity(commands.len());
     let numbers = numbers.into_iter().chain(iter::repeat(0));
     let (replies, waiter) = batch::replies(commands.len(), outcomes::outcome_in);
-    for (((place, data), number), reply) in (0..).zip(commands).zip(numbers).zip(replies) {
+    let terms = numbers.zip(deadlines);
+    for (((place, data), (number, deadline)), reply) in (0..).zip(commands).zip(terms).zip(replies)
+    {
         let keyed = keyed.contains(&place);
         let admitted = if !is_possible || keyed && envelope::split_key(&data).is_none() {
             Err(Error::Invalid("malformed sequence number or idempotency key".to_owned()))
@@ -107,9 +112,16 @@ pub(crate) fn unpack(
             Some(sender) if number > 0 => Again::Of(sender.clone(), number),
             _ => Again::Never,
         };
-        proposals.push(Proposal { data, keyed, reply, again });
+        proposals.push(Proposal { data, keyed, reply, again, deadline });
     }
     (proposals, waiter)
+}
+
+/// Whether the leader has shed the last command of a request.
+pub(super) fn ends_shed(response: &Answer) -> bool {
+    let Answer::Proposed(proposed) = response else { return false };
+    let last = proposed.outcomes.last().and_then(|outcome| outcome.kind.as_ref());
+    matches!(last, Some(pb::outcome::Kind::Refused(r)) if outcomes::error(r, 0, 0).is_shed())
 }
 
 /// Pairs each command of a request with its outcome. `limit` is the local `Config::max_entry_size`.

@@ -12,12 +12,15 @@
 
 pub(crate) mod batches;
 pub(crate) mod commands;
+pub(crate) mod deadlines;
 #[cfg(test)]
 mod tests;
 
 use std::collections::VecDeque;
 
-use super::{changes, outcomes};
+use bytes::Bytes;
+
+use super::{Uptime, changes, outcomes};
 use crate::base::pb::response::Kind as Answer;
 use crate::base::pb::{self, request::Kind};
 use crate::base::zoo::{self, Bug};
@@ -95,6 +98,14 @@ impl Forwarding {
         }
     }
 
+    /// The `pb::Request::order` that goes with [`Forwarding::request`].
+    pub(crate) fn deadlines(&self, now: Uptime) -> Bytes {
+        match &self.work {
+            Forward::Propose(proposals) => deadlines::encode(proposals, now),
+            Forward::Change { .. } | Forward::Transfer { .. } => Bytes::new(),
+        }
+    }
+
     /// Whether the request can be sent again, so that the host may stop waiting for the response
     /// once another node leads. That matters because a leader that hangs or loses power closes no
     /// connection. Only commands with a sequence number can be sent again safely (R23).
@@ -131,6 +142,14 @@ impl Forwarding {
                 finish_unordered(proposals, response, max_entry_size).map(Event::Propose).collect()
             }
             (Forward::Propose(current), Some(mut later)) => {
+                // The rest of a list is shed with it, so that the list gets no hole (R69).
+                if response.as_ref().is_ok_and(commands::ends_shed) {
+                    let last = current.last().map(|proposal| proposal.deadline);
+                    for batch in &mut later {
+                        let rest = batch.extract_if(.., |proposal| Some(proposal.deadline) == last);
+                        rest.for_each(|proposal| proposal.reply.send(Err(Error::shed())));
+                    }
+                }
                 let (mut again, in_doubt) = finish_ordered(current, response, max_entry_size);
                 if again.is_empty()
                     && !in_doubt

@@ -7,6 +7,7 @@ use super::*;
 use crate::base::pb::refused::Code;
 use crate::call::reply::{Waiter, reply};
 use crate::consensus::node::event::{Applied, Change};
+use crate::types::deadline::Deadline;
 use crate::types::sessions::{Sender, SessionId};
 
 const MESSAGE_SIZE: u64 = 1 << 20;
@@ -17,7 +18,16 @@ fn leader() -> Leader {
 
 fn proposal(size: usize, again: Again) -> (Proposal, Waiter<Applied>) {
     let (reply, waiter) = reply(None);
-    (Proposal { data: vec![0; size].into(), keyed: false, reply, again }, waiter)
+    (
+        Proposal {
+            data: vec![0; size].into(),
+            keyed: false,
+            reply,
+            again,
+            deadline: Deadline::UNKNOWN,
+        },
+        waiter,
+    )
 }
 
 fn numbered() -> Again {
@@ -123,7 +133,11 @@ fn the_leader_unpacks_numbers_and_keys_as_they_were_packed() {
     (keyed.data, keyed.keyed) =
         (crate::consensus::node::envelope::with_key(b"k", 0, b"c").unwrap(), true);
     let sent = [proposal(1, Again::Never).0, proposal(5000, Again::Never).0, keyed];
-    let (received, _) = commands::unpack(commands::pack(&sent), |_, _| Ok(()));
+    let (received, _) = commands::unpack(
+        commands::pack(&sent),
+        std::iter::repeat(Deadline::UNKNOWN),
+        |_, _| Ok(()),
+    );
     let facts = |p: &Proposal| (p.data.clone(), p.keyed, p.again.clone());
     assert!(received.iter().map(facts).eq(sent.iter().map(facts)));
 }
@@ -197,4 +211,17 @@ fn a_timeout_of_the_leader_does_not_end_the_call() {
     let (reply, _waiter) = reply(None);
     let change = Forward::Change { change: Box::new(Change::Remove { node_id: 3 }), reply };
     assert_eq!(run(change, [refused(Code::Timeout)]).len(), 1);
+}
+
+#[test]
+fn r69_the_later_requests_of_a_list_are_not_sent_once_a_command_is_shed() {
+    let size = MESSAGE_SIZE as usize / 3;
+    let (list, mut waiters): (_, Vec<_>) = (0..5).map(|_| proposal(size, Again::Never)).unzip();
+    let mut first = forwarding(Forward::Propose(list));
+    assert!(first.request().is_some());
+    let next = first.finish(proposed([applied(5), Err(Error::shed())]), None, 100);
+    let Next::Send(mut rest) = next else { panic!("{next:?}") };
+    assert!(rest.request().is_none());
+    let is_shed = |waiter: &mut Waiter<_>| waiter.answer().unwrap().is_err_and(|e| e.is_shed());
+    assert_eq!(Vec::from_iter(waiters.iter_mut().map(is_shed)), [false, true, true, true, true]);
 }

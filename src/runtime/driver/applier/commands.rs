@@ -2,6 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::FutureExt;
 use tokio::time::Instant;
@@ -11,7 +12,7 @@ use super::slow_calls::APPLY;
 use super::{Applier, Task, still_shared, yield_if_busy};
 use crate::consensus::node::disk_space::GROWTH;
 use crate::consensus::node::effect::Committed;
-use crate::consensus::node::event::{Event, StoreEvent};
+use crate::consensus::node::event::{Event, StoreEvent, Work};
 use crate::consensus::replica::batch::{Answers, Batch, Failed, answer, examine};
 use crate::consensus::replica::job_queue::skip_covered;
 use crate::consensus::replica::skip;
@@ -45,7 +46,11 @@ impl<S: Store> Task<S> {
     /// Applies committed entries in order, in as few calls of the Store as possible.
     pub(super) async fn apply(&mut self, mut entries: Vec<Committed>) -> Result<()> {
         // Running queries share the Store, and an apply needs exclusive access.
-        self.reader().drain_queries().await;
+        if !self.queries.is_empty() {
+            let began = Instant::now();
+            self.reader().drain_queries().await;
+            self.queried += began.elapsed();
+        }
         let mut done = 0;
         while done < entries.len() {
             let rest = &mut entries[done..];
@@ -83,11 +88,12 @@ impl<S: Store> Task<S> {
         // 2. Call the Store. During a replay, a note on the disk first names the entries,
         // because the call may abort the process.
         self.failures.note_call(first, last).await;
-        let (mut answers, ended) = self.call_store(&proposals, bytes).await?;
+        let (mut answers, ended, took) = self.call_store(&proposals, bytes).await?;
         if exceptions.has_withheld {
             self.failures.explain_withheld(&proposals, &mut answers);
         }
         self.work += proposals.len();
+        let work = Work { commands: answers.len(), took: took + std::mem::take(&mut self.queried) };
         drop(proposals);
 
         // 3. Answer the proposers. Even after a failure, the earlier entries count as applied.
@@ -113,7 +119,7 @@ impl<S: Store> Task<S> {
             self.failures.note_success(self.applied).await;
             return Err(skip::needless(first));
         }
-        self.report_applied(has_digests)?;
+        self.report_applied(work, has_digests)?;
         yield_if_busy(&mut self.work).await;
         Ok(count)
     }
@@ -136,12 +142,12 @@ impl<S: Store> Task<S> {
         failed.into_error(remedy)
     }
 
-    fn report_applied(&mut self, has_digests: bool) -> Result<()> {
+    fn report_applied(&mut self, work: Work, has_digests: bool) -> Result<()> {
         self.report_deadline()?;
         let digests = if has_digests { of_last_batch(&*self.store) } else { &[] };
         // A batch that ran out of space may have digests of an entry that is tried again.
         let whole = digests.partition_point(|(index, _)| *index <= self.applied);
-        self.shared.replica.inbox.applied(self.applied, &digests[..whole]);
+        self.shared.replica.inbox.applied(self.applied, work, &digests[..whole]);
         Ok(())
     }
 
@@ -166,21 +172,22 @@ impl<S: Store> Task<S> {
         }
     }
 
-    /// Returns the answers up to the first command that has failed. `bytes` is the size of the entries.
+    /// Returns the answers up to the first command that has failed, and the time of the call. `bytes`
+    /// is the size of the entries.
     async fn call_store(
         &mut self,
         batch: &[Command<'_>],
         bytes: usize,
-    ) -> Result<(Answers, Ended)> {
+    ) -> Result<(Answers, Ended, Duration)> {
         let Some(first) = batch.first().map(|first| first.context.index) else {
-            return Ok((Vec::new(), Ended::Applied));
+            return Ok((Vec::new(), Ended::Applied, Duration::ZERO));
         };
         // The node learns of a full disk late, so the space is checked again before the write.
         if let Some(shortage) = self.shared.predict_shortage(GROWTH.saturating_mul(bytes as u64))
             && !batch.iter().all(|command| command.handling.is_withheld())
         {
             self.on_shortage(batch, None, shortage).await;
-            return Ok((Vec::new(), Ended::NoSpace(first)));
+            return Ok((Vec::new(), Ended::NoSpace(first), Duration::ZERO));
         }
         let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
         // A panic of the Store stops the node with an error, and never reaches the application.
@@ -188,7 +195,8 @@ impl<S: Store> Task<S> {
         let Applier { replica, slow_calls, .. } = &*self.shared;
         let begin = Instant::now();
         let mut answers = slow_calls.watch(APPLY, first, batch.len(), call).await;
-        replica.metrics().apply.record(begin.elapsed());
+        let took = begin.elapsed();
+        replica.metrics().apply.record(took);
         replica.metrics().history.applied(batch.len());
         #[cfg(feature = "sqlite")]
         self.shared.settle_hang()?;
@@ -199,12 +207,12 @@ impl<S: Store> Task<S> {
             && let Some(rest @ [failed, ..]) = batch.get(before.len()..)
         {
             answers.pop();
-            let shortage = self.shared.shortage_after(begin.elapsed(), needed);
+            let shortage = self.shared.shortage_after(took, needed);
             self.on_shortage(rest, position, shortage).await;
-            return Ok((std::mem::take(answers), Ended::NoSpace(failed.context.index)));
+            return Ok((std::mem::take(answers), Ended::NoSpace(failed.context.index), took));
         }
         let (answers, failed) = examine(batch, answers);
-        Ok((answers, failed.map_or(Ended::Applied, Ended::Failed)))
+        Ok((answers, failed.map_or(Ended::Applied, Ended::Failed), took))
     }
 
     async fn on_shortage(&mut self, rest: &[Command<'_>], named: Option<u32>, shortage: Shortage) {

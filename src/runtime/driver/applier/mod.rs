@@ -8,8 +8,8 @@
 //! and a snapshot in `whole_state`. The folder `failures` has the exceptions.
 //!
 //! Invariants:
-//! - jobs run in the order they were pushed, except those that a newer snapshot from a peer
-//!   supersedes before they start ([`ApplyQueue`]). An `apply` is never cancelled, timed out or
+//! - jobs run in the order in which the queue returns them (`JobQueue`), and a query never runs
+//!   before an entry that it must see. An `apply` is never cancelled, timed out or
 //!   repeated, except that a replica which stops interrupts SQL that hangs, and that an apply which
 //!   was rolled back for lack of space is repeated (R58);
 //! - the Store is not called again after it has otherwise failed to apply, restore or sync;
@@ -190,6 +190,7 @@ impl Applier {
             queries: JoinSet::new(),
             writes: JoinSet::new(),
             digests: digest::Latest::default(),
+            queried: Duration::ZERO,
             work: 0,
             shared: self.clone(),
             _holds: holds,
@@ -307,6 +308,9 @@ struct Task<S> {
     /// Background file operations, such as writing a snapshot.
     writes: JoinSet<()>,
     digests: digest::Latest,
+    /// How long the last queries have kept a waiting apply from the Store. It counts as a part of
+    /// that batch, because it also lowers the rate of commands (R69).
+    queried: Duration,
     /// Proposals and queries since the task last yielded.
     work: usize,
     shared: Arc<Applier>,
@@ -319,10 +323,10 @@ impl<S: Store> Task<S> {
         self.failures.on_start();
         self.report_deadline()?;
         // One queue orders all jobs, so a query sees every entry that was queued before it.
-        while let Some(job) = self.shared.queue.next().await {
+        while let Some(job) = self.shared.queue.next(&self.shared.replica.config).await {
             match job {
                 Job::Apply(entries) => self.apply(entries).await?,
-                Job::Query(reads) => self.reader().query(reads).await,
+                Job::Query(reads) => self.query(reads).await,
                 Job::Capture { position, membership, may_decline } => {
                     self.capture(position, *membership, may_decline).await;
                 }

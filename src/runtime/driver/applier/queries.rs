@@ -3,12 +3,14 @@
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
 use futures::FutureExt;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
-use super::{Applier, reentry, yield_if_busy};
+use super::{Applier, Task, reentry, yield_if_busy};
 use crate::call::reply::{Reply, clock};
 use crate::consensus::node::event::{Applied, Read};
 use crate::consensus::replica::batch::{Panic, panicked};
@@ -25,6 +27,18 @@ pub(super) struct Reader<'a, S> {
     pub(super) applied: Index,
     pub(super) queries: &'a mut JoinSet<()>,
     pub(super) work: &'a mut usize,
+}
+
+impl<S: Store> Task<S> {
+    /// Starts these reads, and notes for how long they have delayed other jobs.
+    pub(super) async fn query(&mut self, reads: Vec<Read>) {
+        let began = reads.iter().any(|read| read.query.is_some()).then(Instant::now);
+        self.reader().query(reads).await;
+        if let Some(began) = began {
+            let waits_since = self.shared.queue.waits_since();
+            self.queried = waits_since.map_or(Duration::ZERO, |since| since.max(began).elapsed());
+        }
+    }
 }
 
 impl<S: Store> Reader<'_, S> {
@@ -44,19 +58,27 @@ impl<S: Store> Reader<'_, S> {
     }
 
     /// Polls a query once, and spawns a task for it only if it is not ready.
-    fn start_query(&mut self, Read { query, reply, .. }: Read) {
+    fn start_query(&mut self, Read { query, reply, halfway, .. }: Read) {
         let index = self.applied;
         // `Mailbox::read_index` has no query, and only waits for this point in the queue.
         let Some(query) = query else {
             return reply.send(Ok(Applied { index, data: Vec::new() }));
         };
+        let replica = &self.shared.replica;
+        if let Err(refusal) = replica.admit_query(halfway) {
+            return reply.send(Err(refusal));
+        }
         let store = self.store.clone();
         let call = AssertUnwindSafe(async move { store.query(&query).await }).catch_unwind();
         // Within this scope, a call from the Store to its own node fails and cannot deadlock.
-        let mut call = Box::pin(reentry::scope(self.shared.replica.inbox.clone(), call));
+        let mut call = Box::pin(reentry::scope(replica.inbox.clone(), call));
         // A no-op waker is enough: the next poll registers the real waker.
         let mut context = std::task::Context::from_waker(std::task::Waker::noop());
         if let Poll::Ready(answer) = call.as_mut().poll(&mut context) {
+            // Only such queries form a queue here. Those that await run side by side.
+            if reply.is_closed() {
+                replica.shedding.outlived(halfway);
+            }
             return send_query_answer(reply, index, answer);
         }
         let shared = self.shared.clone();

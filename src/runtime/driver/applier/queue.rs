@@ -12,6 +12,7 @@ use std::task::{Poll, Waker};
 use tokio::time::Instant;
 
 use crate::base::lock::lock;
+use crate::config::Config;
 use crate::consensus::node::effect::{Committed, Job};
 use crate::consensus::replica::job_queue::{JobQueue, Superseded};
 use crate::types::Index;
@@ -102,7 +103,7 @@ impl ApplyQueue {
     }
 
     /// Waits for the next job. Returns None when the queue is closed and empty. Cancel safe.
-    pub(crate) fn next(&self) -> impl Future<Output = Option<Job>> {
+    pub(crate) fn next(&self, config: &Config) -> impl Future<Output = Option<Job>> {
         poll_fn(|context| {
             let mut state = lock(&self.state);
             state.is_working = !state.jobs.is_empty();
@@ -110,7 +111,7 @@ impl ApplyQueue {
                 state.waker = Some(context.waker().clone());
                 return Poll::Pending;
             }
-            let job = state.jobs.pop();
+            let job = state.jobs.pop(config);
             state.since = (!state.jobs.is_empty()).then(Instant::now);
             Poll::Ready(job)
         })

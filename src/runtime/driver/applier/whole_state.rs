@@ -15,6 +15,7 @@ use super::failures::shortage::{Shortage, lack_in};
 use super::{Applier, Task, still_shared};
 use crate::base::lock::lock;
 use crate::base::tasks;
+use crate::consensus::node::event::Work;
 use crate::consensus::node::event::{Event, SnapshotEvent};
 use crate::consensus::replica::batch::{Panic, panicked, reason_of};
 use crate::consensus::replica::suspects::{Culprit, Failure};
@@ -237,7 +238,7 @@ impl<S: Store> Task<S> {
             info!(self.shared.replica.logger, "the state was replaced by a backup"; "index" => index, "bytes" => size);
         }
         self.applied = index;
-        self.shared.replica.inbox.applied(index, &[]);
+        self.shared.replica.inbox.applied(index, Work::default(), &[]);
         self.failures.note_success(self.applied).await;
         Ok(())
     }

@@ -80,6 +80,7 @@ pub(crate) struct EventLoop {
 impl EventLoop {
     pub(crate) fn new(node: Node, ports: Ports) -> Self {
         let handle = ports.parts.replica.clone();
+        handle.host.start_uptime();
         Self {
             replica: Replica::new(node, &handle.config),
             started: Instant::now(),
@@ -147,9 +148,7 @@ impl EventLoop {
                 self.acknowledge(now)?;
                 wrote_log = true;
             }
-            if self.replica.node().has_replayed() {
-                self.handle.inbox.end_replay();
-            }
+            self.handle.inbox.await_store(self.replica.node().awaits_store());
             // Answering a request does not wake the loop, so a graceful stop notices that the last
             // one has finished only at the replica's next deadline.
             let has_callers = self.handle.admission.has_callers();

@@ -67,6 +67,8 @@ pub(crate) struct Metrics {
     labels: Labels,
     proposals: [Counter; 3],
     reads: [Counter; 2],
+    shed_commands: Counter,
+    pub(crate) shed_queries: Counter,
     health: Gauge,
     commit: Histogram,
     round_trip: Histogram,
@@ -109,11 +111,17 @@ impl Metrics {
             ["taken", "synced", "failed", "sent", "send_failed", "restored"].map(|event| {
                 l.and("event", event).counter("raftline_snapshots_total", "Snapshot events by kind")
             });
+        let [shed_commands, shed_queries] = ["command", "query"].map(|call| {
+            l.and("call", call)
+                .counter("raftline_shed_total", "Calls refused by an overloaded Store")
+        });
         let health =
             node.gauge("raftline_health", "0 healthy, 1 degraded, 2 at risk, 3 unavailable");
         Self {
             proposals,
             reads,
+            shed_commands,
+            shed_queries,
             health,
             commit: l.seconds("raftline_commit_seconds", "Time from leader append to commit"),
             round_trip: node.seconds("raftline_round_trip_seconds", "Heartbeat round-trip time"),
@@ -144,6 +152,9 @@ impl Metrics {
             Outcome::Applied => applied.increment(1),
             Outcome::NotApplied => not_applied.increment(1),
             Outcome::Unknown => unknown.increment(1),
+        }
+        if error.is_some_and(Error::is_shed) {
+            self.shed_commands.increment(1);
         }
     }
 

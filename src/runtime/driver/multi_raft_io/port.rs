@@ -124,9 +124,7 @@ impl Port for ReplicaPort {
     }
 
     fn stepped(&mut self, node: &Node, ticked: bool) {
-        if node.has_replayed() {
-            self.parts.replica.inbox.end_replay();
-        }
+        self.parts.replica.inbox.await_store(node.awaits_store());
         let metrics = self.parts.replica.metrics();
         self.share.stepped(metrics, node);
         let is_catching_up = node.is_catching_up();

@@ -102,7 +102,7 @@ impl HostedReplicas {
         input: &mut Input,
         root: &mut Node,
     ) {
-        self.multi.set_clock(now.wall_millis);
+        self.multi.set_clock(now);
         for event in &input.completions {
             if let Event::Disk(DiskEvent::FreeSpace(space)) = event {
                 self.multi.on_free_space(*space);

@@ -30,6 +30,7 @@ use super::staging::Staging;
 use crate::base::lock::lock;
 use crate::base::pb::{self, refused::Code, response::Kind as Answer};
 use crate::call::reply::admission::Admission;
+use crate::call::reply::shedding::{Halfway, QueryShedding};
 use crate::call::reply::{Reply, Waiter, reply};
 use crate::config::Checks;
 use crate::consensus::node::event::{Applied, Event, Freshness, Read};
@@ -65,6 +66,7 @@ pub(crate) struct ReplicaHandle {
     pub(crate) lane: Mutex<Option<Arc<dyn link::Link>>>,
     pub(crate) inbox: Arc<Inbox>,
     pub(crate) admission: Admission,
+    pub(crate) shedding: QueryShedding,
     pub(crate) check: Check,
     /// The type of the user's Store. None in a hosted group.
     pub(crate) store_type: Option<std::any::TypeId>,
@@ -128,6 +130,7 @@ impl ReplicaHandle {
         let mut status = Status { waiting: NOT_STARTED.to_owned(), ..Status::default() };
         status.describe(&[]);
         Self {
+            shedding: QueryShedding::new(scope.config.request_timeout),
             host,
             scope,
             group_id,
@@ -338,10 +341,21 @@ impl ReplicaHandle {
         &self,
         query: Option<Vec<u8>>,
         freshness: Freshness,
+        timeout: Duration,
     ) -> Result<Waiter<Applied>> {
         let (reply, waiter) = self.admit(query.as_ref().map_or(0, Vec::len) as u64)?;
-        self.inbox.request(Event::Read(Read { query, freshness, reply }));
+        // A read without a query costs the Store nothing, so it is never shed.
+        let halfway = if query.is_some() { Halfway::of(timeout) } else { Halfway::default() };
+        self.inbox.request(Event::Read(Read { halfway, ..Read::new(query, freshness, reply) }));
         Ok(waiter)
+    }
+
+    /// Call it when the turn of a query has come.
+    ///
+    /// # Errors
+    /// `Overloaded` if the Store gets too many queries, and this one has waited long (R70).
+    pub(crate) fn admit_query(&self, halfway: Halfway) -> Result<()> {
+        self.shedding.admit(halfway).inspect_err(|_| self.metrics().shed_queries.increment(1))
     }
 
     /// Admits a command that the caller then posts itself.

@@ -48,7 +48,8 @@ pub(crate) enum PeerRequest {
     Info(Option<Introduction>),
     Found(Box<pb::Found>),
     Join(pb::Join),
-    Propose(pb::Propose),
+    /// With the encoded deadlines of its commands (`forward::deadlines`), which may be empty.
+    Propose(pb::Propose, Bytes),
     Change(pb::Change),
     Transfer(pb::Transfer),
     Restore(Box<pb::Restore>),
@@ -94,7 +95,9 @@ impl PeerRequest {
             Self::Info(Some(from)) => info_with_order(&[INTRODUCTION, &from.encode_to_vec()]),
             Self::Found(found) => of_kind(Kind::Found(found)),
             Self::Join(join) => of_kind(Kind::Join(join)),
-            Self::Propose(propose) => of_kind(Kind::Propose(propose)),
+            Self::Propose(propose, order) => {
+                pb::Request { order, ..of_kind(Kind::Propose(propose)) }
+            }
             Self::Change(change) => of_kind(Kind::Change(change)),
             Self::Transfer(transfer) => of_kind(Kind::Transfer(transfer)),
             Self::Restore(step) => pb::Request { restore: Some(step), ..pb::Request::default() },
@@ -113,7 +116,7 @@ impl PeerRequest {
             (Some(Kind::Info(_)), _) => Self::Info(decode_introduction(&order)),
             (Some(Kind::Found(found)), _) => Self::Found(found),
             (Some(Kind::Join(join)), _) => Self::Join(join),
-            (Some(Kind::Propose(propose)), _) => Self::Propose(propose),
+            (Some(Kind::Propose(propose)), _) => Self::Propose(propose, order),
             (Some(Kind::Change(change)), _) => Self::Change(change),
             (Some(Kind::Transfer(transfer)), _) => Self::Transfer(transfer),
             (None, Some(step)) => Self::Restore(step),

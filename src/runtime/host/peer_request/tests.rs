@@ -22,7 +22,7 @@ fn requests_have_the_released_bytes() {
             b"\x12\0\x52\x18introduction \x08\x02\x12\x04n2:1\x1a\x01c",
         ),
         (PeerRequest::Join(pb::Join::default()), b"\x1a\0"),
-        (PeerRequest::Propose(pb::Propose::default()), b"\x22\0"),
+        (PeerRequest::Propose(pb::Propose::default(), Bytes::new()), b"\x22\0"),
         (PeerRequest::Change(pb::Change::default()), b"\x2a\0"),
         (PeerRequest::Transfer(pb::Transfer::default()), b"\x32\0"),
         (PeerRequest::Found(Box::default()), b"\x3a\0"),

@@ -17,6 +17,7 @@ use super::{Backend, Database, Readers, View, ViewOf};
 use crate::base::lock::lock;
 use crate::base::protocol::NEWEST;
 use crate::call::reply::clock::Time;
+use crate::call::reply::shedding::Halfway;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::state::typed::codec::{Subject, decode_as, encode_reply};
@@ -176,6 +177,11 @@ impl<R: Readers> Pool<R> {
         }
     }
 
+    /// Fails if the read that is about to begin has waited too long for an overloaded database (R70).
+    fn admit(&self, halfway: Halfway) -> Result<()> {
+        self.mailbox.get().map_or(Ok(()), |mailbox| mailbox.replica.admit_query(halfway))
+    }
+
     /// Raises the alarm for a refused wake, or clears it.
     pub(super) fn report_wake(&self, refusal: Option<&str>) {
         let mut reason = lock(&self.refused_wake);
@@ -315,7 +321,12 @@ impl<T, C: Codec> Handle<T, C> {
     {
         self.mailbox.replica.check_not_isolated()?;
         let queue = self.pool()?.queue(|| Turns::new(MAX_READS, None)).clone();
-        queue.run(limit, |pool, (view, _)| read(&pool.readers, view)).await
+        let halfway = Halfway::of(limit);
+        let result = queue.run(limit, move |pool, (view, _)| {
+            pool.admit(halfway)?;
+            read(&pool.readers, view)
+        });
+        self.mailbox.replica.shedding.watch(halfway, result).await
     }
 
     /// Implements `Queryable`. `finish` runs on the thread of the read.

@@ -2,15 +2,22 @@
 //!
 //! [`Transaction::apply_reserved`]: super::Transaction::apply_reserved
 
+use std::time::Duration;
+
 use super::RESERVED;
 use crate::consensus::node::envelope::{self, V2};
 use crate::consensus::node::event::{Again, Event, Proposal};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::types::Index;
+use crate::types::deadline::Deadline;
 
 pub(crate) async fn propose_reserved(mailbox: &Mailbox, payload: &[u8]) -> Result<()> {
-    mailbox.propose([RESERVED, payload].concat()).await.map(drop)
+    let data = [RESERVED, payload].concat().into();
+    mailbox.check(&data)?;
+    // Other calls wait for this command, so it has no deadline at which it could be shed (R69).
+    let waiter = mailbox.post(data, Duration::MAX)?;
+    mailbox.await_proposal(waiter, mailbox.timeout()).await.map(drop)
 }
 
 /// Proposes the first command of a cluster that has not agreed on a program version. This node has
@@ -24,7 +31,8 @@ pub(crate) async fn propose_first(mailbox: &Mailbox, payload: &[u8], index: Inde
     let data =
         envelope::with_key(&key, 0, &[RESERVED, payload].concat()).map_err(Error::Invalid)?;
     let (reply, waiter) = mailbox.replica.admit_command(&data)?;
-    let proposal = Proposal { data, keyed: true, reply, again: Again::Allowed };
+    let proposal =
+        Proposal { data, keyed: true, reply, again: Again::Allowed, deadline: Deadline::UNKNOWN };
     mailbox.replica.inbox.request(Event::Propose(proposal));
     mailbox.explain(waiter.wait(left).await).map(drop)
 }

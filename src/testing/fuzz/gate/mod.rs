@@ -15,6 +15,7 @@ use crate::consensus::node::event::{
     Again, Change, Event, Freshness, Proposal, Read, SnapshotEvent, Transferred,
 };
 use crate::testing::stepped::disk::addr;
+use crate::types::deadline::Deadline;
 use crate::types::{Incarnation, Position};
 use world::World;
 
@@ -115,7 +116,13 @@ fn propose(w: &mut World, input: &mut Input<'_>) {
     for _ in 0..=input.below(3) {
         let data = input.blob().to_vec().into();
         w.request(|reply| {
-            Event::Propose(Proposal { data, keyed: false, reply, again: Again::Allowed })
+            Event::Propose(Proposal {
+                data,
+                keyed: false,
+                reply,
+                again: Again::Allowed,
+                deadline: Deadline::UNKNOWN,
+            })
         });
     }
 }
@@ -126,7 +133,7 @@ fn read(w: &mut World, input: &mut Input<'_>) {
         1 => Freshness::AtLeast(input.number(5)),
         _ => Freshness::Linearizable,
     };
-    w.request(|reply| Event::Read(Read { query: None, freshness, reply }));
+    w.request(|reply| Event::Read(Read::new(None, freshness, reply)));
 }
 
 fn change(w: &mut World, input: &mut Input<'_>) {

@@ -167,7 +167,7 @@ impl World {
     /// Lets the Store run up to `count` jobs. Every fifth snapshot fails.
     pub(super) fn run_store(&mut self, count: usize) {
         for _ in 0..count {
-            let Some(job) = self.machine.jobs.pop() else { break };
+            let Some(job) = self.machine.next_job() else { break };
             match &job {
                 Job::Apply(entries) => {
                     for entry in entries {

@@ -125,20 +125,23 @@ fn a_runtime_that_does_not_get_to_the_store_is_warned_about() {
 async fn reads_never_go_back_on_a_multi_thread_runtime() {
     let rig = Rig::new(Scripted::default());
     let mut waiters = Vec::new();
+    let mut writes = Vec::new();
     for index in 2..500 {
-        waiters.extend(rig.apply(index, &["a", "b"]));
+        writes.extend(rig.apply(index, &["a", "b"]));
         waiters.push(rig.query(None));
         for _ in 0..2 {
             waiters.push(rig.query(Some("meet")));
         }
         tokio::task::yield_now().await;
     }
+    // Later writes may pass a read, so it sees at least the write before it.
     let mut last = 0;
-    for waiter in waiters {
+    for (written, waiter) in (2..).flat_map(|index| [index; 3]).zip(waiters) {
         let index = waiter.wait(LONG).await.unwrap().index;
-        assert!(index >= last, "{index} after {last}");
+        assert!(index >= last.max(written), "{index} after {last} and the write at {written}");
         last = index;
     }
+    assert!(answers(writes).await.is_sorted_by_key(|(index, _)| *index));
     assert_eq!(rig.finish().await.unwrap().state.len(), 2 * 498);
 }
 

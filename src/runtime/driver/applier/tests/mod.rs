@@ -197,7 +197,7 @@ impl<S: Store> Rig<S> {
     fn query(&self, query: Option<&str>) -> Waiter<Applied> {
         let (reply, waiter) = reply(None);
         let query = query.map(|q| q.as_bytes().to_vec());
-        let read = Read { query, freshness: Freshness::Stale, reply };
+        let read = Read::new(query, Freshness::QUEUED, reply);
         self.applier.push([Job::Query(vec![read])]);
         waiter
     }
@@ -284,6 +284,7 @@ fn entry(index: Index, commands: &[&str]) -> (Committed, Vec<Waiter<Applied>>) {
             time: 0,
             protocol: 3,
             is_suspect: false,
+            estimate: Default::default(),
             program: 0,
             data: body(commands),
             replies,
@@ -320,6 +321,6 @@ fn users_runtime() -> tokio::runtime::Runtime {
 }
 
 fn applied(event: Event) -> Index {
-    let Event::Applied { index } = event else { panic!("{event:?} is not Applied") };
+    let Event::Applied { index, .. } = event else { panic!("{event:?} is not Applied") };
     index
 }

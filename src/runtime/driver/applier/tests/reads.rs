@@ -8,6 +8,8 @@ async fn queries_run_beside_each_other_and_applies_wait_for_them() {
     let mut rig = Rig::new(Scripted::default());
     let before = rig.apply(2, &["a"]);
     let (one, two) = (rig.query(Some("meet")), rig.query(Some("meet")));
+    // An apply that was queued by now would join the first one, and pass the queries.
+    rig.begun().await;
     let after = rig.apply(3, &["b"]);
     let later = rig.query(Some("state"));
     assert_eq!(answers(before).await.len(), 1);

@@ -265,6 +265,8 @@ async fn answer(hub: &Hub, group: GroupId, node: RaftId, call: Call) -> Result<F
         Call::Query(..) | Call::ReadIndex if hosted.is_stuck() => {
             Err(Refusal::Busy("the Store of its replica hangs, or has no disk space".to_owned()))
         }
+        Call::Query(_, freshness) if hosted.lags_for(freshness) => Err(lagging()),
+        Call::ReadIndex if hosted.lags_for(Freshness::Linearizable) => Err(lagging()),
         Call::Query(query, freshness) => Ok(each(hosted.read(Some(query), freshness).await, 1)),
         Call::ReadIndex => Ok(each(hosted.read(None, Freshness::Linearizable).await, 1)),
         Call::Changes(after) => changes(hub, &hosted, after).await.map(Frame::Chunk),
@@ -313,10 +315,15 @@ impl Hosted {
         match query {
             Some(query) => self.service.query(query.into(), freshness).await,
             None => {
-                self.replica.read(None, freshness)?.wait(self.replica.config.request_timeout).await
+                let timeout = self.replica.config.request_timeout;
+                self.replica.read(None, freshness, timeout)?.wait(timeout).await
             }
         }
     }
+}
+
+fn lagging() -> Refusal {
+    Refusal::Busy("the Store of its replica does not keep up".to_owned())
 }
 
 pub(super) fn no_replica() -> Refusal {

@@ -126,9 +126,10 @@ impl Route {
             self.replica.locate(forwarding.leader.id, &mut forwarding.leader.addr);
             let response = if self.connect(&forwarding.leader).await {
                 let Some(request) = forwarding.request() else { return };
+                let order = forwarding.deadlines(self.replica.host.uptime());
                 tokio::select! {
                     biased;
-                    response = self.call(&forwarding.leader, request) => response,
+                    response = self.call(&forwarding.leader, request, order) => response,
                     error = self.give_up(&forwarding) => Err(error),
                 }
             } else {
@@ -158,12 +159,12 @@ impl Route {
         }
     }
 
-    async fn call(&self, leader: &Leader, kind: Kind) -> Result<Answer> {
+    async fn call(&self, leader: &Leader, kind: Kind, order: Bytes) -> Result<Answer> {
         let Some((cluster, _)) = self.replica.view().cluster() else {
             return Err(Error::NoLeader);
         };
         let cluster_id = Bytes::copy_from_slice(&cluster.to_bytes());
-        let request = pb::Request { cluster_id, kind: Some(kind), ..pb::Request::default() };
+        let request = pb::Request { cluster_id, kind: Some(kind), order, ..pb::Request::default() };
         let began = Instant::now();
         let response = self.link.call(leader, request, LONGEST_TIMEOUT).await;
         match &response {
@@ -194,7 +195,10 @@ impl Route {
             if !forwarding.is_awaited(self.is_served_by(leader)) {
                 let reason = format!("no answer within {:.1?}", began.elapsed());
                 let error = TransportError::Lost { addr: leader.addr.clone(), reason };
-                self.note_failure(leader, began, &error);
+                // Slow Stores explain the silence, and the probe still detects a broken path.
+                if replica.status.borrow().store != StoreState::Behind {
+                    self.note_failure(leader, began, &error);
+                }
                 return Error::unknown(error.to_string());
             }
         }
@@ -205,9 +209,11 @@ impl Route {
         let Self { replica, .. } = self;
         let is_silent = replica.calls.probe_fails(Path::Forward, failure_period(&replica.host));
         let status = replica.status.borrow();
-        // A bundle can be lost without a report. A local Store that keeps up would have answered
-        // the callers by now, and it still does so if the first copy is committed after all.
-        let may_be_lost = replica.is_hosted() && status.store == StoreState::Current;
+        // A bundle can be lost without a report. A local Store without work would have answered the
+        // callers by now, and it still does so if the first copy is committed after all. While the
+        // Stores are busy, the leader may be holding the commands (R69).
+        let is_idle = status.store == StoreState::Current && status.applied >= status.commit;
+        let may_be_lost = replica.is_hosted() && is_idle;
         status.leader_id == leader.id && !is_silent && !may_be_lost
     }
 

@@ -9,6 +9,7 @@ use crate::consensus::node::event::{Again, Applied, Event, Proposal};
 use crate::runtime::driver::replica_handle::link::{Sent, direct};
 use crate::runtime::driver::tests::{FakeTransport, Wire, membership};
 use crate::transport::{Held, SnapshotStream};
+use crate::types::deadline::Deadline;
 use crate::types::sessions::{Sender, SessionId};
 use crate::types::{Message, RaftId};
 
@@ -26,7 +27,10 @@ fn leader() -> Leader {
 fn proposal(data: &'static [u8]) -> (Proposal, Waiter<Applied>) {
     let (reply, waiter) = reply(None);
     let data = Bytes::from_static(data);
-    (Proposal { data, keyed: false, reply, again: Again::Never }, waiter)
+    (
+        Proposal { data, keyed: false, reply, again: Again::Never, deadline: Deadline::UNKNOWN },
+        waiter,
+    )
 }
 
 const SECOND: Duration = Duration::from_secs(1);

@@ -43,7 +43,7 @@ impl PeerHandler {
         use Question::*;
         use Sender::*;
         match (sender, question, request) {
-            (Stranger, _, Propose(_) | Change(_) | Transfer(_) | Restore(_) | Unknown) => {
+            (Stranger, _, Propose(..) | Change(_) | Transfer(_) | Restore(_) | Unknown) => {
                 Err(wrong_cluster(&self.replica.view()))
             }
 
@@ -63,11 +63,11 @@ impl PeerHandler {
             (_, None, Found(found)) => Ok(Answer::Info(self.found(*found).await)),
 
             // A follower never forwards these, so stale leader hints cannot form a loop.
-            (_, None, Join(_) | Propose(_) | Change(_) | Transfer(_)) if !self.replica.leads() => {
+            (_, None, Join(_) | Propose(..) | Change(_) | Transfer(_)) if !self.replica.leads() => {
                 Err(Error::NotLeader { leader: self.replica.hint() })
             }
             (_, None, Join(join)) => self.join(join).await,
-            (Member, None, Propose(propose)) => Ok(self.propose(propose).await),
+            (Member, None, Propose(propose, order)) => Ok(self.propose(propose, &order).await),
             (Member, None, Change(change)) => self.change(change).await,
             (Member, None, Transfer(transfer)) => self.transfer(transfer).await,
 

@@ -1,7 +1,7 @@
 //! Handles the commands that a follower or a router forwards.
 //!
-//! Only the sender knows the deadlines of its callers. So this node waits for the outcomes for as
-//! long as it can learn them, and the permits bound the waiting requests.
+//! Releases before 0.7 do not send the deadlines of their callers. So this node waits for the
+//! outcomes for as long as it can learn them, and the permits bound the waiting requests.
 
 use super::PeerHandler;
 use crate::base::pb;
@@ -10,25 +10,28 @@ use crate::call::reply::admission::Permit;
 use crate::call::reply::batch::BatchWaiter;
 use crate::call::reply::clock;
 use crate::consensus::node::event::{Applied, Event};
-use crate::consensus::replica::forward::{self, commands};
+use crate::consensus::replica::forward::{self, commands, deadlines};
 use crate::consensus::replica::outcomes;
 use crate::error::{Error, Result};
 use crate::runtime::driver::spans;
+use crate::types::deadline::Deadline;
 
 impl PeerHandler {
-    pub(super) async fn propose(&self, propose: pb::Propose) -> Answer {
+    pub(super) async fn propose(&self, propose: pb::Propose, order: &[u8]) -> Answer {
         // A request without commands is a probe.
         if propose.commands.is_empty() {
             return Answer::Proposed(pb::Proposed::default());
         }
         let origin = propose.session.as_ref().map_or(0, |session| session.origin);
         let mut permit = self.replica.admission.empty_permit();
-        let (proposals, waiter) =
-            commands::unpack(propose, |data, keyed| self.admit_command(&mut permit, data, keyed));
+        let deadlines = deadlines::decode(order, self.replica.host.uptime());
+        let deadlines = deadlines.take(propose.commands.len());
+        let admit = |data: &[u8], keyed| self.admit_command(&mut permit, data, keyed);
+        let (proposals, waiter) = commands::unpack(propose, deadlines.clone(), admit);
         waiter.hold(permit);
         self.replica.inbox.request(Event::ProposeAll(proposals));
         let span = spans::lead(&self.replica, origin);
-        let mut outcomes = self.await_outcomes(waiter).await;
+        let mut outcomes = self.await_outcomes(waiter, deadlines).await;
         for outcome in &mut outcomes {
             if !span.is_none() {
                 spans::ended(&span, &outcomes::applied(outcome.clone(), 0, 0));
@@ -44,14 +47,20 @@ impl PeerHandler {
         outcomes::proposed(outcomes, self.replica.config.message_size())
     }
 
-    async fn await_outcomes(&self, mut waiter: BatchWaiter<Applied>) -> Vec<pb::Outcome> {
+    async fn await_outcomes(
+        &self,
+        mut waiter: BatchWaiter<Applied>,
+        deadlines: impl Iterator<Item = Deadline> + Clone,
+    ) -> Vec<pb::Outcome> {
         let period = self.replica.config.request_timeout;
         loop {
             if let Some(outcomes) = clock::timeout(period, waiter.wait()).await {
                 return outcomes;
             }
-            // The callers may have gone long ago. If one still waits, its node sends it again.
-            if !waiter.has_begun() {
+            // A held command keeps its place until its deadline (R69). Other callers may have gone
+            // long ago. If one still waits, its node sends it again.
+            let now = self.replica.host.uptime();
+            if !waiter.has_begun() && !deadlines.clone().any(|deadline| deadline.is_ahead(now)) {
                 return waiter.give_up("the command was appended as its request ended");
             }
             let obstacle = forward::obstacle(&self.replica.status.borrow());

@@ -1,0 +1,169 @@
+//! Keeps commands out of the log while the Stores have enough to do (R69).
+//!
+//! A command in the log must be applied, even if its caller has gone, and every read waits for it.
+//! A command in the leader's queue can still be refused. So the leader appends only two *portions*
+//! of work: one that the Store applies, and one that it finds ready afterwards. The other commands
+//! are *held* in the queue, until there is room for them or `shedding` refuses them.
+//!
+//! A wrong estimate delays commands by a few batches, and fails none. All times are in seconds.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use super::Proposals;
+use super::cost::Cost;
+use crate::consensus::node::core::Core;
+use crate::consensus::node::effect::Estimate;
+use crate::consensus::node::event::Work;
+use crate::types::Index;
+
+/// The work in a portion, unless that is more than a fortieth of `Config::request_timeout`. The
+/// replies of a batch come at its end, so a portion can add this much to the wait of a caller.
+const PORTION: f64 = 0.125;
+/// A portion grows by this many times the fixed time of a batch, so that the Store spends most of
+/// its time on commands.
+const BATCH_FACTOR: f64 = 8.;
+
+/// The speed and the backlog of the local Store. Followers keep track too, because a new leader
+/// gets all the commands that the old one has held.
+#[derive(Debug, Default)]
+pub(in crate::consensus::node) struct Pace {
+    pub(super) cost: Cost,
+    /// How many commands this node has queued for its Store since its start.
+    emitted: u64,
+    /// The entries that the Store has not applied, each with the value of `emitted` before it.
+    unapplied: VecDeque<(Index, u64)>,
+    /// How many proposals this node has appended since its start.
+    pub(super) appended: u64,
+    /// Set from the first command that finds no room, until the queue has drained.
+    pub(super) hold: Option<Hold>,
+}
+
+/// What a leader has seen since it began to hold commands.
+#[derive(Debug, Default)]
+pub(super) struct Hold {
+    /// The time of the Store's batches. None before the first one, which does not count: it may
+    /// be a single long command, behind which the queue has formed.
+    pub(super) measured: Option<f64>,
+    /// The time of the last batch, divided by its commands.
+    pub(super) last_per_command: f64,
+    /// While the leader is overloaded: the tick at which that ends, unless it refuses more.
+    pub(super) overloaded_until: Option<u64>,
+    pub(super) refused: u64,
+}
+
+impl Hold {
+    fn record(&mut self, batch: Work) {
+        let took = batch.took.as_secs_f64();
+        self.measured = Some(self.measured.map_or(0., |measured| measured + took));
+        self.last_per_command = took / batch.commands as f64;
+    }
+}
+
+impl Pace {
+    /// An entry is queued for the Store.
+    pub(in crate::consensus::node) fn on_emitted(
+        &mut self,
+        index: Index,
+        commands: usize,
+    ) -> Estimate {
+        self.unapplied.push_back((index, self.emitted));
+        self.emitted += commands as u64;
+        Estimate { commands: commands as f32, per_command: self.cost.per_command as f32 }
+    }
+
+    /// The Store has reached this index with `batch`, which is empty after a restore.
+    pub(in crate::consensus::node) fn on_applied(&mut self, index: Index, batch: Work) {
+        while self.unapplied.front().is_some_and(|(first, _)| *first <= index) {
+            self.unapplied.pop_front();
+        }
+        if batch.commands > 0 {
+            self.cost.record(batch);
+            if let Some(hold) = &mut self.hold {
+                hold.record(batch);
+            }
+        }
+    }
+
+    #[cfg(feature = "groups")]
+    pub(super) fn shrink(&mut self) {
+        self.unapplied.shrink_to_fit();
+    }
+
+    /// How many of the emitted commands are above this index.
+    fn commands_above(&self, index: Index) -> u64 {
+        let first = self.unapplied.partition_point(|(at, _)| *at <= index);
+        self.unapplied.get(first).map_or(0, |(_, before)| self.emitted - before)
+    }
+
+    /// The work in one portion.
+    pub(super) fn portion(&self, core: &Core) -> f64 {
+        let timeout = core.config.request_timeout.as_secs_f64();
+        (least_portion(core) + BATCH_FACTOR * self.cost.per_batch).min(timeout / 4.)
+    }
+}
+
+/// The work in one portion of a Store whose batches have no fixed time.
+pub(super) fn least_portion(core: &Core) -> f64 {
+    PORTION.min(core.config.request_timeout.as_secs_f64() / 40.)
+}
+
+/// The commands in the log that are not applied yet.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Backlog {
+    pub(super) uncommitted: u64,
+    /// For how long the oldest of those has waited for its commit.
+    pub(super) commit_delay: f64,
+    /// The committed ones that the local Store lacks.
+    pub(super) own: u64,
+    /// The committed ones that even the fastest voter lacks.
+    pub(super) fastest: u64,
+}
+
+impl Proposals {
+    pub(in crate::consensus::node) fn is_holding(&self) -> bool {
+        self.pace.hold.is_some()
+    }
+
+    /// How many more commands the leader may append now.
+    pub(in crate::consensus::node) fn room(&self, core: &Core) -> usize {
+        // The catalogue must stay able to move groups away from a node that is overloaded. A node
+        // that stops gets no later chance to append a burst.
+        if core.hosting.is_catalogue || core.stopping {
+            return usize::MAX;
+        }
+        let backlog = self.backlog(core);
+        let Cost { per_command, trial_size, .. } = self.pace.cost;
+        let portion = (self.pace.portion(core) / per_command).max(trial_size).ceil();
+
+        // The fastest voter sets the pace, because its Store answers its own callers. A leader that
+        // is slower must fall behind, or it would never hand over (R30).
+        let mut for_stores = 2. * portion - backlog.fastest as f64;
+        if backlog.fastest < backlog.own {
+            // A follower has got further since its last report, which follows a heartbeat.
+            for_stores += 2. * core.limits.heartbeat.as_secs_f64() / per_command;
+        }
+        // A distant quorum or a slow log must not starve the Stores. While a commit is awaited,
+        // commands therefore enter the log as fast as the Store could apply them.
+        let in_transit = backlog.commit_delay / per_command - backlog.uncommitted as f64;
+        // One portion at a time, so that the Store does not take both as one batch and then idle.
+        // The cast turns a negative number into 0.
+        (for_stores.min(portion) + in_transit) as usize
+    }
+
+    pub(super) fn backlog(&self, core: &Core) -> Backlog {
+        let oldest = self.waiting.first_key_value().map(|(_, oldest)| oldest);
+        let waited = oldest.map_or(Duration::ZERO, |o| core.uptime.saturating_sub(o.appended_at));
+        let own = self.pace.commands_above(core.store.applied);
+        let fastest = || core.incoming_voters().iter().filter_map(|id| core.applied_by(*id)).max();
+        Backlog {
+            uncommitted: oldest.map_or(0, |oldest| self.pace.appended - oldest.appended_before),
+            commit_delay: waited.as_secs_f64(),
+            own,
+            fastest: match own {
+                0 => 0,
+                _ => fastest().map_or(own, |applied| self.pace.commands_above(applied).min(own)),
+            },
+        }
+    }
+}
