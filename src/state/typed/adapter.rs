@@ -23,6 +23,7 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
         self.replies.clear();
         self.journal.begin(batch.first().map(|first| first.context.index));
         let shared = self.state.clone();
+        shared.readers.leave_gap().await;
         let mut writer = shared.readers.writer();
         for entry in batch.chunk_by(is_same_entry) {
             let state = writer.lock(&shared.lock).await;

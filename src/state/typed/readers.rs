@@ -3,22 +3,43 @@
 //! Invariants:
 //! - The state is never copied or replaced for a query.
 //! - While an apply waits, new queries wait behind it, but for one batch only. So neither starves.
+//! - Long batches that follow each other leave a gap for the queries that have waited for them.
 //! - A waiting query holds nothing, so a future that is no longer polled delays no apply.
 //! - `Handle::peek` cannot wait, and is not counted. An apply blocks for it.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
-use std::sync::{PoisonError, RwLock, RwLockWriteGuard, TryLockError};
+use std::sync::{Mutex, PoisonError, RwLock, RwLockWriteGuard, TryLockError};
+use std::time::Duration;
 
 use tokio::sync::Notify;
+
+use crate::base::lock::lock;
+use crate::call::reply::clock::{self, Time};
+
+/// A batch that takes this long is followed by a gap for queries, of at most a tenth of its time.
+const LONG_BATCH: Duration = Duration::from_millis(50);
+/// The gap ends early if no query has come for this long.
+const QUIET: Duration = Duration::from_millis(1);
 
 /// The queries that hold the read lock of one state.
 #[derive(Debug, Default)]
 pub(super) struct Readers {
     count: AtomicUsize,
+    /// How many queries there have been. It may wrap around.
+    total: AtomicUsize,
+    gap: Mutex<Gap>,
     /// Whether the current batch has had to wait.
     is_closed: AtomicBool,
     left: Notify,
     reopened: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Gap {
+    /// When the gap after the last batch ends, if that was a long one.
+    until: Option<Time>,
+    /// `Readers::total` after the last long batch. Without queries since then, no gap is left.
+    total: usize,
 }
 
 /// Counts one query. Take it before the read lock, and drop it after.
@@ -28,6 +49,8 @@ pub(super) struct Reader<'a>(&'a Readers);
 pub(super) struct Writer<'a> {
     readers: &'a Readers,
     has_closed: bool,
+    /// When the batch began. None if the state has no queries, so that a gap would serve none.
+    began: Option<Time>,
 }
 
 impl Readers {
@@ -47,12 +70,27 @@ impl Readers {
     #[inline]
     pub(super) fn reader(&self) -> Reader<'_> {
         self.count.fetch_add(1, SeqCst);
+        self.total.fetch_add(1, SeqCst);
         Reader(self)
     }
 
     #[inline]
     pub(super) fn writer(&self) -> Writer<'_> {
-        Writer { readers: self, has_closed: false }
+        let began = (self.total.load(SeqCst) > 0).then(Time::now);
+        Writer { readers: self, has_closed: false, began }
+    }
+
+    /// Call it before a batch. A Store without a break takes the lock again before any waiting query
+    /// has woken, so under overload the queries would starve (R69). Cancel safe.
+    pub(super) async fn leave_gap(&self) {
+        let Some(until) = lock(&self.gap).until.take() else { return };
+        while Time::now() < until {
+            let before = self.total.load(SeqCst);
+            Box::pin(clock::sleep(QUIET)).await;
+            if self.total.load(SeqCst) == before && self.is_empty() {
+                break;
+            }
+        }
     }
 
     fn is_empty(&self) -> bool {
@@ -98,6 +136,14 @@ impl Writer<'_> {
 impl Drop for Writer<'_> {
     #[inline]
     fn drop(&mut self) {
+        if let Some(took) = self.began.map(|began| began.elapsed())
+            && took >= LONG_BATCH
+        {
+            let total = self.readers.total.load(SeqCst);
+            let mut gap = lock(&self.readers.gap);
+            gap.until = (total != gap.total).then(|| Time::now() + took / 10);
+            gap.total = total;
+        }
         if self.has_closed {
             self.readers.is_closed.store(false, SeqCst);
             self.readers.reopened.notify_waiters();
@@ -129,5 +175,26 @@ mod tests {
         assert!(later.as_mut().now_or_never().is_none());
         drop(writer);
         assert!(later.now_or_never().is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn r69_a_long_batch_leaves_a_gap_while_queries_come_but_a_bounded_one() {
+        let readers = Readers::default();
+        let gap_after = async |batch| {
+            let writer = readers.writer();
+            tokio::time::advance(batch).await;
+            drop(writer);
+            let began = Time::now();
+            readers.leave_gap().await;
+            began.elapsed()
+        };
+        assert_eq!(gap_after(LONG_BATCH).await, Duration::ZERO, "nothing reads the state");
+        let query = readers.reader();
+        assert_eq!(gap_after(LONG_BATCH / 2).await, Duration::ZERO);
+        assert_eq!(gap_after(LONG_BATCH * 10).await, LONG_BATCH);
+        drop(query);
+        drop(readers.reader());
+        assert_eq!(gap_after(LONG_BATCH * 10).await, QUIET);
+        assert_eq!(gap_after(LONG_BATCH * 10).await, Duration::ZERO, "no query has come since");
     }
 }
