@@ -2,6 +2,8 @@
 //!
 //! Invariants:
 //! - The calls of one group take at most half, and so do the queries of a single `Raft`.
+//! - No more commands wait for a permit than could hold one. So a query does not wait behind the
+//!   backlog of an overloaded Store (R69).
 //! - Large commands wait for each other here, not after an upload that the node refuses. No other
 //!   call waits behind them.
 
@@ -33,6 +35,9 @@ pub(super) struct Permits {
     all: Semaphore,
     halves: Semaphores,
     rooms: Semaphores,
+    /// The turns of the commands of a single `Raft`, and of each group.
+    commands: Arc<Semaphore>,
+    group_commands: Semaphores,
 }
 
 impl Permits {
@@ -41,6 +46,8 @@ impl Permits {
             all: Semaphore::new(MAX_ATTEMPTS),
             halves: Mutex::default(),
             rooms: Mutex::default(),
+            commands: Arc::new(Semaphore::new(MAX_ATTEMPTS)),
+            group_commands: Mutex::default(),
         }
     }
 
@@ -56,10 +63,24 @@ impl Permits {
             };
             (own, self.all.acquire().await)
         };
-        let (what, bound) = ("calls in flight of this client", MAX_ATTEMPTS as u64);
-        ready_by(deadline, pin!(unconstrained(both)))
-            .await
-            .map_err(|_| Error::Overloaded { what, bound })
+        ready_by(deadline, pin!(unconstrained(both))).await.map_err(|_| too_many_calls())
+    }
+
+    /// Waits until a command may ask for a permit. It keeps the turn for as long as the permit.
+    ///
+    /// # Errors
+    /// `Overloaded` at the deadline.
+    pub(super) async fn command_turn(
+        &self,
+        group: Option<u64>,
+        deadline: Instant,
+    ) -> Result<Option<OwnedSemaphorePermit>> {
+        let turns = match group {
+            Some(group) => semaphore(&self.group_commands, group, MAX_ATTEMPTS / 2),
+            None => self.commands.clone(),
+        };
+        let turn = ready_by(deadline, pin!(unconstrained(turns.acquire_owned()))).await;
+        turn.map(Result::ok).map_err(|_| too_many_calls())
     }
 
     /// As [`Permits::take`], if a permit is free now.
@@ -100,6 +121,10 @@ impl Permits {
     }
 }
 
+fn too_many_calls() -> Error {
+    Error::Overloaded { what: "calls in flight of this client", bound: MAX_ATTEMPTS as u64 }
+}
+
 fn semaphore(all: &Semaphores, key: u64, permits: usize) -> Arc<Semaphore> {
     let mut all = lock(all);
     all.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
@@ -134,5 +159,18 @@ async fn one_group_leaves_half_of_the_permits_to_the_others() {
             held.push(permit);
         }
         assert_eq!(held.len(), total);
+    }
+}
+
+#[cfg(test)]
+#[tokio::test(start_paused = true)]
+async fn r69_commands_beyond_the_permits_wait_for_their_turns() {
+    let permits = Permits::new();
+    for (group, turns) in [(Some(7), MAX_ATTEMPTS / 2), (None, MAX_ATTEMPTS)] {
+        let mut held = Vec::new();
+        while let Ok(turn) = permits.command_turn(group, Instant::now()).await {
+            held.push(turn);
+        }
+        assert_eq!(held.len(), turns);
     }
 }

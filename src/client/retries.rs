@@ -164,12 +164,16 @@ pub(super) async fn choose(
     } else {
         None
     };
+    let turn = match effect {
+        Effect::Writes => nodes.permits.command_turn(calls.group_id(), latest).await?,
+        Effect::Reads => None,
+    };
     let permit = nodes.permits.take(half, latest).await?;
     let node = match half {
         None => nodes.for_commands().await?,
         Some(_) => nodes.current().await?,
     };
-    Ok((node, (room, permit)))
+    Ok((node, (room, permit, turn)))
 }
 
 /// The node's timeout for an attempt of a call that has `left` of its `timeout`.
