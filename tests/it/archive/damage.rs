@@ -71,13 +71,16 @@ async fn r55_bases_without_their_segments_are_not_intact() {
     let (node, words) = site.words("1").await;
     add(&words, "word").await;
     node.stop().await;
-    let ledgers = site.folder("ledgers");
+    // A shutdown does not wait for a write to the archive, so one may still arrive at the old path.
+    fs::rename(site.path("archive"), site.path("stopped")).unwrap();
+    let mut ledgers = files(&site.path("stopped"));
+    ledgers.retain(|file| file.parent().unwrap().ends_with("ledgers"));
     fs::remove_dir_all(ledgers[0].parent().unwrap().with_file_name("segments")).unwrap();
     // Unlike a crash, a shutdown may write a further ledger, which records the base.
     for later in ledgers.iter().filter(|file| !file.to_string_lossy().contains("-n1-")) {
         fs::remove_file(later).unwrap();
     }
-    let found = raftctl(site.0.path(), "", "verify archive", 1).await;
+    let found = raftctl(site.0.path(), "", "verify stopped", 1).await;
     assert_contains(found, &["nothing can be restored"]);
 }
 
