@@ -86,7 +86,8 @@ impl Destination for Directory {
             #[cfg(unix)]
             let shared = self.is_real.then(|| self.root.clone());
             let put = move |vfs: &dyn Vfs, path: &Path| {
-                let (folder, mut partial) = (path.parent().unwrap_or(path), path.to_owned());
+                let folder = path.parent().unwrap_or(path);
+                let mut partial = path.to_owned();
                 partial.as_mut_os_string().push(format!("{PARTIAL}{}", system::random()?));
                 #[cfg(unix)]
                 if let Some(root) = &shared {
