@@ -19,6 +19,11 @@ impl Deadline {
         (self != Self::UNKNOWN).then(|| Duration::from_millis(self.0).saturating_sub(uptime))
     }
 
+    /// Whether the deadline is known, and has passed.
+    pub(crate) fn has_passed(self, uptime: Duration) -> bool {
+        self.left(uptime).is_some_and(|left| left.is_zero())
+    }
+
     /// Whether the deadline is known, and has not passed.
     pub(crate) fn is_ahead(self, uptime: Duration) -> bool {
         self.left(uptime).is_some_and(|left| !left.is_zero())

@@ -292,6 +292,9 @@ impl Proposals {
         uptime: Duration,
     ) {
         let first = self.own.append(&proposals);
+        if let Some(hold) = &mut self.pace.hold {
+            hold.deadlines.extend(proposals.first().map(|oldest| (index, oldest.deadline)));
+        }
         let appended_before = self.pace.appended;
         self.pace.appended += proposals.len() as u64;
         let waiting = Waiting { proposals, first, appended_at: uptime, appended_before };

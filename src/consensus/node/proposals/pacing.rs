@@ -16,6 +16,7 @@ use crate::consensus::node::core::Core;
 use crate::consensus::node::effect::Estimate;
 use crate::consensus::node::event::Work;
 use crate::types::Index;
+use crate::types::deadline::Deadline;
 
 /// The work in a portion, unless that is more than a fortieth of `Config::request_timeout`. The
 /// replies of a batch come at its end, so a portion can add this much to the wait of a caller.
@@ -47,6 +48,8 @@ pub(super) struct Hold {
     pub(super) measured: Option<f64>,
     /// The time of the last batch, divided by its commands.
     pub(super) last_per_command: f64,
+    /// The entries that were appended meanwhile, each with the deadline of its oldest command.
+    pub(super) deadlines: VecDeque<(Index, Deadline)>,
     /// While the leader is overloaded: the tick at which that ends, unless it refuses more.
     pub(super) overloaded_until: Option<u64>,
     pub(super) refused: u64,
@@ -108,6 +111,12 @@ pub(super) fn least_portion(core: &Core) -> f64 {
     PORTION.min(core.config.request_timeout.as_secs_f64() / 40.)
 }
 
+/// The highest index that the local Store or that of a voter is known to have applied.
+pub(super) fn applied_by_fastest(core: &Core) -> Index {
+    let voters = core.incoming_voters().iter().filter_map(|id| core.applied_by(*id));
+    voters.fold(core.store.applied, Index::max)
+}
+
 /// The commands in the log that are not applied yet.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Backlog {
@@ -155,14 +164,13 @@ impl Proposals {
         let oldest = self.waiting.first_key_value().map(|(_, oldest)| oldest);
         let waited = oldest.map_or(Duration::ZERO, |o| core.uptime.saturating_sub(o.appended_at));
         let own = self.pace.commands_above(core.store.applied);
-        let fastest = || core.incoming_voters().iter().filter_map(|id| core.applied_by(*id)).max();
         Backlog {
             uncommitted: oldest.map_or(0, |oldest| self.pace.appended - oldest.appended_before),
             commit_delay: waited.as_secs_f64(),
             own,
             fastest: match own {
                 0 => 0,
-                _ => fastest().map_or(own, |applied| self.pace.commands_above(applied).min(own)),
+                _ => self.pace.commands_above(applied_by_fastest(core)),
             },
         }
     }

@@ -1,8 +1,9 @@
 //! Decides which of the commands that a leader holds are refused, and which may pass a list (R69).
 //!
 //! A queue that grows serves each command just before its deadline, and the reply comes too late.
-//! So once the queue cannot be served in time, the leader is *overloaded*: it refuses each held
-//! command that has just about the time left that its way through the log would take.
+//! So once a command has missed its deadline, or clearly will, the leader is *overloaded*: it
+//! refuses each held command that has just about the time left that its way through the log would
+//! take. A narrow forecast is no reason, because callers may always use nearly all their time.
 //!
 //! Invariants:
 //! - A command that may have been applied is not refused, nor one without a known deadline.
@@ -13,7 +14,7 @@
 use std::mem;
 
 use super::Proposals;
-use super::pacing::{Backlog, Hold, least_portion};
+use super::pacing::{Backlog, Hold, applied_by_fastest, least_portion};
 use crate::base::zoo::{self, Bug};
 use crate::call::reply::Reply;
 use crate::consensus::node::core::Core;
@@ -91,14 +92,21 @@ impl Proposals {
         };
         self.let_others_pass_a_list(core, &forecast, hold.overloaded_until.is_some());
 
+        let applied = applied_by_fastest(core);
+        hold.deadlines.retain(|(index, _)| *index > applied);
+
         // The estimate may stem from a slow moment that has passed. Only what the Store has done
         // since the queue formed justifies a refusal.
         if hold.measured.is_none_or(|measured| measured < portion) {
             return;
         }
         forecast.per_command = forecast.per_command.min(hold.last_per_command);
-        let is_hopeless = |(ahead, held)| time_left(held, core) * TOLERANCE < forecast.wait(ahead);
-        let is_too_long = self.queue.iter().enumerate().any(is_hopeless);
+        // The wait includes the running batch, which may be almost done.
+        let is_hopeless =
+            |(ahead, held)| time_left(held, core) * TOLERANCE < forecast.wait(ahead) - portion;
+        // A queue that grows slowly never looks hopeless, but its commands begin to come late.
+        let has_missed = hold.deadlines.iter().any(|(_, at)| at.has_passed(core.uptime));
+        let is_too_long = has_missed || self.queue.iter().enumerate().any(is_hopeless);
         if !is_too_long && hold.overloaded_until.is_none() {
             return;
         }

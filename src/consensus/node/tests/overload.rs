@@ -137,6 +137,21 @@ fn r69_a_queue_that_just_fits_its_deadlines_is_not_shed() {
 }
 
 #[test]
+fn r69_callers_that_need_nearly_all_their_time_are_refused_only_after_a_command_has_come_late() {
+    for (earlier_millis, refused) in [(270, 0), (0, 13)] {
+        let mut c = measured();
+        // After two batches, 26 of these are in the log. If the Store is about to finish 13 of
+        // them, the held commands need another 260 ms.
+        let _earlier = offer(&mut c, "earlier", 78, Again::Allowed, Some(earlier_millis));
+        let mut held = offer(&mut c, "held", 13, Again::Allowed, Some(270));
+        work(&mut c, 1, 2);
+        assert_eq!(backlog(&mut c), 26);
+        c.tick_leader(1);
+        assert_eq!(shed(&mut held), refused);
+    }
+}
+
+#[test]
 fn r69_one_long_batch_justifies_no_refusal() {
     let mut c = measured();
     let mut calls = offer(&mut c, "a", 300, Again::Allowed, Some(500));
