@@ -2,7 +2,8 @@
 //!
 //! A queue that grows serves each query just before its deadline, so the Store works only for
 //! callers that are about to leave. The first query that outlives its caller shows that. From then
-//! on, a query is refused if it has used half of its timeout when its turn comes.
+//! on, a query with a similar or shorter timeout is refused if it has used half of that timeout when
+//! its turn comes.
 //!
 //! Invariant: while every caller gets its answer, no query is refused, however long it has waited.
 
@@ -14,32 +15,50 @@ use super::clock::Time;
 use crate::base::lock::lock;
 use crate::error::{Error, Result};
 
+/// A loss says nothing about queries whose timeout is more than this many times as long.
+const SIMILAR_TIMEOUT: u32 = 2;
+
 /// The time at which a query has used half of its timeout. The default is never reached.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Halfway(Option<Time>);
+pub(crate) struct Halfway {
+    at: Option<Time>,
+    timeout: Duration,
+}
 
 impl Halfway {
     /// For a query that begins to wait now.
     pub(crate) fn of(timeout: Duration) -> Self {
-        Self(Time::now().checked_add(timeout / 2))
+        Self { at: Time::now().checked_add(timeout / 2), timeout }
     }
 
     fn has_passed(self) -> bool {
-        self.0.is_some_and(|halfway| halfway < Time::now())
+        self.at.is_some_and(|halfway| halfway < Time::now())
     }
 }
 
 /// The state that all queues of one replica's queries share.
 #[derive(Debug)]
 pub(crate) struct QueryShedding {
-    /// Shedding ends once no query has been lost for this long.
+    /// Shedding ends once no query has outlived its caller for this long.
     period: Duration,
-    /// Whether `last_loss` is set, so that a query usually takes no lock and reads no clock.
+    /// Whether `loss` is set, so that a query usually takes no lock and reads no clock.
     is_active: AtomicBool,
-    /// When a query has last outlived its caller, or was refused.
-    last_loss: Mutex<Option<Time>>,
-    /// Whether a query was refused since the shedding began.
-    has_refused: AtomicBool,
+    loss: Mutex<Option<Loss>>,
+    last_refusal: Mutex<Option<Time>>,
+}
+
+/// A query that has outlived its caller.
+#[derive(Clone, Copy, Debug)]
+struct Loss {
+    at: Time,
+    timeout: Duration,
+}
+
+impl Loss {
+    /// Whether a query with this timeout may be lost, too.
+    fn concerns(self, timeout: Duration) -> bool {
+        timeout / SIMILAR_TIMEOUT <= self.timeout
+    }
 }
 
 impl QueryShedding {
@@ -47,8 +66,8 @@ impl QueryShedding {
         Self {
             period,
             is_active: AtomicBool::new(false),
-            last_loss: Mutex::new(None),
-            has_refused: AtomicBool::new(false),
+            loss: Mutex::new(None),
+            last_refusal: Mutex::new(None),
         }
     }
 
@@ -57,9 +76,11 @@ impl QueryShedding {
     /// # Errors
     /// `Overloaded` if the query must not run.
     pub(crate) fn admit(&self, halfway: Halfway) -> Result<()> {
-        if self.is_active() && halfway.has_passed() {
-            self.record_loss();
-            self.has_refused.store(true, Relaxed);
+        let is_at_risk = self.recent_loss().is_some_and(|loss| loss.concerns(halfway.timeout));
+        if is_at_risk && halfway.has_passed() {
+            // A refusal is no loss. Otherwise callers that always need more than half of their
+            // timeout would keep the shedding alive.
+            *lock(&self.last_refusal) = Some(Time::now());
             return Err(Error::shed());
         }
         Ok(())
@@ -68,8 +89,15 @@ impl QueryShedding {
     /// The caller of a query has gone without its answer. One that leaves early has only lost
     /// interest, and is no sign of overload.
     pub(crate) fn outlived(&self, halfway: Halfway) {
-        if halfway.has_passed() {
-            self.record_loss();
+        if !halfway.has_passed() {
+            return;
+        }
+        let new = Loss { at: Time::now(), timeout: halfway.timeout };
+        // An impatient caller must not end the shedding of the more patient ones.
+        if self.recent_loss().is_none_or(|earlier| new.concerns(earlier.timeout)) {
+            let mut loss = lock(&self.loss);
+            *loss = Some(new);
+            self.is_active.store(true, Relaxed);
         }
     }
 
@@ -95,27 +123,21 @@ impl QueryShedding {
         result
     }
 
-    /// Whether queries were refused lately.
+    /// Whether queries were refused lately. Under a lasting overload, the shedding pauses until the
+    /// queue has grown again, which two periods mostly cover.
     pub(crate) fn refuses(&self) -> bool {
-        self.is_active() && self.has_refused.load(Relaxed)
+        lock(&self.last_refusal).is_some_and(|last| last.elapsed() / 2 <= self.period)
     }
 
-    fn is_active(&self) -> bool {
+    fn recent_loss(&self) -> Option<Loss> {
         if !self.is_active.load(Relaxed) {
-            return false;
+            return None;
         }
-        let mut last_loss = lock(&self.last_loss);
-        if last_loss.take_if(|last| last.elapsed() > self.period).is_some() {
+        let mut loss = lock(&self.loss);
+        if loss.take_if(|loss| loss.at.elapsed() > self.period).is_some() {
             self.is_active.store(false, Relaxed);
-            self.has_refused.store(false, Relaxed);
         }
-        last_loss.is_some()
-    }
-
-    fn record_loss(&self) {
-        let mut last_loss = lock(&self.last_loss);
-        *last_loss = Some(Time::now());
-        self.is_active.store(true, Relaxed);
+        *loss
     }
 }
 
@@ -141,7 +163,25 @@ mod tests {
         assert!(shedding.admit(old).is_err_and(|error| error.is_shed()) && shedding.refuses());
         assert!(shedding.admit(young).is_ok() && shedding.admit(Halfway::default()).is_ok());
 
+        advance(TIMEOUT * 3 / 4).await;
+        assert!(shedding.admit(old).is_err());
+        advance(TIMEOUT / 2).await;
+        assert!(shedding.admit(old).is_ok(), "refusals do not prolong the shedding");
         advance(TIMEOUT * 2).await;
-        assert!(shedding.admit(old).is_ok(), "the overload has ended");
+        assert!(!shedding.refuses());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn r70_an_impatient_caller_neither_starts_nor_ends_the_shedding_of_patient_ones() {
+        let shedding = QueryShedding::new(TIMEOUT);
+        let impatient = Halfway::of(TIMEOUT / 4);
+        let patient = Halfway::of(TIMEOUT);
+        advance(TIMEOUT * 3 / 4).await;
+        shedding.outlived(impatient);
+        assert!(shedding.admit(impatient).is_err() && shedding.admit(patient).is_ok());
+
+        shedding.outlived(patient);
+        shedding.outlived(impatient);
+        assert!(shedding.admit(impatient).is_err() && shedding.admit(patient).is_err());
     }
 }

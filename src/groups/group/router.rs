@@ -340,11 +340,16 @@ pub(super) async fn query(
     let route = Route::of(target)?;
     let _permit = route.admission.admit(size)?;
     let cause = Cause::default();
+    let began = clock::Time::now();
     let attempts = async {
         let mut store_errors = 0;
         loop {
             if let Some(node) = route.choose(target)? {
-                let call = query.clone().map_or(Call::ReadIndex, |q| Call::Query(q, freshness));
+                let left = target.timeout.saturating_sub(began.elapsed());
+                let call = match query.clone() {
+                    Some(query) => Call::Query(query, freshness, Some(left)),
+                    None => Call::ReadIndex,
+                };
                 let response =
                     route.ask(target, &mut Attempts::new(&target.shared.hub), node, call).await;
                 cause.record(target, node, &response);

@@ -100,7 +100,7 @@ impl Target {
     async fn try_read(&self, query: Option<Bytes>, consistency: Consistency) -> Result<Answer> {
         let began = Time::now();
         if let Some(hosted) = self.reading(consistency) {
-            let read = hosted.read(query.clone(), consistency.into());
+            let read = hosted.read(query.clone(), consistency.into(), Some(self.timeout));
             let read = clock::timeout(self.timeout, read).await;
             // A replica that is behind or leaderless gives up after `request_timeout`. A caller with
             // more time goes on with all replicas.

@@ -64,7 +64,7 @@ pub(super) type Reports = BTreeMap<RaftId, Report>;
 pub(super) async fn ask(shared: &GroupsState, question: &Question, limit: Duration) -> Reports {
     let nodes: Vec<RaftId> = shared.catalogue.read().nodes().map(|node| node.raft_id).collect();
     let call = |node: RaftId, question: Question| async move {
-        let call = Call::Query(question.encode_to_vec().into(), Freshness::Linearizable);
+        let call = Call::Query(question.encode_to_vec().into(), Freshness::Linearizable, None);
         let call = shared.hub.call(node, 0, call);
         let Frame::Chunk(report) = clock::timeout(limit, call).await?.ok()? else { return None };
         Report::decode(report).ok()

@@ -39,8 +39,9 @@ pub(crate) enum Call {
     /// Answered by `Response`. A replica sends no gate, because it has checked that itself.
     Request(pb::Request, Option<Gate>),
     /// Answered by a `Response` with one outcome. Release 0.3 answers every query linearizably. For
-    /// group 0 it is a question about the node's replicas, and is answered by `Chunk`.
-    Query(Bytes, Freshness),
+    /// group 0 it is a question about the node's replicas, and is answered by `Chunk`. Releases
+    /// before 0.7 neither send nor read the timeout of the caller.
+    Query(Bytes, Freshness, Option<Duration>),
     /// As a linearizable query, but only its index is wanted.
     ReadIndex,
     /// Answered by a `Chunk` of [`encode_changes`].
@@ -71,13 +72,16 @@ impl Call {
                 let patience = millis.into_iter().flat_map(u64::to_le_bytes).collect();
                 (gate.map_or(0, |g| u64::from(g.program) + 1), Frame::Request(request), patience)
             }
-            Self::Query(query, freshness) => {
-                let least = match freshness {
+            Self::Query(query, freshness, timeout) => {
+                let mut bytes = match freshness {
                     Freshness::Linearizable => Vec::new(),
                     Freshness::AtLeast(index) => index.to_le_bytes().to_vec(),
                     Freshness::Stale => vec![0; 8],
                 };
-                (QUERY, Frame::Chunk(query), least.into())
+                // Four bytes are too few to be taken for an index.
+                let millis = timeout.and_then(|timeout| u32::try_from(timeout.as_millis()).ok());
+                bytes.extend(millis.into_iter().flat_map(u32::to_le_bytes));
+                (QUERY, Frame::Chunk(query), bytes.into())
             }
             Self::ReadIndex => (READ_INDEX, Frame::Chunk(Bytes::new()), Bytes::new()),
             Self::Changes(after) => {
@@ -105,7 +109,8 @@ impl Call {
                     Ok(index) => Freshness::AtLeast(index),
                     Err(_) => Freshness::Linearizable,
                 };
-                Self::Query(query, freshness)
+                let timeout = bytes.try_get_u32_le().ok().map(u64::from).map(Duration::from_millis);
+                Self::Query(query, freshness, timeout)
             }
             (Frame::Chunk(_), READ_INDEX) => Self::ReadIndex,
             (Frame::Chunk(_), CHANGES) => {

@@ -10,6 +10,7 @@ mod detours;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
@@ -38,7 +39,7 @@ use call::{encode_changes, unknown_kind};
 
 /// A typed query ends when its caller has gone, and otherwise after this time, or after
 /// `Config::request_timeout` if that is more.
-pub(crate) const LONGEST_QUERY: std::time::Duration = std::time::Duration::from_secs(60);
+pub(crate) const LONGEST_QUERY: Duration = Duration::from_secs(60);
 
 /// The requests that wait for their responses, with the node that each was sent to.
 #[derive(Debug)]
@@ -230,7 +231,7 @@ pub(super) fn receive(hub: &Arc<Hub>, node: RaftId, group: GroupId, rpc: Rpc) {
 }
 
 async fn answer_for_node(hub: &Hub, call: Call) -> Result<Frame, Refusal> {
-    let Call::Query(question, _) = call else { return Err(unknown_kind()) };
+    let Call::Query(question, ..) = call else { return Err(unknown_kind()) };
     let answer = hub.operations().ok_or_else(no_replica)?.answer(question).await;
     answer.map(Frame::Chunk).map_err(|error| Refusal::Busy(error.to_string()))
 }
@@ -265,10 +266,12 @@ async fn answer(hub: &Hub, group: GroupId, node: RaftId, call: Call) -> Result<F
         Call::Query(..) | Call::ReadIndex if hosted.is_stuck() => {
             Err(Refusal::Busy("the Store of its replica hangs, or has no disk space".to_owned()))
         }
-        Call::Query(_, freshness) if hosted.lags_for(freshness) => Err(lagging()),
+        Call::Query(_, freshness, _) if hosted.lags_for(freshness) => Err(lagging()),
         Call::ReadIndex if hosted.lags_for(Freshness::Linearizable) => Err(lagging()),
-        Call::Query(query, freshness) => Ok(each(hosted.read(Some(query), freshness).await, 1)),
-        Call::ReadIndex => Ok(each(hosted.read(None, Freshness::Linearizable).await, 1)),
+        Call::Query(query, freshness, timeout) => {
+            Ok(each(hosted.read(Some(query), freshness, timeout).await, 1))
+        }
+        Call::ReadIndex => Ok(each(hosted.read(None, Freshness::Linearizable, None).await, 1)),
         Call::Changes(after) => changes(hub, &hosted, after).await.map(Frame::Chunk),
         Call::Snapshot(message, bytes) => {
             let body = stream::iter([Ok(bytes)]).boxed();
@@ -305,18 +308,20 @@ fn each(result: Result<Applied, Error>, count: usize) -> Frame {
 }
 
 impl Hosted {
-    /// Answers a query. Without one, it returns only the index of such a read.
+    /// Answers a query. Without one, it returns only the index of such a read. `timeout` is that of
+    /// the caller, if it is known.
     pub(crate) async fn read(
         &self,
         query: Option<Bytes>,
         freshness: Freshness,
+        timeout: Option<Duration>,
     ) -> Result<Applied, Error> {
         self.replica.check_sound()?;
         match query {
-            Some(query) => self.service.query(query.into(), freshness).await,
+            Some(query) => self.service.query(query.into(), freshness, timeout).await,
             None => {
-                let timeout = self.replica.config.request_timeout;
-                self.replica.read(None, freshness, timeout)?.wait(timeout).await
+                let limit = self.replica.config.request_timeout;
+                self.replica.read(None, freshness, limit)?.wait(limit).await
             }
         }
     }

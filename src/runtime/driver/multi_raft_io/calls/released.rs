@@ -19,7 +19,7 @@ fn each_call_has_the_released_number() {
     let released = [
         (0, Frame::Request(request()), Call::Request(request(), None)),
         (8, Frame::Request(request()), Call::Request(request(), Some(gate))),
-        (0, Frame::Chunk(query()), Call::Query(query(), Freshness::Linearizable)),
+        (0, Frame::Chunk(query()), Call::Query(query(), Freshness::Linearizable, None)),
         (1, Frame::Chunk(Bytes::new()), Call::ReadIndex),
         (BIG, Frame::AskHeld(3), Call::AskHeld { from: BIG, file: 3 }),
     ];
@@ -33,9 +33,20 @@ fn each_call_has_the_released_number() {
 #[test]
 fn a_weaker_query_is_a_query_for_the_release() {
     for freshness in [Freshness::Stale, Freshness::AtLeast(BIG)] {
-        let call = || Call::Query("query".into(), freshness);
+        let call = || Call::Query("query".into(), freshness, None);
         let (number, frame, _ignored) = split(call().encode()).expect("a call");
         assert_eq!((number, frame), (0, Frame::Chunk("query".into())));
         assert_eq!(Call::decode(call().encode()).expect("a call"), call());
+    }
+}
+
+#[test]
+fn the_timeout_of_a_query_follows_the_bytes_that_earlier_releases_read() {
+    let timeout = Some(Duration::from_millis(258));
+    for freshness in [Freshness::Linearizable, Freshness::Stale, Freshness::AtLeast(BIG)] {
+        let call = |timeout| Call::Query("query".into(), freshness, timeout);
+        let bytes = call(timeout).encode();
+        assert_eq!(bytes, [&call(None).encode()[..], &[2, 1, 0, 0]].concat());
+        assert_eq!(Call::decode(bytes).expect("a call"), call(timeout));
     }
 }
