@@ -76,6 +76,7 @@ pub(crate) use hosting::Placement;
 use integrity::{comparison, resync, scrub};
 use leadership::failover;
 pub(crate) use membership::versions;
+use proposals::Proposals;
 use snapshots::log_eviction;
 pub(crate) use start::Boot;
 use time::timers;
@@ -84,7 +85,7 @@ use time::timers;
 pub(crate) struct Node {
     core: Core,
     inbound: messages::Inbound,
-    proposals: proposals::Proposals,
+    proposals: Proposals,
     reads: reads::Reads,
     notices: commit_notices::CommitNotices,
     changes: membership::Changes,
@@ -143,7 +144,10 @@ impl Node {
             E::Change { change, reply } => self.changes.push(change, reply, core.tick),
             E::Transfer { to, reply } => leadership.transfer(core, to, reply),
             E::Resign { reply } => leadership.resign(core, reply),
-            E::HandOver { reply } => leadership.resign_now(core, reply),
+            E::HandOver { reply } => {
+                self.append_held();
+                self.leadership.resign_now(&mut self.core, reply);
+            }
             E::Status { reply } => reply.send(Ok(self.condition())),
             E::Stop => self.on_stop(),
 
@@ -206,7 +210,7 @@ impl Node {
             self.proposals.release_after_replay(&self.core);
             self.proposals.replay.end_broadcasts(&mut self.core);
             self.forward_requests();
-            self.append_proposals();
+            self.append_proposals(Proposals::room);
             self.changes.start_next(&mut self.core, &mut self.leadership);
             self.changes.answers.confirm_leadership(&mut self.core, &mut self.reads);
             self.reads.request_index(&mut self.core);
@@ -408,17 +412,28 @@ impl Node {
         }
     }
 
-    /// On a leader, moves the queued proposals into the log of the engine.
-    fn append_proposals(&mut self) {
+    /// On a leader, moves queued proposals into the log of the engine. `room` says how many.
+    #[inline]
+    fn append_proposals(&mut self, room: fn(&Proposals, &Core) -> usize) {
         let Self { core, proposals, changes, leadership, .. } = self;
         // An entry that raises a version goes ahead of the commands that should see the version.
         let may_append = proposals.has_queued()
             && !changes.poll_versions(core, leadership, proposals.replay.is_done());
         if may_append && proposals.admit(core) {
-            let mut room = proposals.room(core);
+            let mut room = room(proposals, core);
             while self.proposals.append_next(&mut self.core, &mut room) {
                 self.drain_if_batch_full();
             }
+        }
+    }
+
+    /// Appends a held burst, because a node that is about to stop gets no later chance. Under
+    /// overload, that would delay the stop for callers that get no reply in time (R69).
+    #[cold]
+    fn append_held(&mut self) {
+        if self.proposals.is_holding() && !self.proposals.is_overloaded() {
+            self.append_proposals(|_, _| usize::MAX);
+            self.drain();
         }
     }
 
@@ -442,12 +457,7 @@ impl Node {
     /// Refuses new requests, and writes the commit index before the log is closed (R4).
     fn on_stop(&mut self) {
         self.core.stopping = true;
-        // A burst that is only held for its turn is still served. Under overload, it would delay
-        // the stop for callers that get no reply in time (R69).
-        if self.proposals.is_holding() && !self.proposals.is_overloaded() {
-            self.append_proposals();
-            self.drain();
-        }
+        self.append_held();
         self.proposals.stop();
         self.changes.stop();
         self.reads.clear();

@@ -125,10 +125,11 @@ impl Node {
     /// Transfers leadership to a voter that `may_lead`, because this node stops. Returns whether a
     /// transfer is running.
     pub(crate) fn hand_over(&mut self, may_lead: impl Fn(RaftId) -> bool) -> bool {
-        let core = &mut self.core;
-        if !core.is_leader() || self.leadership.is_transferring() {
+        if !self.core.is_leader() || self.leadership.is_transferring() {
             return self.leadership.is_transferring();
         }
+        self.append_held();
+        let core = &mut self.core;
         let seed = core.hosting.order.map_or(0, |(_, seed)| seed);
         let mut voters = core.incoming_voters().to_vec();
         voters.retain(|id| may_lead(*id));

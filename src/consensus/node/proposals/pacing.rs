@@ -136,9 +136,8 @@ impl Proposals {
 
     /// How many more commands the leader may append now.
     pub(in crate::consensus::node) fn room(&self, core: &Core) -> usize {
-        // The catalogue must stay able to move groups away from a node that is overloaded. A node
-        // that stops gets no later chance to append a burst.
-        if core.hosting.is_catalogue || core.stopping {
+        // The catalogue must stay able to move groups away from a node that is overloaded.
+        if core.hosting.is_catalogue {
             return usize::MAX;
         }
         let backlog = self.backlog(core);
