@@ -195,8 +195,8 @@ impl Route {
             if !forwarding.is_awaited(self.is_served_by(leader)) {
                 let reason = format!("no answer within {:.1?}", began.elapsed());
                 let error = TransportError::Lost { addr: leader.addr.clone(), reason };
-                // Slow Stores explain the silence, and the probe still detects a broken path.
-                if replica.status.borrow().store != StoreState::Behind {
+                // Busy Stores explain the silence, and the probe still detects a broken path.
+                if self.is_store_idle() {
                     self.note_failure(leader, began, &error);
                 }
                 return Error::unknown(error.to_string());
@@ -208,13 +208,16 @@ impl Route {
     fn is_served_by(&self, leader: &Leader) -> bool {
         let Self { replica, .. } = self;
         let is_silent = replica.calls.probe_fails(Path::Forward, failure_period(&replica.host));
-        let status = replica.status.borrow();
         // A bundle can be lost without a report. A local Store without work would have answered the
-        // callers by now, and it still does so if the first copy is committed after all. While the
-        // Stores are busy, the leader may be holding the commands (R69).
-        let is_idle = status.store == StoreState::Current && status.applied >= status.commit;
-        let may_be_lost = replica.is_hosted() && is_idle;
-        status.leader_id == leader.id && !is_silent && !may_be_lost
+        // callers by now, and it still does so if the first copy is committed after all.
+        let may_be_lost = replica.is_hosted() && self.is_store_idle();
+        replica.status.borrow().leader_id == leader.id && !is_silent && !may_be_lost
+    }
+
+    /// Whether the local Store has no work. Otherwise the leader may be holding commands (R69).
+    fn is_store_idle(&self) -> bool {
+        let status = self.replica.status.borrow();
+        status.store == StoreState::Current && status.applied >= status.commit
     }
 
     /// Waits until another node leads.

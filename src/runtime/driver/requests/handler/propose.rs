@@ -57,10 +57,8 @@ impl PeerHandler {
             if let Some(outcomes) = clock::timeout(period, waiter.wait()).await {
                 return outcomes;
             }
-            // A held command keeps its place until its deadline (R69). Other callers may have gone
-            // long ago. If one still waits, its node sends it again.
-            let now = self.replica.host.uptime();
-            if !waiter.has_begun() && !deadlines.clone().any(|deadline| deadline.is_ahead(now)) {
+            // The callers may have gone long ago. If one still waits, its node sends it again.
+            if !waiter.has_begun() && !self.may_be_held(deadlines.clone()) {
                 return waiter.give_up("the command was appended as its request ended");
             }
             let obstacle = forward::obstacle(&self.replica.status.borrow());
@@ -68,6 +66,15 @@ impl PeerHandler {
                 return waiter.give_up(reason);
             }
         }
+    }
+
+    /// Whether one of these commands must keep its place in the queue (R69). Without a deadline, it
+    /// does so while this leader's Store has work. A new copy would start at the end every time.
+    fn may_be_held(&self, mut deadlines: impl Iterator<Item = Deadline>) -> bool {
+        let now = self.replica.host.uptime();
+        let status = self.replica.status.borrow();
+        let is_working = status.is_leader() && status.applied < status.commit;
+        deadlines.any(|at| at.is_ahead(now) || (at == Deadline::UNKNOWN && is_working))
     }
 
     fn admit_command(&self, permit: &mut Permit, data: &[u8], keyed: bool) -> Result<()> {
