@@ -16,8 +16,10 @@ use tokio::sync::Notify;
 use crate::base::lock::lock;
 use crate::call::reply::clock::{self, Time};
 
-/// A batch that takes this long is followed by a gap for queries, of at most a tenth of its time.
+/// A batch that takes this long is followed by a gap for queries.
 const LONG_BATCH: Duration = Duration::from_millis(50);
+/// The gap is at most the time of the batch divided by this, which is what it costs the writes.
+const GAP_DIVISOR: u32 = 50;
 /// The gap ends early if no query has come for this long.
 const QUIET: Duration = Duration::from_millis(1);
 
@@ -141,7 +143,7 @@ impl Drop for Writer<'_> {
         {
             let total = self.readers.total.load(SeqCst);
             let mut gap = lock(&self.readers.gap);
-            gap.until = (total != gap.total).then(|| Time::now() + took / 10);
+            gap.until = (total != gap.total).then(|| Time::now() + took / GAP_DIVISOR);
             gap.total = total;
         }
         if self.has_closed {
@@ -191,7 +193,7 @@ mod tests {
         assert_eq!(gap_after(LONG_BATCH).await, Duration::ZERO, "nothing reads the state");
         let query = readers.reader();
         assert_eq!(gap_after(LONG_BATCH / 2).await, Duration::ZERO);
-        assert_eq!(gap_after(LONG_BATCH * 10).await, LONG_BATCH);
+        assert_eq!(gap_after(LONG_BATCH * GAP_DIVISOR).await, LONG_BATCH);
         drop(query);
         drop(readers.reader());
         assert_eq!(gap_after(LONG_BATCH * 10).await, QUIET);
