@@ -87,7 +87,7 @@ mod watch;
 pub use crate::base::system::advance_wall_clock;
 #[cfg(any(test, feature = "internal"))]
 #[doc(hidden)]
-pub use hooks::{paced_bytes, set_free_space};
+pub use hooks::{paced_bytes, set_free_space, time_out_by_tokio_clock};
 pub use recording::{Recording, RecordingError};
 /// A small seeded generator: the same seed gives the same run everywhere.
 pub mod rng {

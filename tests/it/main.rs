@@ -35,6 +35,7 @@ mod mounted;
 mod moving_in;
 mod no_space;
 mod offline;
+mod overload;
 mod own_transport;
 mod parts;
 mod plain;

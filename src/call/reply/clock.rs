@@ -30,8 +30,18 @@ pub(crate) use tokio::time::Instant as Time;
 /// The longest wait. Longer ones are shortened to this.
 const LONGEST: Duration = Duration::from_secs(30 * 365 * 86_400);
 
-/// Whether a unit test or the simulator controls the time, through tokio's clock.
+#[cfg(any(test, feature = "internal"))]
+thread_local! {
+    /// Set by `testing::time_out_by_tokio_clock`.
+    pub(crate) static FOLLOWS_TOKIO: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
+}
+
+/// Whether a test or the simulator controls the time, through tokio's clock.
 fn is_paused() -> bool {
+    #[cfg(any(test, feature = "internal"))]
+    if FOLLOWS_TOKIO.get() {
+        return true;
+    }
     cfg!(test) && Handle::try_current().is_ok() || system::is_simulated()
 }
 

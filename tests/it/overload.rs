@@ -1,0 +1,174 @@
+//! Whole nodes whose Stores take time, on a paused clock.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::join_all;
+use raftline::testing::cluster::Cluster;
+use raftline::testing::time_out_by_tokio_clock;
+use raftline::{Config, Error, Mailbox, Result, Store, StoreState, async_trait};
+use tokio::time::sleep;
+
+use crate::support::{Calls, cluster_of, volatile};
+
+/// The time of a command, so the Stores apply 50 in a second, and 250 within a timeout.
+const COST: Duration = Duration::from_millis(20);
+
+/// The commands that any Store has applied.
+type Applied = Arc<Mutex<BTreeSet<u32>>>;
+
+struct Costly {
+    cost: Duration,
+    applied: Applied,
+}
+
+#[async_trait]
+impl Store for Costly {
+    async fn apply(&mut self, command: &[u8]) -> Result<Vec<u8>> {
+        sleep(self.cost).await;
+        self.applied.lock().unwrap().insert(u32::from_le_bytes(command.try_into().unwrap()));
+        Ok(Vec::new())
+    }
+
+    async fn query(&self, _: &[u8]) -> Result<Vec<u8>> {
+        Ok(Vec::new())
+    }
+
+    async fn snapshot(&self) -> Result<Vec<u8>> {
+        Ok(Vec::new())
+    }
+
+    async fn restore(&mut self, _: &[u8]) -> Result<()> {
+        Ok(())
+    }
+}
+
+fn command(number: u32) -> Vec<u8> {
+    number.to_le_bytes().into()
+}
+
+fn default_times() -> Config {
+    let Config { heartbeat, request_timeout, .. } = Config::default();
+    Config { own_thread: false, heartbeat, request_timeout, ..volatile() }
+}
+
+/// Three nodes that have measured their Stores. Node 1 leads, and the Store of node 3 takes
+/// `slowness` times as long as the others.
+async fn measured(config: Config, slowness: u32) -> (Cluster<Costly>, [Mailbox; 3], Applied) {
+    let applied = Applied::default();
+    let shared = applied.clone();
+    let cost = move |id| if id == 3 { slowness * COST } else { COST };
+    let store = move |id| Costly { cost: cost(id), applied: shared.clone() };
+    let cluster = cluster_of(3, config, store).await;
+    let nodes = [1, 2, 3].map(|id| cluster.mailbox(id).unwrap());
+    assert_eq!(cluster.leader().await.unwrap(), 1);
+    for count in [1, 8] {
+        let outcomes = nodes[0].propose_many(vec![command(0); count]).await;
+        assert!(outcomes.iter().all(Result::is_ok));
+    }
+    (cluster, nodes, applied)
+}
+
+/// Starts a call for each number from 1 to `count`, one in each `interval`.
+async fn offer<T>(count: u32, interval: Duration, call: impl AsyncFn(u32) -> T) -> Vec<T> {
+    let delayed = async |number| {
+        sleep(number * interval).await;
+        call(number).await
+    };
+    join_all((1..=count).map(delayed)).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn r69_at_twice_its_capacity_a_cluster_serves_reads_and_refuses_writes_cleanly() {
+    let _clock = time_out_by_tokio_clock();
+    let (_cluster, nodes, applied) = measured(default_times(), 1).await;
+    let writes = offer(1500, COST / 2, async |n| nodes[n as usize % 3].propose(command(n)).await);
+    let reads = offer(60, COST * 12, async |n| {
+        let node = &nodes[n as usize % 3];
+        node.ready().and(node.query(Vec::new()).await)
+    });
+    let (writes, reads) = tokio::join!(writes, reads);
+    assert!(reads.iter().all(Result::is_ok), "{reads:?}");
+
+    let served = writes.iter().filter(|write| write.is_ok()).count();
+    assert!((750..1100).contains(&served), "{served}");
+    for (number, write) in (1..).zip(&writes) {
+        assert!(matches!(write, Ok(_) | Err(Error::Overloaded { .. })), "{number}: {write:?}");
+        assert_eq!(applied.lock().unwrap().contains(&number), write.is_ok());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn r69_callers_that_always_need_nearly_their_whole_timeout_are_served() {
+    let _clock = time_out_by_tokio_clock();
+    let (_cluster, nodes, _) = measured(default_times(), 1).await;
+    let caller = async |number| {
+        for _ in 0..4 {
+            nodes[0].propose(command(number)).await.unwrap();
+        }
+    };
+    join_all((0..235).map(caller)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn r69_a_list_of_several_parts_that_is_shed_has_no_hole() {
+    let _clock = time_out_by_tokio_clock();
+    let config = Config { max_pending_requests: 4 * 300, ..default_times() };
+    let (_cluster, nodes, applied) = measured(config, 1).await;
+    let outcomes = nodes[1].propose_many((1..=700).map(command)).await;
+    let served = outcomes.iter().take_while(|outcome| outcome.is_ok()).count();
+    assert!((150..250).contains(&served), "{served}");
+    let is_refused = |outcome: &Result<_>| matches!(outcome, Err(Error::Overloaded { .. }));
+    assert!(outcomes[served..].iter().all(is_refused), "{:?}", &outcomes[served..]);
+    assert_eq!(applied.lock().unwrap().last(), Some(&(served as u32)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn r69_a_leader_that_stops_loses_no_held_command_whose_future_was_dropped() {
+    let _clock = time_out_by_tokio_clock();
+    let (mut cluster, nodes, applied) = measured(default_times(), 1).await;
+    for number in 1..=150 {
+        assert!(
+            tokio::task::unconstrained(nodes[0].propose(command(number))).now_or_never().is_none()
+        );
+    }
+    sleep(COST).await;
+    cluster.stop(1).await.unwrap();
+    nodes[1].propose(command(0)).await.unwrap();
+    assert_eq!(*applied.lock().unwrap(), BTreeSet::from_iter(0..=150));
+}
+
+#[tokio::test(start_paused = true)]
+async fn r69_a_follower_stays_ready_while_its_callers_leave_their_commands_in_a_long_queue() {
+    let _clock = time_out_by_tokio_clock();
+    let (_cluster, nodes, _) = measured(default_times(), 1).await;
+    let patient = nodes[1].with_timeout(Duration::from_secs(60));
+    let backlog = nodes[0].with_timeout(Duration::from_secs(60));
+    let burst = join_all((0..1200).map(|_| backlog.propose(command(0))));
+    let forget = offer(40, COST * 25, async |number| {
+        drop(patient.propose(command(number)).now_or_never());
+        patient.ready()
+    });
+    let (_, readiness) = tokio::join!(burst, forget);
+    assert!(readiness.iter().all(Result::is_ok), "{readiness:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slower_follower_is_unready_only_while_its_reads_time_out() {
+    let _clock = time_out_by_tokio_clock();
+    let (_cluster, [leader, _, slow], _) = measured(default_times(), 4).await;
+    let writes = offer(600, COST * 2, async |n| leader.propose(command(n)).await);
+    let reads = offer(60, COST * 25, async |_| (slow.ready(), slow.query(Vec::new()).await));
+    let (writes, reads) = tokio::join!(writes, reads);
+    assert!(writes.iter().all(Result::is_ok));
+    let first_failure = reads.iter().position(|(_, read)| read.is_err());
+    let first_unready = reads.iter().position(|(ready, _)| ready.is_err());
+    assert!(first_failure.is_some() && first_unready > first_failure, "{reads:?}");
+
+    let patient = slow.with_timeout(Duration::from_secs(60));
+    patient.until(|status| status.store == StoreState::Current).await;
+    sleep(Duration::from_secs(3)).await;
+    slow.ready().unwrap();
+}
