@@ -103,10 +103,16 @@ async fn r69_at_twice_its_capacity_a_cluster_serves_reads_and_refuses_writes_cle
 #[tokio::test(start_paused = true)]
 async fn r69_callers_that_always_need_nearly_their_whole_timeout_are_served() {
     let _clock = time_out_by_tokio_clock();
-    let (_cluster, nodes, _) = measured(default_times(), 1).await;
+    // The Stores have seen a lone command, so the first batches are too large. The followers are a
+    // little faster than the leader, so its own backlog grows.
+    let cost = |id| if id == 1 { COST } else { COST * 19 / 20 };
+    let store = move |id| Costly { cost: cost(id), applied: Applied::default() };
+    let cluster = cluster_of(3, default_times(), store).await;
+    let leader = cluster.mailbox(1).unwrap();
+    leader.propose(command(0)).await.unwrap();
     let caller = async |number| {
         for _ in 0..4 {
-            nodes[0].propose(command(number)).await.unwrap();
+            leader.propose(command(number)).await.unwrap();
         }
     };
     join_all((0..235).map(caller)).await;

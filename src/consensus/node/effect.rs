@@ -150,6 +150,8 @@ pub(crate) struct Estimate {
     pub(crate) commands: f32,
     /// In seconds, as far as the node knew when it emitted the entry.
     pub(crate) per_command: f32,
+    /// While the leader holds commands: the seconds of work that a batch should have.
+    pub(crate) portion: Option<f32>,
 }
 
 /// The reply handles of the proposers of one entry.

@@ -264,7 +264,7 @@ impl Node {
 
     fn on_applied(&mut self, index: Index, batch: Work) {
         self.core.store.applied = self.core.store.applied.max(index);
-        self.proposals.pace.on_applied(index, batch);
+        self.proposals.pace.on_applied(index, batch, self.core.uptime);
         self.comparer.on_applied(&mut self.core, index);
         if self.core.stopping {
             self.core.schedule_replies(self.snapshots.newest());
@@ -273,7 +273,7 @@ impl Node {
 
     fn on_installed(&mut self, index: Index) {
         snapshots::on_installed(&mut self.core, index);
-        self.proposals.pace.on_applied(index, Work::default());
+        self.proposals.pace.on_applied(index, Work::default(), self.core.uptime);
         self.comparer.on_installed(&mut self.core, index);
     }
 

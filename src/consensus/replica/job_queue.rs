@@ -15,11 +15,15 @@ use std::mem;
 use super::batch::{MAX_BATCH, MAX_BATCH_BYTES};
 use crate::base::zoo::{self, Bug};
 use crate::config::Config;
-use crate::consensus::node::effect::{Committed, Job};
+use crate::consensus::node::effect::{Committed, Estimate, Job};
 use crate::consensus::node::event::{
     ComparisonEvent, Digested, Event, Freshness, Read, SnapshotEvent,
 };
 use crate::types::Index;
+
+/// The most work in a batch while the leader holds commands. It is above one portion, so that a few
+/// further commands need no batch of their own.
+const MAX_PORTIONS: f32 = 1.25;
 
 /// The queue of one Store.
 #[derive(Debug, Default)]
@@ -29,8 +33,8 @@ pub(crate) struct JobQueue {
     covered: Index,
     /// Whether the last job was one of stale queries.
     has_served_stale: bool,
-    /// The newest estimate of the time of a command, in seconds. It also holds for older entries.
-    per_command: f32,
+    /// That of the newest entry. Its times also hold for older entries.
+    estimate: Estimate,
 }
 
 /// Queued jobs that a newer snapshot has made unnecessary. [`Superseded::finish`] wakes their
@@ -51,7 +55,7 @@ impl JobQueue {
             if let Job::Apply(entries) = &job
                 && let Some(last) = entries.last()
             {
-                self.per_command = last.estimate.per_command;
+                self.estimate = last.estimate;
             }
             let Job::Install { meta } = &job else {
                 match job {
@@ -107,12 +111,17 @@ impl JobQueue {
     fn join_applies(&mut self, entries: &mut Vec<Committed>, config: &Config) {
         let size = |entries: &[Committed]| entries.iter().map(|e| e.data.len()).sum::<usize>();
         let work_of = |entries: &[Committed]| {
-            entries.iter().map(|e| e.estimate.commands).sum::<f32>() * self.per_command
+            entries.iter().map(|e| e.estimate.commands).sum::<f32>() * self.estimate.per_command
         };
         let mut bytes = size(entries);
         let mut work = work_of(entries);
         // Even a stale query waits for the running batch, so that must end well within a timeout.
         let mut max_work = config.request_timeout.as_secs_f32() / 3.;
+        // Replies come at the end of a batch, so a long one would fail callers that have waited in
+        // the leader's queue for nearly their whole timeout (R69).
+        if let Some(portion) = self.estimate.portion {
+            max_work = max_work.min(portion * MAX_PORTIONS);
+        }
         let mut passed = Vec::new();
 
         while entries.len() < MAX_BATCH && bytes < MAX_BATCH_BYTES {
@@ -201,7 +210,6 @@ pub(crate) fn skip_covered(entries: impl IntoIterator<Item = Committed>) {
 mod tests {
     use super::*;
     use crate::call::reply::Reply;
-    use crate::consensus::node::effect::Estimate;
 
     /// A letter is a job: `a` an apply of 30 ms, `q` a query, `s` a stale one, `d` any other.
     fn push(queue: &mut JobQueue, jobs: &str) {
@@ -213,7 +221,7 @@ mod tests {
             protocol: 3,
             program: 0,
             is_suspect: false,
-            estimate: Estimate { commands: 3., per_command: 0.01 },
+            estimate: Estimate { commands: 3., per_command: 0.01, portion: None },
             data: "a".into(),
             replies: Default::default(),
         };
@@ -245,6 +253,14 @@ mod tests {
         assert_eq!(order("aqaqa"), ["aaa", "qq"]);
         assert_eq!(order("aaqaqaaaaqa"), ["aaaaa", "qq", "aaa", "q"]);
         assert_eq!(order("aqdaq"), ["a", "q", "d", "a", "q"]);
+    }
+
+    #[test]
+    fn r69_batches_have_about_one_portion_while_the_leader_holds_commands() {
+        let mut queue = JobQueue::default();
+        push(&mut queue, &"a".repeat(20));
+        queue.estimate.portion = Some(0.125);
+        assert_eq!(pop(&mut queue).as_deref(), Some("aaaaa"));
     }
 
     #[test]

@@ -48,6 +48,8 @@ pub(super) struct Hold {
     pub(super) measured: Option<f64>,
     /// The time of the last batch, divided by its commands.
     pub(super) last_per_command: f64,
+    /// The uptime at the end of that batch, when the running one has begun.
+    pub(super) last_batch_ended: Duration,
     /// The entries that were appended meanwhile, each with the deadline of its oldest command.
     pub(super) deadlines: VecDeque<(Index, Deadline)>,
     /// While the leader is overloaded: the tick at which that ends, unless it refuses more.
@@ -56,10 +58,11 @@ pub(super) struct Hold {
 }
 
 impl Hold {
-    fn record(&mut self, batch: Work) {
+    fn record(&mut self, batch: Work, uptime: Duration) {
         let took = batch.took.as_secs_f64();
         self.measured = Some(self.measured.map_or(0., |measured| measured + took));
         self.last_per_command = took / batch.commands as f64;
+        self.last_batch_ended = uptime;
     }
 }
 
@@ -67,23 +70,33 @@ impl Pace {
     /// An entry is queued for the Store.
     pub(in crate::consensus::node) fn on_emitted(
         &mut self,
+        core: &Core,
         index: Index,
         commands: usize,
     ) -> Estimate {
         self.unapplied.push_back((index, self.emitted));
         self.emitted += commands as u64;
-        Estimate { commands: commands as f32, per_command: self.cost.per_command as f32 }
+        Estimate {
+            commands: commands as f32,
+            per_command: self.cost.per_command as f32,
+            portion: self.hold.is_some().then(|| self.portion(core) as f32),
+        }
     }
 
     /// The Store has reached this index with `batch`, which is empty after a restore.
-    pub(in crate::consensus::node) fn on_applied(&mut self, index: Index, batch: Work) {
+    pub(in crate::consensus::node) fn on_applied(
+        &mut self,
+        index: Index,
+        batch: Work,
+        uptime: Duration,
+    ) {
         while self.unapplied.front().is_some_and(|(first, _)| *first <= index) {
             self.unapplied.pop_front();
         }
         if batch.commands > 0 {
             self.cost.record(batch);
             if let Some(hold) = &mut self.hold {
-                hold.record(batch);
+                hold.record(batch, uptime);
             }
         }
     }

@@ -101,9 +101,11 @@ impl Proposals {
             return;
         }
         forecast.per_command = forecast.per_command.min(hold.last_per_command);
-        // The wait includes the running batch, which may be almost done.
+        // The wait includes the whole running batch. A faster voter may also be further than known.
+        let running = core.uptime.saturating_sub(hold.last_batch_ended).as_secs_f64();
+        let done = running.max(portion);
         let is_hopeless =
-            |(ahead, held)| time_left(held, core) * TOLERANCE < forecast.wait(ahead) - portion;
+            |(ahead, held)| time_left(held, core) * TOLERANCE < forecast.wait(ahead) - done;
         // A queue that grows slowly never looks hopeless, but its commands begin to come late.
         let has_missed = hold.deadlines.iter().any(|(_, at)| at.has_passed(core.uptime));
         let is_too_long = has_missed || self.queue.iter().enumerate().any(is_hopeless);

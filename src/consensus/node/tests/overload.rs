@@ -128,9 +128,9 @@ fn r69_an_overloaded_leader_refuses_only_what_is_near_its_deadline_and_certainly
 #[test]
 fn r69_a_queue_that_just_fits_its_deadlines_is_not_shed() {
     let mut c = measured();
-    // After two batches of two portions, the rest takes 0.6 s.
+    // After four batches, the rest takes 0.6 s.
     let mut calls = offer(&mut c, "a", 112, Again::Allowed, Some(600));
-    work(&mut c, 1, 2);
+    work(&mut c, 1, 4);
     c.tick_leader(1);
     assert!(c.node(1).awaits_store());
     assert_eq!(shed(&mut calls), 0);
@@ -140,11 +140,11 @@ fn r69_a_queue_that_just_fits_its_deadlines_is_not_shed() {
 fn r69_callers_that_need_nearly_all_their_time_are_refused_only_after_a_command_has_come_late() {
     for (earlier_millis, refused) in [(270, 0), (0, 13)] {
         let mut c = measured();
-        // After two batches, 26 of these are in the log. If the Store is about to finish 13 of
+        // After four batches, 26 of these are in the log. If the Store is about to finish 13 of
         // them, the held commands need another 260 ms.
         let _earlier = offer(&mut c, "earlier", 78, Again::Allowed, Some(earlier_millis));
         let mut held = offer(&mut c, "held", 13, Again::Allowed, Some(270));
-        work(&mut c, 1, 2);
+        work(&mut c, 1, 4);
         assert_eq!(backlog(&mut c), 26);
         c.tick_leader(1);
         assert_eq!(shed(&mut held), refused);
