@@ -120,6 +120,11 @@ bugs! {
 
     // Reads.
     ReadContextReused "read-context-reused" "H3" Sim(1000), "all ReadIndex rounds share a context";
+    ReadContextOfAsker "read-context-of-asker" "H3" Lean(500, "nodes=5 duplicate=700 cut=4000 reads=60"), "a request that arrives twice starts two rounds with one context";
+    ReadWithLearner "read-with-learner" "R71" Sim(500), "a leader takes a learner's request for a confirmation";
+    ReadWithOneOfFive "read-with-one-of-five" "R71" Sim(100), "a leader of five voters takes the request of one for a confirmation";
+    ReadWithHalfOfJoint "read-with-half-of-joint" "R71" Sim(1000), "a leader and the asker are a majority of the incoming voters only";
+    ReadBeforeFirstCommit "read-before-first-commit" "H4" Sim(100), "a leader answers a request before it has committed an entry of its term";
     ReadAtCommit "read-at-commit" "R15" Sim(500), "a read is served at the engine's commit index, ahead of the Store";
     ReadUnconfirmed "read-unconfirmed" "R15" Lean(500, "nodes=3 cut=4000 reads=60"), "a leader answers reads without asking whether it still leads";
     ReadByLease "read-by-lease" "R15" Lean(500, "transfer=2000 pause=3000 cut=4000 skew=30"), "a leader answers reads by a lease";

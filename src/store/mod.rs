@@ -4,7 +4,7 @@
 //! - One task owns the Store. It runs on the runtime that called `start`, `lead` or `join`, or on
 //!   its own thread if [`Store::blocks`] returns true.
 //! - Applies and restores run one at a time, in log order.
-//! - `query` runs between applies, concurrently with other queries.
+//! - `query` runs between applies. While one awaits, other queries run.
 //! - `capture` and `digest` run between two log entries. Their views are read while applies
 //!   continue.
 //! - At the start, a Store that has applied nothing is captured and digested, to compare it with the
@@ -155,8 +155,11 @@ pub trait Store: Send + Sync + 'static {
         Err(Error::fatal(Missing::APPLY))
     }
 
-    /// Answers a query from the current state. It runs concurrently with other queries, and is
-    /// cancelled after `Config::request_timeout`.
+    /// Answers a query from the current state. It is cancelled after `Config::request_timeout`.
+    ///
+    /// A query runs on the task of the Store until it first has to wait, and from then on
+    /// concurrently with other queries. So queries that compute or block without awaiting run one
+    /// at a time, even if [`Store::blocks`] returns true.
     ///
     /// # Errors
     /// An error is returned to the caller of the query.

@@ -4,7 +4,6 @@
 //! [`Node::on_message`] is the way in, and [`Node::send`] the way out. Raft tolerates lost messages,
 //! so both apply backpressure by dropping a message: the leader sends the entries again.
 
-use super::Node;
 use super::core::Core;
 use super::effect::Effect;
 use super::flow::{backpressure, probe_throttle};
@@ -12,6 +11,7 @@ use super::health::vitals;
 use super::leadership::bridge;
 use super::snapshots::{pins, stragglers};
 use super::validate::{self, GateView, Reject, Severity};
+use super::{Node, read_requests};
 use crate::base::protocol::{self, Release};
 use crate::base::zoo::{self, Bug};
 use crate::error::Error;
@@ -250,6 +250,10 @@ impl Node {
                 probe_throttle::on_append_response(core.peers.entry(from), m);
                 self.notices.on_acknowledgement(from, &message);
             }
+            // The request carries no health data.
+            MessageType::MsgReadIndex => {
+                return self.read_requests.on_request(core, reads, message.inner);
+            }
             // A sole voter must not campaign with unsynced entries (H6b).
             MessageType::MsgTimeoutNow if !core.may_tick() => return,
             MessageType::MsgSnapshot => {
@@ -345,6 +349,10 @@ impl Node {
                     // A snapshot is large, and would delay the messages behind it on this stream.
                     self.snapshots.send(&mut self.core, message.clone());
                     false
+                }
+                T::MsgReadIndexResp => {
+                    read_requests::remove_own_context(&mut message.inner);
+                    true
                 }
                 // All other types are small control messages.
                 _ => true,

@@ -31,6 +31,7 @@ pub(crate) mod envelope;
 mod messages;
 mod pipeline;
 mod proposals;
+mod read_requests;
 mod reads;
 mod ready;
 pub(crate) mod sessions;
@@ -87,6 +88,7 @@ pub(crate) struct Node {
     inbound: messages::Inbound,
     proposals: Proposals,
     reads: reads::Reads,
+    read_requests: read_requests::ReadRequests,
     notices: commit_notices::CommitNotices,
     changes: membership::Changes,
     leadership: leadership::Leadership,
@@ -213,6 +215,7 @@ impl Node {
             self.append_proposals(Proposals::room);
             self.changes.start_next(&mut self.core, &mut self.leadership);
             self.changes.answers.confirm_leadership(&mut self.core, &mut self.reads);
+            self.read_requests.poll(&mut self.core, &mut self.reads);
             self.reads.request_index(&mut self.core);
             let read_waits = self.reads.waits_above(self.core.commit());
             self.notices.poll(&mut self.core, read_waits);
@@ -319,8 +322,7 @@ impl Node {
         self.proposals.sweep(self.core.uptime);
         self.proposals.shed(&mut self.core);
         self.reads.sweep();
-        // A leader drops a ReadIndex request that arrives before its first commit, so rounds that
-        // time out are retried.
+        // A ReadIndex request or its answer may be lost, so rounds that time out are retried.
         let reads_late = self.reads.retry_late(self.core.tick);
         self.reads.refuse_for_full_disks(&self.core, self.vitals.snapshot_failure(&self.core));
         let changes_late = self.changes.sweep(self.core.tick, &self.reads.timeout);
@@ -380,6 +382,7 @@ impl Node {
         core.peers.on_role_change(leader_changed);
         // The engine never answers ReadIndex rounds of an earlier term or leader (H4).
         self.reads.retry_all();
+        self.read_requests.on_role_change();
         self.changes.on_role_change(core.tick);
         if leader_changed {
             self.published.on_leader_change();

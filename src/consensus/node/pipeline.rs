@@ -180,8 +180,7 @@ impl Pipeline {
     }
 
     /// Queues a Ready. Returns what may be sent at once: all messages if the Ready writes nothing
-    /// and nothing is pending, otherwise only heartbeat responses, and only if no pending batch
-    /// changes the term or the vote.
+    /// and nothing is pending, otherwise those that [`may_overtake`] the writes.
     pub(super) fn push(&mut self, mut pending: Pending) -> Released {
         // Even a Ready without a write waits for earlier batches: it may acknowledge their entries.
         if self.pending.is_empty() && !pending.writes {
@@ -241,6 +240,8 @@ fn may_overtake(message: &Message, behind_vote: bool) -> bool {
         // A heartbeat response confirms the term, but no entry. If it waited for entries, slow
         // disks would delay reads, and could make the leader step down.
         MessageType::MsgHeartbeatResponse => !behind_vote || zoo::has(Bug::OvertakeVote),
+        // A request for the read index promises nothing.
+        MessageType::MsgReadIndex => true,
         MessageType::MsgRequestVoteResponse => zoo::has(Bug::VoteBeforeDurable),
         MessageType::MsgAppendResponse => zoo::has(Bug::AckBeforeDurable),
         // All other messages may refer to state that is not durable yet.

@@ -1,6 +1,7 @@
 //! Linearizable reads by ReadIndex (Raft thesis, section 6.4). Many reads share one round. In each
 //! round the leader broadcasts a heartbeat, and the engine counts the quorum of responses
-//! (`read_only` in raft-rs). [`Reads::on_quorum_confirmed`] receives the result.
+//! (`read_only` in raft-rs). If the leader and the member that asks are a quorum, no heartbeat is
+//! needed (`read_requests`). [`Reads::on_quorum_confirmed`] receives the result.
 //!
 //! The result is the *read index*: the leader's commit index when it got the request. Every write
 //! that was acknowledged before the read began is at or below that index. A follower asks the leader
@@ -24,9 +25,12 @@ use crate::base::zoo::{self, Bug};
 use crate::error::Error;
 use crate::types::{Index, NodeId, RaftId};
 
-/// The maximum number of ReadIndex rounds in flight. Each one broadcasts a heartbeat. Further reads
-/// wait for the next round.
-const MAX_ROUNDS: usize = 4;
+/// This many ReadIndex rounds may always be in flight. Each one may broadcast a heartbeat.
+const FREE_ROUNDS: usize = 4;
+/// A further round waits until it has one read for this many in flight. At any steady load, about
+/// so many rounds then spread over a round trip. A fixed limit would be reached in a burst, and
+/// the next reads would wait for a whole round trip.
+const SPREAD: usize = 12;
 
 /// The adaptive timeout of a ReadIndex round, in ticks. It doubles after each timeout, and is never
 /// shorter than the last round took. Otherwise reads would never succeed with long round trips.
@@ -116,10 +120,17 @@ impl Reads {
     }
 
     /// Begins a round with all queued reads and returns its context. None if no read is queued or
-    /// too many rounds are in flight.
+    /// the round is not worth its messages yet.
     fn start_round(&mut self, tick: u64) -> Option<ReadContext> {
-        if self.queue.is_empty() || self.rounds.len() >= MAX_ROUNDS {
+        if self.queue.is_empty() {
             return None;
+        }
+        if self.rounds.len() >= FREE_ROUNDS {
+            // A round whose callers have all gone still counts, so that the rounds stay bounded.
+            let in_flight: usize = self.rounds.iter().map(|round| round.reads.len().max(1)).sum();
+            if self.queue.len() * SPREAD < in_flight {
+                return None;
+            }
         }
         let context = self.fresh_context();
         let reads = std::mem::take(&mut self.queue);
@@ -383,11 +394,11 @@ mod tests {
     #[test]
     fn reads_share_a_round_and_rounds_are_bounded() {
         let mut reads = Reads::new(1, 7, 2, 10);
-        for round in 0..=MAX_ROUNDS {
+        for round in 0..=SPREAD + 1 {
             for _ in 0..10 {
                 assert!(reads.push(read(Freshness::Linearizable), 0).is_none());
             }
-            assert_eq!(reads.start_round(0).is_some(), round < MAX_ROUNDS);
+            assert_eq!(reads.start_round(0).is_some(), round <= SPREAD);
         }
         assert!(reads.push(read(Freshness::AtLeast(5)), 5).is_some());
     }

@@ -192,6 +192,7 @@ impl Node {
             inbound: Default::default(),
             proposals: Proposals::new(SessionId { origin: raft_id, start, token }),
             reads: Reads::new(raft_id, nonce, 2 * limits.heartbeat_tick, limits.election_tick),
+            read_requests: Default::default(),
             notices: Default::default(),
             changes: Default::default(),
             leadership: Default::default(),

@@ -116,6 +116,7 @@ mod plan;
 #[doc(hidden)]
 pub mod planner;
 mod programs;
+mod read_answers;
 mod refusals;
 mod releases;
 mod report;

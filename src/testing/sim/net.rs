@@ -23,6 +23,8 @@ pub(super) struct Packet {
     to_epoch: u64,
     /// How often the link had been cut before the message was sent.
     cuts: u64,
+    /// See [`World::repeat`].
+    is_late_copy: bool,
     load: Load,
 }
 
@@ -116,6 +118,9 @@ impl World {
         let node = self.machines.get(&id).and_then(Machine::node).filter(speaks);
         let term = node.and_then(|n| n.term_at(message.inner.index));
         self.oracle.leaves(id, &message, self.is_stalled(id), term);
+        if let Some(node) = node {
+            self.oracle.read_answers.leaves(node, &message);
+        }
         self.stats.messages += 1;
         self.mark_handover(id, &message);
         let Some(from) = self.hello(id) else { return };
@@ -126,12 +131,24 @@ impl World {
         let copy = self.chance.net.below(1000) < self.fault_rate(Knob::Duplicate);
         if copy {
             self.stats.fault(Knob::Duplicate);
-            let load = Load::Raft { from: from.clone(), message: Box::new(message.clone()) };
-            let delay = Self::around(&mut self.chance.net, 50 * MS);
-            self.post(id, to, load, false, delay);
+            self.repeat(id, to, Load::Raft { from: from.clone(), message: message.clone().into() });
         }
         let bulk = message.is_bulk();
         self.post(id, to, Load::Raft { from, message: Box::new(message) }, bulk, 0);
+    }
+
+    /// Sends a second copy of a message. A copy that keeps its place in a lane holds the original
+    /// back, so the receiver sees both at once. Half of the copies are therefore *late*: they come
+    /// up to three election timeouts later, also into a partition that has begun meanwhile.
+    fn repeat(&mut self, from: NodeId, to: NodeId, load: Load) {
+        if self.chance.net.one_in(2) || self.net.is_cut(from, to) {
+            let delay = Self::around(&mut self.chance.net, 50 * MS);
+            return self.post(from, to, load, false, delay);
+        }
+        let longest = 3 * self.election_timeout();
+        let delay = self.latency(from, to) + self.chance.net.below(longest);
+        let packet = Packet { is_late_copy: true, ..self.packet(from, to, load) };
+        self.schedule.after(delay, What::Packet(packet));
     }
 
     fn mark_handover(&mut self, id: NodeId, message: &Message) {
@@ -331,10 +348,14 @@ impl World {
         self.post(from, to, Load::Call(number), false, 0);
     }
 
-    fn post(&mut self, from: NodeId, to: NodeId, load: Load, bulk: bool, extra: Time) {
+    fn packet(&self, from: NodeId, to: NodeId, load: Load) -> Packet {
         let to_epoch = self.machines.get(&to).map_or(0, |m| m.epoch);
         let cuts = self.net.cuts(from, to);
-        let packet = Packet { from, to, to_epoch, cuts, load };
+        Packet { from, to, to_epoch, cuts, is_late_copy: false, load }
+    }
+
+    fn post(&mut self, from: NodeId, to: NodeId, load: Load, bulk: bool, extra: Time) {
+        let packet = self.packet(from, to, load);
         if from != to && self.net.is_cut(from, to) {
             return self.lose(packet);
         }
@@ -366,10 +387,15 @@ impl World {
 
     /// A message arrives.
     pub(super) fn arrive(&mut self, packet: Packet) {
-        let lost = self.net.is_cut(packet.from, packet.to)
+        if packet.is_late_copy {
+            // A transport may repeat no message after a restart of the receiver.
+            if self.healed || self.alive(packet.to, packet.to_epoch).is_none() {
+                return;
+            }
+        } else if self.net.is_cut(packet.from, packet.to)
             || self.net.cuts(packet.from, packet.to) != packet.cuts
-            || self.chance.net.below(1000) < self.fault_rate(Knob::Loss);
-        if lost {
+            || self.chance.net.below(1000) < self.fault_rate(Knob::Loss)
+        {
             self.stats.fault(Knob::Loss);
             return self.lose(packet);
         }
@@ -388,7 +414,11 @@ impl World {
                 let limit = self.plan.get(Knob::InboxBytes) as usize;
                 let limit = if limit == 0 { usize::MAX } else { limit };
                 let stray = self.plan.get(Knob::Duplicate) > 0;
+                let now = self.now();
                 let Some(m) = self.machines.get_mut(&to) else { return };
+                if let Some(node) = m.node() {
+                    self.oracle.read_answers.arrives(now, node, &message);
+                }
                 // The handshake names the raft ids of both ends.
                 let fits = m.raft_id == Some(message.to()) && (stray || m.epoch == to_epoch);
                 let Some(r) = m.running().filter(|_| fits) else {

@@ -11,6 +11,7 @@ use super::ledger::Ledger;
 use super::machine::LogJob;
 use super::marks::{Mark, Marks};
 use super::programs::Raises;
+use super::read_answers::ReadAnswers;
 use super::schedule::Time;
 use super::states::SeenState;
 use super::subject::{DIGEST, mix};
@@ -67,6 +68,7 @@ pub(super) struct Oracle {
     written: BTreeMap<(Index, Term), u64>,
     pub(super) memberships: BTreeMap<Index, Membership>,
     pub(super) ledger: Ledger,
+    pub(super) read_answers: ReadAnswers,
     raises: Raises,
     pub(super) names: BTreeMap<RaftId, (NodeId, Incarnation)>,
     /// The current disk of each machine.

@@ -52,7 +52,7 @@ knobs! {
     StoreUs "store_us" 30 "Mean time of a Store's call.";
     DurableStore "durable_store" 0 "0: in memory; n: durable, with a sync once in n applies.";
     Loss "loss" 0 "Per mille of messages that are lost.";
-    Duplicate "duplicate" 0 "Per mille of messages that arrive twice.";
+    Duplicate "duplicate" 0 "Per mille of messages that arrive twice. Half of the copies come up to three election timeouts later.";
     Reorder "reorder" 0 "Per mille of messages that may be overtaken.";
     SlowLink "slow_link" 0 "Per mille of messages that take a hundred times as long.";
     Cut "cut" 0 "Mean milliseconds between partitions.";

@@ -89,6 +89,8 @@ scripts! {
     h1_removed_leader
     h2_removed_leader_reads
     h3_read_context
+    h3_repeated_request
+    h4_early_request
     h4_reads_wait
     h5_last_voter
     h5_one_change_at_a_time
@@ -142,6 +144,8 @@ scripts! {
     r4_commit_alone_is_no_write
     r7_conf_entries_are_not_applied_twice
     r7_membership_record_first
+    r71_no_quorum_of_two
+    r71_one_round_trip
     resign
     restart_many
     stopping
