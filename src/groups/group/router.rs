@@ -364,6 +364,7 @@ pub(super) async fn query(
                         }
                     }
                     Err(error) if is_passing(&error) => {}
+                    Err(error) if is_shed_early(target, began, &error) => {}
                     result => return result,
                 }
                 route.move_on(target, node, 0);
@@ -388,6 +389,12 @@ pub(super) async fn probe(target: &Target, node: RaftId) -> bool {
 /// Whether another replica may answer a query that has failed with this error.
 fn is_passing(error: &Error) -> bool {
     error.outcome_unknown() || (error.is_retryable() && !matches!(error, Error::Overloaded { .. }))
+}
+
+/// Whether a query was shed although its caller has most of its time left. A Store of bytes and a
+/// database judge a query by `Config::request_timeout`, which is as long as they let it wait (R70).
+pub(super) fn is_shed_early(target: &Target, began: clock::Time, error: &Error) -> bool {
+    error.is_shed() && began.elapsed() < target.timeout / 2
 }
 
 fn answer_of(response: Answer) -> Result<Applied> {

@@ -110,6 +110,7 @@ impl Target {
                 Ok(Some(answer)) => return Ok(answer.into()),
                 Ok(None) => {}
                 Err(error) if error.is_retryable() && is_early() => {}
+                Err(error) if router::is_shed_early(self, began, &error) => {}
                 Err(error) => return Err(error),
             }
         }
