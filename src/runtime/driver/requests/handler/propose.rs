@@ -16,6 +16,10 @@ use crate::error::{Error, Result};
 use crate::runtime::driver::spans;
 use crate::types::deadline::Deadline;
 
+/// For how many request timeouts a leader holds a command without a deadline. The caller's node
+/// cannot cancel a request of a group, so without a bound, abandoned commands would pile up.
+const HELD_TIMEOUTS: u32 = 6;
+
 impl PeerHandler {
     pub(super) async fn propose(&self, propose: pb::Propose, order: &[u8]) -> Answer {
         // A request without commands is a probe.
@@ -53,12 +57,14 @@ impl PeerHandler {
         deadlines: impl Iterator<Item = Deadline> + Clone,
     ) -> Vec<pb::Outcome> {
         let period = self.replica.config.request_timeout;
+        let mut timeouts: u32 = 0;
         loop {
             if let Some(outcomes) = clock::timeout(period, waiter.wait()).await {
                 return outcomes;
             }
+            timeouts = timeouts.saturating_add(1);
             // The callers may have gone long ago. If one still waits, its node sends it again.
-            if !waiter.has_begun() && !self.may_be_held(deadlines.clone()) {
+            if !waiter.has_begun() && !self.may_be_held(deadlines.clone(), timeouts) {
                 return waiter.give_up("the command was appended as its request ended");
             }
             let obstacle = forward::obstacle(&self.replica.status.borrow());
@@ -70,11 +76,12 @@ impl PeerHandler {
 
     /// Whether one of these commands must keep its place in the queue (R69). Without a deadline, it
     /// does so while this leader's Store has work. A new copy would start at the end every time.
-    fn may_be_held(&self, mut deadlines: impl Iterator<Item = Deadline>) -> bool {
+    fn may_be_held(&self, mut deadlines: impl Iterator<Item = Deadline>, timeouts: u32) -> bool {
         let now = self.replica.host.uptime();
         let status = self.replica.status.borrow();
         let is_working = status.is_leader() && status.applied < status.commit;
-        deadlines.any(|at| at.is_ahead(now) || (at == Deadline::UNKNOWN && is_working))
+        let keeps_unknown = is_working && timeouts < HELD_TIMEOUTS;
+        deadlines.any(|at| at.is_ahead(now) || (at == Deadline::UNKNOWN && keeps_unknown))
     }
 
     fn admit_command(&self, permit: &mut Permit, data: &[u8], keyed: bool) -> Result<()> {
