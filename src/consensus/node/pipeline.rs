@@ -240,8 +240,8 @@ fn may_overtake(message: &Message, behind_vote: bool) -> bool {
         // A heartbeat response confirms the term, but no entry. If it waited for entries, slow
         // disks would delay reads, and could make the leader step down.
         MessageType::MsgHeartbeatResponse => !behind_vote || zoo::has(Bug::OvertakeVote),
-        // A request for the read index promises nothing.
-        MessageType::MsgReadIndex => true,
+        // A request for the read index confirms no entry either.
+        MessageType::MsgReadIndex => !behind_vote,
         MessageType::MsgRequestVoteResponse => zoo::has(Bug::VoteBeforeDurable),
         MessageType::MsgAppendResponse => zoo::has(Bug::AckBeforeDurable),
         // All other messages may refer to state that is not durable yet.

@@ -105,7 +105,7 @@ fn start_round(core: &mut Core, reads: &mut Reads, mut request: eraftpb::Message
         let data = reads.fresh_context().encode().into();
         request.entries.insert(0, eraftpb::Entry { data, ..Default::default() });
     }
-    // An error means that the engine does not know the sender, and has ignored the message.
+    // The engine returns errors only for local messages, responses and proposals.
     let _ = core.raw.step(request);
 }
 

@@ -1,7 +1,9 @@
 //! Checks that a leader confirms its leadership before it gives a member the read index (R71).
 //!
 //! A wrong answer makes a read stale only if another leader has just acknowledged a write. That is
-//! too rare to rely on the check of the history, so every answer is checked.
+//! too rare to rely on the check of the history, so the answers themselves are checked. Any
+//! heartbeat response after the request counts here. Only the history shows that a response has
+//! confirmed the wrong round (H3).
 
 use std::collections::BTreeMap;
 

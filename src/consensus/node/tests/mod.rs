@@ -34,6 +34,7 @@ pub(super) mod messages;
 mod moves;
 mod overload;
 mod probe_throttle;
+mod reads;
 mod replay;
 mod resync;
 mod retries;
