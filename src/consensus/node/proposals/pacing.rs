@@ -46,9 +46,9 @@ pub(super) struct Hold {
     /// The time of the Store's batches. None before the first one, which does not count: it may
     /// be a single long command, behind which the queue has formed.
     pub(super) measured: Option<f64>,
-    /// The time of the last batch, divided by its commands.
-    pub(super) last_per_command: f64,
-    /// The uptime at the end of that batch, when the running one has begun.
+    /// The last two batches.
+    recent: [Work; 2],
+    /// The uptime at the end of the last batch, when the running one has begun.
     pub(super) last_batch_ended: Duration,
     /// The entries that were appended meanwhile, each with the deadline of its oldest command.
     pub(super) deadlines: VecDeque<(Index, Deadline)>,
@@ -61,8 +61,21 @@ impl Hold {
     fn record(&mut self, batch: Work, uptime: Duration) {
         let took = batch.took.as_secs_f64();
         self.measured = Some(self.measured.map_or(0., |measured| measured + took));
-        self.last_per_command = took / batch.commands as f64;
+        self.recent = [self.recent[1], batch];
         self.last_batch_ended = uptime;
+    }
+
+    /// The shorter time of the last two batches. One batch alone may have met a pause.
+    pub(super) fn least_per_batch(&self) -> f64 {
+        let [earlier, last] = self.recent.map(|batch| batch.took.as_secs_f64());
+        earlier.min(last)
+    }
+
+    /// The same for the time of a batch divided by its commands.
+    pub(super) fn least_per_command(&self) -> f64 {
+        let per_command = |batch: Work| batch.took.as_secs_f64() / batch.commands.max(1) as f64;
+        let [earlier, last] = self.recent.map(per_command);
+        earlier.min(last)
     }
 }
 

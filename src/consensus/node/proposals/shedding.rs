@@ -100,7 +100,8 @@ impl Proposals {
         if hold.measured.is_none_or(|measured| measured < portion) {
             return;
         }
-        forecast.per_command = forecast.per_command.min(hold.last_per_command);
+        forecast.per_command = forecast.per_command.min(hold.least_per_command());
+        forecast.per_batch = forecast.per_batch.min(hold.least_per_batch());
         // The wait includes the whole running batch. A faster voter may also be further than known.
         let running = core.uptime.saturating_sub(hold.last_batch_ended).as_secs_f64();
         let done = running.max(portion);

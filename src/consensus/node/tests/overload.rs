@@ -153,12 +153,15 @@ fn r69_callers_that_need_nearly_all_their_time_are_refused_only_after_a_command_
 
 #[test]
 fn r69_one_long_batch_justifies_no_refusal() {
-    let mut c = measured();
-    let mut calls = offer(&mut c, "a", 300, Again::Allowed, Some(500));
-    c.at(1).store.per_command = 10 * PER_COMMAND;
-    work(&mut c, 1, 1);
-    c.tick_leader(1);
-    assert_eq!(shed(&mut calls), 0);
+    for earlier_batches in 0..3 {
+        let mut c = measured();
+        let mut calls = offer(&mut c, "a", 200, Again::Allowed, Some(2500));
+        work(&mut c, 1, earlier_batches);
+        c.at(1).store.per_command = 20 * PER_COMMAND;
+        work(&mut c, 1, 1);
+        c.tick_leader(1);
+        assert_eq!(shed(&mut calls), 0, "{earlier_batches}");
+    }
 }
 
 #[test]
