@@ -130,8 +130,10 @@ impl Proposals {
         let Some(first) = self.queue.front() else { return };
         let length = self.queue.iter().take_while(|held| held.is_listed_with(first)).count();
         let is_long = length as f64 * self.pace.cost.per_command > self.pace.portion(core);
-        // The margin is wide, because further parts of the list may follow.
-        let needed = 2. * forecast.wait(self.queue.len());
+        // The margin is wide, because further parts of the list may follow. The list also keeps a
+        // reserve for a pause of the Store or an election.
+        let reserve = core.config.request_timeout.as_secs_f64() / 2.;
+        let needed = 2. * forecast.wait(self.queue.len()) + reserve;
         let has_time =
             first.deadline.left(core.uptime).is_some_and(|left| left.as_secs_f64() > needed);
         if is_long && (has_time || is_overloaded) {

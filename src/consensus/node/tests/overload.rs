@@ -200,7 +200,7 @@ fn r69_the_held_rest_of_a_list_fails_if_a_new_leader_overwrites_its_beginning() 
 
 #[test]
 fn r69_other_commands_pass_a_list_unless_it_needs_all_its_time() {
-    for (millis, is_passed) in [(60_000, true), (3100, false)] {
+    for (millis, is_passed) in [(60_000, true), (7000, false)] {
         let mut c = measured();
         let _list = offer(&mut c, "list", 300, Again::Never, Some(millis));
         let _other = offer(&mut c, "other", 1, Again::Allowed, Some(5000));
