@@ -71,6 +71,14 @@ async fn measured(config: Config, slowness: u32) -> (Cluster<Costly>, [Mailbox; 
     (cluster, nodes, applied)
 }
 
+/// Proposes each number from 1 to `count`, and drops the future at once.
+fn fire_and_forget(node: &Mailbox, count: u32) {
+    for number in 1..=count {
+        let call = tokio::task::unconstrained(node.propose(command(number)));
+        assert!(call.now_or_never().is_none());
+    }
+}
+
 /// Starts a call for each number from 1 to `count`, one in each `interval`.
 async fn offer<T>(count: u32, interval: Duration, call: impl AsyncFn(u32) -> T) -> Vec<T> {
     let delayed = async |number| {
@@ -135,13 +143,20 @@ async fn r69_a_list_of_several_parts_that_is_shed_has_no_hole() {
 async fn r69_a_leader_that_stops_loses_no_held_command_whose_future_was_dropped() {
     let _clock = time_out_by_tokio_clock();
     let (mut cluster, nodes, applied) = measured(default_times(), 1).await;
-    for number in 1..=150 {
-        assert!(
-            tokio::task::unconstrained(nodes[0].propose(command(number))).now_or_never().is_none()
-        );
-    }
+    fire_and_forget(&nodes[0], 150);
     sleep(COST).await;
     cluster.stop(1).await.unwrap();
+    nodes[1].propose(command(0)).await.unwrap();
+    assert_eq!(*applied.lock().unwrap(), BTreeSet::from_iter(0..=150));
+}
+
+#[tokio::test(start_paused = true)]
+async fn r69_a_transfer_loses_no_held_command_whose_future_was_dropped_on_a_follower() {
+    let _clock = time_out_by_tokio_clock();
+    let (_cluster, nodes, applied) = measured(default_times(), 1).await;
+    fire_and_forget(&nodes[2], 150);
+    sleep(COST * 15).await;
+    nodes[0].transfer_leadership(2).await.unwrap();
     nodes[1].propose(command(0)).await.unwrap();
     assert_eq!(*applied.lock().unwrap(), BTreeSet::from_iter(0..=150));
 }

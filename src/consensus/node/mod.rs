@@ -133,6 +133,9 @@ impl Node {
         if event.writes_commit_index() {
             self.drain();
         }
+        if matches!(event, E::Transfer { .. } | E::Resign { .. } | E::HandOver { .. }) {
+            self.append_held();
+        }
         let Self { core, proposals, leadership, snapshots, .. } = self;
         match event {
             _ if core.failed => return,
@@ -146,10 +149,7 @@ impl Node {
             E::Change { change, reply } => self.changes.push(change, reply, core.tick),
             E::Transfer { to, reply } => leadership.transfer(core, to, reply),
             E::Resign { reply } => leadership.resign(core, reply),
-            E::HandOver { reply } => {
-                self.append_held();
-                self.leadership.resign_now(&mut self.core, reply);
-            }
+            E::HandOver { reply } => leadership.resign_now(core, reply),
             E::Status { reply } => reply.send(Ok(self.condition())),
             E::Stop => self.on_stop(),
 
@@ -430,11 +430,12 @@ impl Node {
         }
     }
 
-    /// Appends a held burst, because a node that is about to stop gets no later chance. Under
-    /// overload, that would delay the stop for callers that get no reply in time (R69).
+    /// Appends a held burst before this leader stops or hands over, because a command whose future
+    /// was dropped is not sent to the next leader. Under overload, that would only add work for
+    /// callers that get no reply in time (R69).
     #[cold]
     fn append_held(&mut self) {
-        if self.proposals.is_holding() && !self.proposals.is_overloaded() {
+        if self.proposals.is_holding() && !self.proposals.is_overloaded() && !self.core.failed {
             self.append_proposals(|_, _| usize::MAX);
             self.drain();
         }
