@@ -120,7 +120,7 @@ bugs! {
 
     // Reads.
     ReadContextReused "read-context-reused" "H3" Sim(1000), "all ReadIndex rounds share a context";
-    ReadContextOfAsker "read-context-of-asker" "H3" Lean(500, "nodes=5 duplicate=700 cut=4000 reads=60"), "a request that arrives twice starts two rounds with one context";
+    ReadContextOfAsker "read-context-of-asker" "H3" Lean(1500, "nodes=5 duplicate=700 cut=4000 reads=60"), "a request that arrives twice starts two rounds with one context";
     ReadWithLearner "read-with-learner" "R71" Sim(500), "a leader takes a learner's request for a confirmation";
     ReadWithOneOfFive "read-with-one-of-five" "R71" Sim(100), "a leader of five voters takes the request of one for a confirmation";
     ReadWithHalfOfJoint "read-with-half-of-joint" "R71" Sim(1000), "a leader and the asker are a majority of the incoming voters only";
