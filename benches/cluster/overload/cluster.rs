@@ -55,6 +55,8 @@ impl Cluster {
         let nodes = try_join_all(starts).await.unwrap().into_iter().map(Result::unwrap).collect();
         let mut cluster = Self { nodes, ledger };
         cluster.catch_up().await;
+        // What is committed before a node's first tick counts as its replay, and makes it unready.
+        tokio::time::sleep(3 * Config::default().heartbeat).await;
 
         let leader = cluster.nodes[0].replica.status().await.unwrap().leader_id;
         let place = cluster.nodes.iter().position(|node| node.id == leader).unwrap();
