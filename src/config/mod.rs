@@ -139,7 +139,8 @@ pub struct Config {
     pub max_uncommitted_size: u64,
     /// Requests that may be pending on one node. Above it, proposals and reads fail with
     /// `Overloaded`; `members` counts as a read. Status requests, membership changes and leadership
-    /// transfers have 1,024 additional slots. Default 65,536.
+    /// transfers have 1,024 additional slots. Reads may use one of those for every 128 of the limit,
+    /// and at most half. Default 65,536.
     pub max_pending_requests: u64,
     /// The largest command in bytes that this node accepts as a proposal; 1 GiB at most. Up to 256
     /// MiB the nodes may have different limits: each stores what the leader has accepted. Above 256

@@ -338,7 +338,7 @@ pub(super) async fn query(
         return Err(Error::TooLarge { size, limit });
     }
     let route = Route::of(target)?;
-    let _permit = route.admission.admit(size)?;
+    let _permit = route.admission.admit_read(size)?;
     let cause = Cause::default();
     let began = clock::Time::now();
     let attempts = async {

@@ -343,7 +343,9 @@ impl ReplicaHandle {
         freshness: Freshness,
         timeout: Duration,
     ) -> Result<Waiter<Applied>> {
-        let (reply, waiter) = self.admit(query.as_ref().map_or(0, Vec::len) as u64)?;
+        self.host.check_serving()?;
+        let permit = self.admission.admit_read(query.as_ref().map_or(0, Vec::len) as u64)?;
+        let (reply, waiter) = reply(Some(permit));
         // A read without a query costs the Store nothing, so it is never shed.
         let halfway = if query.is_some() { Halfway::of(timeout) } else { Halfway::default() };
         self.inbox.request(Event::Read(Read { halfway, ..Read::new(query, freshness, reply) }));
@@ -365,12 +367,11 @@ impl ReplicaHandle {
     pub(crate) fn admit_command(&self, data: &[u8]) -> Result<(Reply<Applied>, Waiter<Applied>)> {
         let size = data.len() as u64;
         let limit = self.config.max_entry_size;
-        if size > limit { Err(Error::TooLarge { size, limit }) } else { self.admit(size) }
-    }
-
-    fn admit(&self, bytes: u64) -> Result<(Reply<Applied>, Waiter<Applied>)> {
+        if size > limit {
+            return Err(Error::TooLarge { size, limit });
+        }
         self.host.check_serving()?;
-        Ok(reply(Some(self.admission.admit(bytes)?)))
+        Ok(reply(Some(self.admission.admit(size)?)))
     }
 
     /// Sends a request to a member, and returns its answer.
