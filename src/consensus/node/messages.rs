@@ -6,6 +6,7 @@
 
 use super::core::Core;
 use super::effect::Effect;
+use super::flow::lag::is_backlogged;
 use super::flow::{backpressure, probe_throttle};
 use super::health::vitals;
 use super::leadership::bridge;
@@ -401,21 +402,6 @@ fn check_snapshot(core: &Core, meta: &SnapshotMeta, has_sessions: bool) -> Resul
 
 fn term_of(core: &Core, index: Index) -> Option<Term> {
     core.raw.raft.raft_log.term(index).ok()
-}
-
-/// Whether the Store or the disk is too far behind. Entries that are durable but not committed do
-/// not count, because only further appends can commit or overwrite them.
-pub(super) fn is_backlogged(core: &Core) -> bool {
-    // A Store without space waits for a decision that arrives in an append. So the lag of that
-    // Store must not block appends (R58).
-    let bytes =
-        if core.disk.store_wait.has_reported { core.pipeline.bytes() } else { backlog(core) };
-    bytes > core.max_lag()
-}
-
-/// The bytes that wait for the Store or for the disk, whichever are more.
-pub(super) fn backlog(core: &Core) -> u64 {
-    core.bytes_emitted_after(core.store.applied).max(core.pipeline.bytes())
 }
 
 /// Whether the disk lacks space for the commands in an append. Membership changes, decisions and

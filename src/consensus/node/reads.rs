@@ -20,7 +20,7 @@ use super::context::ReadContext;
 use super::core::Core;
 use super::effect::{Effect, Job};
 use super::event::{Freshness, Read};
-use super::messages::is_backlogged;
+use super::flow::lag::is_backlogged;
 use crate::base::zoo::{self, Bug};
 use crate::error::Error;
 use crate::types::{Index, NodeId, RaftId};

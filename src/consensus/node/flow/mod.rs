@@ -2,4 +2,5 @@
 
 pub(super) mod backpressure;
 pub(super) mod commit_notices;
+pub(super) mod lag;
 pub(super) mod probe_throttle;

@@ -8,10 +8,11 @@ pub(crate) mod buffers;
 pub(crate) mod deferral;
 
 use super::Node;
+use super::flow::lag;
 use super::hosting::Placement;
 use super::membership::{placement, versions};
+use super::snapshots;
 use super::successor::{is_good_choice, unfit};
-use super::{messages, snapshots};
 use crate::base::sort::Sort;
 use crate::base::zoo::{self, Bug};
 use crate::status::comparison::ReplayHold;
@@ -175,7 +176,7 @@ impl Node {
 
     /// The bytes that wait for the Store or for the disk.
     pub(crate) fn lag(&self) -> u64 {
-        messages::backlog(&self.core)
+        lag::backlog(&self.core)
     }
 
     /// Sets the sum of [`Node::lag`] over all replicas of the node.
