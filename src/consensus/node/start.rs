@@ -188,7 +188,7 @@ impl Node {
         let raw = boot.take_engine(config, hs, logger)?;
         let token = if zoo::has(Bug::TokenFromSeed) { seed } else { boot.token };
         let (start, nonce) = (boot.identity.boot, nonce(&boot.identity, token));
-        let mut node = Self {
+        let node = Self {
             inbound: Default::default(),
             proposals: Proposals::new(SessionId { origin: raft_id, start, token }),
             reads: Reads::new(raft_id, nonce, 2 * limits.heartbeat_tick, limits.election_tick),
@@ -239,8 +239,7 @@ impl Node {
             },
             snapshots,
         };
-        node.first_steps(install, installing);
-        Ok(node)
+        Ok(node.first_steps(install, installing))
     }
 
     /// Enables log eviction, for a log that can read entries back: `window` bytes of applied
@@ -269,7 +268,7 @@ impl Node {
     }
 
     /// `unfinished`: the log records `install` as being installed.
-    fn first_steps(&mut self, install: Option<SnapshotMeta>, unfinished: bool) {
+    fn first_steps(mut self, install: Option<SnapshotMeta>, unfinished: bool) -> Self {
         let core = &mut self.core;
         self.proposals.own.detect_newer_start(&core.sessions.current);
         self.proposals.replyless.skips =
@@ -297,6 +296,7 @@ impl Node {
             slog::warn!(core.logger, "cannot campaign yet"; "reason" => %error);
         }
         self.observe_role();
+        self
     }
 }
 

@@ -109,7 +109,7 @@ fn r69_an_overloaded_leader_refuses_only_what_is_near_its_deadline_and_certainly
         Event::Propose(Proposal { data, keyed: false, reply, again: Again::Never, deadline }),
     );
 
-    work(&mut c, 1, 2);
+    work(&mut c, 1, 4);
     c.tick_leader(1);
     let refused = shed(&mut late);
     assert!(refused > 200, "{refused}");
