@@ -162,6 +162,24 @@ async fn r69_a_transfer_loses_no_held_command_whose_future_was_dropped_on_a_foll
 }
 
 #[tokio::test(start_paused = true)]
+async fn r69_reads_do_not_wait_for_an_import_after_a_request_to_transfer() {
+    for target in [1, 2] {
+        let _clock = time_out_by_tokio_clock();
+        let (_cluster, nodes, _) = measured(default_times(), 1).await;
+        let patient = nodes[0].with_timeout(Duration::from_secs(60));
+        let import = patient.propose_many((1..=600).map(command));
+        let read = async {
+            sleep(COST * 15).await;
+            nodes[0].transfer_leadership(target).await.unwrap();
+            nodes[2].query(Vec::new()).await
+        };
+        let (outcomes, read) = tokio::join!(import, read);
+        read.unwrap();
+        assert!(outcomes.iter().all(Result::is_ok), "{outcomes:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn r69_a_follower_stays_ready_while_its_callers_leave_their_commands_in_a_long_queue() {
     let _clock = time_out_by_tokio_clock();
     let (_cluster, nodes, _) = measured(default_times(), 1).await;

@@ -8,8 +8,8 @@ use crate::error::{Error, Result};
 /// Extra slots for status and administrative requests, which remain available when proposals and
 /// reads have reached their limit.
 const RESERVED: u64 = 1024;
-/// Reads have one extra slot for this many of the limit.
-const SLOTS_PER_EXTRA_READ: u64 = 128;
+/// Reads have one extra slot, and one extra byte, for this many of the limit.
+const LIMIT_PER_EXTRA: u64 = 128;
 /// The unit of the upper half of [`AdmissionState::count`].
 const ABANDONED: u64 = 1 << 32;
 
@@ -105,12 +105,13 @@ impl Admission {
         self.admit_within(bytes, self.shared.max_count, self.shared.max_bytes)
     }
 
-    /// As [`Admission::admit`], for a read. It may use a few extra slots, because the commands that
-    /// wait for an overloaded Store can take all others (R69).
+    /// As [`Admission::admit`], for a read. It may use a few extra slots and bytes, because the
+    /// commands that wait for an overloaded Store can take all others (R69).
     pub(crate) fn admit_read(&self, bytes: u64) -> Result<Permit> {
         let AdmissionState { max_count, max_bytes, .. } = *self.shared;
-        let extra = (max_count / SLOTS_PER_EXTRA_READ).min(RESERVED / 2);
-        self.admit_within(bytes, max_count.saturating_add(extra), max_bytes)
+        let extra_slots = (max_count / LIMIT_PER_EXTRA).min(RESERVED / 2);
+        let max_bytes = max_bytes.saturating_add(max_bytes / LIMIT_PER_EXTRA);
+        self.admit_within(bytes, max_count.saturating_add(extra_slots), max_bytes)
     }
 
     /// Admits a request that is neither a proposal nor a read. It may use the extra slots, so that
@@ -224,6 +225,14 @@ mod tests {
         let commands = Vec::from_iter(std::iter::from_fn(|| admission.admit(0).ok()));
         let reads = Vec::from_iter(std::iter::from_fn(|| admission.admit_read(0).ok()));
         assert_eq!((commands.len(), reads.len()), (256, 2));
+    }
+
+    #[test]
+    fn r69_commands_leave_a_few_bytes_for_reads() {
+        let admission = Admission::new(256, 4096);
+        let commands = Vec::from_iter(std::iter::from_fn(|| admission.admit(1024).ok()));
+        let reads = Vec::from_iter(std::iter::from_fn(|| admission.admit_read(8).ok()));
+        assert_eq!((commands.len(), reads.len()), (4, 4));
     }
 
     #[test]

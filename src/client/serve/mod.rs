@@ -58,7 +58,8 @@ pub struct ServeOptions {
     /// Default 1024.
     pub max_connections: usize,
     /// Further calls fail with `Overloaded`. The clients of all members together also get at most
-    /// half of `Config::max_pending_requests`. Default 1024.
+    /// half of `Config::max_pending_requests`. Commands leave one call in 32 to the other requests.
+    /// Default 1024.
     pub max_calls: usize,
     /// Has no effect: the node serves connections with few calls first, and slows none down.
     pub max_paced_calls: usize,

@@ -24,6 +24,9 @@ use crate::client::wire::cluster_server::ClusterServer;
 use crate::error::Error;
 use crate::transport::grpc::outside::{ClientIdentity, InUse, Responder};
 
+/// The paths of `Propose`, `ProposeBatch` and `ProposeChain` begin with this.
+const PROPOSE_PREFIX: &str = "/raftline.client.v1.Cluster/Propose";
+
 const REFLECTION: &str = "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo";
 /// The earlier name of the same method, which many tools still call.
 const REFLECTION_ALPHA: &str = "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo";
@@ -74,7 +77,8 @@ impl Responder for Routes {
         in_use: InUse,
     ) -> Responding {
         let (limits, peer) = (self.limits.clone(), peer.clone());
-        let call = match limits.admit_call(peer.clone(), request.headers()) {
+        let is_command = request.uri().path().starts_with(PROPOSE_PREFIX);
+        let call = match limits.admit_call(peer.clone(), request.headers(), is_command) {
             Ok(call) => call,
             Err(error) => return Box::pin(std::future::ready(Ok(status(error).into_http()))),
         };

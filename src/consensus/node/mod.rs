@@ -133,8 +133,11 @@ impl Node {
         if event.writes_commit_index() {
             self.drain();
         }
-        if matches!(event, E::Transfer { .. } | E::Resign { .. } | E::HandOver { .. }) {
-            self.append_held();
+        match event {
+            E::Transfer { to, .. } if to == Some(self.core.identity.node_id) => {}
+            E::Transfer { .. } | E::Resign { .. } => self.append_held_if_short(),
+            E::HandOver { .. } => self.append_held(),
+            _ => {}
         }
         let Self { core, proposals, leadership, snapshots, .. } = self;
         match event {
@@ -438,6 +441,15 @@ impl Node {
         if self.proposals.is_holding() && !self.proposals.is_overloaded() && !self.core.failed {
             self.append_proposals(|_, _| usize::MAX);
             self.drain();
+        }
+    }
+
+    /// The same for a leader that goes on running. Every read waits for what is appended, so a long
+    /// import stays in the queue, from where it is forwarded to the next leader.
+    #[cold]
+    fn append_held_if_short(&mut self) {
+        if self.proposals.held_work() <= self.core.config.request_timeout.as_secs_f64() {
+            self.append_held();
         }
     }
 

@@ -163,6 +163,25 @@ async fn r39_clients_get_only_a_share_of_the_calls_of_a_node() {
     until_refused(&mut raw, None).await;
 }
 
+#[tokio::test]
+async fn r69_the_commands_of_many_clients_leave_room_for_a_query() {
+    let node = limited(|options| options.max_calls = 64).await;
+    let mut raw = connect(&node.addr).await;
+    let mut stalled = Vec::new();
+    for _ in 0..70 {
+        stalled.push(stall(&node.addr, "Propose", Vec::new(), false).await);
+    }
+    let refusal = within_limit(async {
+        loop {
+            if let Err(status) = raw.propose(append(7)).await {
+                return status;
+            }
+        }
+    });
+    assert_contains(refusal.await.message(), &["max_calls has reached its limit of 62"]);
+    until_refused(&mut raw, None).await;
+}
+
 /// Repeats a call on a node that has no leader, and handles no request meanwhile. Then half of its
 /// slots and of its bytes must be free.
 async fn leaves_half<F: Future<Output = ()> + Send>(

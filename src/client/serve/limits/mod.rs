@@ -52,6 +52,9 @@ const MAX_PEER_QUERIES: usize = 6;
 const MAX_HEALTH_STREAMS: usize = 16;
 /// A connection may hold this many times what is still free of a limit. More is refused.
 const PEER_SHARE: usize = 3;
+/// Commands leave one in this many of `max_calls` free, because they can wait for an overloaded
+/// Store, and would then shut out all queries (R69).
+const CALLS_PER_SPARE: usize = 32;
 
 /// Whether a connection that holds `own` of `all` has more than its share of `bound`.
 fn exceeds_share(own: usize, all: usize, bound: usize) -> bool {
@@ -176,14 +179,17 @@ impl Limits {
         self: &Arc<Self>,
         peer: Arc<Peer>,
         headers: &HeaderMap,
+        is_command: bool,
     ) -> Result<Arc<Call>> {
         let began = Instant::now();
+        let max_calls = self.max_calls();
+        let spare_calls = if is_command { max_calls / CALLS_PER_SPARE } else { 0 };
         let terms = Terms {
             began,
             grpc_deadline: headers::timeout(headers).map(|timeout| began + timeout),
             wants_plain: headers::wants_plain(headers),
             watcher: headers::watcher(headers),
-            max_calls: self.max_calls(),
+            max_calls: max_calls - spare_calls,
             max_bytes: self.max_request_bytes(),
         };
         self.admit(peer, terms).map(Arc::new)

@@ -118,7 +118,8 @@ impl Node {
         let begins =
             core.is_established_leader() && is_free && !is_needed && is_good_choice(core, to);
         if begins {
-            self.leadership.begin(core, to);
+            self.append_held_if_short();
+            self.leadership.begin(&mut self.core, to);
         }
         begins
     }

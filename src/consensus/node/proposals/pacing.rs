@@ -160,6 +160,11 @@ impl Proposals {
         self.pace.hold.is_some()
     }
 
+    /// The time that the Store needs for the commands in the queue.
+    pub(in crate::consensus::node) fn held_work(&self) -> f64 {
+        self.queue.len() as f64 * self.pace.cost.per_command
+    }
+
     /// How many more commands the leader may append now.
     pub(in crate::consensus::node) fn room(&self, core: &Core) -> usize {
         // The catalogue must stay able to move groups away from a node that is overloaded.
