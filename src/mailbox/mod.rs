@@ -288,9 +288,9 @@ impl Mailbox {
     ///
     /// # Errors
     /// `NotReady` with the reason, while the node starts and catches up, reaches no leader, or its
-    /// Store does not answer; while a changed replay stops a rollout at this node; while it waits
-    /// for the vote of a dead member at its address; and while a restore of all groups is
-    /// unfinished. `ShuttingDown`.
+    /// Store does not answer; while a changed replay stops a rollout at this node; while it has
+    /// joined as a future voter and does not vote yet (with many groups, only while a dead voter
+    /// has its address); and while a restore of all groups is unfinished. `ShuttingDown`.
     #[doc(alias = "readiness", alias = "readyz")]
     pub fn ready(&self) -> Result<()> {
         self.replica.ready()

@@ -328,3 +328,25 @@ async fn a_node_that_does_not_want_to_vote_stays_a_learner() {
     first.add_voter(2, addr(2)).await.unwrap();
     assert_eq!(voters(&second).await, [1, 2]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn r62_empty_nodes_can_replace_the_voters_as_soon_as_each_is_ready() {
+    // The promotion takes several heartbeats, so the probe meets a learner that has caught up.
+    let config = raftline::Config { own_thread: false, heartbeat_tick: 3, ..config() };
+    let probe_period = config.heartbeat / 2;
+    let mut cluster = journals(3, config).await;
+    for id in [3, 2, 1, 3, 2, 1] {
+        cluster.stop(id).await.unwrap();
+        cluster.wipe(id).unwrap();
+        let node = cluster.restart(id).unwrap();
+        let mut probes = tokio::time::interval(probe_period);
+        within_limit(async {
+            while node.ready().is_err() {
+                probes.tick().await;
+            }
+        })
+        .await;
+        assert_ne!(node.watch().borrow().role, Role::Learner);
+    }
+    assert_eq!(voters(&cluster.mailbox(1).unwrap()).await, [1, 2, 3]);
+}

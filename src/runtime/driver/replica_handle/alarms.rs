@@ -90,16 +90,24 @@ impl ReplicaHandle {
         self.alarm(Kind::RestoreUnfinished).map_or(Ok(()), |reason| Err(Error::NotReady { reason }))
     }
 
-    /// Fails while this node lacks the vote of the member whose machine it has taken over. A rollout
-    /// that went on to the next machine could lose the quorum (R17).
-    fn check_no_blocking_voter(&self, id: crate::types::NodeId) -> Result<()> {
+    /// Fails while this node waits for its promotion. A rollout that went on to the next machine
+    /// could lose the quorum (R17, R62).
+    fn check_no_pending_vote(&self, status: &Status) -> Result<()> {
         let view = self.view();
-        let voter = view.membership.as_ref().and_then(|m| m.voter_blocking(m.by_node(id)?));
-        let Some(old) = voter.map(|voter| voter.node_id) else { return Ok(()) };
-        let reason = format!(
-            "this node does not vote while node {old} is a voter at the same address: remove node \
-             {old} if its data is lost, or start it at another address"
-        );
+        let Some(membership) = &view.membership else { return Ok(()) };
+        let Some(own) = membership.by_node(status.id) else { return Ok(()) };
+        // With many groups, `may_stop` counts only the replicas of nodes that are ready.
+        let has_groups = self.host.has_groups.load(Ordering::Relaxed);
+        let reason = match membership.voter_blocking(own).map(|voter| voter.node_id) {
+            Some(old) => format!(
+                "this node does not vote while node {old} is a voter at the same address: remove \
+                 node {old} if its data is lost, or start it at another address"
+            ),
+            None if status.role != Role::Learner || own.learner_only || has_groups => return Ok(()),
+            None => "this node does not vote yet: wait until the leader promotes it. If its state \
+                differs, resync it. If it cannot keep up, demote it, so that it serves as a learner"
+                .to_owned(),
+        };
         Err(Error::NotReady { reason })
     }
 
@@ -132,7 +140,7 @@ impl ReplicaHandle {
             _ if is_behind => "this node has not caught up since its start".to_owned(),
             Level::Healthy | Level::Degraded | Level::AtRisk => {
                 self.check_no_restore()?;
-                self.check_no_blocking_voter(status.id)?;
+                self.check_no_pending_vote(&status)?;
                 let Some(hold) = lock(&self.replicas).replay_hold else { return Ok(()) };
                 hold.reason().to_owned()
             }
@@ -255,6 +263,22 @@ fn r60_a_catalogue_that_has_not_caught_up_does_not_rule_out_a_restore() {
     assert!(replica.check_no_restore().is_err());
     replica.set_knows_restores();
     assert!(replica.check_no_restore().is_ok());
+}
+
+#[test]
+fn r62_only_a_learner_that_awaits_its_vote_in_a_single_raft_is_held_back() {
+    let is_held_back = |role, learner_only, has_groups| {
+        let mut membership = crate::runtime::driver::tests::membership(1, &[2, 3]);
+        let own = crate::types::Member { learner_only, ..crate::types::Member::numbered(1) };
+        membership.members.push(own);
+        let replica = ReplicaHandle::for_tests(crate::config::Config::default()).joined(membership);
+        replica.host.has_groups.store(has_groups, Ordering::Relaxed);
+        replica.check_no_pending_vote(&Status { id: 1, role, ..Status::default() }).is_err()
+    };
+    assert!(is_held_back(Role::Learner, false, false));
+    assert!(!is_held_back(Role::Follower, false, false));
+    assert!(!is_held_back(Role::Learner, true, false));
+    assert!(!is_held_back(Role::Learner, false, true));
 }
 
 #[cfg(test)]
