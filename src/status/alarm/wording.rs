@@ -362,7 +362,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         kind: Kind::MemberElsewhere,
         code: "member-elsewhere",
         level: Level::Unavailable,
-        summary: "this node has bootstrapped a second cluster beside the one that it belongs to",
+        summary: "this node is in a second cluster, which a member of another has bootstrapped",
         remedy: "restart this node: it joins the other cluster if it is alone and has taken no \
             write. Otherwise move its data directory and its Store away first. If the other \
             cluster is obsolete, stop that cluster before the restart. See \
