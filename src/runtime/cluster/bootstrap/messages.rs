@@ -1,5 +1,7 @@
 //! The status and error texts of a bootstrap: what a node is waiting for, and why it stops.
 
+use std::net::SocketAddr;
+
 use litemap::LiteMap;
 
 use super::peer::{Answer, Answers, BootstrapPeer, peers, proposer};
@@ -12,8 +14,8 @@ pub(super) type Failures = LiteMap<String, String>;
 
 /// The explanation shown for a listed address that resolves to several machines.
 pub(super) const COMMON: &str = "this name leads to several machines, which is enough to join a \
-    cluster; to bootstrap one, set Config::bootstrap_expect and list this name alone, or list \
-    every node by an address of its own";
+    cluster; to bootstrap one, set Config::bootstrap_expect, number the nodes from 1 and list this \
+    name alone, or list every node by an address of its own, or start a single node with lead";
 
 /// The maximum number of addresses in one message. The rest is only counted.
 const MAX_LISTED: usize = 16;
@@ -70,15 +72,22 @@ pub(in crate::runtime::cluster) fn same_addr(addr: &str, one: NodeId, other: Nod
     format!("nodes {one} and {other} both advertise {addr}; give every node an address of its own")
 }
 
+/// The error for a listed address that leads only to this node. A name may be one for all nodes,
+/// whose other records are missing. A node that advertised it would bootstrap a second cluster.
 pub(super) fn itself(me: &BootstrapPeer, addr: &str) -> Error {
-    Error::Config {
-        field: "advertise_addr",
-        reason: format!(
-            "{addr} is this node itself, which advertises {}; set advertise_addr to {addr}, or put \
-             the advertised address into the peer list of every node",
-            me.addr
-        ),
-    }
+    let mut reason = format!("{addr} is this node itself, which advertises {}", me.addr);
+    reason += match addr.parse::<SocketAddr>() {
+        Ok(_) => ";",
+        Err(_) => {
+            ". If all nodes share that name, do not advertise it: start this node again once the \
+             name also resolves to the other nodes. If the name belongs to this node alone,"
+        }
+    };
+    reason += &format!(
+        " set advertise_addr to {addr}, or put the advertised address into the peer list of every \
+         node"
+    );
+    Error::Config { field: "advertise_addr", reason }
 }
 
 pub(super) fn cannot_compare(peer: &BootstrapPeer) -> String {

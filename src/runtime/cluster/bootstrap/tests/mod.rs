@@ -199,6 +199,19 @@ fn one_node_under_two_names_is_refused_with_the_remedy() {
 }
 
 #[test]
+fn a_name_that_leads_only_to_this_node_may_be_the_name_of_all_nodes() {
+    let refusal = |listed: &str| {
+        let mut seen = Answers::new();
+        seen.insert(listed.to_owned(), Answer::Empty(node(1)));
+        refused(step(&node(1), &seen))
+    };
+    let error = refusal("all:1");
+    assert!(error.contains("If all nodes share that name, do not advertise it"), "{error}");
+    let error = refusal("10.0.0.1:1");
+    assert!(error.contains("advertises n1:1; set advertise_addr to 10.0.0.1:1"), "{error}");
+}
+
+#[test]
 fn a_list_of_nothing_but_the_own_address_bootstraps_alone() {
     let alone = with(1, &[], None);
     let proposed = proposal(step(&alone, &Answers::new()));
