@@ -4,7 +4,7 @@
 # shellcheck disable=SC2034 # .ci/run reads it.
 declare -A lanes=(
   [quick]='format scripts build kv-cluster tests clients lints'
-  [faults]='optimised clusters found life operations statefulset gate porcupine growth deploys full-disks released-builds upgrades simulations pauses guard'
+  [faults]='optimised clusters found life operations statefulset autoscaling gate porcupine growth deploys full-disks released-builds upgrades simulations pauses guard'
   [matrix]='main-job dependencies alerts workflows released-programs released-tests generated features docs lowest oldest-rust oldest-sqlite dependent platforms s3 full-sizes more-seeds short-simulations short-chaos manual'
   [long]='shared-runtime all-sqlites fuzzers wine'
 )
@@ -28,7 +28,7 @@ schedule_full() {
   run oldest-sqlite released-tests dependent s3 released-builds
   await
   beside simulations
-  run clusters found life operations statefulset gate porcupine growth deploys upgrades
+  run clusters found life operations statefulset autoscaling gate porcupine growth deploys upgrades
   await
   run full-disks
   # These need idle cores.
@@ -101,7 +101,7 @@ step_lints() {
 # The lane `faults`: one optimised build serves all steps.
 
 step_optimised() {
-  .ci/optimised build --release --example={kv,hash_store,jobs,tenants,locks,lockctl,admin} --test={prove,chaos} --bench=cluster
+  .ci/optimised build --release --example={kv,hash_store,jobs,tenants,locks,lockctl,admin,autoscaling} --test={prove,chaos} --bench=cluster
 }
 
 chaos() {
@@ -141,6 +141,15 @@ step_statefulset() {
   done
   .ci/optimised build --release --example kv --bin raftctl-tested
   examples/kv/statefulset.sh --short "$optimised/kv" "$target/release/raftctl-tested"
+}
+
+step_autoscaling() {
+  unshare --net --mount --pid --fork --mount-proc true || { echo 'SKIPPED: it takes root, and namespaces' && return; }
+  install curl curl
+  install ip iproute2
+  install jq jq
+  .ci/optimised build --release --example autoscaling --bin raftctl-tested
+  .ci/autoscaling "$optimised/autoscaling" "$target/release/raftctl-tested"
 }
 
 step_gate() { chaos gate; }

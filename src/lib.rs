@@ -201,6 +201,7 @@ pub mod manual {
         changelog: "../CHANGELOG.md",
         security: "../SECURITY.md",
         archive: "../docs/archive.md",
+        autoscaling: "../docs/autoscaling.md",
         backups: "../docs/backups.md",
         bootstrap: "../docs/bootstrap.md",
         changing: "../docs/changing.md",
