@@ -21,7 +21,7 @@
 //! cargo test --release --test chaos -- storage --state sqlite  # wipes, restores, unsynced commits
 //! cargo test --release --test chaos -- groups --nodes 5        # many groups that sleep and wake
 //! cargo test --release --test chaos -- growth                  # 1,000 groups while the nodes change
-//! cargo test --release --test chaos -- deploys                 # five releases of a program
+//! cargo test --release --test chaos -- deploys                 # six releases of a program
 //! cargo test --release --test chaos -- upgrade --old OLD_KV    # from an earlier release
 //! cargo test --test chaos -- upgrade --example locks --old OLD_LOCKS    # or tenants, receipts
 //! ```

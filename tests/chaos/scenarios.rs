@@ -86,7 +86,8 @@ enum What {
         times: usize,
     },
     /// Takes hash_store, kv and tenants through starts, restarts, kills and a restore, and fails on
-    /// needless warnings and destructive advice.
+    /// needless warnings and destructive advice. Also replaces volatile and wiped nodes in quick
+    /// succession.
     Life,
     /// Fills the disk of one node. SKIPPED unless root.
     DiskFull,
@@ -142,7 +143,7 @@ enum What {
         #[arg(long, default_value_t = 5)]
         rest: u64,
     },
-    /// Deploys five releases of a program under load, node by node and all at once. Without
+    /// Deploys six releases of a program under load, node by node and all at once. Without
     /// `--state`, it runs in memory and on both databases.
     Deploys(deploys::Cells),
     /// Runs all scenarios except `found`, `plain`, `life`, `full-disks`, `growth`, `deploys` and

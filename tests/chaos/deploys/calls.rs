@@ -37,6 +37,7 @@ pub(super) enum Call {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Admin {
     Ready,
+    MayRestart(u64),
     /// Returns the groups of equal replicas.
     Compare,
     /// Returns a time that can be restored.
@@ -70,6 +71,7 @@ impl Admin {
         let mut history = mailbox.history();
         match self {
             Self::Ready => mailbox.ready().map(|()| Value::Null),
+            Self::MayRestart(id) => mailbox.may_restart(id).await.map(|()| Value::Null),
             Self::Compare => Ok(json!(mailbox.compare().await?.groups)),
             Self::Flush => Ok(json!(history.flush().await?)),
             Self::Restore { to, accepts_changed_replies } => {

@@ -85,7 +85,7 @@ impl Load {
                 let _running = self.running.read().await;
                 let key = format!("{first}-{step}");
                 let receipt = self.call(&Call::Propose { key: key.clone(), command }).await?;
-                let is_limited = step == ROW && receipt.version >= Release::ChangedRule.version();
+                let is_limited = step == ROW && receipt.version == Release::ChangedRule.version();
                 let is_right = match receipt.outcome {
                     Outcome::Sold(_) => step <= ROW && !is_limited,
                     Outcome::TooMany => is_limited,

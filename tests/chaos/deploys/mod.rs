@@ -1,8 +1,9 @@
-//! Deploys five releases of a program under load: a rebuild, a reworded reply, a new field, a changed
-//! rule and a new command.
+//! Deploys six releases of a program under load: a rebuild, a reworded reply, a new field, a changed
+//! rule, the release that undoes that rule, and a new command.
 //!
 //! A cell is one sort of state, and one order in which the nodes are replaced. In each of them:
-//! - A rolling deploy waits for `ready` alone, fails no call, and ends [well](is_well).
+//! - A rolling deploy waits for `ready`, fails no call, and ends [well](is_well). The new field and
+//!   the undone rule also wait for `may_restart`, which must not refuse them.
 //! - After each deploy the cluster reaches the version of the release, and snapshots go on.
 //! - Every replica has the sales that callers were told of, and a retry gets the first result.
 //! - Times from before and after the changed rule restore to what callers saw.
@@ -260,6 +261,9 @@ impl Cell<'_> {
 
     async fn roll(&mut self, ids: &[u64]) -> Result<(), Failure> {
         for id in ids.iter().copied() {
+            if matches!(self.release, Release::NewField | Release::UndoneRule) && id != ids[0] {
+                self.await_may_restart(id).await?;
+            }
             self.replace(id, self.release).await?;
             self.await_ready(id).await?;
             if self.release == Release::NewCommand && id == ids[0] {
@@ -268,6 +272,17 @@ impl Cell<'_> {
                     return Err("the new command was applied beside old nodes".into());
                 }
             }
+        }
+        Ok(())
+    }
+
+    /// Asks after a comparison between old and new nodes, whose digests may differ for equal states.
+    async fn await_may_restart(&self, id: u64) -> Result<(), Failure> {
+        Admin::Compare.send::<Value>(self.http(id)).await?;
+        let deadline = Deadline::new(TIMEOUT);
+        while let Err(e) = Admin::MayRestart(id).send::<()>(self.http(id)).await {
+            deadline.check(format_args!("the rollout is stopped at node {id}: {e}"))?;
+            sleep(4 * PAUSE).await;
         }
         Ok(())
     }

@@ -7,14 +7,14 @@ use std::ops::Range;
 use std::sync::OnceLock;
 use std::time::SystemTime;
 
+use ::redb::{TypeName, Value};
 use raftline::redb::{self, AnyTable, ReadableTable, TableDefinition};
 use raftline::{Context, Index, Queries, Result, StateMachine, sqlite};
 use serde::{Deserialize, Serialize};
 
 /// The seats of a row have consecutive numbers. The changed rule keeps one of them free.
 pub(super) const ROW: u32 = 3;
-/// The index of each sale, followed by its price if it has one.
-const SALES: TableDefinition<u32, Vec<u64>> = TableDefinition::new("sales");
+const SALES: TableDefinition<u32, Sale> = TableDefinition::new("sales");
 const CREATE: &str = "CREATE TABLE sales(seat INTEGER PRIMARY KEY, sold_at INTEGER NOT NULL)";
 const ADD_PRICE: &str = "ALTER TABLE sales ADD COLUMN price INTEGER";
 
@@ -35,6 +35,8 @@ pub(crate) enum Release {
     RewordedReply,
     NewField,
     ChangedRule,
+    /// Keeps the changed rule for the entries of its version, and has the old rule after them.
+    UndoneRule,
     NewCommand,
 }
 
@@ -45,7 +47,8 @@ impl Release {
             Self::RewordedReply => 2,
             Self::NewField => 3,
             Self::ChangedRule => 4,
-            Self::NewCommand => 5,
+            Self::UndoneRule => 5,
+            Self::NewCommand => 6,
         }
     }
 
@@ -115,6 +118,9 @@ impl Command {
     fn decide(self, row: &Sales, has_price: bool, context: &Context) -> Receipt {
         let has_limit = match BUILD.get().is_some_and(|build| build.forgets_if) {
             true => Release::ChangedRule.is_built_in(),
+            false if Release::UndoneRule.is_built_in() => {
+                context.program_version() == Release::ChangedRule.version()
+            }
             false => Release::ChangedRule.is_agreed(context),
         };
         let outcome = match self {
@@ -245,13 +251,37 @@ impl<const KNOWS_PRICE: bool> sqlite::Queries for InSqlite<KNOWS_PRICE> {
 
 pub(super) struct InRedb;
 
-fn scan(table: &impl ReadableTable<u32, Vec<u64>>, seats: Range<u32>) -> Result<Sales> {
+/// A release with the new field encodes it even if it is `None`. So during that rollout, old and new
+/// nodes have different digests of equal rows.
+impl Value for Sale {
+    type SelfType<'a> = Self;
+    type AsBytes<'a> = Vec<u8>;
+
+    fn fixed_width() -> Option<usize> {
+        None
+    }
+
+    fn from_bytes<'a>(bytes: &'a [u8]) -> Self
+    where
+        Self: 'a,
+    {
+        serde_json::from_slice(bytes).expect("every release decodes every sale")
+    }
+
+    fn as_bytes<'a, 'b: 'a>(sale: &'a Self) -> Vec<u8> {
+        serde_json::to_vec(sale).expect("a sale has only numbers")
+    }
+
+    fn type_name() -> TypeName {
+        TypeName::new("Sale")
+    }
+}
+
+fn scan(table: &impl ReadableTable<u32, Sale>, seats: Range<u32>) -> Result<Sales> {
     let mut sales = Sales::new();
     for row in table.range(seats)? {
-        let (seat, fields) = row?;
-        let fields = fields.value();
-        let price = fields.get(1).map(|price| *price as u32);
-        sales.insert(seat.value(), Sale { sold_at: fields[0], price });
+        let (seat, sale) = row?;
+        sales.insert(seat.value(), sale.value());
     }
     Ok(sales)
 }
@@ -271,11 +301,7 @@ impl redb::StateMachine for InRedb {
         let row = scan(&*table, command.row())?;
         let receipt = command.decide(&row, Release::NewField.is_agreed(context), context);
         match receipt.outcome {
-            Outcome::Sold(Sale { sold_at, price }) => {
-                let mut fields = vec![sold_at];
-                fields.extend(price.map(u64::from));
-                table.insert(command.seat(), fields)?
-            }
+            Outcome::Sold(sale) => table.insert(command.seat(), sale)?,
             Outcome::Refunded => table.remove(command.seat())?,
             Outcome::Taken | Outcome::TooMany => None,
         };

@@ -25,6 +25,7 @@ pub(super) enum Step {
     ReplacedDisk,
     Restore,
     RestartAfterRestore,
+    Replacements,
 }
 
 #[derive(Debug, Default)]
@@ -41,7 +42,7 @@ impl Judge {
         if self.step == Step::Restore && ORDERED_RESTORE.iter().any(|part| text.contains(*part)) {
             return;
         }
-        let has_fault = matches!(self.step, Step::Kills | Step::ReplacedDisk);
+        let has_fault = matches!(self.step, Step::Kills | Step::ReplacedDisk | Step::Replacements);
         if let Some(advice) = destructive_advice(text) {
             self.report(&format!("node {node} advises {advice:?}"), text);
         } else if text.contains("link-broken") || text.contains("panicked") {

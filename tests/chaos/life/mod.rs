@@ -1,19 +1,22 @@
 //! Ordinary life raises no alarm. Three programs go through it side by side, with default settings:
 //! `hash_store`, which starts as the README does, the service `kv`, and `tenants` with its groups.
+//! Beside them, a volatile and a durable cluster of `kv` go through `replacements`.
 //!
 //! `judge` has the rules. A finding does not end the run, so that one run shows them all.
 
 mod judge;
+mod replacements;
 mod site;
 
 use std::path::Path;
 use std::time::Duration;
 
-use futures::future::{join_all, try_join_all};
+use futures::future::{join, join_all, try_join_all};
 use raftline::testing::rng::Rng;
 
 use crate::Failure;
 use judge::Step;
+use replacements::REPLACEMENTS;
 use site::{Example, NODES, Site};
 
 /// How long a node stays down: long enough for its peers to notice.
@@ -32,8 +35,10 @@ pub(crate) async fn run(kv: &Path, dir: &Path, seed: u64) -> Result<String, Fail
         sites.push(Site::new(example, kv.with_file_name(example.name()), dir)?);
     }
     let mut rng = Rng::new(seed);
-    let ends = join_all(sites.iter_mut().map(|site| live(site, Rng::new(rng.next_u64())))).await;
-    let mut findings = Vec::new();
+    let lives = join_all(sites.iter_mut().map(|site| live(site, Rng::new(rng.next_u64()))));
+    let emptied = ["volatile", "fsync"].map(|mode| replace(kv, dir, mode, rng.next_u64()));
+    let (ends, emptied) = join(lives, try_join_all(emptied)).await;
+    let mut findings = emptied?.concat();
     let mut interrupted = 0;
     for (mut site, end) in sites.into_iter().zip(ends) {
         match end {
@@ -46,7 +51,20 @@ pub(crate) async fn run(kv: &Path, dir: &Path, seed: u64) -> Result<String, Fail
     if !findings.is_empty() {
         return Err(format!("{} findings\n{}", findings.len(), findings.join("\n")).into());
     }
-    Ok(format!("three programs were quiet; {interrupted} nodes reported a replay when killed"))
+    Ok(format!(
+        "three programs were quiet; {interrupted} nodes reported a replay when killed; \
+         {REPLACEMENTS} volatile and {REPLACEMENTS} wiped nodes were replaced without a loss"
+    ))
+}
+
+/// Runs the replacements on a cluster with this durability, and returns the findings.
+async fn replace(kv: &Path, dir: &Path, mode: &str, seed: u64) -> Result<Vec<String>, Failure> {
+    let mut site = Site::new(Example::Kv, kv.to_owned(), &dir.join(mode))?;
+    site.variables.push(format!("RAFTLINE_NODE_DURABILITY={mode}"));
+    if let Err(error) = replacements::run(&mut site, Rng::new(seed)).await {
+        site.judge.report("the run ends here", &error.to_string());
+    }
+    Ok(site.judge.findings.iter().map(|finding| format!("kv ({mode}), {finding}")).collect())
 }
 
 /// Returns how many replays were interrupted.

@@ -20,6 +20,8 @@ use crate::process::Recipe;
 pub(super) const NODES: usize = 4;
 const TIMEOUT: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(50);
+/// Far shorter than the time for which a joining node is a learner.
+const READY_PAUSE: Duration = Duration::from_millis(5);
 /// A step ends once all nodes were healthy in this many polls in a row.
 const HEALTHY_POLLS: usize = 30;
 
@@ -44,6 +46,8 @@ pub(super) struct Site {
     pub(super) example: Example,
     pub(super) judge: Judge,
     pub(super) raft: Vec<String>,
+    /// The environment of the nodes, as `NAME=VALUE`.
+    pub(super) variables: Vec<String>,
     http: Vec<String>,
     program: PathBuf,
     dir: PathBuf,
@@ -60,6 +64,7 @@ impl Site {
             example,
             judge: Judge::default(),
             raft: free_addrs(NODES)?,
+            variables: Vec::new(),
             http: free_addrs(NODES)?,
             program,
             dir,
@@ -70,6 +75,10 @@ impl Site {
 
     pub(super) fn data_dir(&self, id: usize) -> PathBuf {
         self.dir.join(format!("raftline-{id}"))
+    }
+
+    pub(super) fn client(&self, id: usize) -> Client {
+        Client::new(&self.http[id - 1])
     }
 
     pub(super) fn start(&mut self, id: usize) -> Result<(), Failure> {
@@ -83,8 +92,10 @@ impl Site {
             let peers = peers.join(" --peer ");
             format!("node --admin-without-tls --raft-addr {raft} --http-addr {http} --peer {peers}")
         };
+        let mut prefix = vec!["env".to_owned(), format!("--chdir={}", self.dir.display())];
+        prefix.extend_from_slice(&self.variables);
         let recipe = Recipe {
-            prefix: vec!["env".to_owned(), format!("--chdir={}", self.dir.display())],
+            prefix,
             program: self.program.clone(),
             args: line.split(' ').map(str::to_owned).collect(),
             flags: vec![format!("--id={id}")],
@@ -109,7 +120,7 @@ impl Site {
     /// Kills the node as soon as it has read its log. Returns whether it still reported a replay.
     pub(super) async fn start_and_kill_in_replay(&mut self, id: usize) -> Result<bool, Failure> {
         self.start(id)?;
-        let mut client = Client::new(&self.http[id - 1]);
+        let mut client = self.client(id);
         let deadline = Deadline::new(TIMEOUT);
         loop {
             let status = client.status().await.unwrap_or_default();
@@ -123,6 +134,24 @@ impl Site {
         }
     }
 
+    /// Returns as soon as `/ready` succeeds on this node.
+    pub(super) async fn await_ready(&mut self, id: usize) -> Result<(), Failure> {
+        let mut client = self.client(id);
+        let deadline = Deadline::new(TIMEOUT);
+        let probes = async {
+            loop {
+                let reason = match client.request("GET", "/ready", b"").await {
+                    Ok(answer) if answer.status == 200 => return Ok(()),
+                    Ok(answer) => answer.text(),
+                    Err(error) => error.to_string(),
+                };
+                deadline.check(format_args!("node {id} does not become ready: {reason}"))?;
+                sleep(READY_PAUSE).await;
+            }
+        };
+        self.during(probes).await?
+    }
+
     /// The writes of one client through a node. None of them may fail.
     pub(super) fn writes(
         &self,
@@ -130,7 +159,7 @@ impl Site {
         name: usize,
         count: usize,
     ) -> impl Future<Output = Result<(), Failure>> + use<> {
-        let mut client = Client::new(&self.http[id - 1]);
+        let mut client = self.client(id);
         let example = self.example;
         async move {
             for n in 0..count {
