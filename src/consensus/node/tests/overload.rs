@@ -67,6 +67,14 @@ fn work(c: &mut Cluster, id: NodeId, batches: usize) {
     }
 }
 
+/// Lets the Store of node 1 apply this many batches, of which the last one ends at a tick. Ticks are
+/// days apart here, and the leader would take that pause for the work of a running batch.
+fn work_until_tick(c: &mut Cluster, batches: usize) {
+    work(c, 1, batches - 1);
+    c.run_store(1, 1);
+    c.tick_leader(1);
+}
+
 /// Lets the Store of node 1 apply everything, and returns the commands with this name.
 fn finish(c: &mut Cluster, name: &str) -> Vec<String> {
     work(c, 1, 100);
@@ -109,8 +117,7 @@ fn r69_an_overloaded_leader_refuses_only_what_is_near_its_deadline_and_certainly
         Event::Propose(Proposal { data, keyed: false, reply, again: Again::Never, deadline }),
     );
 
-    work(&mut c, 1, 4);
-    c.tick_leader(1);
+    work_until_tick(&mut c, 4);
     let refused = shed(&mut late);
     assert!(refused > 200, "{refused}");
     assert_eq!((shed(&mut patient), shed(&mut unknown)), (0, 0));
@@ -130,8 +137,7 @@ fn r69_a_queue_that_just_fits_its_deadlines_is_not_shed() {
     let mut c = measured();
     // After four batches, the rest takes 0.6 s.
     let mut calls = offer(&mut c, "a", 112, Again::Allowed, Some(600));
-    work(&mut c, 1, 4);
-    c.tick_leader(1);
+    work_until_tick(&mut c, 4);
     assert!(c.node(1).awaits_store());
     assert_eq!(shed(&mut calls), 0);
 }
@@ -144,9 +150,8 @@ fn r69_callers_that_need_nearly_all_their_time_are_refused_only_after_a_command_
         // them, the held commands need another 260 ms.
         let _earlier = offer(&mut c, "earlier", 78, Again::Allowed, Some(earlier_millis));
         let mut held = offer(&mut c, "held", 13, Again::Allowed, Some(270));
-        work(&mut c, 1, 4);
+        work_until_tick(&mut c, 4);
         assert_eq!(backlog(&mut c), 26);
-        c.tick_leader(1);
         assert_eq!(shed(&mut held), refused);
     }
 }
@@ -158,8 +163,7 @@ fn r69_one_long_batch_justifies_no_refusal() {
         let mut calls = offer(&mut c, "a", 200, Again::Allowed, Some(2500));
         work(&mut c, 1, earlier_batches);
         c.at(1).store.per_command = 20 * PER_COMMAND;
-        work(&mut c, 1, 1);
-        c.tick_leader(1);
+        work_until_tick(&mut c, 1);
         assert_eq!(shed(&mut calls), 0, "{earlier_batches}");
     }
 }
@@ -174,8 +178,7 @@ fn r69_slow_syncs_neither_keep_the_batches_small_nor_shed_a_burst() {
         }
         c.at(1).store_held = true;
         let mut calls = offer(&mut c, "a", 1000, Again::Allowed, Some(3000));
-        work(&mut c, 1, 3);
-        c.tick_leader(1);
+        work_until_tick(&mut c, 3);
         assert_eq!(shed(&mut calls), 0, "{syncs:?}");
         work(&mut c, 1, 8);
         assert_eq!(c.at(1).store.state.last().map(String::as_str), Some("a999"), "{syncs:?}");
