@@ -225,7 +225,7 @@ impl Progress {
         let since = self.since().unwrap_or_else(|| calls.committed());
         let attempt = Attempt::new(node, time, since, self.since().is_some());
         let sent = self.send_links(calls, &attempt, commands)?;
-        let abandoned = supervise(calls, node, size(commands), deadline);
+        let abandoned = supervise(calls, node, size(commands), !attempt.in_doubt, deadline);
         let abandoned = abandoned.map(retries::reason_of).boxed().shared();
         // How many commands of this attempt remain without an outcome.
         let mut open = 0;

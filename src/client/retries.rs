@@ -89,13 +89,14 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
                 }
                 let time = for_node(timeout, left);
                 let since = doubt.as_ref().map_or_else(|| calls.committed(), |(since, _)| *since);
+                let is_first_write = effect == Effect::Writes && doubt.is_none();
                 let failure = tokio::select! {
                     biased;
                     result = send(Attempt::new(&node, time, since, doubt.is_some())) => match result {
                         Ok(value) => return Ok(value),
                         Err(failure) => failure,
                     },
-                    error = supervise(calls, &node, bytes, deadline) => match effect {
+                    error = supervise(calls, &node, bytes, is_first_write, deadline) => match effect {
                         Effect::Reads => error.into(),
                         Effect::Writes => Error::unknown(reason_of(error)).into(),
                     },

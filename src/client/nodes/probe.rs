@@ -2,13 +2,15 @@
 //!
 //! Invariant: concurrent calls share a probe, so that slow calls do not double the load of a node.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 
-use super::Node;
+use super::{Node, Nodes};
+use crate::base::lock::lock;
 use crate::client::wire;
 use crate::types::Index;
 
@@ -28,6 +30,8 @@ pub(in crate::client) enum Probe {
 pub(super) struct Probes {
     /// Locked while a probe is in flight.
     last: tokio::sync::Mutex<Option<Finished>>,
+    /// The index that another node has last reported to [`Nodes::has_passed`], and when.
+    other: tokio::sync::Mutex<Option<(Index, Instant)>>,
     round_trip_micros: AtomicU64,
 }
 
@@ -41,11 +45,46 @@ struct Finished {
 impl Probes {
     pub(super) fn new(round_trip: Duration) -> Self {
         let round_trip_micros = AtomicU64::new(round_trip.as_micros() as u64);
-        Self { last: tokio::sync::Mutex::default(), round_trip_micros }
+        Self { last: Default::default(), other: Default::default(), round_trip_micros }
     }
 
     pub(super) fn set_round_trip(&self, round_trip: Duration) {
         self.round_trip_micros.store(round_trip.as_micros() as u64, Ordering::Relaxed);
+    }
+}
+
+impl Nodes {
+    /// Whether another node has a leader, and has applied more than this index of `node`. The client
+    /// stays where it is. The calls of a period share one connection, which is closed afterwards.
+    pub(in crate::client) async fn has_passed(
+        self: &Arc<Self>,
+        node: &Node,
+        index: Index,
+        period: Duration,
+    ) -> bool {
+        if lock(&self.known).members.len() < 2 {
+            return false;
+        }
+        let mut last = node.probes.other.lock().await;
+        if let Some((applied, at)) = *last
+            && at.elapsed() < period
+        {
+            return applied > index;
+        }
+        // The node's own address comes last. It leads to another node if it is a load balancer.
+        let opened = self.open(|addr| Some(usize::from(addr == node.addr())));
+        let mut applied = 0;
+        if let Ok(Ok(other)) = timeout(period * 2, opened).await {
+            if let Probe::Applied(reported) = other.probe(period).await {
+                applied = reported;
+            }
+            // That node may stand still too, so the next comparison asks another.
+            if applied <= index {
+                self.leave(&other);
+            }
+        }
+        *last = Some((applied, Instant::now()));
+        applied > index
     }
 }
 

@@ -29,13 +29,22 @@ fn slow_commands(attempts: Arc<AtomicUsize>) -> ServeOptions {
     })
 }
 
+/// Two voters, of which the first leads.
+async fn pair(config: &Config, options: impl Fn() -> ServeOptions) -> [Node; 2] {
+    let network = MemoryNetwork::new(1);
+    let nodes = [1, 2].map(|id| Node::start(&network, id, 1, config.clone(), options()));
+    one_cluster(nodes.iter().map(|node| &node.running), 2).await;
+    nodes
+}
+
 #[tokio::test]
 async fn r39_a_slow_command_is_sent_once_while_its_node_responds() {
     let attempts = Arc::new(AtomicUsize::new(0));
     // With a long election timeout, the client hardly calls `Describe` except to probe.
     let config = Config { election_tick: 1000, ..volatile() };
-    let node = Node::alone(config, slow_commands(attempts.clone())).await;
-    let client = client_of(&node.addr);
+    // Both nodes stand still, so neither is better.
+    let nodes = pair(&config, || slow_commands(attempts.clone())).await;
+    let client = new_client(nodes.each_ref());
     // A busy machine can keep a node silent for a probe, and then a retry is right.
     for _ in 0..3 {
         let (alone, chain) = tokio::join!(client.propose(1), client.propose_many([2, 3]));
@@ -45,6 +54,48 @@ async fn r39_a_slow_command_is_sent_once_while_its_node_responds() {
         }
     }
     panic!("the client has repeated commands on a responsive node");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r39_only_writes_leave_a_node_that_stands_still_while_another_advances() {
+    let probes = watch::Sender::new(0);
+    let counting = || {
+        let probes = probes.clone();
+        ServeOptions::default().authorize(move |call| {
+            probes.send_modify(|n| *n += usize::from(call.operation == ClientOperation::Describe));
+            async { Ok(()) }
+        })
+    };
+    // With this election timeout, the Store never counts as hanging.
+    let nodes = pair(&Config { election_tick: 100_000, ..volatile() }, counting).await;
+    let (began, reading) = tokio::sync::oneshot::channel();
+    let (_release, released) = std::sync::mpsc::channel::<()>();
+    let handle = nodes[0].handle.clone();
+    let read = move |_: &List| {
+        began.send(()).unwrap();
+        tokio::task::block_in_place(|| released.recv().is_ok())
+    };
+    tokio::spawn(async move { handle.read(read).await });
+    reading.await.unwrap();
+    nodes[1].handle.propose(1).await.unwrap();
+
+    let query_stays = async || {
+        let client = new_client(nodes.each_ref());
+        let mut probed = probes.subscribe();
+        // One to connect, and one more than a write needs to leave.
+        let enough = *probed.borrow() + 5;
+        tokio::select! {
+            _ = client.query(Query::All) => false,
+            _ = probed.wait_for(|count| *count >= enough) => true,
+        }
+    };
+    // A busy machine can keep a node silent for a probe, and then a retry is right.
+    assert!(query_stays().await || query_stays().await || query_stays().await);
+
+    let clients = [(); 2].map(|()| new_client(nodes.each_ref()));
+    let (alone, chain) = tokio::join!(clients[0].propose(2), clients[1].propose_many([3, 4]));
+    assert!(alone.is_ok() && chain.iter().all(Result::is_ok), "{alone:?} {chain:?}");
+    assert_eq!(nodes[1].list().await.len(), 4);
 }
 
 #[tokio::test]
