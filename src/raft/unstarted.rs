@@ -202,11 +202,16 @@ impl Unstarted {
             let cx = Context { caller: driver.serve("raftline")?, replica: driver.replica.clone() };
             let found = clock::with_timers(join::find_leader(&cx, &peers)).await;
             // A node that claims the bootstrap waits for the next call of this one, so a member, and
-            // a program that repeats the call, get that node at once. Any other program gets None,
-            // because its `lead` can take over if that node ends, and `join` cannot.
-            let takes_claim =
-                || lock(asked).found_none || log.is_some() || may_be_member(&host.config, &**vfs);
-            let found = found.filter(|leader| !leader.is_claim || takes_claim());
+            // a program that repeats the call, get that node at once. So does a node that may hold
+            // data, if the other is meant to lead: its program may insist on a leader. Any other
+            // gets None, because its `lead` can take over if that node ends, and `join` cannot.
+            let takes_claim = |leader: &join::Found| {
+                lock(asked).found_none
+                    || log.is_some()
+                    || may_hold_data && leader.is_designated
+                    || may_be_member(&host.config, &**vfs)
+            };
+            let found = found.filter(|leader| !leader.is_claim || takes_claim(leader));
             lock(asked).found_none = found.as_ref().is_none_or(|leader| leader.is_claim);
             Ok(found.map(|leader| (leader.id, leader.addr)))
         })

@@ -117,6 +117,59 @@ async fn r47_join_waits_for_a_silent_node_that_was_about_to_bootstrap() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn r47_a_node_that_may_hold_data_finds_the_node_that_is_meant_to_lead() {
+    let (root, at) = (tempfile::tempdir().unwrap(), free_addrs(1).unwrap());
+    // So does the default directory of another node, in the same working directory.
+    std::fs::write(root.path().join("LOCK"), "").unwrap();
+    let joiner = listen(on_disk(root.path()));
+    let _founder = listen_at(&at[0], volatile()).spawn_lead(1);
+    // A repeated call returns that node as soon as it is about to create the cluster.
+    let other = listen(volatile());
+    within_limit(async { while other.find_leader_info(at.clone()).await.unwrap().is_none() {} })
+        .await;
+    assert_eq!(joiner.find_leader_info(at.clone()).await.unwrap(), Some((1, at[0].clone())));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r56_a_voter_with_read_replicas_stops_once_its_real_cluster_has_a_leader() {
+    let (network, dir) = (MemoryNetwork::new(1), tempfile::tempdir().unwrap());
+    let node = |id, config| in_memory(&network, id, Journal::default(), config);
+    let mut real = Vec::from([1, 2, 3].map(|id| node(id, volatile()).spawn_start(id, &addrs(3))));
+    one_cluster(&real, 3).await;
+    real.remove(0).crash().await;
+    for (a, b) in [(2, 3), (1, 2), (1, 3), (4, 2), (4, 3)] {
+        network.cut(&addr(a), &addr(b));
+    }
+    for member in &real {
+        member.until(|status| !status.has_leader()).await;
+    }
+    let voter = || plain(node(1, on_disk(dir.path())), 1, &addrs(3));
+    let replica = || plain(node(4, Config { auto_promote: false, ..volatile() }), 4, &addrs(3));
+    let forked = [voter(), replica()];
+    forked[1].put("a").await;
+    // The replica comes back as a new member, and the voter no longer starts alone.
+    crash_all(forked).await;
+    let forked = [voter(), replica()];
+    forked[1].put("b").await;
+
+    // Node 2 alone may as well be a forgotten machine.
+    for id in [1, 4] {
+        network.mend(&addr(id), &addr(2));
+    }
+    for member in &forked {
+        member.reports("n2:1, from the list of peers").await;
+        member.put("c").await;
+    }
+    network.heal();
+    for member in &forked {
+        member.reports("member-elsewhere").await;
+        assert_err!(member.propose("d").await, Error::NotReady { .. });
+        assert_err!(member.query(Vec::new()).await, Error::NotReady { .. });
+    }
+    real[0].put("e").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn two_clusters_both_report_the_other_although_only_one_lists_it() {
     let network = MemoryNetwork::new(1);
     network.cut(&addr(1), &addr(2));

@@ -59,6 +59,8 @@ pub(crate) struct Found {
     pub(crate) addr: String,
     /// Whether that node is only about to bootstrap a cluster.
     pub(crate) is_claim: bool,
+    /// Whether it claims the bootstrap and lists no peer, as a node does that is meant to lead.
+    pub(crate) is_designated: bool,
 }
 
 /// The leader of the cluster at these addresses, or any member if there is no leader by the
@@ -81,6 +83,7 @@ pub(crate) async fn find_leader(cx: &Context, addrs: &[String]) -> Option<Found>
                 id: info.leader_id,
                 addr: info.leader_addr.clone(),
                 is_claim: false,
+                is_designated: false,
             });
         }
         // Any member is enough: it may need this node to elect a leader, and it redirects a new
@@ -88,9 +91,18 @@ pub(crate) async fn find_leader(cx: &Context, addrs: &[String]) -> Option<Found>
         let claimant = || answers.iter().find(|(_, info)| has_claim(info));
         let (addr, info) = answers.iter().find(|(_, info)| member(info)).or_else(claimant)?;
         if resumes || !member(info) || !retry.wait().await {
-            return Some(Found { id: info.node_id, addr: addr.clone(), is_claim: !member(info) });
+            let is_claim = !member(info);
+            let is_designated = is_claim && lists_no_peer(info);
+            return Some(Found { id: info.node_id, addr: addr.clone(), is_claim, is_designated });
         }
     }
+}
+
+/// Whether the list of a node without a cluster holds at most its own address.
+fn lists_no_peer(info: &pb::InfoAnswer) -> bool {
+    Standing::of(info).is_some_and(|standing| {
+        info.places.iter().take(standing.listed).all(|place| *place == info.addr)
+    })
 }
 
 /// Fetches the membership of this cluster from any of these addresses. Retries without a limit, and

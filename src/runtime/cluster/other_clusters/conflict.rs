@@ -2,6 +2,7 @@
 
 use crate::base::pb::InfoAnswer;
 use crate::base::zoo::{self, Bug};
+use crate::offline::numbering;
 use crate::runtime::host::View;
 use crate::runtime::host::standing::Standing;
 use crate::status::alarm::Kind;
@@ -35,8 +36,21 @@ pub(in crate::runtime::cluster) fn is_alone(view: &View) -> bool {
     none_removed && membership.members.iter().all(|m| m.raft_id == own || !m.has_joined())
 }
 
-/// The conflict that this answer of `addr` shows.
-pub(super) fn find(view: &View, origin: Origin, addr: &str, info: &InfoAnswer) -> Option<Conflict> {
+/// The first member of this node's cluster, if all others that have joined are read replicas.
+pub(super) fn sole_voter(view: &View) -> Option<&Member> {
+    let membership = view.membership.as_ref()?;
+    let mut others = membership.members.iter().filter(|m| m.raft_id != 1 && m.has_joined());
+    membership.by_raft(1).filter(|_| others.all(|m| m.learner_only))
+}
+
+/// The conflict that this answer of `addr` shows. `term` is the current one of this node.
+pub(super) fn find(
+    view: &View,
+    origin: Origin,
+    term: u64,
+    addr: &str,
+    info: &InfoAnswer,
+) -> Option<Conflict> {
     let (own, raft_id) = view.cluster()?;
     let cluster = ClusterId::from_slice(&info.cluster_id)?;
     let conflict = |kind, detail| Some(Conflict { kind, cluster, detail });
@@ -49,10 +63,20 @@ pub(super) fn find(view: &View, origin: Origin, addr: &str, info: &InfoAnswer) -
         let is_fork = decides && is_recorded && view.is_twin(raft_id, &view.addr, info);
         return conflict(Kind::CopyRuns, detail).filter(|_| is_fork);
     }
-    // The answer may come from a forgotten machine, whose cluster is long gone.
     if !is_alone(view) {
-        return None;
+        let voter = sole_voter(view)?;
+        // A read replica that has joined a restored cluster knows that only by the term.
+        let is_restored = origin == Origin::Restored || numbering::is_raised(term);
+        // Without a leader, the answer may come from a forgotten machine, whose cluster is long gone.
+        let is_fork = !is_restored && info.leader_id != 0 && has_as_member(info, view, voter);
+        let detail = format!(
+            "node {} is the only voter of this cluster {own}, but {addr}, which is on the peer \
+             list, belongs to cluster {cluster}, which has a leader and has that node as a member",
+            voter.node_id
+        );
+        return conflict(Kind::MemberElsewhere, detail).filter(|_| is_fork);
     }
+    let is_member = sole_voter(view).is_some_and(|voter| has_as_member(info, view, voter));
     match origin {
         Origin::Restored if !zoo::has(Bug::RecoveredServes) => conflict(
             Kind::RestoredAlone,
@@ -61,7 +85,7 @@ pub(super) fn find(view: &View, origin: Origin, addr: &str, info: &InfoAnswer) -
                  on its peer list, belongs to cluster {cluster}"
             ),
         ),
-        Origin::Alone if has_as_member(info, view) && !zoo::has(Bug::StrayServes) => conflict(
+        Origin::Alone if is_member && !zoo::has(Bug::StrayServes) => conflict(
             Kind::MemberElsewhere,
             format!(
                 "a lone node has bootstrapped this cluster {own}, but {addr}, which is on the peer \
@@ -72,12 +96,14 @@ pub(super) fn find(view: &View, origin: Origin, addr: &str, info: &InfoAnswer) -
     }
 }
 
-/// A node id alone proves nothing, because every deployment uses the same ones.
-fn has_as_member(info: &InfoAnswer, view: &View) -> bool {
-    let is_listed = Standing::of(info).is_some_and(|standing| standing.lists_sender);
-    let own_id = view.identity.map(|identity| identity.node_id);
-    let is_me = |m: &Member| m.addr == view.addr || is_listed && Some(m.node_id) == own_id;
+/// Whether the cluster that has answered has this voter as a member. A node id alone proves nothing,
+/// because every deployment uses the same ones.
+fn has_as_member(info: &InfoAnswer, view: &View, voter: &Member) -> bool {
+    let is_own = view.cluster().is_some_and(|(_, own)| own == voter.raft_id);
+    let addr = if is_own { &view.addr } else { &voter.addr };
+    let is_listed = is_own && Standing::of(info).is_some_and(|standing| standing.lists_sender);
+    let is_voter = |m: &Member| m.addr == *addr || is_listed && m.node_id == voter.node_id;
     let membership = info.membership.clone().and_then(|m| Membership::from_pb(m).ok());
     let members = membership.iter().flat_map(|m| &m.members);
-    members.filter(|member| member.has_joined() && member.raft_id != info.raft_id).any(is_me)
+    members.filter(|member| member.has_joined() && member.raft_id != info.raft_id).any(is_voter)
 }

@@ -1,5 +1,5 @@
 //! Reports a configured address that belongs to another cluster than this node (split brain), and
-//! keeps this node out of service if it has forked alone (R56).
+//! keeps this node out of service if its cluster is the fork of a single voter (R56).
 //!
 //! An address is asked until it turns out to be a member's. From then on, the handshake of the
 //! transport reports another cluster there. Invariants:
@@ -30,7 +30,7 @@ use crate::runtime::host::introduction::Introduction;
 use crate::status::Role;
 use crate::status::alarm::Kind;
 use crate::types::ClusterId;
-use conflict::{Conflict, Origin, is_alone};
+use conflict::{Conflict, Origin, is_alone, sole_voter};
 
 /// How often an address is asked. That is more often than a new node looks for a cluster, so one
 /// that starts there without a list learns of this cluster in time.
@@ -177,8 +177,9 @@ impl Watch {
     /// Records the answers of a listed address. Returns whether it has a conflict.
     fn record(&self, addr: &str, answers: &[(String, InfoAnswer)], is_silent: bool) -> bool {
         let view = self.cx.host().view();
-        let seen =
-            answers.iter().find_map(|(at, info)| conflict::find(&view, self.origin, at, info));
+        let term = self.cx.replica.status.borrow().term;
+        let find = |(at, info): &(String, _)| conflict::find(&view, self.origin, term, at, info);
+        let seen = answers.iter().find_map(find);
         // The cluster that has this node's data still has it while it is down, or after it has
         // removed the member.
         let stands = |old: &Conflict| {
@@ -186,7 +187,7 @@ impl Watch {
                 |(_, info): &(_, InfoAnswer)| info.cluster_id[..] == old.cluster.to_bytes();
             let is_unopened = |(_, info): &(_, InfoAnswer)| info.node_id == 0;
             old.kind == Kind::MemberElsewhere
-                && is_alone(&view)
+                && sole_voter(&view).is_some()
                 && (is_silent || answers.iter().any(|a| is_there(a) || is_unopened(a)))
         };
         let mut findings = lock(&self.findings);
