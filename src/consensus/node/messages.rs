@@ -13,7 +13,7 @@ use super::leadership::bridge;
 use super::snapshots::{pins, stragglers};
 use super::validate::{self, GateView, Reject, Severity};
 use super::{Node, read_requests};
-use crate::base::protocol::{self, Release};
+use crate::base::protocol::{self, Release, VITALS};
 use crate::base::zoo::{self, Bug};
 use crate::error::Error;
 use crate::status::Level;
@@ -286,18 +286,21 @@ impl Node {
 
     /// Whether, right after startup, a leader may still send a newer snapshot. Restoring the local
     /// one, which can take long, would then be wasted. False once appends have brought the log up
-    /// to the leader's commit index, or the leader has had enough time to begin a transfer. It may
-    /// also be false if the disk has no space for the appends.
+    /// to the leader's commit index, a heartbeat has shown that the log is not behind, or the leader
+    /// has had enough time to begin a transfer. It may also be false if the disk has no space for
+    /// the appends.
     pub(crate) fn may_get_snapshot(&self) -> bool {
         let core = &self.core;
         // A state that differs must be kept as a backup first.
         if core.is_leader() || core.is_sole_voter() || core.is_divided() {
             return false;
         }
+        // An idle leader sends no appends. Only these heartbeats would report a log that is behind.
+        let heartbeats_report = core.protocol() >= VITALS && !core.hosting.is_hosted();
         let (caught_up, wait) = match core.raw.raft.leader_id {
             0 => (false, 2 * core.limits.election_tick),
             _ => (
-                self.inbound.has_caught_up(core),
+                self.inbound.has_caught_up(core) || heartbeats_report && self.vitals.has_caught_up,
                 SNAPSHOT_WITHIN_HEARTBEATS * core.limits.heartbeat_tick,
             ),
         };

@@ -7,7 +7,10 @@ use raft_rs::ProgressState;
 
 use super::core::Core;
 use crate::error::Error;
-use crate::types::RaftId;
+use crate::types::{Member, RaftId};
+
+/// The weight of a voter that has been silent for more heartbeats than this does not count.
+const HEARD_WITHIN_HEARTBEATS: u64 = 2;
 
 /// The reason why a voter cannot take over.
 pub(super) struct Unfit {
@@ -17,14 +20,26 @@ pub(super) struct Unfit {
 }
 
 /// The best next leader among the active ones of these voters. One that can take over now is
-/// preferred, then one that reaches every member, then the one with the longest log.
+/// preferred, then one that reaches every member, then the heaviest, then the one with the longest
+/// log.
 pub(super) fn best_voter(core: &Core, voters: &[RaftId]) -> Result<RaftId, Error> {
     let reason = "no other voter is reachable to take over leadership; start one, or add one with \
         add_voter";
     let others = voters.iter().copied().filter(|id| *id != core.raft_id() && core.is_active(*id));
-    others
-        .max_by_key(|id| (unfit(core, *id).is_none(), reaches_all(core, *id), core.matched(*id)))
-        .ok_or_else(|| Error::membership(reason))
+    let rank = |id: &RaftId| {
+        let is_fit = unfit(core, *id).is_none();
+        (is_fit, reaches_all(core, *id), effective_weight(core, *id), core.matched(*id))
+    };
+    others.max_by_key(rank).ok_or_else(|| Error::membership(reason))
+}
+
+/// The leader weight of a voter, or 0 unless it is a good choice that has just been heard. A voter
+/// that has frozen stays active for an election timeout, and must not beat one with a longer log.
+fn effective_weight(core: &Core, id: RaftId) -> u32 {
+    let max_silence = HEARD_WITHIN_HEARTBEATS * core.limits.heartbeat_tick;
+    let is_heard = core.silent_ticks(id).is_some_and(|ticks| ticks <= max_silence);
+    let member = core.members().iter().find(|member| member.raft_id == id);
+    member.filter(|_| is_heard && is_good_choice(core, id)).map_or(0, Member::leader_weight)
 }
 
 /// Whether an optional transfer may go to a member: it is a voter that can take over now, and that

@@ -64,6 +64,25 @@ fn a_snapshot_is_expected_until_the_logs_are_known_to_meet() {
 }
 
 #[test]
+fn a_heartbeat_ends_the_wait_for_a_snapshot_unless_the_log_is_behind() {
+    for missed in [0, 9] {
+        let mut c = Cluster::compacting(4).led(3);
+        c.write(9);
+        c.tick_all(30);
+        c.isolate(3);
+        c.write(missed);
+        c.tick_all(30);
+        c.restart(3);
+        c.cut.clear();
+        while c.core(3).raw.raft.leader_id == 0 {
+            c.tick(1);
+            c.stabilize_except(|packet| matches!(packet.load, Load::Snapshot(..)));
+        }
+        assert_eq!(c.node(3).may_get_snapshot(), missed > 0, "{missed}");
+    }
+}
+
+#[test]
 fn a_snapshot_that_has_waited_for_its_turn_is_taken_although_none_is_due_any_more() {
     let mut c = Cluster::new(1).led(3);
     c.write(2);

@@ -59,6 +59,33 @@ fn r30_a_leader_that_ends_prefers_a_fit_voter_and_takes_any() {
     }
 }
 
+/// The successor of node 1 when it ends. It has the same weight as `heavy`, and the third has none.
+fn successor_by_weight(heavy: NodeId, before: fn(&mut Cluster)) -> Option<NodeId> {
+    let mut c = led_by_one(3);
+    for id in [1, heavy] {
+        c.set_weight(id, 10);
+        c.tick_all(5);
+    }
+    before(&mut c);
+    let (reply, _waiter) = reply(None);
+    c.event(1, Event::HandOver { reply });
+    c.stabilize();
+    c.leader()
+}
+
+#[test]
+fn r30_a_leader_that_ends_prefers_a_heavier_voter_that_is_fit_and_has_just_been_heard() {
+    assert_eq!(successor_by_weight(2, |_| ()), Some(2));
+    assert_eq!(successor_by_weight(3, |_| ()), Some(3));
+    assert_eq!(successor_by_weight(2, |c| fill_disk(c, 2)), Some(3));
+    assert_eq!(successor_by_weight(2, |c| report(c, 2, true, &[])), Some(3));
+    let freeze = |c: &mut Cluster| {
+        c.isolate(2);
+        c.tick_all(7);
+    };
+    assert_eq!(successor_by_weight(2, freeze), Some(3));
+}
+
 #[test]
 fn r30_a_voter_that_reaches_no_quorum_does_not_take_over() {
     let mut c = led_by_one(5);
