@@ -68,6 +68,7 @@ fn message_adds_to_fields(error: &Error) -> bool {
     match error {
         Error::NoLeader
         | Error::Dropped
+        | Error::ShuttingDown
         | Error::Overloaded { .. }
         | Error::TooLarge { .. }
         | Error::DiskFull { .. }
@@ -84,7 +85,6 @@ fn message_adds_to_fields(error: &Error) -> bool {
         | Error::Fatal(_)
         | Error::NotLeader { .. }
         | Error::NotReady { .. }
-        | Error::ShuttingDown
         | Error::Unknown { .. }
         | Error::Membership(_)
         | Error::WrongCluster(_)

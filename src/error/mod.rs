@@ -123,8 +123,9 @@ pub enum Error {
         reserve: u64,
     },
     /// The node is shutting down, or has ended. Not applied. Ask another node, or this one once it
-    /// was started again.
-    #[error("the node is shutting down")]
+    /// was started again. If the node or its start has failed, `start`, `lead` or `join` returns the
+    /// cause.
+    #[error("the node is shutting down or has stopped: see the result of its start, lead or join")]
     ShuttingDown,
     /// The deadline passed. Nothing was changed: a command was not handed to the log, and never
     /// will be; a read got no answer. Try again; if it persists, check `Status::health`.

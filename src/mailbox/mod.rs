@@ -39,7 +39,7 @@ use crate::runtime::driver::applier::reentry;
 use crate::runtime::driver::reachability::failure_period;
 use crate::runtime::driver::replica_handle::outcomes::Path;
 use crate::runtime::driver::replica_handle::{Check, ReplicaHandle};
-use crate::runtime::driver::{deferred_wakes, spans};
+use crate::runtime::driver::{await_end, deferred_wakes, spans};
 use crate::runtime::host::Phase;
 use crate::status::alarm::Kind;
 use crate::status::{Audience, HealthReport, LeaderChange, Role, Status};
@@ -337,7 +337,8 @@ impl Mailbox {
         if wanted(&status) { Ok(status) } else { Err(Error::ShuttingDown) }
     }
 
-    /// Transfers leadership to this voter, or with None to the most up-to-date voter.
+    /// Transfers leadership to this voter. With None, the leader chooses among the healthy voters:
+    /// first by [weight](Mailbox::set_leader_weight), and then the most up-to-date one.
     ///
     /// # Errors
     /// `Membership` when it is not a voter, cannot lead (it is behind, its disk is nearly full, or
@@ -348,7 +349,7 @@ impl Mailbox {
         self.ask(|reply| Event::Transfer { to, reply }).await
     }
 
-    /// If this node is the leader, transfers leadership to the most up-to-date voter, and returns
+    /// If this node is the leader, transfers leadership to the most suitable voter, and returns
     /// once another node is the leader. Otherwise it does nothing, unlike
     /// [`Mailbox::transfer_leadership`].
     ///
@@ -367,6 +368,10 @@ impl Mailbox {
     /// Stops the node: refuses new requests, transfers leadership, answers waiting callers,
     /// seals the log. Returns when its threads, listener and directory lock are released. If the
     /// Store of this node calls it, it starts the shutdown and returns at once.
+    ///
+    /// The future of `start`, `lead` or `join` carries out the shutdown, so keep polling it. If it is
+    /// not polled within `Config::request_timeout` and five more seconds, this call logs a warning
+    /// and returns. The node then stops once that future is polled or dropped.
     ///
     /// ```
     /// # async fn example(mailbox: raftline::Mailbox) -> raftline::Result<()> {
@@ -388,7 +393,7 @@ impl Mailbox {
         }
         // The shutdown waits for the Store, so a Store that waited here would deadlock.
         if !reentry::is_store(&self.replica.inbox) {
-            host.reached(Phase::Ended).await;
+            await_end(host).await;
         }
         Ok(())
     }

@@ -5,13 +5,16 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use raftline::log::{LogBatch, LogStorage, Recovered};
-use raftline::testing::cluster::Cluster;
+use raftline::testing::cluster::{Cluster, addr};
+use raftline::testing::time_out_by_tokio_clock;
+use raftline::transport::memory::MemoryNetwork;
 use raftline::{Config, Error, Identity, Position, Raft, Result, StorageError};
 use tokio::sync::Semaphore;
 
 use crate::support::{
     ANY_PORT, Calls, Faulty, Journal, Lines, Running, Spawn, alone, assert_err, assert_fails,
-    cluster_of, config, journals, listen, listen_at, logger, on_disk, steady, within_limit,
+    cluster_of, config, journals, listen, listen_at, logger, on_disk, steady, volatile,
+    within_limit,
 };
 
 /// One node with a [`Faulty`] Store, and the semaphore that lets the Store continue.
@@ -209,6 +212,59 @@ async fn a_failure_that_ends_a_node_is_logged() {
 async fn a_wildcard_address_needs_an_advertised_one() {
     let raft = listen_at("0.0.0.0:0", config());
     assert_err!(raft.lead(1).await, Error::Config { field: "advertise_addr", .. });
+}
+
+#[tokio::test]
+async fn a_call_on_a_node_whose_start_has_failed_points_to_the_cause() {
+    let raft = listen(config());
+    let mailbox = raft.mailbox();
+    let (call, _) = tokio::join!(mailbox.read_index(), raft.lead(0));
+    assert_fails(call, "see the result of its start, lead or join");
+}
+
+/// A lone node for a test with a paused clock.
+fn paused(store: Faulty, lines: &Lines) -> Raft<Faulty> {
+    let transport = Arc::new(MemoryNetwork::new(1).endpoint(addr(1)));
+    let heartbeat = Duration::from_secs(1);
+    let config = Config { own_thread: false, heartbeat, ..volatile() };
+    Raft::with_transport(transport, addr(1), store, lines.logger(), config).unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn shutdown_beside_a_future_that_is_not_polled_warns_and_stays_requested() {
+    let _clock = time_out_by_tokio_clock();
+    let lines = Lines::default();
+    let raft = paused(Faulty(Arc::new(Semaphore::new(0))), &lines);
+    let mailbox = raft.mailbox();
+    let mut node = std::pin::pin!(raft.lead(1));
+    tokio::select! {
+        ended = &mut node => panic!("{ended:?}"),
+        read = mailbox.read_index() => read.unwrap(),
+    };
+    within_limit(mailbox.shutdown()).await.unwrap();
+    assert!(lines.has(slog::Level::Warning, "is not polled"), "{lines:?}");
+    within_limit(node).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn shutdown_waits_for_the_store_however_long_if_the_future_is_polled_or_dropped() {
+    let _clock = time_out_by_tokio_clock();
+    for is_dropped in [false, true] {
+        let (lines, go) = (Lines::default(), Arc::new(Semaphore::new(0)));
+        let raft = paused(Faulty(go.clone()), &lines);
+        let (mailbox, task) = (raft.mailbox(), tokio::spawn(raft.lead(1)));
+        assert!(mailbox.propose("hang").await.unwrap_err().outcome_unknown());
+        if is_dropped {
+            task.abort();
+        }
+        let mut end = std::pin::pin!(mailbox.shutdown());
+        // That is past the limit for a future that is not polled.
+        let early = tokio::time::timeout(config().request_timeout * 3 / 2, end.as_mut()).await;
+        assert!(early.is_err(), "the node has ended before its Store");
+        go.add_permits(1);
+        end.await.unwrap();
+        assert!(!lines.has(slog::Level::Warning, "is not polled"), "{lines:?}");
+    }
 }
 
 /// A log whose `load` reports that it has begun, and waits for the test.

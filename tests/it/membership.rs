@@ -332,7 +332,7 @@ async fn a_node_that_does_not_want_to_vote_stays_a_learner() {
 #[tokio::test(start_paused = true)]
 async fn r62_empty_nodes_can_replace_the_voters_as_soon_as_each_is_ready() {
     // The promotion takes several heartbeats, so the probe meets a learner that has caught up.
-    let config = raftline::Config { own_thread: false, heartbeat_tick: 3, ..config() };
+    let config = raftline::Config { own_thread: false, heartbeat_tick: 3, ..volatile() };
     let probe_period = config.heartbeat / 2;
     let mut cluster = journals(3, config).await;
     for id in [3, 2, 1, 3, 2, 1] {

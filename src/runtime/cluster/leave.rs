@@ -21,6 +21,7 @@ use crate::call::retry::Retry;
 use crate::consensus::node::event::{Change, Event};
 use crate::error::{Error, Result};
 use crate::runtime::driver::applier::reentry;
+use crate::runtime::driver::await_end;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::host::addresses::KnownAddresses;
 use crate::runtime::host::caller::Caller;
@@ -50,7 +51,7 @@ pub(crate) fn leave(replica: &Arc<ReplicaHandle>, timeout: Duration) -> BoxFutur
         replica.enter(Phase::Stopping);
         // The node ends only after its Store has, so a call from the Store must not wait for it.
         if !reentry::is_store(&replica.inbox) {
-            replica.reached(Phase::Ended).await;
+            await_end(&replica.host).await;
         }
         Ok(())
     })

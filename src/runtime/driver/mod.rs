@@ -52,7 +52,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, timeout};
 
 use crate::base::lock::lock;
-use crate::call::reply::reply;
+use crate::call::reply::{clock, reply};
 use crate::consensus::node::event::Event;
 use crate::consensus::replica::input::Stop;
 use crate::error::{Error, Result};
@@ -89,6 +89,7 @@ pub(crate) struct AbortOnDrop(pub(crate) Arc<ReplicaHandle>);
 
 impl Drop for AbortOnDrop {
     fn drop(&mut self) {
+        self.0.enter(Phase::Ending);
         self.0.abort();
     }
 }
@@ -150,6 +151,7 @@ impl Driver {
 
     /// Stops the host of a node that has not started, and waits for it.
     pub(crate) async fn cancel(&self) {
+        self.replica.enter(Phase::Ending);
         let Some(thread) = lock(&self.thread).take() else { return };
         thread.cancel().await;
     }
@@ -169,6 +171,7 @@ impl Driver {
         };
         let ended = thread.run(launched);
         let result = self.watch(&log, &oldest_key).await;
+        replica.enter(Phase::Ending);
         match &result {
             Ok(()) => drain(replica).await,
             Err(_) => replica.abort(),
@@ -316,6 +319,19 @@ async fn drain(replica: &Arc<ReplicaHandle>) {
         }
     }
     replica.inbox.stop(Stop::Drain);
+}
+
+/// Waits for the end of a node that was asked to stop. Gives up if the program does not poll the
+/// node's future, because only that carries out the shutdown.
+pub(crate) async fn await_end(host: &Host) {
+    match clock::timeout(shutdown_timeout(host), host.reached(Phase::Ending)).await {
+        Some(()) => host.reached(Phase::Ended).await,
+        None => warn!(
+            host.logger,
+            "the node has not stopped, because the future of start, lead or join is not polled; \
+             it stops once that is awaited or dropped. Spawn it, or await both with tokio::join!"
+        ),
+    }
 }
 
 /// How long the shutdown waits for each component. One that hangs is then abandoned.

@@ -20,6 +20,8 @@ pub(crate) enum Phase {
     Running,
     /// A shutdown has begun.
     Stopping,
+    /// The node's future has observed the shutdown, or was dropped.
+    Ending,
     /// All of the node's threads have ended, and its listener and directory lock are released.
     Ended,
 }
