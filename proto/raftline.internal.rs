@@ -358,6 +358,9 @@ pub struct Origin {
     /// The node id of the member from which a resync took that state; 0: the leader.
     #[prost(uint64, tag = "5")]
     pub source: u64,
+    /// `Checks::reply_format`. Only a database reports it, and none of many groups does.
+    #[prost(uint32, optional, tag = "6")]
+    pub reply_format: ::core::option::Option<u32>,
 }
 /// The entries after the index `after`, up to and including `through`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

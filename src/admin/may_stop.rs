@@ -37,8 +37,9 @@ impl Mailbox {
     /// holds for each of them. Call it on any member, before each node: it reserves nothing.
     ///
     /// # Errors
-    /// `NotReady` with the reason, also if the node differs and may have the only right state, or if
-    /// no leader answers; `Membership` if it is no member.
+    /// `NotReady` with the reason, also if the node differs and may have the only right state, if it
+    /// runs the old program while an upgraded database differs, or if no leader answers;
+    /// `Membership` if it is no member.
     #[doc(alias = "ok_to_stop")]
     pub async fn may_stop(&self, node: NodeId) -> Result<()> {
         self.check_stop(node, Stop::Wipe).await
@@ -176,6 +177,9 @@ fn judge(
     node: NodeId,
     stop: Stop,
 ) -> Result<()> {
+    if let Some(found) = known.faulty_upgrade.as_ref().filter(|f| f.old_nodes.contains(&node)) {
+        return refuse(found.to_string());
+    }
     let differs = |id| known.difference.iter().any(|d| d.is_in_minority(id));
     let is_disputed = known.difference.iter().any(|d| d.majority.is_empty());
     if stop == Stop::Wipe && (is_disputed || differs(node)) {

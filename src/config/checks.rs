@@ -78,8 +78,9 @@ impl Checks {
     /// The version of the form and the wording of this program's replies. Raise it if old commands
     /// get other replies although their effect is the same. A replay of the commands that another
     /// format has answered is then checked only for which of them failed with `Error::Rejected`,
-    /// which none of a `StateMachine` does. So change no rule in the same release. A replay from
-    /// the archive ignores it, and needs `History::accept_changed_replies`. Default: 0.
+    /// which none of a `StateMachine` does. The same holds between old and upgraded databases. So
+    /// change no rule in the same release. A replay from the archive ignores it, and needs
+    /// `History::accept_changed_replies`. Default: 0.
     pub fn reply_format(self, version: u32) -> Self {
         Self { reply_format: version, ..self }
     }

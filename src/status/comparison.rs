@@ -65,7 +65,7 @@ impl fmt::Display for LeftOut {
         f.write_str(match self {
             Self::Unreachable => "it is unreachable",
             Self::OlderRelease => "it runs a release of raftline before 0.3",
-            Self::OtherProgram => "it runs another version of the program",
+            Self::OtherProgram => "its digest differs, and it runs another version of the program",
             Self::NoDigest => "its Store does not implement digest",
             Self::Missed => "its Store was already past that index",
             Self::Failed => "its Store failed to compute the digest; see its log",
@@ -127,6 +127,31 @@ impl fmt::Display for Difference {
     }
 }
 
+/// An upgraded database whose replies and digest both differ from those of an old one (R33).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct FaultyUpgrade {
+    pub(crate) node: NodeId,
+    pub(crate) version: u32,
+    /// The members that still run the old program.
+    pub(crate) old_nodes: Vec<NodeId>,
+    pub(crate) old_version: u32,
+    /// The index at which the replies were first found to differ.
+    pub(crate) since: Index,
+}
+
+impl fmt::Display for FaultyUpgrade {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { node, version, old_nodes, old_version, .. } = self;
+        write!(
+            f,
+            "the replies and the state of node {node} with program version {version} differ from \
+             those of version {old_version} on {}. Stop the rollout, and before any resync see \
+             docs/changing.md#an-upgraded-database-differs",
+            nodes(old_nodes)
+        )
+    }
+}
+
 pub(crate) const ISOLATED: &str =
     "this node refuses calls, because its state differs from that of a quorum";
 
@@ -164,6 +189,8 @@ pub(crate) struct Replicas {
     /// Whether nothing but a changed replay shows that difference, so the states may be equal.
     pub(crate) is_only_in_replay: bool,
     pub(crate) replay_hold: Option<ReplayHold>,
+    /// Only a leader knows it.
+    pub(crate) faulty_upgrade: Option<FaultyUpgrade>,
     /// The index of the last comparison in which two or more members took part; 0 if this node
     /// knows of none.
     pub(crate) compared_at: Index,

@@ -12,6 +12,7 @@ mod hangs;
 mod imports;
 mod kit;
 mod migrations;
+mod releases;
 mod rollouts;
 mod scripts;
 mod snapshots;

@@ -196,7 +196,8 @@ async fn a_new_command_waits_until_every_member_knows_it() {
     let error = late.node.error().await;
     assert!(matches!(error, Error::Membership(_)), "it is not even let in: {error:?}");
     let back = one.upgrade(1, dir.path(), 1).await;
-    assert_contains(back.node.error().await, &["start a newer version of the program"]);
+    let advice = ["start a newer version of the program", "docs/changing.md#undo-a-release"];
+    assert_contains(back.node.error().await, &advice);
     two.node.task.abort();
 }
 

@@ -215,9 +215,10 @@ async fn apply(store: &mut Wrapped, group: u64, entries: Vec<Entry>, compares: b
                 if compares && replies.zip(now).is_some_and(|(then, now)| then != now) {
                     return Err(Error::Invalid(format!(
                         "the commands at index {index} get other replies than they did, so `apply` has \
-                         changed or is not deterministic. Use the program of that time. If only the \
-                         form of the replies has changed, or you want the new results, use \
-                         --accept-changed-replies, or History::accept_changed_replies"
+                         changed or is not deterministic. Use a program that keeps the rules of that \
+                         time behind Context::program_version. If only the form of the replies has \
+                         changed, or you want the new results, use --accept-changed-replies, or \
+                         History::accept_changed_replies"
                     )));
                 }
             }

@@ -105,7 +105,8 @@ fn include(Absent { id, reason, .. }: &Absent) -> String {
         }
         Some(LeftOut::OlderRelease) => "upgrade it to raftline 0.3 or later",
         Some(LeftOut::OtherProgram) => {
-            "compare again when all members run the same version of the program"
+            "unless the new version only represents the same state differently, the replicas have \
+            diverged: stop the rollout (docs/changing.md#an-upgraded-database-differs)"
         }
         Some(LeftOut::NoDigest) => {
             "implement digest in the Store \

@@ -158,6 +158,8 @@ impl Failed {
         if let Some(wake) = error.source().and_then(|source| source.downcast_ref()) {
             return Self::in_wake(&batch[begin..], wake);
         }
+        // A database returns the error of a later entry in place of the first result.
+        let is_later = matches!(error, Error::StoreFailed { index: at, .. } if at > index);
         let (reason, remedy) = match error {
             Error::StoreFailed { reason, remedy, .. } => (reason, Some(remedy)),
             other => (reason_of(other), None),
@@ -169,6 +171,7 @@ impl Failed {
         let is_exact = cause == Cause::Bug || before.iter().any(is_from_store);
         let failed = match remedy {
             _ if is_isolated => Self::named(entry, at - begin, Culprit::Isolated, cause, reason),
+            Some(_) if is_later => Self::among(&batch[begin..], cause, reason),
             // The library's own errors are about a whole entry.
             Some(_) => Self::among(entry, cause, reason),
             None if is_exact => Self::named(entry, at - begin, Culprit::Command, cause, reason),
@@ -353,4 +356,14 @@ pub(crate) fn reason_of(error: Error) -> String {
     let Error::Fatal(source) = error else { return error.to_string() };
     let chain = iter::successors(Some(&*source as &(dyn StdError + 'static)), |&e| e.source());
     chain.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+}
+
+#[test]
+fn an_error_about_a_later_entry_quotes_no_earlier_command() {
+    let batch = [(5, &b""[..]), (6, b"unknown")]
+        .map(|(index, data)| store::Command::new(data, Context::at(index, 1, 0)));
+    let error = Error::StoreFailed { index: 6, reason: "no decode".to_owned(), remedy: "upgrade" };
+    let Failed { failure, reason, remedy } = Failed::at(&batch, 0, error);
+    assert_eq!(reason, "no decode (in the batch of entries 5 to 6)");
+    assert_eq!((failure.first, failure.last, remedy), (5, 6, Some("upgrade")));
 }

@@ -100,7 +100,7 @@ impl Check<'_> {
             states.push(self.restore(snapshot).await?);
         }
         states.reverse();
-        self.replay(self.session.open().await?, None, log, &states).await?;
+        self.replay(self.initial(log).await?, None, log, &states).await?;
         if self.is_older() {
             dropped_fields_are_constant(&states)?;
         }
@@ -116,6 +116,16 @@ impl Check<'_> {
             })?;
         }
         Ok(())
+    }
+
+    /// The Store before the first entry. A new SQLite database has all of today's migrations, but in
+    /// a cluster the later ones run only after this log. So a database gets the recorded schema.
+    async fn initial(&self, log: &Log) -> Result<Replica<'_>, Fault> {
+        let new = self.session.open().await?;
+        match log.snapshots.first().filter(|first| first.index == 0 && new.is_database()) {
+            Some(first) => self.session.restore(first).await,
+            None => Ok(new),
+        }
     }
 
     fn unreadable(&self, part: Part, fault: Fault) -> Fault {

@@ -114,7 +114,8 @@ impl<C> Recording<C> {
 
 impl Recording<Vec<u8>> {
     /// Describes a program with a [`Store`]. Each call of `new` must create an empty Store: for a
-    /// [`Durable`](crate::Durable), in a new database.
+    /// [`Durable`](crate::Durable), in a new database. For SQLite, use `sqlite::open_migrated`.
+    /// Each file is then checked with the schema that it was recorded with.
     ///
     /// Replies and the answers to `queries` are compared byte for byte with the recorded ones.
     /// [`Store::digest`] shows whether a snapshot and the log lead to the same state. `needs`

@@ -211,6 +211,11 @@ impl Replica<'_> {
         self.store.applied().is_some() && self.store.remembers_answers()
     }
 
+    /// Whether it is one of the library's databases, which only the log fills.
+    pub(super) fn is_database(&self) -> bool {
+        self.store.applied().is_some() && self.store.internals().is_some()
+    }
+
     pub(super) async fn apply(&mut self, entry: &Entry, version: u32) -> Result<Reply, Fault> {
         let context =
             Context::at(entry.index, entry.term, entry.millis).with_program_version(version);

@@ -156,7 +156,8 @@ pub(crate) fn too_old(own: u32, version: u32) -> Error {
         reason: format!(
             "every member of this cluster runs version {version} of the program or a newer one, \
              and this node runs version {own}: start a newer version of the program. The data \
-             directory is unchanged"
+             directory is unchanged. Do not give the old code a higher number, as after a revert: \
+             the replicas would diverge. To undo a release, see docs/changing.md#undo-a-release"
         ),
     }
 }

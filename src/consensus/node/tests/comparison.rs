@@ -2,6 +2,7 @@
 
 use super::cluster::{Cluster, Load};
 use crate::call::reply::reply;
+use crate::config::Checks;
 use crate::consensus::node::event::{ComparisonEvent, Event};
 use crate::status::comparison::{Comparison, LeftOut};
 use crate::types::NodeId;
@@ -75,4 +76,96 @@ fn a_new_leader_learns_the_verdict_with_a_vote() {
     c.net.clear();
     c.elect(1);
     assert_eq!([1, 2].map(|id| minority(&mut c, id)), [[3], [3]]);
+}
+
+/// Three nodes that isolate a minority. Node 1 leads, and node 3 runs version 1 in this reply format.
+fn with_upgraded_node(is_durable: bool, format: u32) -> Cluster {
+    let mut c = Cluster::new(1).bootstrap(3, is_durable);
+    for (id, version, format) in [(1, 0, 0), (2, 0, 0), (3, 1, format)] {
+        c.config.program_version = version;
+        c.at(id).store.checks = Some(Checks::default().isolate_minority(true).reply_format(format));
+        c.restart(id);
+    }
+    c.elect(1);
+    // The comparison that follows a restart must be over.
+    c.tick_all(100);
+    c
+}
+
+fn delete(c: &mut Cluster) {
+    c.append("delete");
+    c.stabilize();
+    c.tick_all(10);
+}
+
+/// The upgraded node and the old ones, if this node reports that they differ.
+fn faulty_upgrade(c: &mut Cluster, id: NodeId) -> Option<(NodeId, Vec<NodeId>)> {
+    let found = c.node(id).replicas().faulty_upgrade;
+    assert_eq!(c.node(id).status().health.contains("Stop the rollout"), found.is_some());
+    found.map(|found| (found.node, found.old_nodes))
+}
+
+#[test]
+fn r33_an_upgraded_database_with_other_replies_and_another_digest_is_reported_but_not_isolated() {
+    let mut c = with_upgraded_node(true, 0);
+    c.at(3).store.refused = "delete";
+    delete(&mut c);
+    assert_eq!(faulty_upgrade(&mut c, 1), Some((3, vec![1, 2])));
+    assert!((1..=3).all(|id| !c.core(id).soundness.has_difference()));
+
+    c.crash(1);
+    c.config.program_version = 0;
+    c.start(1).expect("a start");
+    c.elect(3);
+    c.tick_all(10);
+    assert_eq!(faulty_upgrade(&mut c, 3), Some((3, vec![1, 2])), "the next leader finds it again");
+}
+
+#[test]
+fn r33_the_report_of_an_upgraded_database_outlasts_its_restart_and_ends_with_a_rollback() {
+    let mut c = with_upgraded_node(true, 0);
+    c.at(3).store.refused = "delete";
+    delete(&mut c);
+    c.restart(3);
+    c.tick_all(10);
+    assert_eq!(faulty_upgrade(&mut c, 1), Some((3, vec![1, 2])));
+
+    c.config.program_version = 0;
+    c.restart(3);
+    c.tick_all(100);
+    assert_eq!(faulty_upgrade(&mut c, 1), None);
+    assert_eq!(minority(&mut c, 1), [3], "within one program, the digest alone counts");
+}
+
+#[test]
+fn r33_an_upgrade_is_reported_only_for_a_database_whose_replies_and_digest_differ_in_one_format() {
+    for case @ (is_durable, format, is_reworded, is_encoded_anew, is_reported) in [
+        (true, 0, true, true, true),
+        (true, 0, true, false, false),
+        (true, 0, false, true, false),
+        (true, 1, true, true, false),
+        (false, 0, true, true, false),
+    ] {
+        let mut c = with_upgraded_node(is_durable, format);
+        c.at(3).store.reworded = if is_reworded { "delete" } else { "" };
+        c.at(3).store.state.extend(is_encoded_anew.then(|| "a new field".to_owned()));
+        delete(&mut c);
+        compare(&mut c, |c| c.tick_all(1));
+        assert_eq!(faulty_upgrade(&mut c, 1).is_some(), is_reported, "{case:?}");
+    }
+}
+
+#[test]
+fn r33_the_reworded_replies_of_an_upgraded_database_cause_ever_rarer_comparisons_of_states() {
+    let mut c = with_upgraded_node(true, 0);
+    c.at(3).store.reworded = "delete";
+    let before = c.at(1).store.hashed_as_leader;
+    (0..32).for_each(|_| delete(&mut c));
+    let rounds = c.at(1).store.hashed_as_leader - before;
+    assert!((2..=7).contains(&rounds), "{rounds}");
+    assert_eq!(faulty_upgrade(&mut c, 1), None);
+
+    c.at(3).store.refused = "delete";
+    (0..32).for_each(|_| delete(&mut c));
+    assert_eq!(faulty_upgrade(&mut c, 1), Some((3, vec![1, 2])), "a rule has changed too");
 }

@@ -76,8 +76,10 @@ impl ReplicaGauges {
     /// `led` is empty unless this node leads.
     pub(super) fn show(&mut self, replicas: &Replicas, led: &[MemberStatus]) {
         let difference = replicas.alerting_difference();
-        self.differ.set(difference.is_some());
-        self.since.set(difference.map_or(0, |difference| difference.since));
+        let upgrade_since = replicas.faulty_upgrade.as_ref().map(|found| found.since);
+        let since = difference.map(|difference| difference.since).or(upgrade_since);
+        self.differ.set(since.is_some());
+        self.since.set(since.unwrap_or(0));
         let millis = replicas.compared_millis;
         if millis != 0 && millis != self.compared.0 {
             // The wall clock is read only once, so that a clock which is ahead on the leader cannot

@@ -85,8 +85,9 @@ impl Comparer {
         recorded: &RecordExtension,
     ) -> Self {
         let RecordExtension { replaced_at, source, .. } = *recorded;
+        let release = Release::OWN.0;
         Self {
-            origin: Origin { program: 0, release: Release::OWN.0, run, replaced_at, source },
+            origin: Origin { release, run, replaced_at, source, ..Origin::default() },
             history: None,
             own_snapshot: own_snapshot.map(|meta| meta.position.index),
             resync: None,
@@ -103,6 +104,10 @@ impl Comparer {
     /// Describes the program, before the Store has applied anything.
     pub(in crate::consensus::node) fn set_program(&mut self, core: &mut Core, program: Program) {
         self.origin.program = program.id;
+        // A state in memory is checked by its replay, and many groups have their own `may-stop`.
+        let is_single = !core.hosting.is_hosted() && !core.hosting.is_catalogue;
+        let is_database = core.store.syncs && is_single;
+        self.origin.reply_format = is_database.then_some(core.checks.reply_format);
         let floor = if zoo::has(Bug::HistoryFromZero) { 0 } else { core.store.floor };
         self.history =
             program.compares_replies.then(|| History::at(floor + u64::from(program.resumes)));
@@ -365,6 +370,10 @@ impl Comparer {
             };
             Alarm { kind, node, detail: difference.to_string() }
         });
+        let difference = difference.or_else(|| {
+            let found = self.leader.as_ref()?.faulty_upgrade(core)?;
+            Some(Alarm { kind: Kind::ReplicaDiffers, node: found.node, detail: found.to_string() })
+        });
         let isolated = core.is_isolated(core.raft_id()).then(|| own(Kind::Isolated, ISOLATED));
         let failure = self.failure.as_ref().map(|reason| own(Kind::DigestFails, reason));
         [core.replay_alarm(), difference, isolated, failure].into_iter().flatten().collect()
@@ -381,6 +390,7 @@ impl Comparer {
         let verdict = core.sides();
         Replicas {
             difference: verdict.difference(core),
+            faulty_upgrade: self.leader.as_ref().and_then(|leader| leader.faulty_upgrade(core)),
             compared_at: verdict.compared_at,
             compared_millis: verdict.compared_millis,
             is_partial: verdict.is_partial,
@@ -440,6 +450,7 @@ impl Comparer {
             let answer = |caller| Effect::Compared(caller, Box::new(comparison.clone()));
             self.finished.extend(callers.into_iter().map(answer));
             core.end_check(&comparison);
+            core.status_changed = true;
         }
         leader.recheck &= core.soundness.has_difference();
         self.leader = Some(leader);
@@ -453,7 +464,7 @@ impl Comparer {
         let may_begin = std::mem::take(&mut leader.is_granted) || !core.hosting.is_hosted();
         let is_urgent = (leader.recheck && core.tick >= leader.recheck_after)
             || matches!(core.soundness.check, Check::Wanted(_));
-        let takes_part = leader.takes_part || !leader.callers.is_empty();
+        let takes_part = leader.takes_part || leader.doubts_upgrade || !leader.callers.is_empty();
         let is_wanted = is_urgent || takes_part || (is_due && may_begin);
         if is_wanted && let Some(round) = leader.begin_round(core, is_urgent) {
             if let Check::Wanted(ends) = core.soundness.check {

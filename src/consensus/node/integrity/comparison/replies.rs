@@ -21,6 +21,9 @@ pub(super) struct Cursor {
     pub(super) checked: Index,
     /// The replies differ at or below this index, if it is above `checked`.
     suspect: Index,
+    /// The member runs another program, and has given other replies with the same outcomes since
+    /// the last round that it has caused.
+    pub(super) has_other_content: bool,
 }
 
 impl Cursor {
@@ -45,6 +48,7 @@ impl Cursor {
             let ours = own.sum(after, through).filter(|_| through > self.checked);
             let (Some(ours), theirs) = (ours, ReplyDigest::from_bits(*bits)) else { continue };
             if ours == theirs || (!is_same_program && ours.outcomes == theirs.outcomes) {
+                self.has_other_content |= ours != theirs;
                 self.checked = through;
                 continue;
             }

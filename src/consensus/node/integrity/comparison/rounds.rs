@@ -117,7 +117,12 @@ impl Round {
     }
 
     pub(super) fn has_digest_of(&self, id: RaftId) -> bool {
-        matches!(self.members.get(&id), Some((_, Some(Ok(_)))))
+        self.digest_of(id).is_some()
+    }
+
+    pub(super) fn digest_of(&self, id: RaftId) -> Option<u64> {
+        let (_, result) = *self.members.get(&id)?;
+        Some(result?.ok()?.value)
     }
 
     /// The groups of equal members and the result for callers, once every member has answered or

@@ -3,8 +3,8 @@
 //! A routine round compares only the followers, and no round transfers leadership.
 //!
 //! Invariants:
-//! - The leader hashes only for a caller, to decide or clear a difference or a changed replay, or
-//!   if it is overdue.
+//! - The leader hashes only for a caller, to decide or clear a difference or a changed replay, for
+//!   an upgraded database with other replies, or if it is overdue.
 //! - A new difference is judged by a round of all members.
 
 use super::verdict::Groups;

@@ -1,6 +1,7 @@
 //! What a leader asks the members, and how their answers change the verdict.
 
 mod results;
+mod upgrades;
 
 use litemap::LiteMap;
 
@@ -17,6 +18,7 @@ use crate::error::Error;
 use crate::status::comparison::Comparison;
 use crate::types::digest::{ReplyDigest, RoundId};
 use crate::types::{Index, RaftId, Term};
+use upgrades::Evidence;
 
 /// The origin of a member is forgotten after this many election timeouts without an answer.
 const SILENT_TIMEOUTS: u64 = 2;
@@ -29,6 +31,7 @@ struct Member {
     /// The tick of the last answer.
     answered: u64,
     cursor: Cursor,
+    evidence: Evidence,
     /// The tick of the last question.
     asked: Option<u64>,
     /// It has restarted or replaced its state, which has not been compared since.
@@ -62,6 +65,8 @@ pub(super) struct Leader {
     rounds: u64,
     /// A round in which this leader takes part is due, however slow its Store is.
     pub(super) takes_part: bool,
+    /// A member with another program has given other replies since the last round began.
+    pub(super) doubts_upgrade: bool,
     /// The callers that came after the current round began.
     pub(super) callers: Vec<Reply<Comparison>>,
     /// Whether a comparison of states may change a known difference: replies have differed, or a
@@ -193,6 +198,10 @@ impl Leader {
             let poll = self.poll.get_or_insert_with(|| Poll::new(core, index));
             poll.add(from, origin.program, digest);
         }
+        if member.weigh_replies(core, origin, own) {
+            self.doubts_upgrade = true;
+            core.status_changed = true;
+        }
         if let (Some(entry), Some(poll)) = (&answer.entry, &mut self.poll)
             && let [digest] = entry.sums[..]
             && entry.through == poll.index
@@ -244,6 +253,7 @@ impl Leader {
         }
         (self.rounds, self.recheck) = (self.rounds + 1, false);
         self.takes_part = false;
+        self.doubts_upgrade = false;
         let round = Round::new(core, self.rounds, std::mem::take(&mut self.callers));
         let round = self.round.insert(round);
         round.is_urgent = is_urgent && round.callers.is_empty();

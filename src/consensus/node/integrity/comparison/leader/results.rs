@@ -21,6 +21,7 @@ impl Leader {
             self.round.as_ref()?.finish(core, |id| self.origin(id).is_some())?;
         let round = self.round.take()?;
         self.clear_replays(core, verdict, &round, &groups);
+        self.weigh_states(core, &round);
         // A round with callers is never declined.
         self.takes_part = round.is_declined
             && (needs_leader(core, verdict, &groups, &comparison)
