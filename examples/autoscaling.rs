@@ -83,6 +83,8 @@ fn node_id(dir: &std::path::Path) -> Result<u64, BoxError> {
         writeln!(file, "{id}")?;
         file.sync_all()?;
         fs::rename(draft, &path)?;
+        #[cfg(unix)]
+        File::open(dir)?.sync_all()?;
     }
     let id = fs::read_to_string(&path)?.trim().parse();
     Ok(id.map_err(|e| format!("{} holds no node id: {e}", path.display()))?)

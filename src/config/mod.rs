@@ -1,6 +1,8 @@
 //! Every limit and timer, with meaning, unit, default and trade-off.
 
 mod checks;
+#[cfg(any(feature = "archive", feature = "service"))]
+pub(crate) mod paths;
 mod secret;
 mod tls;
 pub(crate) mod units;

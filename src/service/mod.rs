@@ -68,7 +68,8 @@ impl fmt::Debug for Service {
 
 impl Service {
     /// Prepares the process: it logs to standard error, and calls [`install_metrics`]. From now on,
-    /// SIGTERM and Ctrl-C no longer end the process, but make [`Service::run`] return.
+    /// SIGTERM and Ctrl-C no longer end the process, but make [`Service::run`] return. If
+    /// [`Settings::http_max_connections`] is set, it may raise the soft limit of open files.
     ///
     /// # Errors
     /// Outside a tokio runtime, or if the signal handlers or the thread of the log cannot be set up.
@@ -76,6 +77,9 @@ impl Service {
         tokio::runtime::Handle::try_current()?;
         let signal = signals::listen()?;
         install_metrics();
+        // The databases of groups and the port for clients read the limit when they are built.
+        #[cfg(unix)]
+        server::raise_open_files(&settings);
         let logger = log::to_stderr(settings.id, settings.log_level)?;
         Ok(Self { settings, logger, signal })
     }

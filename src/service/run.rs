@@ -112,6 +112,10 @@ impl Service {
     async fn run_beside(self, node: Node, server: Server) -> Ended {
         let Self { settings, logger, signal } = self;
         node.check(&settings)?;
+        // Only now is it certain which logger the program uses.
+        for doubt in settings.doubts() {
+            warn!(logger, "a setting was probably mistyped"; "reason" => doubt);
+        }
         let Node { mailbox, has_own_listener, start } = node;
         // It serves until this function returns, so that a monitor can follow the stop.
         let _ops = match &settings.ops_addr {
@@ -157,7 +161,7 @@ async fn api_server(settings: &Settings, logger: &Logger, api: Router) -> Result
     let limits = Limits::api(settings, max_open_files());
     if settings.http_max_connections.is_some_and(|wanted| wanted.get() > limits.connections) {
         warn!(logger, "http_max_connections is lowered to leave file descriptors for the node; \
-            raise ulimit -n"; "limit" => limits.connections);
+            raise the hard limit of open files"; "limit" => limits.connections);
     }
     let (accepting, stop) = oneshot::channel::<()>();
     let stop = stop.map(drop).boxed().shared();

@@ -85,7 +85,11 @@ fn the_example_is_the_program_of_the_page_and_has_no_administrative_route() {
 fn the_unit_and_the_load_balancers_fit_the_program() {
     let (unit, file) = (block("ini"), block("toml"));
     let value = |key: &str| between(&unit, key, "\n")[0];
-    assert_has(&file, &format!("archive = \"{}\"", value("RequiresMountsFor=")));
+    // A node must boot while the server of the archive is down, and not write to the bare mount point.
+    assert!(!unit.contains("Requires"));
+    let mount: Vec<_> = block("fstab").split_whitespace().map(str::to_owned).collect();
+    assert_has(&file, &format!("archive = \"{}\"", mount[1]));
+    assert_eq!(mount[3], "x-systemd.automount,nofail");
     for id in ["1", "2", "3"] {
         let command = value("ExecStart=").replace("%i", id);
         let settings = checked_settings(&command, &file, value("TimeoutStopSec="));
@@ -131,7 +135,10 @@ fn the_manifest_fits_the_program() {
     let settings = checked_settings(&format!("counter --config {CONFIG} --{flags}"), &file, grace);
 
     let probes = between(&manifest, "httpGet: {path: ", "}");
-    assert_eq!(probes, ["/ready, port: ops", "/status, port: ops"]);
+    assert_eq!(probes, ["/ready, port: ops", "/status, port: ops", "/status, port: ops"]);
+    let startup = between(&manifest, "startupProbe:", "#")[0];
+    let number = |key: &str| between(startup, key, "\n")[0].parse::<u32>().unwrap();
+    assert!(number("periodSeconds: ") * number("failureThreshold: ") >= 3600);
     assert_eq!(between(&manifest, "targetPort: ", "}"), ["http"]);
     for part in [
         format!("name: http, containerPort: {}}}", port(settings.http_addr.as_ref())),

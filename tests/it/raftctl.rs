@@ -6,7 +6,7 @@ pub(crate) mod replicas;
 use std::path::Path;
 
 use ::support::certificates::certificates;
-use raftline::{Config, Secret, StatusPage, Tls, offline};
+use raftline::{Config, Error, Secret, StatusPage, Tls, offline};
 use serde_json::Value;
 
 use crate::support::{
@@ -88,6 +88,37 @@ async fn a_follower_shows_the_view_of_the_leader_and_takes_orders() {
     assert_eq!(second.members().await.unwrap()[1].metadata, "zone=b\nleader-weight=5\n");
     first.crash().await;
     second.crash().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_only_given_node_is_removed_whether_it_follows_or_leads() {
+    let dir = tempfile::tempdir().unwrap();
+    let first = start(1, dir.path(), true, None);
+    let [second, third] = [2, 3].map(|id| start(id, dir.path(), true, Some(&first)));
+    for node in [&first, &second, &third] {
+        node.voters(3).await;
+    }
+    for (id, node) in [(3, third), (1, first)] {
+        raftctl(dir.path(), &node.addr, &format!("remove {id} --yes"), 0).await;
+        assert!(matches!(node.error().await, Error::Removed { .. }));
+    }
+    second.voters(1).await;
+    second.stop().await;
+}
+
+#[cfg(unix)]
+#[tokio::test(flavor = "multi_thread")]
+async fn files_that_root_leaves_in_the_directory_of_another_user_come_with_a_chown() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = start(1, dir.path(), false, None);
+    node.put("a").await;
+    node.stop().await;
+    let line = "addresses 1 --set 1=127.0.0.1:9";
+    assert!(!raftctl(dir.path(), "", line, 0).await.to_string().contains("chown"));
+    // Only root can give a directory away.
+    if std::os::unix::fs::chown(dir.path().join("1"), Some(24001), None).is_ok() {
+        assert_contains(&raftctl(dir.path(), "", line, 0).await["text"], &["chown -R 24001 "]);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

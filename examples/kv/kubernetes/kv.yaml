@@ -102,6 +102,12 @@ spec:
             httpGet: {path: /ready, port: ops}
             periodSeconds: 2
             timeoutSeconds: 2
+          # After a crash, redb checks its whole file before this port opens. That may take an hour here.
+          startupProbe:
+            httpGet: {path: /status, port: ops}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 1800
           # Answers at all, be it ready or not: a node that waits for others must not be restarted.
           livenessProbe:
             httpGet: {path: /status, port: ops}

@@ -7,11 +7,11 @@
 
 use std::path::Path;
 
+use crate::config::paths::{VARIABLE, check_expanded};
+
 const FORMS: &str = "give a directory, file:///absolute/path or s3://bucket/prefix";
 const REMOTE: &str = "it names another machine or a drive: mount that and give the path of the \
     mount, or give s3://bucket/prefix";
-const STRAY: &str = "it has quotes or spaces around it, or a line break: remove them";
-const VARIABLE: &str = "it has a ~ or a variable, which only a shell expands: give the full path";
 const ESCAPES: &str = "in a file URL, write % as %25, ? as %3F and # as %23, or give a plain path";
 
 pub(super) enum Place<'a> {
@@ -48,19 +48,6 @@ pub(super) fn parse(text: &str) -> Result<(Place<'_>, Option<String>), &'static 
 fn strip_start<'a>(text: &'a str, start: &str) -> Option<&'a str> {
     let (found, rest) = text.split_at_checked(start.len())?;
     found.eq_ignore_ascii_case(start).then_some(rest)
-}
-
-/// Refuses what a shell would have replaced or removed, and a unit file or a manifest does not.
-fn check_expanded(text: &str) -> Result<(), &'static str> {
-    let is_stray = |c: char| c.is_whitespace() || "\"'`“”‘’<>\u{feff}".contains(c);
-    if text.trim_matches(is_stray) != text || text.contains(char::is_control) {
-        return Err(STRAY);
-    }
-    let has_variable = ["/$", "${", "$(", "{{"].iter().any(|start| text.contains(start));
-    if has_variable || text.starts_with(['~', '$', '%']) {
-        return Err(VARIABLE);
-    }
-    Ok(())
 }
 
 fn check_local(path: &str) -> Result<(), &'static str> {

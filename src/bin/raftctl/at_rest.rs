@@ -1,6 +1,7 @@
 //! The offline commands, for backups and for the data directories of stopped nodes.
 //! `examples/admin` shares them.
 
+use std::fmt::Display;
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
@@ -98,6 +99,38 @@ fn output(is_ok: bool, text: impl ToString, facts: Value) -> Result<Output> {
     Ok(Output { code: if is_ok { 0 } else { NEEDS_ATTENTION }, text: text.to_string(), facts })
 }
 
+/// The output of a command that has written to a data directory.
+fn written(dir: &Path, text: impl Display, facts: Value) -> Result<Output> {
+    let Some(owner) = locked_out_owner(dir) else { return output(true, text, facts) };
+    // `chown -R` does not follow a symbolic link.
+    let dir = dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
+    let text = format!(
+        "{text}\nThe new files belong to root, so the node cannot read them. BEFORE YOU START IT, \
+         run: sudo chown -R {owner} {dir:?}"
+    );
+    output(true, text, facts)
+}
+
+/// The user to whom a data directory belongs, if root has left files in it.
+#[cfg(unix)]
+fn locked_out_owner(dir: &Path) -> Option<u32> {
+    use std::os::unix::fs::MetadataExt;
+
+    let entries = dir.read_dir().ok()?.flatten().filter_map(|entry| entry.metadata().ok());
+    // Folders do not count, because `lost+found` always belongs to root.
+    let owners: Vec<_> = entries.filter(|entry| entry.is_file()).map(|file| file.uid()).collect();
+    let own = dir.metadata().ok()?.uid();
+    // The mount point of a volume may belong to root, although the node runs as another user.
+    let user = [own].into_iter().chain(owners.iter().copied()).find(|owner| *owner != 0)?;
+    owners.contains(&0).then_some(user)
+}
+
+/// New files inherit the permissions of their directory.
+#[cfg(not(unix))]
+fn locked_out_owner(_: &Path) -> Option<u32> {
+    None
+}
+
 pub(crate) fn run(command: Command) -> Result<Output> {
     match command {
         Command::Inspect { dir } => inspected(offline::inspect(dir)?),
@@ -119,10 +152,10 @@ pub(crate) fn run(command: Command) -> Result<Output> {
                 return output(false, text, json!({ "done": false, "losses": plan.losses }));
             }
             let done = match node {
-                Some(id) => offline::recover_as(dir, id, &options)?,
-                None => offline::recover(dir, &options)?,
+                Some(id) => offline::recover_as(&dir, id, &options)?,
+                None => offline::recover(&dir, &options)?,
             };
-            output(true, &done, json!({ "done": true, "cluster": done.cluster.to_string() }))
+            written(&dir, &done, json!({ "done": true, "cluster": done.cluster.to_string() }))
         }
         Command::Verify { backup, .. } => {
             let backup = backup.unwrap_or_default();
@@ -133,14 +166,14 @@ pub(crate) fn run(command: Command) -> Result<Output> {
             output(true, format!("{backup} Every checksum is right."), of_backup(&backup))
         }
         Command::Addresses { dir, all } => {
-            let noted = offline::set_addresses(dir, &all)?;
+            let noted = offline::set_addresses(&dir, &all)?;
             let mut lines: Vec<_> = noted.iter().map(|moved| format!("Noted: {moved}.")).collect();
             if noted.is_empty() {
                 lines.push("No overrides: the addresses in the membership apply.".to_owned());
             }
             let noted: Value =
                 noted.into_iter().map(|m| (m.node_id.to_string(), m.current)).collect();
-            output(true, lines.join("\n"), json!({ "noted": noted }))
+            written(&dir, lines.join("\n"), json!({ "noted": noted }))
         }
     }
 }
@@ -163,7 +196,7 @@ pub(crate) fn restore(backup: &Path, dir: &Path, node: NodeId, addr: &str) -> Re
         true => offline::restore_backup_from(stdin()?, dir, node, addr)?,
         false => offline::restore_backup(backup, dir, node, addr)?,
     };
-    output(true, &done, json!({ "done": true, "cluster": done.cluster.to_string() }))
+    written(dir, &done, json!({ "done": true, "cluster": done.cluster.to_string() }))
 }
 
 /// Whether a path stands for the standard input or output.

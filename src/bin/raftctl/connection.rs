@@ -17,7 +17,7 @@ use raftline::admin_wire::{Action, Command, NOT_UNDERSTOOD, NodeStatus, OnGroups
 use raftline::pb::{self, outcome, refused::Code, response};
 use raftline::transport::grpc::{GrpcOptions, GrpcTransport};
 use raftline::transport::{Transport, TransportError};
-use raftline::{BoxError, Config, Level, NodeId, Secret, Tls};
+use raftline::{BoxError, Config, Level, MemberStatus, NodeId, Secret, Tls};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::sync::OnceCell;
@@ -233,12 +233,14 @@ enum Fitness {
 impl Connection {
     async fn fetch_overview(&mut self) -> Result<(), BoxError> {
         Reply(self.overview, self.facts) = self.ask(&Command::Overview).await?;
-        let peer = |node: &NodeStatus| {
-            let (id, addr, cluster) = (node.id, node.addr.clone(), self.cluster().to_owned());
-            (id, Arc::new(Peer { id, addr, cluster, is_relayed: OnceCell::new() }))
-        };
+        let peer = |node: &NodeStatus| (node.id, self.peer(node.id, &node.addr));
         self.peers = self.nodes().filter(|node| node.id != self.id()).map(peer).collect();
         Ok(())
+    }
+
+    fn peer(&self, id: NodeId, addr: &str) -> Arc<Peer> {
+        let (addr, cluster) = (addr.to_owned(), self.cluster().to_owned());
+        Arc::new(Peer { id, addr, cluster, is_relayed: OnceCell::new() })
     }
 
     fn fitness(&self) -> Fitness {
@@ -273,7 +275,19 @@ impl Connection {
 
     /// A connection to this node or to another of [`Connection::nodes`], without an overview.
     pub(crate) fn to(&self, id: NodeId) -> Self {
-        let receiver = self.peers.get(&id).or(self.receiver.as_ref()).cloned();
+        self.with_receiver(self.peers.get(&id).or(self.receiver.as_ref()).cloned())
+    }
+
+    /// A connection to the leader or, if this node leads, to a voter that follows it.
+    pub(crate) fn to_other_voter(&self) -> Option<Self> {
+        let leader = &self.overview.leader.as_ref()?.status;
+        let others = leader.members.iter().filter(|m| m.voter && m.id != self.id());
+        let rank = |m: &&MemberStatus| (m.id == leader.id, m.reachable, m.acknowledges);
+        let other = others.max_by_key(rank)?;
+        Some(self.with_receiver(Some(self.peer(other.id, &other.addr))))
+    }
+
+    fn with_receiver(&self, receiver: Option<Arc<Peer>>) -> Self {
         let (transport, addr) = (self.transport.clone(), self.addr.clone());
         let (peers, overview, facts) = Default::default();
         Self { transport, addr, peers, receiver, timeout: self.timeout, overview, facts }

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::at_rest::{NEEDS_ATTENTION, Output, of_backup};
 use super::backups::{self, Destination, Download};
-use super::connection::{Connection, Repeat, Target};
+use super::connection::{Connection, Repeat, Target, Unknown};
 use super::differences;
 use super::{done, groups, state, tables};
 
@@ -164,11 +164,29 @@ pub(crate) async fn run(
         }
         Command::Change(change) => {
             let (action, text) = request(change);
-            let act = async |node: &Connection| node.act::<Value>(action.clone()).await;
-            target.insist(node, Repeat::IfNotApplied, act).await.map(|_| done(text))?
+            change_members(target, node, action).await.map(|_| done(text))?
         }
     };
     Ok(print(output)?)
+}
+
+async fn change_members(
+    target: &Target,
+    node: &Connection,
+    action: Action,
+) -> Result<Value, BoxError> {
+    let act = async |node: &Connection| node.act::<Value>(action.clone()).await;
+    // A node that removes itself stops before it can answer.
+    if matches!(action, Action::Remove(id) | Action::Replace(id, _) if id == node.id())
+        && let Some(other) = node.to_other_voter()
+    {
+        match act(&other).await {
+            // Nothing was changed, and the node itself may allow what the other one has refused.
+            Err(error) if !error.is::<Unknown>() => {}
+            outcome => return outcome,
+        }
+    }
+    target.insist(node, Repeat::IfNotApplied, act).await
 }
 
 fn status(Connection { overview, facts, .. }: &Connection) -> Output {

@@ -39,3 +39,29 @@ impl Limits {
         }
     }
 }
+
+/// Makes room for an explicit `http_max_connections`, because a container may offer no way to set
+/// the soft limit. The default never raises it: more connections need more memory, and child
+/// processes inherit the limit.
+#[cfg(unix)]
+pub(in crate::service) fn raise_open_files(settings: &Settings) {
+    use rustix::process::{Resource, getrlimit, setrlimit};
+
+    let mut limit = getrlimit(Resource::Nofile);
+    if let Some(raised) = raised_soft_limit(settings, limit) {
+        limit.current = Some(raised);
+        // After a failure, the API gets fewer connections, and the log says so.
+        let _ = setrlimit(Resource::Nofile, limit);
+    }
+}
+
+/// The limit of which the API takes half, as it does by default. None unless that is higher.
+#[cfg(unix)]
+pub(super) fn raised_soft_limit(
+    settings: &Settings,
+    limit: rustix::process::Rlimit,
+) -> Option<u64> {
+    let wanted = settings.http_max_connections?.get().min(MAX_CONNECTIONS) as u64 * 2;
+    let allowed = wanted.min(limit.maximum.unwrap_or(u64::MAX));
+    (allowed > limit.current?).then_some(allowed)
+}

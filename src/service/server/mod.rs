@@ -24,6 +24,8 @@ use futures::future::BoxFuture;
 
 pub(super) use https::HttpsListener;
 pub(super) use limits::Limits;
+#[cfg(unix)]
+pub(super) use limits::raise_open_files;
 pub(super) use port::Port;
 use requests::Peer;
 pub(super) use requests::Requests;

@@ -3,6 +3,7 @@
 //! No setting is ignored: a wrong or unknown one is an error that names it and its source. No error
 //! shows a secret.
 
+mod doubts;
 mod file;
 mod flags;
 mod sources;
@@ -71,7 +72,8 @@ pub struct Settings {
     pub ops_addr: Option<String>,
     /// How many connections `http_addr` serves at a time. At the limit, idle ones make room for new
     /// ones. Default: half of the process's limit of open files. More than three quarters of that
-    /// are never used.
+    /// are never used. If this is set, `Service::new` raises the soft limit of open files to twice
+    /// the value, as far as the hard limit allows.
     pub http_max_connections: Option<NonZeroUsize>,
     /// The time for a TLS handshake and the headers of a request, on both HTTP ports. It does not
     /// limit bodies, or the time between requests. Default: `"30s"`.
@@ -95,6 +97,8 @@ pub struct Settings {
     /// The least level that is logged: `error`, `warn`, `info` or `debug`. Default: `info`.
     /// slog leaves `debug` out of a release build, unless it has `release_max_level_debug`.
     pub log_level: Level,
+    /// The numbers that probably lack their unit, which only the sources show.
+    unit_doubts: Vec<String>,
 }
 
 /// A setting is wrong, unknown or missing. The text names it, and its file, variable or flag.
@@ -209,10 +213,12 @@ impl Settings {
             archive: None,
             archive_keep: WEEK,
             log_level: Level::Info,
+            unit_doubts: Vec::new(),
         }
     }
 
     fn from_sources(mut sources: Sources) -> Result<Self, SettingsError> {
+        let unit_doubts = doubts::of_units(&sources);
         let written = sources.take(|key| Written::KEYS.contains(&key));
         let written: Written = sources.parse(written, &[])?;
         let id = written.id(&sources);
@@ -251,12 +257,19 @@ impl Settings {
             archive_keep: written.archive_keep.map_or(WEEK, |period| period.0),
             log_level: log_level
                 .map_err(|_| sources.wrong("log_level", "expected error, warn, info or debug"))?,
+            unit_doubts,
         };
         match settings.validate() {
             Ok(()) => Ok(settings),
             Err(Error::Config { field, reason }) => Err(sources.wrong(field, &reason)),
             Err(error) => Err(SettingsError::new(&error.to_string())),
         }
+    }
+
+    /// Describes each setting that was probably mistyped, and how it is read.
+    pub(super) fn doubts(&self) -> impl Iterator<Item = String> {
+        let data_dir = self.config.data_dir.as_deref().and_then(doubts::of_data_dir);
+        self.unit_doubts.iter().cloned().chain(data_dir)
     }
 
     /// These mistakes would also fail later, when the source of a value is no longer known. The

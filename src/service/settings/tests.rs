@@ -71,6 +71,33 @@ fn a_wrong_setting_is_named_with_its_source() {
 }
 
 #[test]
+fn a_probable_mistake_is_accepted_and_says_how_it_is_read() {
+    let doubts = |line: &str, variables: &str, flags: &str| -> Vec<String> {
+        load(format!("{BASE}{line}").as_bytes(), variables, flags).unwrap().doubts().collect()
+    };
+    let quoted = std::path::absolute("\"data\"").unwrap();
+    let quoted = format!("read as {}, although it has quotes", quoted.display());
+    for (line, variables, flags, expected) in [
+        ("drain_timeout = 20", "", "", "conf: drain_timeout: it is read as 20 milliseconds"),
+        ("http_header_timeout = 120", "", "", "as in \"120s\""),
+        ("archive_keep = 604800", "", "", "archive_keep: it is read as 604800 milliseconds"),
+        ("heartbeat = 1", "", "", "heartbeat: it is read as 1 milliseconds"),
+        ("disk_reserve = 512", "", "", "disk_reserve: it is read as 512 bytes"),
+        ("stop_delay = '5s'", "STOP_DELAY=5", "", "RAFTLINE_NODE_STOP_DELAY: stop_delay: it is"),
+        ("", "", "--compare-every 3600", "--compare-every: checks.compare_every: it is read"),
+        ("", "DATA_DIR=\"data\"", "", quoted.as_str()),
+        ("data_dir = '~/data'", "", "", "only a shell expands"),
+        ("", "", "--data-dir $STATE_DIRECTORY", "only a shell expands"),
+    ] {
+        let found = doubts(line, variables, flags);
+        assert!(matches!(&found[..], [doubt] if doubt.contains(expected)), "{found:?}");
+    }
+    let meant = "heartbeat = 50\nstop_delay = 0\nrequest_timeout = 5000\ndrain_timeout = 20\n\
+        disk_reserve = 1024\narchive_keep = '7d'\ndata_dir = \"it's {id}\"";
+    assert_eq!(doubts(meant, "DRAIN_TIMEOUT=20ms", "--compare-every never"), [""; 0]);
+}
+
+#[test]
 fn a_secret_and_its_file_override_each_other() {
     let file = format!("{BASE}tls.secret_file = 'a'");
     let variable = format!("TLS__SECRET={}", Secret::generate().unwrap().expose());

@@ -216,6 +216,10 @@ fn verify_virtual_columns(db: &Connection, table: &str) -> Result<(), BoxError> 
     Ok(())
 }
 
+/// Several tools run their files with foreign keys on, although the files do not say so.
+const NO_CASCADE: &str = "A migration that relies on a cascade needs `PRAGMA foreign_keys = ON`: \
+    see docs/sqlite.md#foreign-keys-in-a-folder";
+
 /// Checks that a migrated or imported database can be replicated. It had the objects `before`.
 pub(super) fn verify(db: &Connection, before: &[Object], rules: Rules) -> Result<(), BoxError> {
     let temporary = "SELECT 1 FROM sqlite_temp_master WHERE name != 'raftline_probe'";
@@ -234,6 +238,10 @@ pub(super) fn verify(db: &Connection, before: &[Object], rules: Rules) -> Result
         match dangling(db, &table.name) {
             // The key refers to no unique columns. SQLite refuses only the writes that it concerns.
             Err(error) if rules == Rules::Current && Cause::of(&error) == Cause::Statement => {}
+            // An import has no objects `before`, and has run no migration.
+            Ok(Some(reason)) if rules == Rules::Current && !before.is_empty() => {
+                return Err(format!("{reason}. {NO_CASCADE}").into());
+            }
             checked => checked?.map_or(Ok(()), Err)?,
         }
     }

@@ -28,7 +28,7 @@ pub(super) struct Connector(ClientConfig);
 
 impl Connector {
     /// Trusts the certificates in `AWS_CA_BUNDLE`, or else those of the system.
-    #[expect(deprecated, reason = "the other providers need more than a C compiler to build")]
+    #[allow(deprecated, reason = "the crate uses ring, which some versions of rustls deprecate")]
     pub(super) fn new(needs_tls: bool) -> Result<Self, String> {
         let tls = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
         let tls = tls.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;

@@ -52,6 +52,19 @@ fn migrate(file: &[&str], [order, invoice]: [&str; 2], is_new: bool) -> OrderRow
 }
 
 #[test]
+fn orphans_of_a_migration_name_the_pragma_and_those_of_an_import_do_not() {
+    let db = Connection::open_in_memory().unwrap();
+    let orphan = "CREATE TABLE users(id INTEGER PRIMARY KEY);
+        CREATE TABLE orders(user REFERENCES users ON DELETE CASCADE); INSERT INTO orders VALUES(1)";
+    db.execute_batch(&[OFF, orphan].concat()).unwrap();
+    for (before, is_named) in [(schema::objects(&db).unwrap(), true), (Vec::new(), false)] {
+        let error = schema::verify(&db, &before, Rules::Current).unwrap_err().to_string();
+        assert!(error.contains("a row of orders has no parent in users"), "{error}");
+        assert_eq!(error.contains("PRAGMA foreign_keys = ON"), is_named, "{error}");
+    }
+}
+
+#[test]
 fn r53_a_file_cascades_only_where_its_tool_does() {
     for (file, expected) in [
         (&[ON, REBUILD][..], OrderRow::Kept),

@@ -101,9 +101,13 @@ fn is_full(error: &StorageError) -> bool {
     matches!(error, StorageError::Io { source, .. } if vfs::is_full(source))
 }
 
-/// Adds a remedy to errors that are likely at the first start.
+/// Adds a remedy to errors that are likely at the first start, or after root has written files.
 fn explain(e: io::Error) -> io::Error {
     let advice = match e.kind() {
+        io::ErrorKind::PermissionDenied if cfg!(unix) => {
+            "make the data directory writable for the user that runs this node, with `chown -R` if \
+             it or its files have another owner"
+        }
         io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem => {
             "make the data directory writable for the user that runs this node, or choose another"
         }

@@ -24,7 +24,7 @@ use super::record::{Record, State};
 use super::replay::{Replay, Segment};
 use super::scan::{Listed, Scan, Strays, read_prefix, read_segment, strays};
 use super::segment::{Link, SEGMENT_HEADER, SegmentHeader, Start};
-use super::{corrupt, io_error};
+use super::{corrupt, explain, io_error};
 use crate::base::large_buffer::LargeBuffer;
 use crate::base::protocol::{self, Release};
 use crate::base::zoo::{self, Bug};
@@ -137,7 +137,8 @@ impl Recovery<'_> {
 
     /// Reads the header of a file, and checks that it belongs to this log.
     fn inspect(&self, path: &Path) -> Result<Listed, StorageError> {
-        let file = self.vfs.open(path, OpenMode::Read).map_err(io_error("open segment", path))?;
+        let file = self.vfs.open(path, OpenMode::Read).map_err(explain);
+        let file = file.map_err(io_error("open segment", path))?;
         let length = file.len().map_err(io_error("read segment", path))?;
         let mut head = [0u8; SEGMENT_HEADER];
         let n = read_full(&*file, &mut head, 0).map_err(io_error("read segment", path))?;

@@ -24,7 +24,7 @@ pub(super) fn now() -> Time {
 }
 
 /// The cryptography of rustls: ring, because other providers need more than a C compiler to build.
-#[expect(deprecated, reason = "it has no post-quantum key exchange, and needs none between nodes")]
+#[allow(deprecated, reason = "some versions of rustls deprecate ring; nodes need nothing newer")]
 pub(super) fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }

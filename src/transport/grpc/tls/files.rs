@@ -86,9 +86,13 @@ impl Files {
             )),
             (Err(e), path) => {
                 out_of_files |= is_out_of_files(&e);
-                let remedy = match is_out_of_files(&e) {
-                    true => "raise the limit of open files",
-                    false => "correct the path in Config::tls",
+                let remedy = match e.kind() {
+                    _ if is_out_of_files(&e) => "raise the limit of open files",
+                    io::ErrorKind::PermissionDenied => {
+                        "check the owner and the permissions of the file: the user that runs this \
+                         program must be able to read it"
+                    }
+                    _ => "correct the path in Config::tls",
                 };
                 Err(format!("{path}: {e}; {remedy}"))
             }

@@ -153,6 +153,8 @@ fn an_unwritable_directory_says_what_to_do() {
     for kind in [ErrorKind::PermissionDenied, ErrorKind::ReadOnlyFilesystem] {
         has(super::super::explain(kind.into()), &["make the data directory writable"]);
     }
+    #[cfg(unix)]
+    has(super::super::explain(ErrorKind::PermissionDenied.into()), &["chown -R"]);
     let vfs = FaultyVfs::new();
     // After reading the directory and those above it.
     vfs.fail_at(4, Fault::Full);

@@ -140,6 +140,14 @@ fn a_file_that_is_being_written_and_a_lack_of_descriptors_change_nothing() {
 }
 
 #[test]
+fn a_file_of_another_user_is_not_called_a_wrong_path() {
+    let tls = Tls::from_secret_file("secret");
+    let files = Files::read_with(&tls, |_| Err(std::io::ErrorKind::PermissionDenied.into()));
+    let error = files.secret(&tls).unwrap_err();
+    assert!(error.contains("owner") && !error.contains("correct the path"), "{error}");
+}
+
+#[test]
 fn the_warning_comes_in_the_last_fifth_of_the_lifetime_and_at_most_30_days_ahead() {
     let ca = Ca::new();
     for (lifetime, ahead, words) in [

@@ -1,0 +1,82 @@
+//! Finds settings that are valid, but were probably mistyped.
+//!
+//! It never refuses one, because a running deployment may depend on the way in which it is read.
+
+use std::path::Path;
+
+use super::sources::Sources;
+use crate::config::paths::check_expanded;
+
+/// Settings for which a number without a unit was probably meant in a larger unit.
+struct Suspects {
+    keys: &'static [&'static str],
+    /// Smaller numbers get a warning, except for 0, which is the same in every unit.
+    below: f64,
+    read_as: &'static str,
+    example: &'static str,
+}
+
+const SUSPECTS: [Suspects; 4] = [
+    Suspects {
+        keys: &["heartbeat", "slow_apply"],
+        below: 10.0,
+        read_as: "milliseconds",
+        example: "s",
+    },
+    Suspects {
+        keys: &["request_timeout", "http_header_timeout", "stop_delay", "drain_timeout"],
+        below: 1000.0,
+        read_as: "milliseconds",
+        example: "s",
+    },
+    // These last for hours or days, so a large number may count seconds too.
+    Suspects {
+        keys: &["archive_keep", "remove_dead_after", "checks.compare_every", "checks.scrub_every"],
+        below: f64::INFINITY,
+        read_as: "milliseconds",
+        example: "s",
+    },
+    Suspects {
+        keys: &[
+            "disk_reserve",
+            "max_apply_lag",
+            "max_committed_size_per_ready",
+            "max_entry_size",
+            "max_size_per_msg",
+            "max_uncommitted_size",
+            "snapshot_bytes",
+            "snapshot_trailing_bytes",
+        ],
+        below: 1024.0,
+        read_as: "bytes",
+        example: "MiB",
+    },
+];
+
+/// Describes each number that probably lacks its unit, with its key and its source.
+pub(super) fn of_units(sources: &Sources) -> Vec<String> {
+    let mut doubts = Vec::new();
+    for Suspects { keys, below, read_as, example } in SUSPECTS {
+        for key in keys {
+            if let Some(number) = sources.number(key).filter(|n| *n > 0.0 && *n < below) {
+                let reason = format!(
+                    "it is read as {number} {read_as}: add the intended unit, as in \
+                     \"{number}{example}\""
+                );
+                doubts.push(sources.describe(key, &reason));
+            }
+        }
+    }
+    doubts
+}
+
+/// Says where the data is, if the path has quotes or a variable.
+pub(super) fn of_data_dir(dir: &Path) -> Option<String> {
+    let why = check_expanded(&dir.to_string_lossy()).err()?;
+    let used = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
+    Some(format!(
+        "data_dir is read as {}, although {why}. Stop the node and move its data when you correct \
+         the setting, or it starts empty",
+        used.display()
+    ))
+}
