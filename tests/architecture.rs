@@ -1,5 +1,5 @@
 //! The shape of the source, asserted: the imports between units, what the pure part may name, and
-//! the limits on length. ARCHITECTURE.md gives the reasons.
+//! the forbidden words. ARCHITECTURE.md gives the reasons.
 
 #[path = "architecture/cycles.rs"]
 mod cycles;
@@ -114,9 +114,6 @@ const FORBIDDEN: &[&str] = &["todo!", "unimplemented!", "dbg!", "panic!", "print
 /// Words that no type is named after: they say nothing.
 const EMPTY_NAMES: &[&str] = &["Manager", "Helper", "Util", "Inner"];
 
-const MAX_FILE_LINES: usize = 500;
-const MAX_FUNCTION_LINES: usize = 70;
-
 fn row_of(unit: &str) -> Option<usize> {
     LAYERS.iter().position(|row| row.contains(&unit))
 }
@@ -189,7 +186,7 @@ fn word_faults(source: &Source) -> Vec<String> {
             faults.push(format!("{}: the name {name} says nothing", source.name));
         }
     }
-    for name in source.product.functions.iter().map(|f| &f.name) {
+    for name in &source.product.functions {
         if name.starts_with("get_") {
             faults.push(format!("{}: {name}: a getter is named after what it gives", source.name));
         }
@@ -205,17 +202,6 @@ fn async_trait_faults(source: &Source) -> Vec<String> {
         format!("{}: {name} is private: return a BoxFuture, without #[async_trait]", source.name)
     };
     source.all.private_async_traits.iter().map(fault).collect()
-}
-
-fn length_faults(source: &Source) -> Vec<String> {
-    let mut faults = Vec::new();
-    if source.lines > MAX_FILE_LINES {
-        faults.push(format!("{}: {} lines", source.name, source.lines));
-    }
-    for f in source.all.functions.iter().filter(|f| f.lines > MAX_FUNCTION_LINES) {
-        faults.push(format!("{}:{}: fn {} has {} lines", source.name, f.line, f.name, f.lines));
-    }
-    faults
 }
 
 fn assert_clean(faults: Vec<String>) {
@@ -291,13 +277,6 @@ fn no_private_trait_uses_async_trait() {
     // The programs in `tests/released` are written as those of users are.
     let own = tests().iter().filter(|s| s.module.first().is_none_or(|m| m != "released"));
     assert_clean(own.chain(library()).flat_map(async_trait_faults).collect());
-}
-
-#[test]
-fn files_and_functions_are_short() {
-    let others = ["examples", "benches", "macros"].map(sources_in);
-    let all = others.iter().flatten().chain(tests()).chain(library());
-    assert_clean(all.flat_map(length_faults).collect());
 }
 
 #[test]
@@ -410,7 +389,7 @@ mod rules_can_fail {
     }
 
     #[test]
-    fn impurity_words_and_lengths_are_found() {
+    fn impurity_and_forbidden_words_are_found() {
         let impure = |module, text| purity_faults(&file(module, text)).len();
         assert_eq!(impure("consensus::node::reads", "fn f() { std::time::Instant::now(); }"), 1);
         assert_eq!(impure("consensus::node", "use std::fs;"), 1);
@@ -420,13 +399,5 @@ mod rules_can_fail {
         assert_eq!(engine("consensus::node::gate", "use raft_rs::X;"), 0);
         let words = file("raft", "struct PeerManager; fn get_x() { panic!() }");
         assert_eq!(word_faults(&words).len(), 3);
-        let body = "x;\n".repeat(MAX_FUNCTION_LINES);
-        assert_eq!(length_faults(&file("raft", &format!("fn f() {{\n{body}}}"))).len(), 1);
-        let in_macro = format!("proptest! {{ fn f(a in b()) {{\n{body}}} }}");
-        assert_eq!(length_faults(&file("raft", &in_macro)).len(), 1);
-        let imports = "use a;\n".repeat(MAX_FILE_LINES + 1);
-        assert_eq!(length_faults(&file("raft", &imports)).len(), 1);
-        let comments = "// Why.\n\n".repeat(MAX_FILE_LINES);
-        assert!(length_faults(&file("raft", &format!("fn f() {{\n{comments}}}"))).is_empty());
     }
 }

@@ -36,7 +36,7 @@ fn cyclic_imports<'a>(sources: impl Iterator<Item = &'a Source> + Clone) -> Vec<
 
 #[test]
 fn no_modules_import_each_other() {
-    let is_exempt = |name: &String| name == "testing" || name == "bin";
+    let is_exempt = |name: &String| name == "testing";
     let product = library().iter().filter(|source| !source.module.first().is_some_and(is_exempt));
     assert_clean(cyclic_imports(product));
 }

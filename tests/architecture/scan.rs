@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use proc_macro2::{Delimiter, Span, TokenStream, TokenTree};
+use proc_macro2::{Delimiter, TokenStream, TokenTree};
 use syn::visit::{self, Visit};
 
 /// The segments of a path.
@@ -17,25 +17,17 @@ pub(crate) struct Source {
     pub(crate) name: String,
     /// Its module path below the crate; empty for the root.
     pub(crate) module: Segments,
-    pub(crate) lines: usize,
     /// Its code without tests.
     pub(crate) product: Code,
     /// Its code with tests.
     pub(crate) all: Code,
 }
 
-/// A function with a body.
-#[derive(Debug)]
-pub(crate) struct Function {
-    pub(crate) name: String,
-    pub(crate) line: usize,
-    pub(crate) lines: usize,
-}
-
 /// What a file contains, apart from comments and literals.
 #[derive(Debug, Default)]
 pub(crate) struct Code {
-    pub(crate) functions: Vec<Function>,
+    /// The names of the functions that have a body.
+    pub(crate) functions: Vec<String>,
     /// The names of structs, enums, traits and type aliases.
     pub(crate) types: Vec<String>,
     /// The names of the traits that have `#[async_trait]` and are not `pub`.
@@ -84,24 +76,13 @@ impl Source {
     /// Also returns the modules that the file declares for tests only.
     fn parse(name: String, module: Segments, text: &str) -> (Self, Vec<Segments>) {
         let file = syn::parse_file(text).unwrap_or_else(|e| panic!("{name}: {e}"));
-        let lines: Vec<&str> = text.lines().collect();
         let [product, all] = [false, true].map(|with_tests| {
             let mut scanner = Scanner { with_tests, module: module.clone(), ..Scanner::default() };
             scanner.visit_file(&file);
-            for function in &mut scanner.code.functions {
-                function.lines = count_code(&lines[function.line - 1..][..function.lines]);
-            }
             scanner
         });
-        let lines = count_code(&lines);
-        (Self { name, module, lines, product: product.code, all: all.code }, product.test_modules)
+        (Self { name, module, product: product.code, all: all.code }, product.test_modules)
     }
-}
-
-/// Comments and empty lines do not count, so that no limit is a reason to leave them out.
-fn count_code(lines: &[&str]) -> usize {
-    let trimmed = lines.iter().map(|line| line.trim_start());
-    trimmed.filter(|line| !line.is_empty() && !line.starts_with("//")).count()
 }
 
 impl Code {
@@ -153,10 +134,8 @@ impl Scanner {
         }
     }
 
-    fn function(&mut self, name: &syn::Ident, end: Span) {
-        let line = name.span().start().line;
-        let lines = end.end().line + 1 - line;
-        self.code.functions.push(Function { name: name.to_string(), line, lines });
+    fn function(&mut self, name: &syn::Ident) {
+        self.code.functions.push(name.to_string());
     }
 
     fn trait_item(&mut self, item: &syn::ItemTrait) {
@@ -204,7 +183,7 @@ impl Scanner {
                     self.tokens(if colons == 2 { &path } else { &[] }, group.stream());
                     if let Some(name) = function.take_if(|_| group.delimiter() == Delimiter::Brace)
                     {
-                        self.function(&name, group.span());
+                        self.function(&name);
                     }
                 }
                 TokenTree::Punct(punct) if punct.as_char() == '!' => {
@@ -237,10 +216,10 @@ macro_rules! unless_test {
 
 impl Visit<'_> for Scanner {
     unless_test! {
-        visit_item_fn(ItemFn) |s, f| { s.function(&f.sig.ident, f.block.brace_token.span.close()) },
-        visit_impl_item_fn(ImplItemFn) |s, f| { s.function(&f.sig.ident, f.block.brace_token.span.close()) },
+        visit_item_fn(ItemFn) |s, f| { s.function(&f.sig.ident) },
+        visit_impl_item_fn(ImplItemFn) |s, f| { s.function(&f.sig.ident) },
         visit_trait_item_fn(TraitItemFn) |s, f| {
-            f.default.iter().for_each(|body| s.function(&f.sig.ident, body.brace_token.span.close()))
+            if f.default.is_some() { s.function(&f.sig.ident) }
         },
         visit_item_struct(ItemStruct) |s, t| { s.code.types.push(t.ident.to_string()) },
         visit_item_enum(ItemEnum) |s, t| { s.code.types.push(t.ident.to_string()) },

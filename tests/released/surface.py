@@ -35,7 +35,7 @@ HAS_COMMAND = r": raftline::(StateMachine|typed::Replicated|typed::Queryable)\b"
 # These futures hold a reference to a closure or to a handle, which must then be Sync.
 BORROWING = r"::while_leading$|Cluster<.*, H>>::(group_leader|leader|start)$"
 NO_GENERICS: dict[str, list] = {"params": [], "where_predicates": []}
-# tests/architecture.rs allows 500 lines in a file, and 70 in a function.
+# The size of each generated file and function.
 MAX_LINES, MAX_VARIANTS = 490, 50
 HEAD = "//! Written by `tests/released/surface`. Do not edit.\n"
 PRELUDE = "\nuse crate::*;\n"

@@ -11,12 +11,16 @@ pub(crate) type Overview = wire::Overview<View, Summary>;
 
 /// An answer, and its JSON object for `--json`, which also has the fields of later releases.
 #[derive(Default)]
-pub(crate) struct Reply<T>(pub(crate) T, pub(crate) Value);
+pub(crate) struct Reply<T> {
+    pub(crate) answer: T,
+    pub(crate) facts: Value,
+}
 
 impl<'de, T: DeserializeOwned> Deserialize<'de> for Reply<T> {
     fn deserialize<D: Deserializer<'de>>(json: D) -> Result<Self, D::Error> {
-        let json = Value::Object(Map::deserialize(json)?);
-        Ok(Self(T::deserialize(&json).map_err(D::Error::custom)?, json))
+        let facts = Value::Object(Map::deserialize(json)?);
+        let answer = T::deserialize(&facts).map_err(D::Error::custom)?;
+        Ok(Self { answer, facts })
     }
 }
 

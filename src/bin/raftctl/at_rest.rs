@@ -1,5 +1,5 @@
 //! The offline commands, for backups and for the data directories of stopped nodes.
-//! `examples/admin` shares them.
+//! `examples/admin` compiles this file too, so it must import no other file of raftctl.
 
 use std::fmt::Display;
 use std::io::{self, IsTerminal};
@@ -137,7 +137,8 @@ pub(crate) fn run(command: Command) -> Result<Output> {
         Command::Survey { dirs } => {
             let survey = offline::survey(&dirs)?;
             let all: Value = survey.reports.iter().map(of_report).collect();
-            let facts = json!({ "directories": all, "best": survey.best, "majority": survey.has_majority() });
+            let majority = survey.has_majority();
+            let facts = json!({ "directories": all, "best": survey.best, "majority": majority });
             output(survey.advice() == Advice::Start, survey, facts)
         }
         Command::Recover { dir, others, addr, node, yes, force } => {
@@ -151,6 +152,7 @@ pub(crate) fn run(command: Command) -> Result<Output> {
                     format!("{plan}\nNothing was changed. Copy the directory, then add --yes.");
                 return output(false, text, json!({ "done": false, "losses": plan.losses }));
             }
+
             let done = match node {
                 Some(id) => offline::recover_as(&dir, id, &options)?,
                 None => offline::recover(&dir, &options)?,

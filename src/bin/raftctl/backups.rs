@@ -50,6 +50,7 @@ impl Destination {
         if system::is_windows_stream(path) {
             return Ok(Self::Stream { path: path.to_owned(), holds_data: false });
         }
+
         let found = match fs::metadata(path) {
             Err(e) if e.kind() == io::ErrorKind::NotFound => None,
             found => Some(found.map_err(|e| format!("cannot write {}: {e}", path.display()))?),
@@ -130,6 +131,7 @@ async fn replace(download: Download, path: &Path) -> Result<Backup, BoxError> {
     let created = system::create_private(&partial);
     let file = created
         .map_err(|e| format!("cannot create a temporary file next to {}: {e}", path.display()))?;
+
     let fetch = async {
         let backup = download.copy(file).await?;
         RealVfs.rename(&partial, path)?;
@@ -141,7 +143,10 @@ async fn replace(download: Download, path: &Path) -> Result<Backup, BoxError> {
             format!("no backup was written: {error}; cannot delete {} ({e})", partial.display())
         }
     })?;
-    path.parent().map(|dir| RealVfs.sync_dir(dir)).transpose()?;
+
+    if let Some(dir) = path.parent() {
+        RealVfs.sync_dir(dir)?;
+    }
     Ok(backup)
 }
 
@@ -159,7 +164,7 @@ impl Download {
         Self::by(node.to(node.id()), Command::Piece(id)).await
     }
 
-    /// `next` is the request for the next chunk.
+    /// Fetches the first chunk from `node`. `next` is the request for each chunk.
     pub(crate) async fn by(node: Connection, next: Command) -> Result<Self, BoxError> {
         Ok(Self { first: node.send(&next).await?, node, next })
     }
@@ -170,6 +175,7 @@ impl Download {
         let verified = spawn_blocking(|| {
             offline::inspect_backup_from(Chunks { received, chunk: Bytes::new() })
         });
+
         let mut chunk = self.first;
         while !chunk.is_empty() {
             out.write_all(&chunk)?;
@@ -179,6 +185,7 @@ impl Download {
             }
             chunk = self.node.send(&self.next).await?;
         }
+
         drop(chunks);
         let backup = verified.await??;
         if system::is_disk(&out)? {
@@ -225,7 +232,8 @@ pub(crate) async fn restore(
     upload_one(node, None, |chunk| Command::Upload(id, chunk), backup).await
 }
 
-/// Sends each chunk of a backup in this command, until the node answers with a number above 0.
+/// Sends a backup in chunks, each wrapped by `command`, and ends with an empty chunk. The node
+/// answers 0 while it needs more. Returns its last answer, such as the log index of the restore.
 pub(crate) async fn upload(
     node: &Connection,
     command: impl Fn(Bytes) -> Command,
@@ -250,6 +258,7 @@ pub(crate) async fn upload_one(
     if number > 0 {
         return Ok(number);
     }
+
     let cause = match unless_interrupted(node.ask::<u64>(&command(Bytes::new()))).await {
         None => GOES_ON.to_owned(),
         Some(Ok(number)) => return Ok(number),
@@ -273,6 +282,7 @@ async fn send_body(
         if chunk.is_empty() {
             return Ok(0);
         }
+
         let number: u64 = node.ask(&command(chunk.into())).await.map_err(unchanged)?;
         if number > 0 {
             return Ok(number);
@@ -281,9 +291,10 @@ async fn send_body(
     }
 }
 
+/// Rewords an unknown outcome of a chunk before the last one. Such a chunk replaces nothing.
 fn unchanged(error: BoxError) -> BoxError {
-    match error.is::<Unknown>() {
-        true => format!("nothing was replaced, because the upload has failed: {error}").into(),
-        false => error,
+    if error.is::<Unknown>() {
+        return format!("nothing was replaced, because the upload has failed: {error}").into();
     }
+    error
 }

@@ -81,10 +81,12 @@ struct Peer {
     id: NodeId,
     addr: String,
     cluster: String,
-    /// Whether its requests go through the connected node. The first one decides.
+    /// Whether its requests go through the connected node. A probe before the first request decides.
     is_relayed: OnceCell<bool>,
 }
 
+/// A node that has answered, with the *overview* that it has sent: its own status, and that of its
+/// leader.
 pub(crate) struct Connection {
     transport: Arc<GrpcTransport>,
     addr: String,
@@ -110,14 +112,22 @@ impl Target {
             let set = parts.and_then(|(name, value)| transport.set_peer_header(name, value));
             set.map_err(|reason| Usage(format!("--header: {reason}")))?;
         }
-        let (mut best, mut failures) = (None::<Connection>, Vec::new());
+
+        let mut best: Option<Connection> = None;
+        let mut failures = Vec::new();
         for addr in self.addresses(&transport)? {
             // A slow resolver must not use up the time of the first request.
             transport.places(&addr).await;
-            let (transport, timeout) = (transport.clone(), self.timeout);
-            let (peers, receiver, overview, facts) = Default::default();
-            let mut node =
-                Connection { transport, addr, peers, receiver, timeout, overview, facts };
+            let mut node = Connection {
+                transport: transport.clone(),
+                addr,
+                peers: BTreeMap::new(),
+                receiver: None,
+                timeout: self.timeout,
+                overview: Overview::default(),
+                facts: Value::Null,
+            };
+
             if let Err(error) = node.fetch_overview().await {
                 failures.push(error.to_string());
             } else if best.as_ref().is_none_or(|best| node.is_better_than(best)) {
@@ -138,7 +148,8 @@ impl Target {
         repeat: Repeat,
         work: impl AsyncFn(&Connection) -> Result<T, BoxError>,
     ) -> Result<T, BoxError> {
-        let (mut tried, mut other) = (Vec::new(), None);
+        let mut tried = Vec::new();
+        let mut other = None;
         loop {
             let node = other.as_ref().unwrap_or(first);
             let error = match work(node).await {
@@ -148,6 +159,7 @@ impl Target {
                 }
                 Err(error) => error,
             };
+
             tried.push(node.addr.clone());
             let is_fit = |next: &Connection| {
                 !tried.contains(&next.addr)
@@ -161,8 +173,8 @@ impl Target {
     /// The TLS settings. An empty value counts as none, as in `RAFTCTL_CERT= raftctl status`.
     fn tls(&self) -> Result<Option<Tls>, Usage> {
         let secret = self.secret()?;
-        match [&self.cert, &self.key, &self.ca].map(|path| path.as_ref().filter(|p| !p.is_empty()))
-        {
+        let paths = [&self.cert, &self.key, &self.ca];
+        match paths.map(|path| path.as_ref().filter(|p| !p.is_empty())) {
             [Some(cert), Some(key), Some(ca)] => {
                 let mut tls = Tls::new(cert, key, ca);
                 tls.secret = secret;
@@ -188,13 +200,16 @@ impl Target {
     fn addresses(&self, transport: &GrpcTransport) -> Result<Vec<String>, Usage> {
         let given = self.at.iter().flat_map(|part| part.split_whitespace());
         let all: Result<Vec<_>, _> = given.map(|addr| transport.check_addr(addr)).collect();
-        Some(all.map_err(Usage)?)
-            .filter(|all| !all.is_empty())
-            .ok_or_else(|| Usage("name a node: --at HOST:PORT".to_owned()))
+        let all = all.map_err(Usage)?;
+        if all.is_empty() {
+            return Err(Usage("name a node: --at HOST:PORT".to_owned()));
+        }
+        Ok(all)
     }
 }
 
-/// Follows the errors of all addresses: they mention `Config::tls`, which raftctl sets through flags.
+/// The advice that follows the errors if no address has answered. Those errors mention
+/// `Config::tls`, which raftctl sets through flags.
 fn hint(tls: Option<&Tls>) -> &'static str {
     match tls {
         Some(tls) if tls.secret.is_some() => {
@@ -232,14 +247,18 @@ enum Fitness {
 
 impl Connection {
     async fn fetch_overview(&mut self) -> Result<(), BoxError> {
-        Reply(self.overview, self.facts) = self.ask(&Command::Overview).await?;
+        let reply: Reply<Overview> = self.ask(&Command::Overview).await?;
+        self.overview = reply.answer;
+        self.facts = reply.facts;
+
         let peer = |node: &NodeStatus| (node.id, self.peer(node.id, &node.addr));
         self.peers = self.nodes().filter(|node| node.id != self.id()).map(peer).collect();
         Ok(())
     }
 
     fn peer(&self, id: NodeId, addr: &str) -> Arc<Peer> {
-        let (addr, cluster) = (addr.to_owned(), self.cluster().to_owned());
+        let addr = addr.to_owned();
+        let cluster = self.cluster().to_owned();
         Arc::new(Peer { id, addr, cluster, is_relayed: OnceCell::new() })
     }
 
@@ -288,9 +307,15 @@ impl Connection {
     }
 
     fn with_receiver(&self, receiver: Option<Arc<Peer>>) -> Self {
-        let (transport, addr) = (self.transport.clone(), self.addr.clone());
-        let (peers, overview, facts) = Default::default();
-        Self { transport, addr, peers, receiver, timeout: self.timeout, overview, facts }
+        Self {
+            transport: self.transport.clone(),
+            addr: self.addr.clone(),
+            peers: BTreeMap::new(),
+            receiver,
+            timeout: self.timeout,
+            overview: Overview::default(),
+            facts: Value::Null,
+        }
     }
 
     fn is_better_than(&self, other: &Self) -> bool {
@@ -331,6 +356,7 @@ impl Connection {
         if is_slow && self.fitness() == Fitness::NoLeader {
             return refuse("reaches no leader: see `raftctl status`");
         }
+
         if action == Action::State(OnState::Compare) && self.has_groups() {
             match self.on_groups(OnGroups::CompareCatalogue).await {
                 // Release 0.3.0 has only the general command.
@@ -338,6 +364,7 @@ impl Connection {
                 answer => return answer,
             }
         }
+
         let seconds = self.timeout.unwrap_or(if is_slow { SLOW_TIMEOUT } else { TIMEOUT });
         self.ask(&Command::Within(seconds, action)).await
     }
@@ -359,10 +386,12 @@ impl Connection {
             Command::Groups(seconds, _) => Duration::from_secs(seconds.into()) * 2 + QUICK,
             _ => QUICK,
         };
+
         let Some(peer) = &self.receiver else { return self.call(&self.addr, command, limit).await };
         if !*peer.is_relayed.get_or_init(|| self.needs_relay(peer)).await {
             return self.call(&peer.addr, command, limit).await;
         }
+
         let seconds = u32::try_from(limit.as_secs()).unwrap_or(u32::MAX);
         let relay = Command::Relay(peer.id, seconds, command.encode());
         match self.call(&self.addr, &relay, limit + QUICK).await {
@@ -376,13 +405,15 @@ impl Connection {
         }
     }
 
-    /// Outside of the cluster's network, the address of a node may even belong to another one.
+    /// Whether raftctl fails to reach `peer` at its address. An answer alone is not enough: outside
+    /// of the cluster's network, that address may belong to another node.
     async fn needs_relay(&self, peer: &Peer) -> bool {
         let answer = self.call(&peer.addr, &Command::Overview, QUICK).await.unwrap_or_default();
         let status = serde_json::from_slice::<Overview>(&answer).map(|found| found.node.status);
         !status.is_ok_and(|status| status.id == peer.id && status.cluster_id == peer.cluster)
     }
 
+    /// Sends one request to `addr`. The error is [`Unknown`] if the request may have taken effect.
     async fn call(
         &self,
         addr: &str,
@@ -394,6 +425,7 @@ impl Connection {
             Err(lost @ TransportError::Lost { .. }) => return Err(Unknown(lost.to_string()).into()),
             answer => answer?.kind,
         };
+
         match answer {
             Some(response::Kind::Proposed(mut answer)) => {
                 if let Some(outcome::Kind::Reply(reply)) =

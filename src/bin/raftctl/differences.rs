@@ -4,10 +4,10 @@ use raftline::admin_wire::{Absent, Compared, quoted};
 use raftline::{Difference, Index, LeftOut, NodeId};
 use serde_json::{Value, json};
 
-use super::UNKNOWN;
 use super::answers::Reply;
 use super::at_rest::{NEEDS_ATTENTION, Output};
-use super::tables::{ids, plain, table, text};
+use super::output::UNKNOWN;
+use super::text::{ids, plain, table, text};
 
 const PARTIAL: &str = "the order within some values of the state cannot be judged. To compare \
     that order too, implement StateMachine::feed_digest \
@@ -16,11 +16,16 @@ const PARTIAL: &str = "the order within some values of the state cannot be judge
 /// Adds the verdict and the remedy to the node's answer to `compare`. `voters` are the new and the
 /// old ones, which differ during a joint change. `name` is the value for `--group`.
 pub(crate) fn compared(
-    Reply(Compared { index, groups, left_out, is_partial, majority }, mut facts): Reply<Compared>,
+    reply: Reply<Compared>,
     voters: &[Vec<NodeId>; 2],
     name: Option<&str>,
 ) -> Output {
-    // Only the leader knows which members are copies, and so no second opinion.
+    // Here a group is a set of members with equal states, and not a Raft group.
+    let Compared { index, groups, left_out, is_partial, majority } = reply.answer;
+    let mut facts = reply.facts;
+
+    // A member that has copied its state from another one is no second opinion. Only the leader
+    // knows which members are such copies, so its `majority` takes precedence over a count.
     let quorum = groups.iter().find(|group| match &majority {
         Some(majority) => group.iter().any(|id| majority.contains(id)),
         None => {
@@ -28,6 +33,7 @@ pub(crate) fn compared(
             voters.iter().all(|all| 2 * agree(all) > all.len())
         }
     });
+
     let (code, headline) = match &groups[..] {
         [_, _, ..] => (NEEDS_ATTENTION, format!("THE REPLICAS DIFFER at index {index}.")),
         [all] if left_out.is_empty() && all.len() == 1 => {
@@ -45,6 +51,7 @@ pub(crate) fn compared(
         }
         _ => (UNKNOWN, format!("INCOMPLETE: not every member was compared at index {index}.")),
     };
+
     let rows = groups.iter().zip(1..).map(|(group, number)| {
         let result = match quorum {
             _ if groups.len() == 1 && group.len() == 1 => "the only state".to_owned(),
@@ -57,14 +64,18 @@ pub(crate) fn compared(
         json!([ids(group), result])
     });
     let absent = left_out.iter().map(|m| json!([m.id, format!("left out: {}", text(&m.why))]));
+
     let others: Vec<_> = groups.iter().filter(|g| Some(*g) != quorum).flatten().copied().collect();
     let repair = (groups.len() > 1).then(|| remedy(quorum.map(|_| &others[..]), name));
     let repair = repair.into_iter().chain(is_partial.then(|| PARTIAL.to_owned()));
     let remedies: Vec<String> = repair.chain(left_out.iter().map(include)).collect();
+
     let mut lines = vec![headline, String::new(), table(&["NODES", "RESULT"], rows.chain(absent))];
     lines.extend(remedies.iter().map(|remedy| format!("what to do: {remedy}")));
+
     facts["majority"] = quorum.cloned().unwrap_or_default().into();
-    (facts["result"], facts["remedies"]) = (result(code).into(), remedies.into());
+    facts["result"] = result(code).into();
+    facts["remedies"] = remedies.into();
     Output { code, text: lines.join("\n"), facts }
 }
 

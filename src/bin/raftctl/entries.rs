@@ -29,11 +29,13 @@ pub(crate) fn run(
     if let Some((from, to)) = from.zip(to).filter(|(from, to)| from > to) {
         return Err(Usage(format!("--from {from} is greater than --to {to}: swap them")).into());
     }
+
     let range = from.unwrap_or(0)..=to.unwrap_or(Index::MAX);
     let entries = match group {
         Some(group) => offline::group_entries(dir, group, range)?,
         None => offline::entries(dir, range)?,
     };
+
     let held = entries.held();
     let mut entries = entries.peekable();
     if entries.peek().is_none() && from.or(to).is_some() {
@@ -43,6 +45,7 @@ pub(crate) fn run(
         };
         return Err(format!("the log has no entry in this range: {holds}").into());
     }
+
     let mut out = BufWriter::new(out);
     let mut printed = Ok(());
     while printed.is_ok()

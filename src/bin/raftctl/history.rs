@@ -1,4 +1,7 @@
 //! The commands about the archive: `history`, `restore --to` and `verify`.
+//!
+//! A node does the work, as a *task*. raftctl begins the task, and then polls it for progress and
+//! for the result. Only [`verify_at`] reads an archive without a node.
 
 use std::path::Path;
 use std::time::Duration;
@@ -14,9 +17,9 @@ use serde_json::{Value, json};
 
 use super::at_rest::{NEEDS_ATTENTION, Output};
 use super::connection::{Connection, Target, Unknown, Usage};
+use super::output::unconfirmed;
 use super::progress::{CANCELLED, FOLLOW, GOES_ON, how_to_check, progress, unless_interrupted};
-use super::running::unconfirmed;
-use super::tables::plain;
+use super::text::plain;
 
 /// Selects the history of another cluster.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -73,6 +76,7 @@ pub(crate) async fn show(
     };
     let scope = Scope { source: args.source, group, force: false, accept_changed_replies: false };
     let node = target.connect().await?;
+
     // Release 0.4 refuses an outline, and has only the ranges.
     let Output { code, text, facts } = if args.around.is_none()
         && let Ok(id) = begin(&node, scope.clone(), ArchiveTask::Outline).await
@@ -82,6 +86,7 @@ pub(crate) async fn show(
         let output = run(&node, scope, task).await?;
         Output { facts: json!({ name: output.facts }), ..output }
     };
+
     let text = if text.is_empty() {
         format!(
             "The archive has no {name} there. A range lists only those after its first base backup: see `raftctl history`."
@@ -100,10 +105,12 @@ pub(crate) async fn restore(
 ) -> Result<Output, BoxError> {
     let node = target.connect().await?;
     let all = if node.has_groups() { "ALL groups" } else { "the state" };
-    let (what, cluster) = (scope.group.map_or(all.to_owned(), plain), plain(node.cluster()));
+    let what = scope.group.map_or(all.to_owned(), plain);
+    let cluster = plain(node.cluster());
     if !yes && !matches!(task, ArchiveTask::Restore(_)) {
         check_unfinished(&node).await?;
     }
+
     let source = scope.source.describe();
     let loss = match &task {
         ArchiveTask::Restore(to) => {
@@ -119,13 +126,16 @@ pub(crate) async fn restore(
     if !yes && let Some(refusal) = unconfirmed(&loss)? {
         return Ok(refusal);
     }
-    let advice = match node.has_groups() && scope.group.is_none() {
-        true => {
-            format!("{FOLLOW}. While a member runs a release before 0.5, the node only logs it")
-        }
-        false => how_to_check(&node, scope.group).await,
+
+    // How the operator learns the outcome if raftctl does not see the end of the task.
+    let advice = if node.has_groups() && scope.group.is_none() {
+        format!("{FOLLOW}. While a member runs a release before 0.5, the node only logs it")
+    } else {
+        how_to_check(&node, scope.group).await
     };
     let advice = format!("{advice}. Then `raftctl history` shows the point that undoes it");
+
+    // The id stays 0 until the node has accepted the task.
     let mut id = 0;
     let work = async {
         id = begin(&node, scope, task).await?;
@@ -149,10 +159,9 @@ pub(crate) async fn restore(
             });
         }
     };
-    Ok(Output {
-        code: if output.facts["left_out"] == json!([]) { 0 } else { NEEDS_ATTENTION },
-        ..output
-    })
+
+    let code = if output.facts["left_out"] == json!([]) { 0 } else { NEEDS_ATTENTION };
+    Ok(Output { code, ..output })
 }
 
 /// Fails if there is nothing to resume or undo. If that is unknown, the node decides later.
@@ -207,16 +216,16 @@ async fn run(node: &Connection, scope: Scope<'_>, task: ArchiveTask) -> Result<O
     follow(node, begin(node, scope, task).await?).await
 }
 
-/// Returns the id of the task.
+/// Creates a task on the node, and returns its id.
 async fn begin(node: &Connection, scope: Scope<'_>, task: ArchiveTask) -> Result<u64, BoxError> {
     let Scope { source: Source { foreign, cluster }, group, force, accept_changed_replies } = scope;
-    if group == Some("")
-        || cluster.iter().any(|id| id.is_empty() || !id.chars().all(|c| c.is_ascii_hexdigit()))
-    {
+    let is_malformed = |id: &str| id.is_empty() || !id.chars().all(|c| c.is_ascii_hexdigit());
+    if group == Some("") || cluster.as_deref().is_some_and(is_malformed) {
         return Err(
             Usage("--group takes KIND/NAME, and --cluster a hexadecimal id".to_owned()).into()
         );
     }
+
     let source = cluster.unwrap_or_else(|| if foreign { "other" } else { "own" }.to_owned());
     let group = group.unwrap_or_default().into();
     let begin = OnArchive::Begin(source, force, accept_changed_replies, task, group);
@@ -230,6 +239,8 @@ async fn begin(node: &Connection, scope: Scope<'_>, task: ArchiveTask) -> Result
     }
 }
 
+/// Polls a task until it ends. An answer is a line of progress or a chunk of the result, and any
+/// other answer marks the end.
 async fn follow(node: &Connection, task: u64) -> Result<Output, BoxError> {
     let next = Command::Archive(OnArchive::Next(task));
     let progress = progress();

@@ -2,23 +2,31 @@
 //! a stopped one.
 //!
 //! `running.rs` and `at_rest.rs` hold the two kinds of commands, `state.rs` those about the state,
-//! and `groups` those for many groups. It uses only the public interface of the crate, and
-//! `admin_wire` for what it exchanges with a node.
+//! `history.rs` those about the archive, and `groups` those for a cluster with many Raft groups.
+//! A command returns an `Output`: an exit code, a text, and the same as JSON, called its *facts*.
+//!
+//! The program uses only the public interface of the crate, and `admin_wire` for what it exchanges
+//! with a node.
 
 mod answers;
 mod at_rest;
 mod backups;
+mod commands;
 mod connection;
 mod differences;
 mod entries;
+mod group_tables;
 mod groups;
 mod history;
+mod listing;
+mod output;
 mod progress;
 mod running;
 mod secret;
 mod state;
 mod system;
 mod tables;
+mod text;
 
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -28,13 +36,9 @@ use clap::{CommandFactory, Parser, Subcommand};
 use raftline::admin_wire::ArchiveTask;
 use raftline::archive::Point;
 use raftline::{BoxError, NodeId, offline};
-use serde_json::json;
 
 use at_rest::Output;
-
-/// The exit code if the outcome is unknown: the request may still take effect, or a comparison is
-/// incomplete.
-const UNKNOWN: u8 = 4;
+use output::{failure, report};
 
 const GUIDE: &str = "\
 Begin with `raftctl --at HOST:PORT status`. It reports problems and how to fix them.
@@ -100,7 +104,7 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     #[command(flatten)]
-    Running(running::Command),
+    Running(commands::Command),
     #[command(flatten)]
     Groups(groups::Command),
     #[command(flatten)]
@@ -182,36 +186,30 @@ async fn main() -> ExitCode {
     if let Err(usage) = secret::check_command_line() {
         Cli::command().error(clap::error::ErrorKind::InvalidValue, usage).exit();
     }
+
     let cli = Cli::parse();
     let json = cli.json;
+
+    // If a backup goes to the standard output, no message may get in between its bytes.
     let mut out: Box<dyn Write> = match &cli.command {
-        Command::Running(running::Command::Backup { file, .. }) if backups::takes_stdout(file) => {
+        Command::Running(commands::Command::Backup { file, .. }) if backups::takes_stdout(file) => {
             Box::new(io::stderr())
         }
         _ => Box::new(io::stdout()),
     };
-    ExitCode::from(run(cli, &mut out).await.unwrap_or_else(|error| {
-        let Output { code, text, facts } = failure(error);
-        // If the output is closed, the exit code still reports the failure.
-        let _ = if json { writeln!(out, "{facts}") } else { writeln!(io::stderr(), "{text}") };
-        code
-    }))
+
+    match run(cli, &mut out).await {
+        Ok(code) => ExitCode::from(code),
+        Err(error) => {
+            let Output { code, text, facts } = failure(error);
+            // If the output is closed, the exit code still reports the failure.
+            let _ = if json { writeln!(out, "{facts}") } else { writeln!(io::stderr(), "{text}") };
+            ExitCode::from(code)
+        }
+    }
 }
 
-fn done(text: impl Into<String>) -> Output {
-    Output { code: 0, text: text.into(), facts: json!({ "done": true }) }
-}
-
-fn failure(error: BoxError) -> Output {
-    let code = match () {
-        () if error.is::<connection::Unknown>() => UNKNOWN,
-        () if error.is::<connection::Usage>() => 2,
-        () => 1,
-    };
-    let text = format!("error: {}", tables::plain(&error.to_string()));
-    Output { code, text, facts: json!({ "error": error.to_string() }) }
-}
-
+/// Dispatches a command, and returns its exit code.
 async fn run(cli: Cli, out: &mut impl Write) -> Result<u8, BoxError> {
     let Cli { target, json, group, command } = cli;
     let group = group.as_deref();
@@ -266,6 +264,8 @@ async fn run(cli: Cli, out: &mut impl Write) -> Result<u8, BoxError> {
     }
 }
 
+/// Dispatches `restore`. Its source is the archive or a backup, and its destination is the running
+/// cluster or the data directory of a new one.
 async fn restore(
     args: Restore,
     target: &connection::Target,
@@ -274,14 +274,17 @@ async fn restore(
     out: &mut impl Write,
 ) -> Result<u8, BoxError> {
     let Restore { foreign, replace, drop_failed, resume, force, yes, .. } = args;
-    let is_one = group.is_some() || args.backup.as_ref().is_some_and(|path| !path.is_dir());
-    if is_one && (resume || args.undo || args.abandon || (force && args.to.is_none())) {
+    let is_one_state = group.is_some() || args.backup.as_ref().is_some_and(|path| !path.is_dir());
+    let needs_all_groups = resume || args.undo || args.abandon || (force && args.to.is_none());
+    if is_one_state && needs_all_groups {
         let reason = "that flag is for a restore of all groups, and takes no file and no --group";
         return Err(connection::Usage(reason.to_owned()).into());
     }
+
     if args.abandon {
         return report(groups::restore::abandon(target, yes).await, json, out);
     }
+
     let Some(backup) = args.backup else {
         let task = match args.to {
             Some(to) => ArchiveTask::Restore(to.to_string()),
@@ -293,22 +296,12 @@ async fn restore(
         let scope = history::Scope { source, group, force, accept_changed_replies };
         return report(history::restore(target, scope, task, yes).await, json, out);
     };
+
     if let (Some(dir), Some(node), Some(addr)) = (args.dir, args.node, args.addr) {
         return report(at_rest::restore(&backup, &dir, node, &addr), json, out);
     }
-    let command =
-        running::Command::Restore { backup, foreign, replace, drop_failed, resume, force, yes };
-    running::run(command, target, group, json, out).await
-}
 
-/// Prints the result of a command. Returns the exit code.
-fn report(
-    result: Result<Output, impl Into<BoxError>>,
-    json: bool,
-    out: &mut impl Write,
-) -> Result<u8, BoxError> {
-    let mut output = result.map_err(Into::into)?;
-    output.facts["text"] = output.text.clone().into();
-    writeln!(out, "{}", if json { output.facts.to_string() } else { output.text })?;
-    Ok(output.code)
+    let command =
+        commands::Command::Restore { backup, foreign, replace, drop_failed, resume, force, yes };
+    running::run(command, target, group, json, out).await
 }

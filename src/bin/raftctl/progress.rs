@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 use raftline::admin_wire::{GroupStatus, OnGroups, quoted};
 
 use super::connection::Connection;
-use super::tables::{plain, restored_at};
+use super::tables::restored_at;
+use super::text::plain;
 
 /// The time between two lines of progress.
 const INTERVAL: Duration = Duration::from_secs(3);
@@ -38,7 +39,8 @@ pub(crate) async fn how_to_check(node: &Connection, group: Option<&str>) -> Stri
     )
 }
 
-/// Returns a function that prints some of its texts.
+/// Returns a function that prints a line of progress to standard error. The function drops a line
+/// that comes less than [`INTERVAL`] after the last printed one.
 pub(crate) fn progress() -> impl Fn(String) + Sync {
     let began = Instant::now();
     let last = Mutex::new(began);
@@ -53,7 +55,8 @@ pub(crate) fn progress() -> impl Fn(String) + Sync {
     }
 }
 
-/// None after Ctrl-C. From the first call on, Ctrl-C no longer ends the process.
+/// Runs `work`, or returns None at Ctrl-C. From the first call on, Ctrl-C no longer ends the
+/// process.
 pub(crate) async fn unless_interrupted<T>(work: impl Future<Output = T>) -> Option<T> {
     let interrupted = async {
         if tokio::signal::ctrl_c().await.is_err() {

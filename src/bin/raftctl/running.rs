@@ -1,122 +1,22 @@
-//! The commands for a running cluster.
+//! Carries out the commands of `commands.rs` on a running cluster.
+//!
+//! A command is checked first, and confirmed if it destroys data. In a cluster with many groups,
+//! `groups::instead` may then take it over.
 
-use std::io::{self, IsTerminal, Write};
-use std::path::PathBuf;
+use std::io::{self, Write};
 use std::time::{Duration, SystemTime};
 
+use raftline::BoxError;
 use raftline::admin_wire::Action;
-use raftline::{BoxError, NodeId};
 use serde_json::{Value, json};
 
 use super::at_rest::{NEEDS_ATTENTION, Output, of_backup};
 use super::backups::{self, Destination, Download};
+use super::commands::{Change, Command};
 use super::connection::{Connection, Repeat, Target, Unknown};
-use super::differences;
-use super::{done, groups, state, tables};
-
-#[derive(Debug, clap::Subcommand)]
-pub(crate) enum Command {
-    /// Show the health of the cluster, and how to fix its problems.
-    Status,
-    /// List the members, as the leader sees them.
-    Members,
-    /// Print the status whenever the health, the leader, the members or their versions change.
-    Watch,
-    #[command(flatten)]
-    Change(Change),
-    #[command(flatten)]
-    State(state::Command),
-    /// Write a backup of the state to a file, and verify it. With many groups, it backs up every
-    /// group unless you give --group.
-    Backup {
-        /// A file, a named pipe, a device, or `-` for standard output. A backup of all groups needs
-        /// a new directory.
-        file: PathBuf,
-        /// With many groups: back up without a quorum. A group without a leader is read from its
-        /// most up-to-date replica, which may lack the last writes.
-        #[arg(long)]
-        survivors: bool,
-        /// With --survivors: the replica of a group without a leader first applies the rest of its
-        /// log, which may hold acknowledged writes. This changes the replica, so the lost nodes
-        /// must never run again.
-        #[arg(long, requires = "survivors")]
-        whole_logs: bool,
-        /// Do not ask before an existing file is replaced.
-        #[arg(long)]
-        yes: bool,
-    },
-    /// Replaces the state of the running cluster. `main` builds this variant when `restore` is
-    /// given no directory.
-    #[command(skip)]
-    Restore {
-        backup: PathBuf,
-        foreign: bool,
-        replace: bool,
-        drop_failed: bool,
-        resume: bool,
-        force: bool,
-        yes: bool,
-    },
-}
-
-/// The commands that change the members or the leader.
-#[derive(Debug, clap::Subcommand)]
-pub(crate) enum Change {
-    /// Add a member, and wait until it is a voter. Start the new node with an empty data directory.
-    Add {
-        id: NodeId,
-        /// The Raft address of the new member, host:port.
-        #[arg(value_parser = address)]
-        addr: String,
-        /// Add the member as a learner, which replicates the log but does not vote.
-        #[arg(long)]
-        learner: bool,
-    },
-    /// Remove a member permanently. With many groups, the node is drained first.
-    Remove {
-        id: NodeId,
-        /// With many groups: do not drain the node, because it is permanently lost. Groups that
-        /// have no quorum without the node then need `recover-groups`.
-        #[arg(long)]
-        force: bool,
-        /// Do not ask for confirmation.
-        #[arg(long)]
-        yes: bool,
-    },
-    /// Remove a member, and give its vote to a learner in the same step.
-    Replace {
-        old: NodeId,
-        new: NodeId,
-        /// Do not ask for confirmation.
-        #[arg(long)]
-        yes: bool,
-    },
-    /// Promote a learner to a voter.
-    Promote { id: NodeId },
-    /// Demote a voter to a learner.
-    Demote { id: NodeId },
-    /// Transfer leadership to the given voter, or to the most suitable voter. With --group, the
-    /// leadership of that group stays on the node until `unpin`.
-    Transfer { to: Option<NodeId> },
-    /// Set the leader weight of a member (default 0). The healthy voter with the highest weight
-    /// leads.
-    Prefer { id: NodeId, weight: u32 },
-    /// Change the address at which the other nodes reach a member. A running member may overwrite
-    /// it with the address that it advertises.
-    SetAddress {
-        id: NodeId,
-        #[arg(value_parser = address)]
-        addr: String,
-    },
-}
-
-/// Rejects whitespace, which separates the arguments of a request. The node validates the rest.
-fn address(text: &str) -> Result<String, &'static str> {
-    match text.is_empty() || text.contains(char::is_whitespace) {
-        true => Err("an address is host:port, without spaces"),
-        false => Ok(text.to_owned()),
-    }
-}
+use super::output::{done, failure, report, unconfirmed};
+use super::text::plain;
+use super::{differences, groups, state, tables};
 
 /// Returns the exit code.
 pub(crate) async fn run(
@@ -132,11 +32,13 @@ pub(crate) async fn run(
     if let Some(loss) = loss(&command, node, group)?
         && let Some(refusal) = unconfirmed(&loss)?
     {
-        return super::report(Ok::<_, BoxError>(refusal), json, out);
+        return report(Ok::<_, BoxError>(refusal), json, out);
     }
+
     if let Some(output) = groups::instead(&command, target, node, group).await.transpose() {
-        return super::report(output, json, out);
+        return report(output, json, out);
     }
+
     let mut print = |Output { code, text, facts }| {
         writeln!(out, "{}", if json { facts.to_string() } else { text }).map(|()| code)
     };
@@ -153,6 +55,7 @@ pub(crate) async fn run(
             let begun = target.insist(node, Repeat::Always, Download::begin).await;
             let download = begun.map_err(|e| format!("no backup was written: {e}"))?;
             let backup = destination.write(download).await?;
+
             let known = node.overview.node.replicas.as_ref().and_then(|r| r.difference.as_ref());
             let is_disputed = known.is_some_and(|difference| difference.majority.is_empty());
             differences::of_backup(backup.to_string(), of_backup(&backup), is_disputed.into())
@@ -164,7 +67,8 @@ pub(crate) async fn run(
         }
         Command::Change(change) => {
             let (action, text) = request(change);
-            change_members(target, node, action).await.map(|_| done(text))?
+            change_members(target, node, action).await?;
+            done(text)
         }
     };
     Ok(print(output)?)
@@ -206,7 +110,8 @@ fn check_member(command: &Command, node: &Connection) -> Result<(), BoxError> {
 
 /// The request for a change, and the message to print when it succeeds.
 fn request(change: Change) -> (Action, &'static str) {
-    let (voter, learner) = ("The node is a voter.", "The node is a learner.");
+    let voter = "The node is a voter.";
+    let learner = "The node is a learner.";
     match change {
         Change::Add { id, addr, learner: false } => (Action::AddVoter(id, addr), voter),
         Change::Add { id, addr, .. } => (Action::AddLearner(id, addr), learner),
@@ -226,7 +131,7 @@ fn loss(
     node: &Connection,
     group: Option<&str>,
 ) -> Result<Option<String>, BoxError> {
-    let cluster = tables::plain(node.cluster());
+    let cluster = plain(node.cluster());
     Ok(match command {
         Command::Change(Change::Remove { id, yes: false, force: true }) => Some(format!(
             "remove node {id} from cluster {cluster} permanently, and give up its replicas"
@@ -237,14 +142,14 @@ fn loss(
         // The backup of all groups is a new directory.
         Command::Backup { file, .. } if node.has_groups() && file.is_dir() => None,
         Command::Restore { replace, yes, .. } if node.has_groups() => {
-            let which = group.map_or("its groups".into(), tables::plain);
+            let which = group.map_or("its groups".into(), plain);
             (*replace && !yes).then(|| format!("undo every write since the backup to {which}"))
         }
         Command::Backup { file, yes: false, .. } => {
             Destination::of(file)?.replaces().map(|path| format!("replace {}", path.display()))
         }
         Command::State(state::Command::Resync { id, from, yes: false }) => {
-            let part = group.map(|name| format!("{} of ", tables::plain(name))).unwrap_or_default();
+            let part = group.map(|name| format!("{} of ", plain(name))).unwrap_or_default();
             let source = from.map_or("the quorum".to_owned(), |from| format!("node {from}"));
             let risk = match group.is_some_and(|name| name != state::CATALOGUE) {
                 true => " (WITHOUT A BACKUP if its Store has failed or cannot take a snapshot)",
@@ -262,33 +167,24 @@ fn loss(
     })
 }
 
-/// Asks on a terminal. Returns what to print unless the answer is yes.
-pub(crate) fn unconfirmed(loss: &str) -> io::Result<Option<Output>> {
-    let mut answer = String::new();
-    if io::stdin().is_terminal() {
-        write!(io::stderr(), "Really {loss}? [y/N] ")?;
-        io::stdin().read_line(&mut answer)?;
-    }
-    let text = format!("Nothing was changed. To {loss}, add --yes.");
-    let refusal = Output { code: NEEDS_ATTENTION, text, facts: json!({ "done": false }) };
-    Ok((!matches!(answer.trim(), "y" | "Y" | "yes")).then_some(refusal))
-}
-
+/// Asks for the status every second, and prints it whenever its digest has changed.
 async fn watch(
     target: &Target,
     mut print: impl FnMut(Output) -> io::Result<u8>,
 ) -> Result<u8, BoxError> {
-    let mut last = None;
+    let mut last: Option<Value> = None;
     loop {
         let (digest, mut output) = match target.connect().await {
             Ok(node) => (tables::digest(&node.overview), status(&node)),
-            Err(e) => {
-                (Value::Null, Output { text: tables::plain(&e.to_string()), ..super::failure(e) })
-            }
+            Err(e) => (Value::Null, Output { text: plain(&e.to_string()), ..failure(e) }),
         };
-        if last.replace(digest.clone()) != Some(digest) {
+
+        if last.as_ref() != Some(&digest) {
+            last = Some(digest);
             let now = SystemTime::UNIX_EPOCH.elapsed()?.as_secs();
-            let (hour, minute, second) = (now / 3600 % 24, now / 60 % 60, now % 60);
+            let hour = now / 3600 % 24;
+            let minute = now / 60 % 60;
+            let second = now % 60;
             output.text = format!("{hour:02}:{minute:02}:{second:02} UTC\n{}\n", output.text);
             print(output)?;
         }

@@ -8,7 +8,8 @@ use serde_json::json;
 
 use super::at_rest::Output;
 use super::connection::{Target, Usage};
-use super::{done, system};
+use super::output::done;
+use super::system;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -28,6 +29,7 @@ pub(crate) fn run(args: Args, target: &Target) -> Result<Output, BoxError> {
             target.secret()?.ok_or_else(|| Usage(missing.to_owned()))?.for_client(name)?
         }
     };
+
     let text = secret.expose();
     let Some(path) = args.out else {
         return Ok(Output { code: 0, facts: json!({ "secret": text }), text });

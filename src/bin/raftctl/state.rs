@@ -12,10 +12,12 @@ use serde_json::{Value, json};
 use super::answers::Reply;
 use super::at_rest::{NEEDS_ATTENTION, Output};
 use super::connection::{Connection, Repeat, Target, Unknown};
-use super::tables::{self, plain};
-use super::{UNKNOWN, differences, done, failure, groups};
+use super::output::{UNKNOWN, done, failure};
+use super::text::{plain, text};
+use super::{differences, listing, tables};
 
-/// The name of the catalogue for `--group`. The name of a group contains a slash.
+/// The name for `--group` of the catalogue, the Raft group that lists all other groups. No other
+/// group has this name, because theirs contain a slash.
 pub(crate) const CATALOGUE: &str = "catalogue";
 
 #[derive(Clone, Copy, Debug, clap::Subcommand)]
@@ -52,11 +54,13 @@ pub(crate) async fn run(
         let group = node.on_groups(OnGroups::Group(name.into())).await?;
         return execute(command, node, Some(&group)).await;
     }
-    let own = async |node: &Connection| execute(command, node, None).await;
+
+    // The node's own Raft is the only one, or else the catalogue.
+    let execute_own = async |node: &Connection| execute(command, node, None).await;
     let own = match command {
-        Command::Compare => target.insist(node, Repeat::Always, own).await,
-        Command::ResetTime => target.insist(node, Repeat::IfNotApplied, own).await,
-        Command::Resync { .. } | Command::Snapshot => own(node).await,
+        Command::Compare => target.insist(node, Repeat::Always, execute_own).await,
+        Command::ResetTime => target.insist(node, Repeat::IfNotApplied, execute_own).await,
+        Command::Resync { .. } | Command::Snapshot => execute_own(node).await,
     };
     if node.has_groups() && group.is_none() { everywhere(command, node, own).await } else { own }
 }
@@ -74,9 +78,12 @@ async fn execute(
             differences::compared(compared, &voters(node, group), name)
         }
         Command::Resync { id, from, .. } => {
-            let (_, Reply(Resynced { index, source, backup, .. }, mut facts)) =
-                send(OnState::Resync(id, from), node, group).await?;
-            let old = match backup.map(tables::text) {
+            let resync = OnState::Resync(id, from);
+            let (_, reply) = send::<Reply<Resynced>>(resync, node, group).await?;
+            let Resynced { index, source, backup, .. } = reply.answer;
+            let mut facts = reply.facts;
+
+            let old = match backup.map(text) {
                 Some(path) => format!(
                     "is kept on its machine, in the backup {path}, until you delete that file{}",
                     if group.is_some() { " or the group" } else { "" }
@@ -120,10 +127,12 @@ async fn send<T: DeserializeOwned>(
     if command != OnState::Snapshot && group.leader.is_none() && group.level == Level::Unavailable {
         return Err("it has no leader: see `raftctl status --group`. Nothing was changed".into());
     }
-    let mut answer = send_to(groups::holder(node, group)?, command.clone(), node, group).await;
+
+    let mut answer = send_to(listing::holder(node, group)?, command.clone(), node, group).await;
     // A resync involves the same replicas, whichever is asked.
-    let goes_on = !matches!(command, OnState::Resync(..));
-    for other in groups::holders(node, group).iter().skip(1).filter(|r| goes_on && !r.differs) {
+    let tries_others = !matches!(command, OnState::Resync(..));
+    for other in listing::holders(node, group).iter().skip(1).filter(|r| tries_others && !r.differs)
+    {
         answer = match answer {
             Err(first) if !first.is::<Unknown>() => {
                 let next = send_to(other.node, command.clone(), node, group).await;
@@ -175,21 +184,28 @@ async fn everywhere(
 ) -> Result<Output, BoxError> {
     let mut catalogue = catalogue.unwrap_or_else(failure);
     let mut facts = catalogue.facts.clone();
-    if let (Err(e), 0) = (node.on_groups::<Value>(OnGroups::CatchUp).await, catalogue.code) {
+    if let Err(e) = node.on_groups::<Value>(OnGroups::CatchUp).await
+        && catalogue.code == 0
+    {
         catalogue = failure(format!("the list of the groups may be incomplete: {e}").into());
     }
-    let listed = groups::listed(node, Selection::All).await?;
+
+    let listed = listing::listed(node, Selection::All).await?;
     let work = async |group: &GroupStatus| execute(command, node, Some(group)).await;
     let mut all = vec![(CATALOGUE, catalogue)];
-    let results = groups::each(node, &listed, work).await;
+    let results = listing::each(node, &listed, work).await;
     all.extend(results.into_iter().map(|(name, result)| (name, result.unwrap_or_else(failure))));
+
     let covered = all.len();
     let partial = all.iter().filter(|(_, o)| o.code == 0 && o.facts["is_partial"] == true).count();
-    all.retain(|(_, output)| output.code != 0);
-    all.sort_by_key(|(name, _)| *name);
-    let occurs = |code: &u8| all.iter().any(|(_, output)| output.code == *code);
+    let mut problems = all;
+    problems.retain(|(_, output)| output.code != 0);
+    problems.sort_by_key(|(name, _)| *name);
+    // The first of these codes that occurs becomes the exit code.
+    let occurs = |code: &u8| problems.iter().any(|(_, output)| output.code == *code);
     let code = [NEEDS_ATTENTION, 1, UNKNOWN].into_iter().find(occurs).unwrap_or(0);
-    let succeeded = covered - all.len();
+    let succeeded = covered - problems.len();
+
     let is_comparison = matches!(command, Command::Compare);
     let verb = match code {
         _ if !is_comparison => "are done",
@@ -202,7 +218,8 @@ async fn everywhere(
         text += &format!(" {partial} of them were compared only partly: see --group.");
         facts["is_partial"] = true.into();
     }
-    for (name, output) in &mut all {
+
+    for (name, output) in &mut problems {
         // Only a difference is shown in full. Of the others, the result and the last remedy.
         let mut lines = output.text.lines();
         let brief = Vec::from_iter(lines.next().into_iter().chain(lines.next_back())).join(" ");
@@ -210,11 +227,13 @@ async fn everywhere(
         text += &format!("\n{}: {shown}", plain(name));
         output.facts["group"] = (*name).into();
     }
+
     if is_comparison {
         facts["result"] = differences::result(code).into();
     }
-    (facts["covered"], facts["succeeded"]) = (covered.into(), succeeded.into());
-    facts["problems"] = all.into_iter().map(|(_, output)| output.facts).collect();
+    facts["covered"] = covered.into();
+    facts["succeeded"] = succeeded.into();
+    facts["problems"] = problems.into_iter().map(|(_, output)| output.facts).collect();
     facts["done"] = (code == 0).into();
     Ok(Output { code, text, facts })
 }

@@ -1,28 +1,11 @@
-//! Formats the overview of a node as text. Control characters from a node are escaped, so it cannot
-//! inject lines or terminal commands.
+//! Formats the overview of a node as text, for `status`, `members` and `watch`.
 
-use raftline::{Level, MemberStatus, NodeId, Status};
+use raftline::{Level, MemberStatus, Status};
 use serde_json::{Value, json};
 
 use super::answers::{Health, Overview, Problem, View};
-use super::{differences, groups};
-
-/// Escapes control characters.
-pub(crate) fn plain(text: &str) -> String {
-    text.chars()
-        .map(|c| if c.is_control() { c.escape_default().to_string() } else { c.into() })
-        .collect()
-}
-
-/// A value as in JSON, without quotes. A dash if it is absent or empty.
-pub(crate) fn text(value: impl serde::Serialize) -> String {
-    match json!(value) {
-        Value::Null => "-".to_owned(),
-        Value::String(text) if text.is_empty() => "-".to_owned(),
-        Value::String(text) => plain(&text),
-        other => plain(&other.to_string()),
-    }
-}
+use super::text::{ids, last_restore, table, text};
+use super::{differences, group_tables};
 
 /// The view of the leader, or that of the node if no leader answers.
 pub(crate) fn view(overview: &Overview) -> &View {
@@ -31,9 +14,10 @@ pub(crate) fn view(overview: &Overview) -> &View {
 
 /// The main [`view`], and those of the nodes that report problems of their own.
 fn views(overview: &Overview) -> impl Iterator<Item = &View> {
-    let (first, own) = (view(overview), &overview.node);
-    let adds = first.status.id != own.status.id && !own.health.problems.is_empty();
-    [first].into_iter().chain(adds.then_some(own)).chain(&overview.others)
+    let first = view(overview);
+    let own = &overview.node;
+    let adds_problems = first.status.id != own.status.id && !own.health.problems.is_empty();
+    [first].into_iter().chain(adds_problems.then_some(own)).chain(&overview.others)
 }
 
 pub(crate) fn is_healthy(overview: &Overview) -> bool {
@@ -57,17 +41,15 @@ pub(crate) fn restored_at(overview: &Overview) -> u64 {
     view(overview).replicas.as_ref().map_or(0, |replicas| replicas.restored_at)
 }
 
-pub(crate) fn last_restore(index: u64) -> Option<String> {
-    (index > 0).then(|| format!("the last restore has replaced the state at index {index}"))
-}
-
 pub(crate) fn status(overview: &Overview) -> String {
     let Status { cluster_id, term, commit, program_version: program, .. } = &view(overview).status;
     let cluster = text(cluster_id);
     let mut lines =
         vec![format!("cluster {cluster}, term {term}, commit {commit}, program version {program}")];
+
     // Each replica reports the problem of its group, so only one node's report is shown for a level.
-    let (mut levels, mut others) = (Vec::new(), Vec::new());
+    let mut levels: Vec<Level> = Vec::new();
+    let mut others = Vec::new();
     // All members report a difference between replicas, and in the same words.
     let mut shown = std::collections::BTreeSet::new();
     for View { status, health: Health { level, summary, problems, .. }, .. } in views(overview) {
@@ -75,22 +57,29 @@ pub(crate) fn status(overview: &Overview) -> String {
             others.push(status.id);
             continue;
         }
-        levels.extend(problems.iter().any(Problem::is_of_groups).then_some(*level));
-        let (level, summary) = (level.to_string().to_uppercase(), text(summary));
+        if problems.iter().any(Problem::is_of_groups) {
+            levels.push(*level);
+        }
+
+        let level = level.to_string().to_uppercase();
+        let summary = text(summary);
         lines.push(format!("node {} ({}) says {level}: {summary}", status.id, status.role));
         for Problem { node, what, remedy, .. } in problems {
             if !shown.insert((node, what)) {
                 continue;
             }
             lines.push(format!("  - {}", text(what)));
-            lines.extend((!remedy.is_empty()).then(|| format!("    what to do: {}", text(remedy))));
+            if !remedy.is_empty() {
+                lines.push(format!("    what to do: {}", text(remedy)));
+            }
         }
     }
     if !others.is_empty() {
         lines.push(format!("problems of groups are also reported by the nodes {}", ids(&others)));
     }
+
     if overview.groups.is_some() && overview.leader.is_none() {
-        lines.push(format!("NOTE: {}", groups::tables::NO_QUORUM));
+        lines.push(format!("NOTE: {}", group_tables::NO_QUORUM));
     }
     lines.extend(last_restore(restored_at(overview)));
     let restorable =
@@ -101,7 +90,7 @@ pub(crate) fn status(overview: &Overview) -> String {
             raftline::archive::Point::Time(time)
         ));
     }
-    // With many groups, this would be about the catalogue alone.
+    // With many groups, the comparison would be about the catalogue alone.
     lines.extend(comparison(overview).filter(|_| overview.groups.is_none()));
     format!("{}\n\n{}", lines.join("\n"), members(overview))
 }
@@ -128,7 +117,8 @@ fn release(view: &View, member: &MemberStatus) -> Option<String> {
 
 /// The members in the JSON of an overview, each with the id of the node that reported it.
 pub(crate) fn member_facts(overview: &Overview, facts: &Value) -> Value {
-    let (view, is_led) = (view(overview), overview.leader.is_some());
+    let view = view(overview);
+    let is_led = overview.leader.is_some();
     let sent = &facts[if is_led { "leader" } else { "node" }]["status"]["members"];
     let with_source = |(at, member): (usize, &MemberStatus)| {
         let mut facts = sent[at].as_object().cloned().unwrap_or_default();
@@ -141,7 +131,8 @@ pub(crate) fn member_facts(overview: &Overview, facts: &Value) -> Value {
 }
 
 pub(crate) fn members(overview: &Overview) -> String {
-    let (view, id) = (view(overview), view(overview).status.id);
+    let view = view(overview);
+    let id = view.status.id;
     let row = |m: &MemberStatus| {
         let role = if m.id == view.status.leader_id { json!("leader") } else { json!(m.role) };
         let heard = m.reachable.map(|is_reachable| match m.last_contact_ms {
@@ -152,9 +143,11 @@ pub(crate) fn members(overview: &Overview) -> String {
         // Only a leader knows the lag, and only of a member that has answered it.
         let is_mute = m.matched == Some(0) && m.reachable == Some(false);
         let lag = m.lag.filter(|_| overview.leader.is_some() && !is_mute);
-        let (weight, release) = (view.weights.get(&m.id.to_string()), release(view, m));
+        let weight = view.weights.get(&m.id.to_string());
+        let release = release(view, m);
         json!([m.id, m.addr, role, heard, lag, weight, m.protocol, m.program_version, release])
     };
+
     let head =
         ["NODE", "ADDRESS", "ROLE", "HEARD", "LAG", "WEIGHT", "PROTOCOL", "PROGRAM", "RELEASE"];
     let source = if overview.leader.is_some() {
@@ -162,23 +155,6 @@ pub(crate) fn members(overview: &Overview) -> String {
     } else {
         format!("Node {id} reaches no leader. This is its own view, which may be out of date.")
     };
-    let groups = overview.groups.as_ref().map(groups::tables::summary).unwrap_or_default();
+    let groups = overview.groups.as_ref().map(group_tables::summary).unwrap_or_default();
     format!("{}\n{source}{groups}", table(&head, view.status.members.iter().map(row)))
-}
-
-pub(crate) fn ids(ids: &[NodeId]) -> String {
-    ids.iter().map(text).collect::<Vec<_>>().join(", ")
-}
-
-/// Aligns the cells in columns. Each row is an array, with a [`text`] for each column.
-pub(crate) fn table(head: &[&str], rows: impl Iterator<Item = Value>) -> String {
-    let cells = |row: Value| (0..head.len()).map(|column| text(&row[column])).collect();
-    let rows: Vec<Vec<String>> = [json!(head)].into_iter().chain(rows).map(cells).collect();
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
-    let widths: Vec<_> = (0..head.len()).map(|at| width(at).unwrap_or(0).min(300) + 2).collect();
-    let line = |row: &Vec<String>| {
-        let cells = row.iter().zip(&widths).map(|(cell, &width)| format!("{cell:width$}"));
-        cells.collect::<String>().trim_end().to_owned()
-    };
-    rows.iter().map(line).collect::<Vec<_>>().join("\n")
 }

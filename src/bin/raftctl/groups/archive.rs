@@ -1,8 +1,9 @@
 //! Backs up one group or all, and verifies such backups.
 //!
-//! The backup of all groups is a directory with one ordinary backup for each group, and an index
-//! that has a line of JSON with their number, and one for each. The index is written last, so a directory without it is
-//! incomplete. No name of a group is ever part of a path.
+//! The backup of all groups is a directory with one ordinary backup for each group, and an *index*.
+//! The first line of the index has the number of groups, and each further line, a *row*, describes
+//! one group in JSON. The index is written last, so a directory without it is incomplete. No name
+//! of a group is ever part of a path.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,9 +21,11 @@ use super::super::answers::Problem;
 use super::super::at_rest::{NEEDS_ATTENTION, Output, is_standard, of_backup};
 use super::super::backups::{Destination, Download};
 use super::super::connection::{Connection, SLOW_TIMEOUT};
-use super::super::tables::{plain, text, view};
+use super::super::listing::{each, holder, holders, listed};
+use super::super::tables::view;
+use super::super::text::{plain, text};
 use super::super::{differences, system};
-use super::{each, holder, holders, listed, usage};
+use super::usage;
 
 const INDEX: &str = "groups.jsonl";
 /// How many groups a report names for each problem.
@@ -31,7 +34,7 @@ const NAMED: usize = 20;
 /// What the backup of a group without a leader holds.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Source {
-    /// It fails.
+    /// Nothing: without a quorum, the backup of that group fails.
     Quorum,
     /// What the best replica knows to be committed.
     Survivor,
@@ -56,8 +59,11 @@ const UNAPPLIED: &str = "The logs of these replicas end with entries that are no
 /// How many entries a replica has beyond a backup that may not be whole.
 fn unapplied(group: &GroupStatus, backup: &Backup, source: Source) -> u64 {
     let is_whole = group.leader.is_some() || source == Source::WholeLog;
+    if is_whole {
+        return 0;
+    }
     let last = group.replicas.iter().map(|replica| replica.last_index).max();
-    last.filter(|_| !is_whole).unwrap_or(0).saturating_sub(backup.position.index)
+    last.unwrap_or(0).saturating_sub(backup.position.index)
 }
 
 /// Whether no replica that runs is known to have the state of a majority.
@@ -84,6 +90,7 @@ async fn back_up(
         (None, Source::Survivor) => (holder(node, group)?, Vec::new()),
         (Some(_), _) => (holder(node, group)?, holders(node, group)),
     };
+
     let mut begun = begin_download(node.to(best), group).await;
     for other in others.iter().filter(|replica| replica.node != best && !replica.differs) {
         if let Err(first) = begun {
@@ -110,8 +117,11 @@ pub(super) async fn back_up_one(
     let destination = Destination::of(file)?;
     let group: GroupStatus = node.on_groups(OnGroups::Group(name.into())).await?;
     let backup = back_up(node, &group, &destination, source).await?;
-    let doubt =
-        group.leader.map_or(" It had no leader, so the last writes may be missing.", |_| "");
+
+    let doubt = match group.leader {
+        Some(_) => "",
+        None => " It had no leader, so the last writes may be missing.",
+    };
     let (code, rest) = match unapplied(&group, &backup, source) {
         0 => (0, String::new()),
         _ => (NEEDS_ATTENTION, format!("\n{UNAPPLIED}")),
@@ -132,9 +142,11 @@ pub(super) async fn back_up_all(
             "the backup of all groups needs a new or empty directory; for one, use --group",
         );
     }
+
     let groups = all_groups(node, source != Source::Quorum).await?;
     fs::create_dir_all(dir).map_err(|e| format!("cannot create {}: {e}", dir.display()))?;
     let dir = &std::path::absolute(dir)?;
+
     let copy = async |group: &GroupStatus| {
         let file = format!("{}.backup", group.id);
         let destination = Destination::File { path: dir.join(&file), exists: false };
@@ -148,10 +160,12 @@ pub(super) async fn back_up_all(
     };
     let rows: Vec<Value> = each(node, &groups, copy).await.into_iter().map(row).collect();
     write_index(dir, &rows).map_err(|e| format!("cannot write the index of the backup: {e}"))?;
+
     let Output { code, text, facts } = report(&rows, "backed up");
     let disputed = rows.iter().filter(|row| row["disputed"] == true).count();
     let output = differences::of_backup(text, facts, disputed);
     let mut output = Output { code: if code == 0 { output.code } else { code }, ..output };
+
     output.text += "\nEach group is of one moment, but two groups are not of the same one.";
     if view(&node.overview).health.problems.iter().any(Problem::is_unfinished_restore) {
         output.facts["restore_unfinished"] = true.into();
@@ -163,7 +177,8 @@ pub(super) async fn back_up_all(
             have written since it began, stop them and repeat it.";
     }
     if add_doubts(&rows, &mut output) {
-        (output.code, output.facts["done"]) = (NEEDS_ATTENTION, false.into());
+        output.code = NEEDS_ATTENTION;
+        output.facts["done"] = false.into();
     }
     Ok(output)
 }
@@ -176,6 +191,7 @@ pub(super) fn add_doubts(rows: &[Value], output: &mut Output) -> bool {
         output.text +=
             &format!("\n{unconfirmed} had no leader, and may lack their last writes: see {INDEX}.");
     }
+
     let is_short = |row: &&Value| row["unapplied"].as_u64().is_some_and(|count| count > 0);
     let short: Vec<&Value> = rows.iter().filter(is_short).map(|row| &row["group"]).collect();
     output.facts["unapplied"] = json!(short);
@@ -196,6 +212,7 @@ async fn all_groups(node: &Connection, survivors: bool) -> Result<Vec<GroupStatu
     };
     let advice = if survivors { "" } else { ". Without a quorum, add --survivors" };
     let mut groups = newer.map_err(|e| format!("the groups cannot be listed: {e}{advice}"))?;
+
     groups.extend(listed(node, Selection::All).await?);
     groups.sort_by_key(|group: &GroupStatus| group.id);
     // Of two groups with one name, the later one is the newer.
@@ -210,10 +227,12 @@ fn write_index(dir: &Path, rows: &[Value]) -> std::io::Result<()> {
     file.write_all(rows.iter().map(|row| format!("{row}\n")).collect::<String>().as_bytes())?;
     system::sync(&file)?;
     drop(file);
+
     RealVfs.rename(&partial, &dir.join(INDEX))?;
     [Some(dir), dir.parent()].into_iter().flatten().try_for_each(|dir| RealVfs.sync_dir(dir))
 }
 
+/// Counts the rows without an error, and names the others. `verb` is a word such as "restored".
 pub(super) fn report(rows: &[Value], verb: &str) -> Output {
     let failed: Vec<&Value> = rows.iter().filter(|row| !row["error"].is_null()).collect();
     let count = rows.len() - failed.len();
@@ -221,7 +240,10 @@ pub(super) fn report(rows: &[Value], verb: &str) -> Output {
     let line =
         |row: &&Value| format!("NOT {verb}: {}: {}", text(&row["group"]), text(&row["error"]));
     lines.extend(failed.iter().take(NAMED).map(line));
-    lines.extend((failed.len() > NAMED).then(|| "--json lists all that are not.".to_owned()));
+    if failed.len() > NAMED {
+        lines.push("--json lists all that are not.".to_owned());
+    }
+
     let code = if failed.is_empty() { 0 } else { NEEDS_ATTENTION };
     let facts = json!({ "done": failed.is_empty(), "groups": count, "failed": failed });
     Output { code, text: lines.join("\n"), facts }
@@ -236,6 +258,7 @@ pub(crate) fn verify_all(dir: &Path) -> Result<Output, BoxError> {
             format!("this is one cluster of an archive: verify its parent, {parent}").into()
         );
     }
+
     let verify = |row: &Value| {
         let verified = file_of(dir, row).and_then(|file| Ok(offline::inspect_backup(file)?));
         json!({ "group": row["group"], "error": verified.err().map(|error| error.to_string()) })
@@ -260,15 +283,20 @@ pub(super) fn file_of(dir: &Path, row: &Value) -> Result<PathBuf, BoxError> {
     Ok(dir.join(row["file"].as_str().ok_or_else(missing)?))
 }
 
+/// The rows of the index. Fails unless their number is that of the first line, and each file is a
+/// plain name without a directory.
 pub(super) fn read_index(dir: &Path) -> Result<Vec<Value>, BoxError> {
-    let (path, shown) = (dir.join(INDEX), plain(&dir.join(INDEX).display().to_string()));
+    let path = dir.join(INDEX);
+    let shown = plain(&path.display().to_string());
     let index = fs::read_to_string(path).map_err(|e| {
         format!("cannot read {shown}: {e}. Name the directory of a complete backup, or use --group for one file")
     })?;
+
     let is_plain = |file: &str| Path::new(file).file_name().is_some_and(|name| name == file);
     let is_valid =
         |row: &Value| row["group"].is_string() && row["file"].as_str().is_none_or(is_plain);
     let damaged = |what: String| format!("{shown} is damaged: {what}. Nothing was changed").into();
+
     let lines = (1..).zip(index.trim_start_matches('\u{feff}').lines());
     let mut lines = lines.filter(|(_, line)| !line.trim().is_empty());
     let head: Option<Value> = lines.next().and_then(|(_, line)| serde_json::from_str(line).ok());
@@ -277,11 +305,11 @@ pub(super) fn read_index(dir: &Path) -> Result<Vec<Value>, BoxError> {
         row.ok_or_else(|| damaged(format!("line {number} describes no group")))
     };
     let rows: Vec<Value> = lines.map(row).collect::<Result<_, BoxError>>()?;
-    match head.is_some_and(|head| head["groups"] == rows.len()) {
-        true => Ok(rows),
-        false => Err(damaged(format!(
-            "it lists {} groups, and its first line does not say so",
-            rows.len()
-        ))),
+
+    let is_complete = head.is_some_and(|head| head["groups"] == rows.len());
+    if !is_complete {
+        let what = format!("it lists {} groups, and its first line does not say so", rows.len());
+        return Err(damaged(what));
     }
+    Ok(rows)
 }

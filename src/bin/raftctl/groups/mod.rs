@@ -1,29 +1,25 @@
 //! The commands for a cluster with many groups, and what the other commands do there.
+//!
+//! The *catalogue* is the Raft group that lists all other groups and their replicas. The *planner*
+//! runs on its leader, and decides which replicas move.
 
 pub(crate) mod archive;
 mod placement;
 pub(crate) mod restore;
-pub(crate) mod tables;
 
-use futures::{StreamExt, stream};
-use raftline::admin_wire::{
-    self as wire, GroupStatus, OnGroups, Page, ReplicaState, ReplicaStatus, Selection,
-};
+use raftline::admin_wire::{self as wire, GroupStatus, OnGroups, ReplicaState, Selection};
 use raftline::{BoxError, Index, Level, NodeId};
 use serde_json::{Value, json};
 
 use super::answers::Reply;
 use super::at_rest::{NEEDS_ATTENTION, Output};
+use super::commands::{self, Change};
 use super::connection::{Connection, Target, Unknown, Usage};
-use super::running::{self, Change, unconfirmed};
-use super::tables::plain;
-use super::{done, state};
+use super::listing::{listed, pages};
+use super::output::{done, unconfirmed};
+use super::text::plain;
+use super::{group_tables, state};
 use archive::Source;
-
-/// The most groups in one request.
-const PAGE: usize = 2000;
-/// How many groups a command for all of them works on at a time. The others wait.
-const CONCURRENT: usize = 16;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -130,17 +126,20 @@ pub(crate) async fn run(
             placement::may_stop(node, id, restart).await
         }
         _ if !node.has_groups() => Err(NO_GROUPS.into()),
-        _ if needs_quorum && lacks_quorum(node).await => Err(tables::NO_QUORUM.into()),
+        _ if needs_quorum && lacks_quorum(node).await => Err(group_tables::NO_QUORUM.into()),
         (Command::Groups { unhealthy, busiest, moving, after, limit }, None) => {
-            let which = match () {
-                () if unhealthy => Selection::Unhealthy,
-                () if busiest => Selection::Busiest,
-                () if moving => Selection::Moving,
-                () => Selection::All,
+            let which = if unhealthy {
+                Selection::Unhealthy
+            } else if busiest {
+                Selection::Busiest
+            } else if moving {
+                Selection::Moving
+            } else {
+                Selection::All
             };
             let (groups, facts, further) = pages(node, which, &after, limit).await?;
             let code = if unhealthy && groups.len() + further > 0 { NEEDS_ATTENTION } else { 0 };
-            let text = tables::groups(&groups, further);
+            let text = group_tables::groups(&groups, further);
             Ok(Output { code, text, facts: json!({ "groups": facts, "further": further }) })
         }
         (Command::Plan, None) => placement::plan(node).await,
@@ -154,7 +153,7 @@ pub(crate) async fn run(
             placement::set_replicas(node, kind, count, yes).await
         }
         (Command::Move { from, to, yes }, Some(group)) => {
-            placement::move_replica(node, group, (from, to), yes).await
+            placement::move_replica(node, group, from, to, yes).await
         }
         (Command::Unpin, Some(group)) => {
             change(node, OnGroups::Unpin(group.into()), "The group is unpinned.").await
@@ -163,10 +162,10 @@ pub(crate) async fn run(
         (Command::RecoverGroups { yes }, group) => recover(node, group, yes).await,
         (Command::Delete { yes }, Some(group)) => {
             let loss = format!("delete {} with all its data", plain(group));
-            match if yes { None } else { unconfirmed(&loss)? } {
-                Some(refusal) => Ok(refusal),
-                None => change(node, OnGroups::Delete(group.into()), "The group is deleted.").await,
+            if !yes && let Some(refusal) = unconfirmed(&loss)? {
+                return Ok(refusal);
             }
+            change(node, OnGroups::Delete(group.into()), "The group is deleted.").await
         }
         (Command::Move { .. } | Command::Unpin | Command::Delete { .. }, None) => {
             usage("name the group: --group KIND/NAME")
@@ -196,11 +195,11 @@ async fn lacks_quorum(node: &Connection) -> bool {
 
 /// Refuses the flags for groups where they would be ignored, and requires them where needed.
 pub(crate) fn check(
-    command: &running::Command,
+    command: &commands::Command,
     node: &Connection,
     group: Option<&str>,
 ) -> Result<(), BoxError> {
-    use running::Command as C;
+    use commands::Command as C;
     let needs_groups = matches!(
         command,
         C::Backup { survivors: true, .. } | C::Change(Change::Remove { force: true, .. })
@@ -208,6 +207,7 @@ pub(crate) fn check(
     let takes_group = matches!(command, C::Status | C::Members | C::State(_))
         || matches!(command, C::Backup { .. } | C::Restore { .. })
         || matches!(command, C::Change(Change::Transfer { to: Some(_) }));
+
     if (needs_groups || group.is_some()) && !node.has_groups() {
         return Err(NO_GROUPS.into());
     }
@@ -221,21 +221,21 @@ pub(crate) fn check(
     }
 }
 
-/// Carries out a command of every cluster, if it means something else here. None if the ordinary
-/// command is to follow.
+/// Carries out a command of `commands.rs` that has another meaning with many groups. Returns None
+/// if the caller must still run the ordinary command.
 pub(crate) async fn instead(
-    command: &running::Command,
+    command: &commands::Command,
     target: &Target,
     node: &Connection,
     group: Option<&str>,
 ) -> Result<Option<Output>, BoxError> {
-    use running::Command as C;
+    use commands::Command as C;
     Ok(Some(match (command, group) {
         _ if !node.has_groups() => return Ok(None),
         (C::Backup { survivors: false, .. } | C::Change(Change::Remove { .. }), None)
             if lacks_quorum(node).await =>
         {
-            return Err(tables::NO_QUORUM.into());
+            return Err(group_tables::NO_QUORUM.into());
         }
         (C::Backup { file, survivors, whole_logs, .. }, None) => {
             archive::back_up_all(node, file, Source::of(*survivors, *whole_logs)).await?
@@ -257,9 +257,14 @@ pub(crate) async fn instead(
         }
         (C::Change(Change::Remove { id, .. }), _) => {
             let has_replicas = node.nodes().any(|node| node.id == *id && node.replicas > 0);
-            let drained =
-                if has_replicas { Some(placement::drain(node, *id).await?) } else { None };
-            return Ok(drained.filter(|drained| drained.code != 0));
+            if has_replicas {
+                let drained = placement::drain(node, *id).await?;
+                if drained.code != 0 {
+                    return Ok(Some(drained));
+                }
+            }
+            // The node is empty, so the ordinary removal follows.
+            return Ok(None);
         }
         (C::Change(Change::Transfer { to: Some(to) }), Some(group)) => {
             let text = "Leadership goes there once that replica is fit. The group stays pinned \
@@ -268,80 +273,14 @@ pub(crate) async fn instead(
         }
         (C::State(command), _) => state::run(*command, target, node, group).await?,
         (_, Some(group)) => {
-            let Reply(group, facts) = node.on_groups(OnGroups::Group(group.into())).await?;
-            let text = tables::group(&group);
+            let reply: Reply<GroupStatus> = node.on_groups(OnGroups::Group(group.into())).await?;
+            let Reply { answer: group, facts } = reply;
+            let text = group_tables::group(&group);
             let is_well = group.level == Level::Healthy || matches!(command, C::Members);
             Output { code: if is_well { 0 } else { NEEDS_ATTENTION }, text, facts }
         }
         (_, None) => return Ok(None),
     }))
-}
-
-/// The nodes whose replicas can be asked, the best first. Among the sound ones, that is the connected
-/// one if it votes, then the leader, then the most advanced one.
-pub(crate) fn holders<'a>(node: &Connection, group: &'a GroupStatus) -> Vec<&'a ReplicaStatus> {
-    let mut all: Vec<_> = group.replicas.iter().filter(|r| r.last_index > 0).collect();
-    all.sort_by_key(|r| {
-        let is_near = r.node == node.id() && r.state == ReplicaState::Voter;
-        let leads = Some(r.node) == group.leader;
-        (!r.differs, is_near && group.leader.is_some(), leads, r.applied, r.last_index)
-    });
-    all.into_iter().rev().collect()
-}
-
-pub(crate) fn holder(node: &Connection, group: &GroupStatus) -> Result<NodeId, BoxError> {
-    let none = "none of its replicas runs on a node that answers";
-    Ok(holders(node, group).first().ok_or(none)?.node)
-}
-
-/// At most `limit` groups of a selection, the same as JSON, and how many more it has.
-async fn pages(
-    node: &Connection,
-    which: Selection,
-    after: &str,
-    limit: usize,
-) -> Result<(Vec<GroupStatus>, Vec<Value>, usize), BoxError> {
-    let mut all = (Vec::<GroupStatus>::new(), Vec::new());
-    loop {
-        let after = all.0.last().map_or(after, |last| &last.name);
-        let next = OnGroups::List(which, PAGE.min(limit - all.0.len()) as u64, after.into());
-        let page: Page<Reply<GroupStatus>> = node.on_groups(next).await?;
-        let further = page.count.saturating_sub(page.groups.len());
-        all.extend(page.groups.into_iter().map(|Reply(group, facts)| (group, facts)));
-        if further == 0 || all.0.len() >= limit {
-            return Ok((all.0, all.1, further));
-        }
-    }
-}
-
-/// All groups of a selection, except those that are being deleted.
-pub(crate) async fn listed(node: &Connection, of: Selection) -> Result<Vec<GroupStatus>, BoxError> {
-    Ok(pages(node, of, "", usize::MAX).await?.0.into_iter().filter(|g| !g.is_deleting).collect())
-}
-
-/// Runs `work`, which must be safe to repeat, for each group. Returns the names and the results, in
-/// any order and without the groups that were deleted meanwhile.
-pub(crate) async fn each<'a, T>(
-    node: &Connection,
-    groups: &'a [GroupStatus],
-    work: impl AsyncFn(&GroupStatus) -> Result<T, BoxError>,
-) -> Vec<(&'a str, Result<T, BoxError>)> {
-    let is_deleted = async |id| node.on_groups(OnGroups::IsDeleted(id)).await.unwrap_or(false);
-    let one = async |group: &'a GroupStatus| {
-        let mut result = work(group).await;
-        // Since it was listed, the group may have moved, elected a leader, or been deleted.
-        if result.is_err() {
-            match node.on_groups::<GroupStatus>(OnGroups::Group(group.name.as_str().into())).await {
-                Ok(now) if now.is_deleting => return None,
-                Ok(now) => result = work(&now).await,
-                Err(_) if is_deleted(group.id).await => return None,
-                Err(_) => {}
-            }
-        }
-        Some((group.name.as_str(), result))
-    };
-    let all: Vec<_> = stream::iter(groups).map(one).buffer_unordered(CONCURRENT).collect().await;
-    all.into_iter().flatten().collect()
 }
 
 /// The name of this group, or else those of the unhealthy groups for which `wanted` holds.
@@ -361,6 +300,7 @@ async fn retry(node: &Connection, group: Option<&str>, skip: &[Index]) -> Result
     if group.is_none() && !skip.is_empty() {
         return usage("an index belongs to one group: name it with --group KIND/NAME");
     }
+
     let has = |group: &GroupStatus, state| group.replicas.iter().any(|r| r.state == state);
     // A group that is unhealthy although all its replicas run may have failed to migrate.
     let has_failed =
@@ -370,6 +310,7 @@ async fn retry(node: &Connection, group: Option<&str>, skip: &[Index]) -> Result
         let retry = OnGroups::Retry(skip.to_vec(), name.into());
         restarted += node.on_groups::<Vec<NodeId>>(retry).await?.len();
     }
+
     let text = match restarted {
         0 => "No replica has failed on a node that answers.".to_owned(),
         _ => format!(
@@ -395,8 +336,12 @@ fn doubt_about(group: &GroupStatus, survivor: NodeId) -> String {
     }
 }
 
+/// Recovers each group that has lost its quorum from one remaining replica, its *survivor*. Without
+/// `yes`, it only names the survivors.
 async fn recover(node: &Connection, group: Option<&str>, yes: bool) -> Result<Output, BoxError> {
-    let (mut lines, mut recovered, mut refused) = (Vec::new(), Vec::new(), Vec::new());
+    let mut lines = Vec::new();
+    let mut recovered = Vec::new();
+    let mut refused = Vec::new();
     for name in chosen(node, group, |group| group.leader.is_none()).await? {
         let command = if yes { OnGroups::Recover } else { OnGroups::Survivor };
         let before = node.on_groups::<GroupStatus>(OnGroups::Group(name.as_str().into())).await;
@@ -408,7 +353,8 @@ async fn recover(node: &Connection, group: Option<&str>, yes: bool) -> Result<Ou
                 recovered.push(json!({ "group": name, "survivor": survivor }));
             }
             Err(error) if yes && error.is::<Unknown>() => {
-                let (name, count) = (plain(&name), recovered.len());
+                let name = plain(&name);
+                let count = recovered.len();
                 let text = format!(
                     "{count} groups are recovered, and {name} may be: {error}. Repeat the command"
                 );
@@ -424,6 +370,7 @@ async fn recover(node: &Connection, group: Option<&str>, yes: bool) -> Result<Ou
             }
         }
     }
+
     let loss = "Writes that only their lost replicas had are gone, even if they were acknowledged.";
     lines.push(match (recovered.len(), yes) {
         (0, _) if refused.is_empty() => "No group has lost its quorum for good.".to_owned(),
@@ -433,6 +380,7 @@ async fn recover(node: &Connection, group: Option<&str>, yes: bool) -> Result<Ou
             format!("Nothing was changed. To recover {count} groups, add --yes. {loss}")
         }
     });
+
     let is_done = refused.is_empty() && (yes || recovered.is_empty());
     let facts = json!({ "done": is_done, "groups": recovered, "refused": refused });
     Ok(Output { code: if is_done { 0 } else { NEEDS_ATTENTION }, text: lines.join("\n"), facts })

@@ -10,12 +10,14 @@ use serde_json::{Value, json};
 use super::super::answers::{Plan, Reply};
 use super::super::at_rest::{NEEDS_ATTENTION, Output};
 use super::super::connection::{Connection, SLOW_TIMEOUT};
-use super::super::done;
-use super::super::running::unconfirmed;
-use super::super::tables::plain;
-use super::{change, pages, tables};
+use super::super::group_tables;
+use super::super::listing::pages;
+use super::super::output::{done, unconfirmed};
+use super::super::text::plain;
+use super::change;
 
 /// Asks the planner's node. Another one may not know which nodes have recently been full or failed.
+/// Returns the plan, and a caveat to print if another node had to answer.
 async fn ask_planner(node: &Connection) -> Result<(Reply<Plan>, &'static str), BoxError> {
     if let Some(leader) = &node.overview.leader
         && let Ok(plan) = node.to(leader.status.id).on_groups(OnGroups::Plan).await
@@ -27,8 +29,8 @@ async fn ask_planner(node: &Connection) -> Result<(Reply<Plan>, &'static str), B
 }
 
 pub(super) async fn plan(node: &Connection) -> Result<Output, BoxError> {
-    let (Reply(plan, facts), doubt) = ask_planner(node).await?;
-    Ok(Output { code: 0, text: tables::plan(&plan) + doubt, facts })
+    let (Reply { answer: plan, facts }, doubt) = ask_planner(node).await?;
+    Ok(Output { code: 0, text: group_tables::plan(&plan) + doubt, facts })
 }
 
 pub(super) async fn may_stop(
@@ -43,6 +45,7 @@ pub(super) async fn may_stop(
         let reason = node.send(&Command::MayStop(id, restart, false)).await?;
         (!reason.is_empty()).then(|| String::from_utf8_lossy(&reason).into_owned())
     };
+
     let (code, text) = match &objection {
         None if restart => (0, format!("Node {id} may be restarted now, with its data.")),
         None => (0, format!("Node {id} may be stopped or wiped now.")),
@@ -70,6 +73,7 @@ pub(super) async fn set_replicas(
             return Ok(refusal);
         }
     }
+
     let text = "The number is set. `plan` shows the moves.";
     change(node, OnGroups::Replicas(count, kind.into()), text).await
 }
@@ -77,7 +81,8 @@ pub(super) async fn set_replicas(
 pub(super) async fn move_replica(
     node: &Connection,
     group: &str,
-    (from, to): (NodeId, NodeId),
+    from: NodeId,
+    to: NodeId,
     yes: bool,
 ) -> Result<Output, BoxError> {
     let status: GroupStatus = node.on_groups(OnGroups::Group(group.into())).await?;
@@ -87,9 +92,10 @@ pub(super) async fn move_replica(
          (`resync` keeps a backup of it, and `move` does not)"
     );
     let asks = !yes && status.replicas.iter().any(may_be_right);
-    if let Some(refusal) = if asks { unconfirmed(&loss)? } else { None } {
+    if asks && let Some(refusal) = unconfirmed(&loss)? {
         return Ok(refusal);
     }
+
     let text = "The replica is moved. The group stays pinned until `unpin`.";
     change(node, OnGroups::Move(from, to, group.into()), text).await
 }
@@ -97,30 +103,38 @@ pub(super) async fn move_replica(
 /// Waits until the node has no replicas. It gives up early if the planner can do nothing for it.
 pub(super) async fn drain(node: &Connection, id: NodeId) -> Result<Output, BoxError> {
     const POLL: Duration = Duration::from_millis(250);
+    /// After this long without progress, raftctl asks whether the planner still has steps to take.
     const STUCK: Duration = Duration::from_secs(10);
-    let (began, limit) =
-        (Instant::now(), Duration::from_secs(node.timeout.unwrap_or(SLOW_TIMEOUT).into()));
-    let (mut last, mut changed) = (0, began);
+
+    let began = Instant::now();
+    let limit = Duration::from_secs(node.timeout.unwrap_or(SLOW_TIMEOUT).into());
     node.on_groups::<Value>(OnGroups::Drain(id)).await?;
+
+    let mut last_left = 0;
+    let mut changed = began;
     loop {
         let left: u64 = node.on_groups(OnGroups::Left(id)).await?;
         if left == 0 {
             return Ok(done("The node has no replicas, and gets none until `undrain`."));
         }
-        if std::mem::replace(&mut last, left) != left {
+
+        if left != last_left {
+            last_left = left;
             changed = Instant::now();
             if io::stderr().is_terminal() {
                 writeln!(io::stderr(), "node {id} has {left} replicas left")?;
             }
         }
+
         if changed.elapsed() > STUCK || began.elapsed() > limit {
-            let (Reply(plan, _), _) = ask_planner(node).await?;
+            let (reply, _) = ask_planner(node).await?;
+            let plan = reply.answer;
             let is_stuck = plan.moving.is_empty() && plan.steps.is_empty();
             if is_stuck || began.elapsed() > limit {
                 let text =
                     format!("Node {id} still has {left} replicas. Its drain goes on by itself.");
                 let facts = json!({ "done": false, "left": left, "waiting": plan.waiting });
-                let text = format!("{text}\n{}", tables::plan(&plan));
+                let text = format!("{text}\n{}", group_tables::plan(&plan));
                 return Ok(Output { code: NEEDS_ATTENTION, text, facts });
             }
             changed = Instant::now();

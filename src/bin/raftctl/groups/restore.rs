@@ -21,12 +21,13 @@ use tokio::time::{sleep, timeout};
 
 use super::super::answers::Overview;
 use super::super::at_rest::Output;
+use super::super::backups;
 use super::super::connection::{Connection, Target, Unknown};
+use super::super::listing::CONCURRENT;
+use super::super::output::{done, unconfirmed};
 use super::super::progress::{CANCELLED, FOLLOW, GOES_ON, progress, unless_interrupted};
-use super::super::running::unconfirmed;
-use super::super::{backups, done};
 use super::archive::{add_doubts, file_in, file_of, read_index, report};
-use super::{CONCURRENT, usage};
+use super::usage;
 
 const UNCHANGED: &str = "A group that this backup has created before is LEFT AS IT IS, with all later \
     writes. To set it back, add --replace.";
@@ -82,8 +83,10 @@ pub(super) async fn restore_one(
     let backup = backups::open(file)?;
     let before = id_of(node, group).await?;
     let upload = node.on_groups(direct(group, mode)).await?;
-    let existed =
-        before == Some(backups::upload_one(node, Some(group), chunks_of(upload), backup).await?);
+    let restored = backups::upload_one(node, Some(group), chunks_of(upload), backup).await?;
+
+    // The upload returns the id of the restored group.
+    let existed = before == Some(restored);
     let replaced = existed && mode.replace;
     let text = match existed {
         true if replaced => "The state of the group is replaced.".to_owned(),
@@ -126,6 +129,7 @@ pub(super) async fn restore_all(
         Err(error) if error.to_string().ends_with(NOT_UNDERSTOOD) => None,
         id => id?,
     };
+
     let nodes = receivers(node).await;
     let results = RefCell::default();
     let restore =
@@ -148,10 +152,12 @@ struct Restore<'a> {
     id: Option<u64>,
     /// One for each upload that has ended.
     results: RefCell<Vec<Value>>,
+    /// Set before the request that begins the restore is sent, because its answer may be lost.
     has_begun: Cell<bool>,
 }
 
 impl Restore<'_> {
+    /// The restore for a cluster with a release before 0.5: each upload restores its group at once.
     async fn one_by_one(&self) -> Result<Output, BoxError> {
         if self.mode.resume {
             return usage("a cluster records restores only once all its nodes run release 0.5");
@@ -161,6 +167,7 @@ impl Restore<'_> {
                 backups::open(&file).map_err(|error| format!("{error}. Nothing was changed"))?;
             }
         }
+
         if unless_interrupted(self.upload_all()).await.is_none() {
             return Err(Box::new(Unknown(format!(
                 "interrupted after about {} of {} groups: repeat the restore. The cluster neither \
@@ -172,6 +179,8 @@ impl Restore<'_> {
         Ok(self.summary())
     }
 
+    /// Uploads all files, and then leaves the restore to the cluster. If the restore does not
+    /// begin, the nodes are asked to discard the files.
     async fn hand_over(&self, id: u64) -> Result<Output, BoxError> {
         let work = async {
             tokio::select! {
@@ -180,6 +189,7 @@ impl Restore<'_> {
             }
         };
         let ended = unless_interrupted(work).await;
+
         if self.has_begun.get() {
             return ended.unwrap_or_else(|| Err(Unknown(format!("{GOES_ON}. {FOLLOW}")).into()));
         }
@@ -187,6 +197,7 @@ impl Restore<'_> {
         ended.unwrap_or_else(|| Err(CANCELLED.into()))
     }
 
+    /// Asks the nodes periodically to keep the uploaded files, until the restore has begun.
     async fn hold(&self, id: u64) -> Infallible {
         loop {
             sleep(HOLD).await;
@@ -196,7 +207,7 @@ impl Restore<'_> {
         }
     }
 
-    /// Ignores failures.
+    /// Sends a command to all nodes that receive files, and ignores failures.
     async fn ask_all(&self, command: OnRestore, limit: Duration) {
         let send = async |id: &NodeId| ask::<Value>(&self.node.to(*id), command.clone()).await;
         drop(timeout(limit, join_all(self.nodes.iter().map(send))).await);
@@ -205,14 +216,17 @@ impl Restore<'_> {
     async fn run(&self, id: u64) -> Result<Output, BoxError> {
         // A checksum of the index recognises the backup also at another path.
         let add = |sum: u64, byte: u8| sum.wrapping_mul(257).wrapping_add(byte.into());
-        let index = json!(self.rows).to_string().bytes().fold(0, add);
+        let checksum = json!(self.rows).to_string().bytes().fold(0, add);
         // A resume without --replace would take the groups that are left for done.
-        let source = format!("{index:x}-{}", self.mode.replace);
+        let source = format!("{checksum:x}-{}", self.mode.replace);
         let follows = self.predecessor(&source).await?;
+
         self.upload_all().await;
         if let Some(refusal) = self.refusal() {
             return Ok(refusal);
         }
+
+        // How many files each node has received.
         let mut counts = BTreeMap::<NodeId, u64>::new();
         for node in self.results.borrow().iter().filter_map(|result| result["node"].as_u64()) {
             *counts.entry(node).or_default() += 1;
@@ -227,11 +241,13 @@ impl Restore<'_> {
                 the groups as they are, run `raftctl restore --abandon`.";
             return Ok(output);
         }
+
         for (node, count) in &counts {
             let confirmed =
                 ask::<Value>(&self.node.to(*node), OnRestore::Confirm(id, *count)).await;
             confirmed.map_err(|error| format!("the restore has not begun: {error}"))?;
         }
+
         let count = counts.values().sum();
         let nodes = counts.into_keys().collect();
         let arguments = self.arguments()?.into();
@@ -239,6 +255,7 @@ impl Restore<'_> {
             OnRestore::Begin(id, follows, self.mode.resume, count, source, nodes, arguments);
         self.has_begun.set(true);
         ask::<Value>(self.node, begin).await?;
+
         self.watch(id).await?;
         Ok(self.summary())
     }
@@ -283,6 +300,7 @@ impl Restore<'_> {
             results.push(result);
             progress(format!("sent {} of {} backups", results.len(), self.rows.len()));
         };
+
         let turns = stream::iter(self.rows.iter().zip(self.nodes.iter().cycle()));
         turns.map(upload).buffer_unordered(CONCURRENT).collect().await
     }
@@ -294,12 +312,14 @@ impl Restore<'_> {
         if resume && ask(node, OnRestore::IsDone(group.into())).await? {
             return Ok(json!({ "skipped": true }));
         }
+
         let path = file_of(self.dir, row)?;
         let file = File::open(&path).map_err(|e| format!("cannot read {}: {e}", path.display()))?;
         let existed = id_of(node, group).await?.is_some();
         let stage = |id| OnRestore::Stage(id, replace, foreign, drop_failed, group.into());
         let begin = self.id.map(stage).map_or(direct(group, self.mode), OnGroups::Restoring);
-        backups::upload(node, chunks_of(node.on_groups(begin).await?), file).await?;
+        let upload = node.on_groups(begin).await?;
+        backups::upload(node, chunks_of(upload), file).await?;
         Ok(json!({ "existed": existed, "node": receiver }))
     }
 
@@ -310,6 +330,7 @@ impl Restore<'_> {
         failed > self.rows.iter().filter(|row| row["file"].is_null()).count()
     }
 
+    /// The output if groups have failed their checks, and the restore must not begin.
     /// A restore that only creates groups goes on without those that have failed their checks.
     fn refusal(&self) -> Option<Output> {
         let results = self.results.borrow();
@@ -317,6 +338,7 @@ impl Restore<'_> {
         if !self.has_failures() || force || !(replace || resume) {
             return None;
         }
+
         let mut output = report(&results, "ready");
         output.text += "\nNothing was changed. To restore only the others, add --force.";
         for count in ["groups", "existed", "replaced"] {
@@ -325,6 +347,7 @@ impl Restore<'_> {
         Some(output)
     }
 
+    /// Shows the progress until the cluster has restored all groups.
     async fn watch(&self, id: u64) -> Result<(), Unknown> {
         let progress = progress();
         let mut answered = Instant::now();
@@ -357,6 +380,7 @@ impl Restore<'_> {
         let existed = count("existed");
         let mut output = report(&results, "restored");
         output.facts["existed"] = existed.into();
+
         if self.mode.resume {
             output.facts["skipped"] = count("skipped").into();
             output.text += &format!("\n{} were done before, and are unchanged.", count("skipped"));
@@ -369,6 +393,7 @@ impl Restore<'_> {
         } else if existed > 0 {
             output.text += &format!("\n{existed} of them existed already. {UNCHANGED}");
         }
+
         add_doubts(&self.rows, &mut output);
         if output.code != 0 {
             output.text += match self.mode.replace {

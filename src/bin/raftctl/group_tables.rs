@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use raftline::admin_wire::{GroupStatus, NodeStatus, ReplicaState, ReplicaStatus, Summary, quoted};
 use serde_json::json;
 
-use super::super::answers::{Plan, Step};
-use super::super::differences;
-use super::super::tables::{last_restore, table, text};
+use super::answers::{Plan, Step};
+use super::differences;
+use super::text::{last_restore, table, text};
 
 /// How many groups a plan names for each kind of step.
 const NAMED: usize = 3;
@@ -26,28 +26,31 @@ pub(crate) fn summary(Summary { nodes, groups, unhealthy, moving, .. }: &Summary
         let state = if state.is_empty() { "up".to_owned() } else { state.join(", ") };
         json!([n.id, n.zone, state, n.replicas, n.leaders, n.awake])
     };
+
     let head = ["NODE", "ZONE", "STATE", "REPLICAS", "LEADERS", "AWAKE"];
     let advice = if nodes.iter().any(|n| n.is_full) { format!("\n{FULL}") } else { String::new() };
-    let (nodes, unhealthy, moving) = (nodes.iter().map(row), unhealthy.count, moving.count);
-    let nodes = table(&head, nodes);
+    let nodes = table(&head, nodes.iter().map(row));
+    let unhealthy = unhealthy.count;
+    let moving = moving.count;
     format!("\n\n{nodes}\n{groups} groups, {unhealthy} unhealthy, {moving} moving.{advice}")
 }
 
 fn replicas(group: &GroupStatus) -> String {
-    let replica = |r: &ReplicaStatus| match r.state == ReplicaState::Voter {
-        true if r.differs => format!("{}(differs)", r.node),
-        true => r.node.to_string(),
-        false => format!("{}({})", r.node, text(r.state)),
+    let replica = |r: &ReplicaStatus| match r.state {
+        ReplicaState::Voter if r.differs => format!("{}(differs)", r.node),
+        ReplicaState::Voter => r.node.to_string(),
+        _ => format!("{}({})", r.node, text(r.state)),
     };
     let all: Vec<String> = group.replicas.iter().map(replica).collect();
     all.join(",") + if group.is_pinned { " pinned" } else { "" }
 }
 
-/// `further`: how many more there are.
+/// The table of `raftctl groups`. `further` groups match too, and are not shown.
 pub(crate) fn groups(groups: &[GroupStatus], further: usize) -> String {
     let Some(last) = groups.last().map(|last| text(&last.name)) else {
         return format!("{further} groups.");
     };
+
     let row = |g: &GroupStatus| {
         let rate = (g.rate > 0).then_some(g.rate);
         json!([g.name, g.level.to_string(), g.leader, replicas(g), rate, g.cause])
@@ -57,6 +60,7 @@ pub(crate) fn groups(groups: &[GroupStatus], further: usize) -> String {
     if further > 0 {
         lines.push(format!("{further} more after {last}: use --after, or --limit."));
     }
+
     let mut unwell = groups.iter().filter(|group| !group.remedy.is_empty());
     if let Some(first) = unwell.next() {
         let name = quoted(&text(&first.name));
@@ -66,18 +70,22 @@ pub(crate) fn groups(groups: &[GroupStatus], further: usize) -> String {
     lines.join("\n")
 }
 
+/// The status of one group, with a table of its replicas.
 pub(crate) fn group(group: &GroupStatus) -> String {
     let level = group.level.to_string().to_uppercase();
     let pin = if group.is_pinned { ", pinned" } else { "" };
     let mut lines = vec![format!("group {} (id {}{pin}) is {level}", text(&group.name), group.id)];
     for (line, label) in [(&group.cause, "  - "), (&group.remedy, "    what to do: ")] {
-        lines.extend((!line.is_empty()).then(|| format!("{label}{}", text(line))));
+        if !line.is_empty() {
+            lines.push(format!("{label}{}", text(line)));
+        }
     }
     lines.push(match group.is_never_compared {
         true => "the states are never compared, because Store::digest gives none".to_owned(),
         false => differences::last(group.compared_at, group.is_partly_compared),
     });
     lines.extend(last_restore(group.restored_at));
+
     let row = |r: &ReplicaStatus| {
         let role = if group.leader == Some(r.node) { json!("leader") } else { json!(r.state) };
         let role = if r.differs { json!(format!("{}, DIFFERS", text(role))) } else { role };
@@ -91,12 +99,16 @@ pub(crate) fn group(group: &GroupStatus) -> String {
 
 /// One line for all steps with the same reason and nodes. `--json` has each step.
 pub(crate) fn plan(plan: &Plan) -> String {
-    let (mut alike, mut ranks) = (BTreeMap::<_, Vec<&str>>::new(), BTreeMap::new());
+    let mut alike = BTreeMap::<_, Vec<&str>>::new();
+    // The rank of a reason keeps the rows in the order in which the plan first gives each reason.
+    let mut ranks = BTreeMap::new();
     for Step { group, from, to, reason } in plan.moving.iter().chain(&plan.steps) {
         let next = ranks.len();
-        let key = (*ranks.entry(reason).or_insert(next), reason, text(from), text(to));
+        let rank = *ranks.entry(reason).or_insert(next);
+        let key = (rank, reason, text(from), text(to));
         alike.entry(key).or_default().push(group);
     }
+
     let rows = alike.iter().map(|((_, reason, from, to), groups)| {
         let more = if groups.len() > NAMED { ", ..." } else { "" };
         let named = groups[..NAMED.min(groups.len())].join(", ") + more;
