@@ -210,7 +210,7 @@ pub(crate) struct Replicas {
     /// Whether calls that can go to another replica must not use this one (R49).
     pub(crate) is_avoided: bool,
     /// Whether this replica answers no call at all (`Checks::isolate_minority`).
-    pub(crate) is_isolated: bool,
+    pub(crate) is_isolated_as_diverged: bool,
     /// The index at which this run has last replaced a state that may have been wrong; 0: never.
     pub(crate) discarded_at: Index,
     /// The log index at which a backup has last replaced the state; 0 if none is known.

@@ -286,7 +286,7 @@ impl Node {
     fn on_read(&mut self, mut read: Read) {
         let core = &mut self.core;
         // A replica that has diverged from the majority would answer from a wrong state (R49).
-        if core.is_isolated(core.raft_id()) {
+        if core.is_isolated_as_diverged(core.raft_id()) {
             let reason = self.comparer.replicas(core).refusal();
             return read.reply.send(Err(crate::error::Error::NotReady { reason }));
         }

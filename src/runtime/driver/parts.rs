@@ -133,7 +133,7 @@ impl Parts {
             }
             Effect::Publish(condition) => replica.publish(*condition),
             Effect::PublishReplicas(replicas) => {
-                replica.feed.hold(replicas.is_isolated);
+                replica.feed.hold(replicas.is_isolated_as_diverged);
                 #[cfg(feature = "archive")]
                 replica.report_wrong_state(&replicas);
                 *lock(&replica.replicas) = *replicas;

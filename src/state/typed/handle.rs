@@ -198,7 +198,7 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
         if matches!(self.shared.state.lock.try_read(), Err(TryLockError::WouldBlock)) {
             self.mailbox.check_caller()?;
         }
-        self.mailbox.replica.check_not_isolated()?;
+        self.mailbox.replica.check_not_isolated_as_diverged()?;
         Ok(inspect(&self.shared.read().map_err(|_| Error::ShuttingDown)?.machine))
     }
 }

@@ -11,7 +11,7 @@
 //!
 //! | before it | the node asks |
 //! | --- | --- |
-//! | answers a caller from the local state | `Core::is_isolated` |
+//! | answers a caller from the local state | `Core::is_isolated_as_diverged` |
 //! | transfers leadership to a member | `Core::is_avoided` |
 //! | sends a snapshot | `Core::is_source`, `Comparer::has_informed` |
 //! | installs a snapshot | `Core::admit_snapshot` |

@@ -252,8 +252,8 @@ impl ReplicaHandle {
     /// # Errors
     /// `NotReady` if it is isolated.
     #[cfg(feature = "typed")]
-    pub(crate) fn check_not_isolated(&self) -> Result<()> {
-        self.refuse_if(|replicas| replicas.is_isolated)
+    pub(crate) fn check_not_isolated_as_diverged(&self) -> Result<()> {
+        self.refuse_if(|replicas| replicas.is_isolated_as_diverged)
     }
 
     fn refuse_if(&self, is_refused: fn(&Replicas) -> bool) -> Result<()> {

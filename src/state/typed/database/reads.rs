@@ -319,7 +319,7 @@ impl<T, C: Codec> Handle<T, C> {
     where
         T: Backend,
     {
-        self.mailbox.replica.check_not_isolated()?;
+        self.mailbox.replica.check_not_isolated_as_diverged()?;
         let queue = self.pool()?.queue(|| Turns::new(MAX_READS, None)).clone();
         let halfway = Halfway::of(limit);
         let result = queue.run(limit, move |pool, (view, _)| {

@@ -374,7 +374,8 @@ impl Comparer {
             let found = self.leader.as_ref()?.faulty_upgrade(core)?;
             Some(Alarm { kind: Kind::ReplicaDiffers, node: found.node, detail: found.to_string() })
         });
-        let isolated = core.is_isolated(core.raft_id()).then(|| own(Kind::Isolated, ISOLATED));
+        let isolated =
+            core.is_isolated_as_diverged(core.raft_id()).then(|| own(Kind::Isolated, ISOLATED));
         let failure = self.failure.as_ref().map(|reason| own(Kind::DigestFails, reason));
         [core.replay_alarm(), difference, isolated, failure].into_iter().flatten().collect()
     }
@@ -396,7 +397,7 @@ impl Comparer {
             is_partial: verdict.is_partial,
             minority: verdict.minority(core),
             is_avoided: core.is_avoided(core.raft_id()),
-            is_isolated: core.is_isolated(core.raft_id()),
+            is_isolated_as_diverged: core.is_isolated_as_diverged(core.raft_id()),
             discarded_at: core.sessions.discarded_at,
             releases: releases.collect(),
             ..Replicas::default()

@@ -45,7 +45,7 @@ impl Core {
 
     /// Whether a member answers nothing from its own state.
     #[inline]
-    pub(in crate::consensus::node) fn is_isolated(&self, id: RaftId) -> bool {
+    pub(in crate::consensus::node) fn is_isolated_as_diverged(&self, id: RaftId) -> bool {
         self.checks.isolate_minority && self.is_in_minority(id)
     }
 
