@@ -53,7 +53,7 @@ impl LogStorage for MemoryLog {
         true
     }
 
-    /// Only a clone could load it again.
+    /// Only a clone of this log could load the entries again.
     fn is_void(&self) -> bool {
         Arc::strong_count(&self.held) == 1
     }

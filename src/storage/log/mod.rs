@@ -56,7 +56,7 @@ impl FreeSpace {
     }
 }
 
-/// The disk has had no space for a new file of the log. No record was written, and no sync has failed.
+/// The disk had no space for a new file of the log. No record was written, and no sync failed.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct Unallocated(io::Error);
@@ -78,8 +78,8 @@ impl StorageError {
         }
     }
 
-    /// Whether the log could not get a file, for lack of a descriptor or of space. The change has had
-    /// no effect, so it may be repeated (R5).
+    /// Whether the log could not get a file, for lack of a descriptor or of space. The failed
+    /// change had no effect, so the caller may retry it (R5).
     pub(crate) fn lacks_file(&self) -> bool {
         let Self::Io { source, .. } = self else { return false };
         self.is_out_of_files() || source.get_ref().is_some_and(|cause| cause.is::<Unallocated>())
@@ -143,13 +143,18 @@ impl LogBatch {
         if self.reset.is_some_and(|reset| reset.index < compacted.index) {
             return Err(contract("the reset position is below the compaction point"));
         }
-        let (compacted, mut last) = self.reset.map_or((compacted, last), |to| (to, to.index));
+
+        let (compacted, mut last) = match self.reset {
+            Some(reset) => (reset, reset.index),
+            None => (compacted, last),
+        };
         if let Some(first) = self.entries.first() {
             if first.index <= compacted.index || first.index - 1 > last {
                 return Err(contract("entries leave a gap, or replace compacted ones"));
             }
             last = first.index - 1;
         }
+
         for entry in &self.entries {
             if Some(entry.index) != last.checked_add(1) {
                 return Err(contract("the entries of a batch are not contiguous"));

@@ -30,7 +30,7 @@ impl ReplicaId {
     /// The directory inside a data directory that holds the directories of the replicas.
     pub(crate) const DIRS: &str = "groups";
 
-    /// The directory for the files that it has beside the log.
+    /// The directory for this replica's files outside the log.
     pub(crate) fn dir(self, data_dir: &Path) -> PathBuf {
         data_dir.join(Self::DIRS).join(format!("{}-{}", self.group, self.raft_id))
     }
@@ -80,7 +80,7 @@ pub(crate) struct Listed {
 /// The state of one replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Loaded {
-    /// It has no identity and no dropped tail: those belong to the node.
+    /// Has neither `identity` nor `dropped_tail`, because both belong to the node.
     pub(crate) recovered: Recovered,
     /// The snapshot file that `recovered.snapshot` names, if it is small.
     pub(crate) file: Option<Bytes>,
@@ -129,10 +129,12 @@ pub(crate) trait SharedLog {
     /// As `LogStorage::append`.
     fn carry(&mut self) -> Result<bool, StorageError>;
 
-    /// Has [`SharedLog::carry`] remove every file that may hold bytes of a replica that was dropped
-    /// so far. Returns whether the previous erasure has ended; if not, this one follows it.
+    /// Requests an erasure: later calls of [`SharedLog::carry`] remove every file that may hold
+    /// bytes of a replica that was dropped so far. Returns whether the previous erasure has ended.
+    /// If it has not, the new erasure begins afterwards.
     fn erase(&mut self) -> bool;
 
+    /// The current size of the log.
     fn usage(&self) -> Usage;
 }
 

@@ -51,14 +51,17 @@ impl Cursor {
     /// Checks that the bytes so far are the whole body.
     pub(super) fn check_end(&self, meta: &SnapshotMeta) -> Result<(), String> {
         let SnapshotMeta { size, crc32, .. } = *meta;
-        match (self.offset, self.crc32()) {
-            (found, _) if found != size => {
-                Err(format!("it is incomplete: a body of {size} bytes expected, {found} found"))
-            }
-            (_, found) if found != crc32 => {
-                Err(format!("checksum of the body is {found:08x}, not {crc32:08x}"))
-            }
-            _ => Ok(()),
+        if self.offset != size {
+            let found = self.offset;
+            return Err(format!(
+                "it is incomplete: a body of {size} bytes expected, {found} found"
+            ));
         }
+
+        let found = self.crc32();
+        if found != crc32 {
+            return Err(format!("checksum of the body is {found:08x}, not {crc32:08x}"));
+        }
+        Ok(())
     }
 }

@@ -48,9 +48,11 @@ impl SnapshotReader {
         let file = vfs.open(path, OpenMode::Read).map_err(StorageError::io("open", path))?;
         let len = file.len().map_err(StorageError::io("measure", path))?;
         let input = Input { source: OpenFile { file, len }, path: path.to_owned(), remedy };
-        let unsigned = "it is not a snapshot: the signature is missing";
-        let reader = input.open(|input, _| Err(input.corrupt(0, unsigned)))?;
-        let (size, found) = (reader.meta().size, len - reader.head_len as u64);
+        let no_signature = "it is not a snapshot: the signature is missing";
+        let reader = input.open(|input, _| Err(input.corrupt(0, no_signature)))?;
+
+        let size = reader.meta().size;
+        let found = len - reader.head_len as u64;
         if size != found {
             let reason = format!("a body of {size} bytes expected, {found} found");
             return Err(reader.input.corrupt(len, reason));
@@ -63,7 +65,8 @@ impl SnapshotReader {
     /// # Errors
     /// `Corrupt`, `Io`.
     pub(crate) fn verified(mut self) -> Result<Self, StorageError> {
-        self.verify().map(|_| self)
+        self.verify()?;
+        Ok(self)
     }
 
     /// Skips the first bytes of the body, which have this checksum. The checksum of the whole body
@@ -88,7 +91,7 @@ impl SnapshotReader {
         self
     }
 
-    /// The head of a copy, if it is not that of the file.
+    /// The head that a copy gets because of its label. None if the copy keeps the head of the file.
     fn new_head(&self) -> Option<Vec<u8>> {
         (self.label != BackupLabel::default()).then(|| labelled_head(self.meta(), &self.label))
     }
@@ -100,7 +103,11 @@ impl SnapshotReader {
 
     /// The whole file, head and body, in chunks of at most [`CHUNK`] bytes.
     pub(crate) fn file_chunks(mut self) -> impl Iterator<Item = Result<Bytes, StorageError>> {
-        let head = match self.new_head().map_or_else(|| self.input.read(0, self.head_len), Ok) {
+        let head = match self.new_head() {
+            Some(head) => Ok(head),
+            None => self.input.read(0, self.head_len),
+        };
+        let head = match head {
             Ok(head) => head.chunks(CHUNK).map(|part| Ok(Bytes::copy_from_slice(part))).collect(),
             Err(error) => vec![Err(error)],
         };
@@ -113,8 +120,10 @@ impl SnapshotReader {
     /// `Corrupt`, `Io`. The output is then incomplete, which its reader detects.
     pub(crate) fn copy_to(self, out: &mut dyn Write) -> Result<(), StorageError> {
         let path = self.input.path.clone();
-        let lost = || StorageError::io("write a copy of", &path);
-        self.file_chunks().try_for_each(|chunk| out.write_all(&chunk?).map_err(lost()))?;
-        out.flush().map_err(lost())
+        let write_error = || StorageError::io("write a copy of", &path);
+        for chunk in self.file_chunks() {
+            out.write_all(&chunk?).map_err(write_error())?;
+        }
+        out.flush().map_err(write_error())
     }
 }

@@ -1,7 +1,8 @@
 //! The format of a snapshot file. [`reader`] reads and checks it.
 //!
 //! A file holds the data of the Store, and the position and the membership that belong to it. All
-//! three are from the same moment. `docs/internals/snapshot-format.md` describes the bytes. [`dir`] manages
+//! three are from the same moment. The *body* is the data of the Store, and the *head* is
+//! everything before it. `docs/internals/snapshot-format.md` describes the bytes. [`dir`] manages
 //! the files.
 //!
 //! Invariants:
@@ -57,6 +58,7 @@ fn head_len(position: Position, membership: &Membership) -> Result<usize, Storag
             position.index, membership.index
         )));
     }
+
     let membership = membership.clone();
     let longest = SnapshotMeta { position, membership, size: u64::MAX, crc32: u32::MAX };
     let len = PREFIX + longest.to_pb().encoded_len() + CRC;
@@ -79,6 +81,7 @@ fn labelled_head(meta: &SnapshotMeta, label: &BackupLabel) -> Vec<u8> {
     frame_head(meta, &header, PREFIX + header.len() + CRC)
 }
 
+/// Builds a head of `head_len` bytes: the fixed fields, the protobuf `header`, zeros, the checksum.
 fn frame_head(meta: &SnapshotMeta, header: &[u8], head_len: usize) -> Vec<u8> {
     let mut head = Vec::with_capacity(head_len);
     head.extend_from_slice(&MAGIC);
@@ -89,6 +92,7 @@ fn frame_head(meta: &SnapshotMeta, header: &[u8], head_len: usize) -> Vec<u8> {
     }
     head.extend_from_slice(header);
     head.resize(head_len - CRC, 0);
+
     let crc = crc32fast::hash(&head);
     head.extend_from_slice(&crc.to_le_bytes());
     head

@@ -14,8 +14,9 @@ const STEP: u64 = 4 << 20;
 /// The range to evict when the reader or writer of a file has passed these bytes. It stays a step
 /// behind, because the last bytes may not be synced yet.
 pub(super) fn evictable(passed: Range<u64>) -> Option<Range<u64>> {
-    let [start, end] =
-        [passed.start, passed.end].map(|at| (at - at % STEP).saturating_sub(STEP).max(KEPT));
+    let step_behind = |at: u64| (at - at % STEP).saturating_sub(STEP).max(KEPT);
+    let start = step_behind(passed.start);
+    let end = step_behind(passed.end);
     (start < end).then_some(start..end)
 }
 

@@ -39,7 +39,8 @@ impl<S: Source> Input<S> {
     }
 
     pub(super) fn corrupt(&self, offset: u64, reason: impl Into<String>) -> StorageError {
-        let (path, reason) = (self.path.clone(), reason.into());
+        let path = self.path.clone();
+        let reason = reason.into();
         StorageError::Corrupt { path, offset, reason, remedy: self.remedy }
     }
 
@@ -53,6 +54,7 @@ impl<S: Source> Input<S> {
         if head.len() < PREFIX || !head.starts_with(&MAGIC) {
             return unknown(self, head);
         }
+
         let len = u32_at(&head, 12).unwrap_or(0) as usize;
         if !(PREFIX + CRC..=MAX_HEAD).contains(&len) {
             return Err(self.corrupt(12, format!("invalid header length {len}")));
@@ -61,6 +63,7 @@ impl<S: Source> Input<S> {
         if head.len() < len {
             return Err(self.corrupt(head.len() as u64, "it is incomplete: the header is cut off"));
         }
+
         let (meta, label) = self.decode_head(&head)?;
         Ok(Reader { label, ..self.into_reader(meta, len) })
     }
@@ -82,20 +85,26 @@ impl<S: Source> Input<S> {
         if u32_at(crc, 0) != Some(crc32fast::hash(covered)) {
             return Err(self.corrupt(covered.len() as u64, "checksum of the head does not match"));
         }
+
         let version = u32_at(head, 8).unwrap_or(0);
         let header_len = u32_at(head, 16).unwrap_or(u32::MAX) as usize;
         let Some(header) = covered.get(PREFIX..).and_then(|rest| rest.get(..header_len)) else {
             return Err(self.corrupt(16, "the header length exceeds the space reserved for it"));
         };
-        let (label, header) = (BackupLabel::decode(header), pb::SnapshotHeader::decode(header));
+
+        let label = BackupLabel::decode(header);
+        let header = pb::SnapshotHeader::decode(header);
         if !(OLDEST..=NEWEST).contains(&version) {
             let release = Release(header.map_or(0, |h| h.release));
             let reason = protocol::too_new(version, NEWEST, release);
             return Err(StorageError::foreign(&self.path, reason));
         }
-        let meta = header.map_err(|e| e.to_string()).and_then(SnapshotMeta::from_pb);
-        let both = meta.and_then(|meta| Ok((meta, label.map_err(|e| e.to_string())?)));
-        both.map_err(|reason| self.corrupt(PREFIX as u64, format!("header: {reason}")))
+
+        let malformed = |reason: String| self.corrupt(PREFIX as u64, format!("header: {reason}"));
+        let header = header.map_err(|e| malformed(e.to_string()))?;
+        let meta = SnapshotMeta::from_pb(header).map_err(malformed)?;
+        let label = label.map_err(|e| malformed(e.to_string()))?;
+        Ok((meta, label))
     }
 }
 
@@ -136,9 +145,11 @@ impl<S: Source> Reader<S> {
         let len = self.cursor.next_len(&self.meta, max);
         let chunk = self.input.read(self.offset(), len)?;
         self.cursor.advance(&chunk);
-        if chunk.len() < len || self.cursor.offset() == self.meta.size {
-            let excess =
-                if chunk.len() < len { 0 } else { self.input.read(self.offset(), 1)?.len() };
+
+        // The last chunk is returned only if the checksum is right and the input ends here.
+        let is_cut_off = chunk.len() < len;
+        if is_cut_off || self.cursor.offset() == self.meta.size {
+            let excess = if is_cut_off { 0 } else { self.input.read(self.offset(), 1)?.len() };
             let fits = self.cursor.check_fits(&self.meta, excess);
             let whole = fits.and_then(|()| self.cursor.check_end(&self.meta));
             whole.map_err(|reason| self.input.corrupt(self.offset(), reason))?;
@@ -163,7 +174,8 @@ impl<S: Source> Reader<S> {
     /// As [`Reader::next_chunk`].
     pub(crate) fn verify(&mut self) -> Result<SnapshotMeta, StorageError> {
         while self.next_chunk(CHUNK)?.is_some() {}
-        (self.cursor, self.has_ended) = (Cursor::default(), false);
+        self.cursor = Cursor::default();
+        self.has_ended = false;
         Ok(self.meta.clone())
     }
 
@@ -172,7 +184,8 @@ impl<S: Source> Reader<S> {
     }
 }
 
-/// Joins chunks to a stream of bytes. None of them may be empty.
+/// Joins chunks to a stream of bytes. The caller must pass no empty chunk, which would read as the
+/// end of the stream.
 pub(crate) fn concat<E: std::error::Error + Send + Sync + 'static>(
     chunks: impl Iterator<Item = Result<Bytes, E>>,
 ) -> impl Read {

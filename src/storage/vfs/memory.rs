@@ -50,7 +50,10 @@ fn missing(path: &Path) -> io::Error {
 impl Tree {
     fn require_parent(&self, path: &Path) -> io::Result<()> {
         let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
-        dir.filter(|dir| !self.directories.contains(*dir)).map_or(Ok(()), |dir| Err(missing(dir)))
+        match dir {
+            Some(dir) if !self.directories.contains(dir) => Err(missing(dir)),
+            Some(_) | None => Ok(()),
+        }
     }
 }
 

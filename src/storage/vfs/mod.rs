@@ -241,6 +241,7 @@ pub(crate) fn remove_all(
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(()),
         names => names?,
     };
+
     let remove = |name: String| match vfs.remove(&dir.join(&name)) {
         Err(e) if e.kind() != io::ErrorKind::NotFound => {
             Err(io::Error::new(e.kind(), format!("{name}: {e}")))
@@ -248,6 +249,7 @@ pub(crate) fn remove_all(
         Ok(()) | Err(_) => Ok(()),
     };
     names.into_iter().try_for_each(remove)?;
+
     // On Windows, a second removal waits a moment for an open file to be closed.
     let retried = list()?.try_for_each(remove);
     if let Some(name) = list()?.next() {

@@ -39,8 +39,9 @@ pub(crate) struct LogCache {
     snapshot_lost: bool,
     /// For each peer, the snapshot that it has partly received, so the transfer can resume (R24).
     pinned: LiteMap<RaftId, SnapshotMeta>,
+    /// Whether raft-rs has asked for a snapshot that does not exist yet.
     wanted: Cell<bool>,
-    /// For the next entries that raft-rs reads.
+    /// An empty buffer that saves an allocation when raft-rs next reads entries.
     spare: RefCell<Spare<eraftpb::Entry>>,
 }
 
@@ -87,8 +88,12 @@ impl LogCache {
         if index == self.compacted.index {
             return Some(self.compacted.term);
         }
-        let (at, terms) = (self.offset(index)?, &self.unloaded.terms);
-        terms.get(at).copied().or_else(|| Some(self.entries.get(at - terms.len())?.term))
+        let at = self.offset(index)?;
+        let evicted_terms = &self.unloaded.terms;
+        match evicted_terms.get(at) {
+            Some(term) => Some(*term),
+            None => self.entries.get(at - evicted_terms.len()).map(|entry| entry.term),
+        }
     }
 
     /// Moves contiguous entries to the end. Entries at and above the first new index are replaced.
@@ -98,9 +103,11 @@ impl LogCache {
             first.index > self.unloaded_through() && first.index <= self.last() + 1,
             "invariant: new entries leave no gap and lie above the compaction point"
         );
+
         let keep = (first.index - self.compacted.index - 1) as usize;
         self.entries.truncate(keep - self.unloaded.terms.len());
         self.ends.truncate(keep);
+
         let mut end = self.total_bytes();
         for entry in entries.drain(..) {
             end += size_of(&entry);
@@ -109,7 +116,7 @@ impl LogCache {
         }
     }
 
-    /// The list for the next entries that raft-rs reads.
+    /// The buffer that is reused when raft-rs next reads entries.
     pub(crate) fn spare(&mut self) -> &mut Spare<eraftpb::Entry> {
         self.spare.get_mut()
     }
@@ -126,20 +133,22 @@ impl LogCache {
     /// Drops entries up to and including `index`.
     pub(crate) fn compact(&mut self, index: Index) -> Position {
         let index = index.min(self.last());
-        if let (Some(count), Some(term)) =
-            (index.checked_sub(self.compacted.index), self.term_at(index))
-        {
-            self.base = self.end_of(index);
-            let unloaded = self.unloaded.terms.len().min(count as usize);
-            self.unloaded.terms.drain(..unloaded);
-            self.unloaded.terms.shrink_to_fit();
-            self.entries.drain(..count as usize - unloaded);
-            self.ends.drain(..count as usize);
-            self.compacted = Position { index, term };
-            if self.ends.capacity() > 1024 && self.ends.len() * 4 < self.ends.capacity() {
-                self.entries.shrink_to(self.entries.len() * 2);
-                self.ends.shrink_to(self.ends.len() * 2);
-            }
+        let Some(count) = index.checked_sub(self.compacted.index) else { return self.compacted };
+        let Some(term) = self.term_at(index) else { return self.compacted };
+
+        self.base = self.end_of(index);
+        let unloaded = self.unloaded.terms.len().min(count as usize);
+        self.unloaded.terms.drain(..unloaded);
+        self.unloaded.terms.shrink_to_fit();
+        self.entries.drain(..count as usize - unloaded);
+        self.ends.drain(..count as usize);
+        self.compacted = Position { index, term };
+
+        let is_mostly_empty =
+            self.ends.capacity() > 1024 && self.ends.len() * 4 < self.ends.capacity();
+        if is_mostly_empty {
+            self.entries.shrink_to(self.entries.len() * 2);
+            self.ends.shrink_to(self.ends.len() * 2);
         }
         self.compacted
     }
@@ -188,7 +197,8 @@ impl LogCache {
 
     /// Forgets the snapshot file, because the Store keeps the state (R26).
     pub(crate) fn forget_snapshot(&mut self) {
-        (self.snapshot, self.snapshot_lost) = (None, false);
+        self.snapshot = None;
+        self.snapshot_lost = false;
     }
 
     /// The file of the snapshot is unreadable, so no follower gets it until another snapshot
@@ -214,10 +224,12 @@ impl LogCache {
         self.wanted.take()
     }
 
+    /// The position of an entry in `ends`. None at or below the compaction point.
     fn offset(&self, index: Index) -> Option<usize> {
         Some(index.checked_sub(self.compacted.index + 1)? as usize)
     }
 
+    /// The size of all entries up to and including `index`, counted since the node started.
     fn end_of(&self, index: Index) -> u64 {
         let index = index.min(self.last());
         self.offset(index).and_then(|i| self.ends.get(i)).copied().unwrap_or(self.base)
@@ -249,12 +261,14 @@ impl Storage for LogCache {
         if high > self.last() + 1 || low > high {
             return Err(StorageError::Unavailable.into());
         }
+
         let max = max_size.into().unwrap_or(u64::MAX);
         let start = self.end_of(low - 1);
         let to = (high - self.compacted.index - 1) as usize;
         // At least one entry, then as many as fit, like `limit_size` of raft-rs.
         let fit = self.ends.range(from..to).take_while(|&&end| end - start <= max).count();
         let count = fit.max(1).min(to - from);
+
         Ok(match from.checked_sub(self.unloaded.terms.len()) {
             Some(from) => {
                 let mut entries = self.spare.borrow_mut().take();

@@ -69,16 +69,17 @@ impl LogCache {
         entries: Vec<Entry>,
         commit: Index,
     ) -> bool {
-        let mut right = Vec::new();
+        let mut matching = Vec::new();
         for (index, entry) in (from..=commit).zip(entries) {
             let entry = eraftpb::Entry::from(entry);
-            let noted = (index, self.term_at(index), self.bytes_between(index - 1, index));
-            if (entry.index, Some(entry.term), size_of(&entry)) != noted {
+            let expected = (index, self.term_at(index), self.bytes_between(index - 1, index));
+            if (entry.index, Some(entry.term), size_of(&entry)) != expected {
                 break;
             }
-            right.push(entry);
+            matching.push(entry);
         }
-        self.unloaded.read.insert(peer, right);
+
+        self.unloaded.read.insert(peer, matching);
         !self.read_from(from).is_empty()
     }
 
@@ -100,9 +101,15 @@ impl LogCache {
 
     /// The evicted entries, from this index on, that were read from disk again for a peer.
     pub(super) fn read_from(&self, index: Index) -> &[eraftpb::Entry] {
-        let rests = self.unloaded.read.values();
-        let mut rests =
-            rests.filter_map(|read| read.get(index.checked_sub(read.first()?.index)? as usize..));
-        rests.find(|rest| !rest.is_empty()).unwrap_or_default()
+        for read in self.unloaded.read.values() {
+            let Some(first) = read.first() else { continue };
+            let Some(skipped) = index.checked_sub(first.index) else { continue };
+            if let Some(rest) = read.get(skipped as usize..)
+                && !rest.is_empty()
+            {
+                return rest;
+            }
+        }
+        &[]
     }
 }

@@ -58,6 +58,7 @@ impl NewDirs {
         };
         let missing = dir.ancestors().take_while(is_missing).map(Path::to_path_buf).collect();
         let new_dirs = Self { vfs: vfs.clone(), directories: missing };
+
         let mut created = vfs.create_dir_all(dir);
         for _ in 0..TRIES {
             // Another node whose start failed may just have removed a directory that both need.
@@ -83,9 +84,10 @@ impl DirLock {
         let mut new_dirs = NewDirs::new(vfs.clone(), dir)?;
         // Before the lock, so that no lock file is created in a directory of another program.
         check()?;
+
         let path = dir.join(LOCK);
-        let unlocked = vfs.open(&path, OpenMode::Read);
-        let is_new = unlocked.is_err_and(|e| e.kind() == ErrorKind::NotFound);
+        let opened = vfs.open(&path, OpenMode::Read);
+        let is_new = opened.is_err_and(|e| e.kind() == ErrorKind::NotFound);
         let lock = vfs.lock(&path).map_err(|e| io_error("lock", &path)(explain(e)))?;
         let Some(lock) = lock else {
             // Another process got the lock first, and uses the directories that were created here.

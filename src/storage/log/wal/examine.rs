@@ -34,6 +34,7 @@ pub(super) struct Read {
     /// The recovery result from which the writer begins the next segment. Its `entries` and
     /// `dropped_tail` have been moved to `recovered`.
     pub(super) found: Found,
+    /// The number in the name of the next segment file.
     pub(super) next_slot: u64,
     pub(super) has_files: bool,
 }
@@ -112,6 +113,7 @@ pub(super) fn read(
     read_with(recovery, dir, stored)
 }
 
+/// Like [`read`], with the settings of recovery chosen by the caller.
 pub(super) fn read_with(
     recovery: Recovery<'_>,
     dir: &Path,
@@ -124,16 +126,19 @@ pub(super) fn read_with(
     if stored.has_log && segments.is_empty() {
         return Err(corrupt(dir, 0, "the files of the log are missing"));
     }
+
     let next_slot = segments.last().map_or(1, |(slot, _)| slot.saturating_add(1));
     let paths: Vec<PathBuf> = segments.into_iter().map(|(_, path)| path).collect();
     let mut found = recovery.run(&paths)?;
     let (state, entries) = complete(&mut found, recovery.vfs, dir, stored)?;
+
     // Refuse segment and write numbers near the limit: later writes use higher ones, and a reader
     // rejects numbers above `MAX_NUMBER`.
     if found.next_generation.max(found.next_write) > frame::MAX_NUMBER / 2 {
         let reason = "its segment or write numbers are implausibly high";
         return Err(corrupt(dir, 0, reason));
     }
+
     let recovered = Recovered {
         identity: Some(stored.identity),
         hard_state: state.hard_state,
@@ -158,10 +163,12 @@ fn complete(
     #[cfg(feature = "groups")]
     let is_shared = is_shared || found.index.is_some();
     let is_plain = !found.pending.is_empty() || found.state != State::default();
-    if if stored.is_shared { is_plain } else { is_shared } {
+    let is_other_kind = if stored.is_shared { is_plain } else { is_shared };
+    if is_other_kind {
         let reason = "of its identity file and its log, one is of a `Raft` and one of `Groups`";
         return Err(corrupt(dir, 0, reason));
     }
+
     #[cfg(feature = "groups")]
     if stored.is_shared {
         return complete_shared(found, vfs, dir);
@@ -183,6 +190,7 @@ fn complete_shared(
         let applied = index.apply(segment.generation, &segment.path, *offset, payload);
         applied.map_err(|reason| corrupt(&segment.path, *offset, reason))?;
     }
+
     index.settle().map_err(|reason| corrupt(dir, 0, reason))?;
     Ok((index.state(), index.load(vfs, OWN)?.recovered.entries))
 }
@@ -297,6 +305,7 @@ pub(crate) fn files(vfs: &dyn Vfs, dir: &Path) -> Result<Salvaged, StorageError>
         scanned.push(scan_file(vfs, dir.join(name))?);
     }
     scanned.order_by(|(a, _), (b, _)| (a.generation, &a.path).cmp(&(b.generation, &b.path)));
+
     let mut salvaged = Salvaged::default();
     for (file, scan) in scanned {
         for frame in scan.into_iter().flat_map(|scan| scan.frames) {
@@ -342,23 +351,25 @@ fn salvage(payload: &[u8], salvaged: &mut Salvaged) {
 fn scan_file(vfs: &dyn Vfs, path: PathBuf) -> Result<(SegmentFile, Option<Scan>), StorageError> {
     let bytes = Bytes::from(read_segment(vfs, &path)?);
     let length = bytes.len() as u64;
-    let mut seen =
+    let mut summary =
         SegmentFile { path, length, generation: None, end: 0, records: 0, entries: None };
-    let Start::Header(header) = SegmentHeader::parse(&bytes) else { return Ok((seen, None)) };
-    seen.generation = Some(header.generation);
+
+    let Start::Header(header) = SegmentHeader::parse(&bytes) else { return Ok((summary, None)) };
+    summary.generation = Some(header.generation);
     let salt = Salt::of(header.incarnation);
     // A record that cannot be decoded is not an error here, because the function `read` reports it.
-    let Ok(scan) = Scan::read(seen.path.clone(), &bytes, header, salt) else {
-        return Ok((seen, None));
+    let Ok(scan) = Scan::read(summary.path.clone(), &bytes, header, salt) else {
+        return Ok((summary, None));
     };
-    seen.end = scan.end as u64;
-    seen.records = scan.frames.len();
+
+    summary.end = scan.end as u64;
+    summary.records = scan.frames.len();
     for frame in &scan.frames {
         let Record::Batch(batch) = &frame.record else { continue };
         for entry in &batch.entries {
-            let (low, high) = seen.entries.unwrap_or((entry.index, entry.index));
-            seen.entries = Some((low.min(entry.index), high.max(entry.index)));
+            let (low, high) = summary.entries.unwrap_or((entry.index, entry.index));
+            summary.entries = Some((low.min(entry.index), high.max(entry.index)));
         }
     }
-    Ok((seen, Some(scan)))
+    Ok((summary, Some(scan)))
 }

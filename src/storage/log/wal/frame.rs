@@ -85,10 +85,12 @@ impl FrameHeader {
         if salt.checksum(bytes.get(4..)?) != checksum {
             return None;
         }
-        let (generation, write) = (u64_at(bytes, 8)?, u64_at(bytes, 16)?);
+        let generation = u64_at(bytes, 8)?;
+        let write = u64_at(bytes, 16)?;
         if generation.max(write) > MAX_NUMBER {
             return None;
         }
+
         let flags = *bytes.get(5)?;
         Some(Self {
             checksum,
@@ -106,13 +108,13 @@ impl FrameHeader {
     /// Whether an invalid frame header is probably the expected one, but damaged, and not old data
     /// in a reused file. True if at least two of four fields have their expected values.
     pub(super) fn resembles(bytes: &[u8], generation: u64, write: u64, previous: u32) -> bool {
-        let marks = [
+        let matches = [
             bytes.get(6..8) == Some(&MAGIC.to_le_bytes()),
             u64_at(bytes, 8) == Some(generation),
             u64_at(bytes, 16) == Some(write),
             u32_at(bytes, 28) == Some(previous),
         ];
-        marks.iter().filter(|right| **right).count() >= 2
+        matches.iter().filter(|is_match| **is_match).count() >= 2
     }
 
     pub(super) fn payload_matches(&self, salt: Salt, payload: &[u8]) -> bool {
@@ -152,6 +154,7 @@ impl Encoder<'_> {
         let length = payload.len();
         debug_assert_eq!(length, frame.payload_size());
         let payload_checksum = self.salt.checksum(payload);
+
         let mut header = [0u8; FRAME_HEADER];
         header[4] = frame.kind() as u8;
         header[5] = u8::from(self.begins);
@@ -162,8 +165,10 @@ impl Encoder<'_> {
         header[28..32].copy_from_slice(&self.chain.to_le_bytes());
         header[32..40].copy_from_slice(&(length as u64).to_le_bytes());
         header[40..44].copy_from_slice(&payload_checksum.to_le_bytes());
+
         self.chain = self.salt.checksum(&header[4..]);
         header[..4].copy_from_slice(&self.chain.to_le_bytes());
+
         self.buf[start..start + FRAME_HEADER].copy_from_slice(&header);
         self.buf.resize(start + FRAME_HEADER + length.next_multiple_of(8), 0);
     }

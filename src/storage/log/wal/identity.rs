@@ -69,11 +69,14 @@ impl Stored {
     pub(super) fn encode(&self) -> [u8; LENGTH] {
         let Identity { node_id, incarnation, cluster, boot } = self.identity;
         let (cluster_id, raft_id) = cluster.unwrap_or((ClusterId::from_u128(0), 0));
-        let flags = cluster.map_or(0, |_| HAS_CLUSTER) | if self.has_log { HAS_LOG } else { 0 };
+        let cluster_flag = if cluster.is_some() { HAS_CLUSTER } else { 0 };
+        let log_flag = if self.has_log { HAS_LOG } else { 0 };
+        let flags = cluster_flag | log_flag;
+        let version = if self.is_shared { GROUPS_VERSION } else { FORMAT_VERSION };
+        let release = if self.is_shared { GROUPS_RELEASE.0 } else { 0 };
+
         let mut out = [0u8; LENGTH];
         out[..8].copy_from_slice(MAGIC);
-        let (version, release) =
-            if self.is_shared { (GROUPS_VERSION, GROUPS_RELEASE.0) } else { (FORMAT_VERSION, 0) };
         out[8..12].copy_from_slice(&version.to_le_bytes());
         out[12..16].copy_from_slice(&flags.to_le_bytes());
         out[16..24].copy_from_slice(&node_id.to_le_bytes());
@@ -82,6 +85,7 @@ impl Stored {
         out[56..64].copy_from_slice(&raft_id.to_le_bytes());
         out[64..72].copy_from_slice(&boot.to_le_bytes());
         out[72..76].copy_from_slice(&release.to_le_bytes());
+
         let checksum = crc32fast::hash(&out[..76]);
         out[76..].copy_from_slice(&checksum.to_le_bytes());
         out
@@ -93,12 +97,14 @@ impl Stored {
         if flags & !(HAS_CLUSTER | HAS_LOG) != 0 {
             return None;
         }
+
         let cluster = match flags & HAS_CLUSTER {
             0 => None,
             _ => Some((ClusterId::from_slice(bytes.get(40..56)?)?, u64_at(bytes, 56)?)),
         };
         let incarnation = Incarnation::from_slice(bytes.get(24..40)?)?;
-        let (node_id, boot) = (u64_at(bytes, 16)?, u64_at(bytes, 64)?);
+        let node_id = u64_at(bytes, 16)?;
+        let boot = u64_at(bytes, 64)?;
         let identity = Identity { node_id, incarnation, cluster, boot };
         let is_shared = u32_at(bytes, 8)? == GROUPS_VERSION;
         Some(Self { identity, has_log: flags & HAS_LOG != 0, is_shared })
@@ -112,6 +118,7 @@ impl Stored {
                  with an empty one";
             return Err(StorageError::foreign(path, reason));
         }
+
         if let Some(version) =
             u32_at(bytes, 8).filter(|v| ![FORMAT_VERSION, GROUPS_VERSION].contains(v))
         {
@@ -119,6 +126,7 @@ impl Stored {
             let reason = protocol::too_new(version, GROUPS_VERSION, release);
             return Err(StorageError::foreign(path, reason));
         }
+
         let Ok(whole) = <&[u8; LENGTH]>::try_from(bytes) else {
             let end = bytes.len().min(LENGTH) as u64;
             return Err(corrupt(path, end, "it has the wrong length for an identity file"));
@@ -148,22 +156,30 @@ pub(super) fn read_file(vfs: &dyn Vfs, path: &Path) -> Result<Option<Stored>, St
     Stored::parse(path, &bytes[..n]).map(Some)
 }
 
-/// Replaces the identity file. This needs no disk space if there was an identity before. The
-/// directory must have been synced since the last call, because this overwrites the file that held
-/// the identity before.
+/// Replaces the identity file. This needs no disk space if there was an identity before.
+///
+/// The caller must make sure that the directory was synced since the last call, because this
+/// overwrites the file that held the previous identity.
 pub(super) fn write(vfs: &dyn Vfs, dir: &Path, stored: &Stored) -> Result<(), StorageError> {
-    let (path, temp) = (dir.join(FILE), dir.join(TEMP));
+    let path = dir.join(FILE);
+    let temp = dir.join(TEMP);
     write_spare(vfs, dir, stored)?;
+
     let mut exchanged = vfs.exchange(&temp, &path);
-    let cannot = [ErrorKind::NotFound, ErrorKind::Unsupported];
-    if exchanged.as_ref().is_err_and(|e| cannot.contains(&e.kind())) {
+    // Without an earlier identity, or on a file system that cannot exchange names, the spare file
+    // is renamed and then created again.
+    let needs_rename = [ErrorKind::NotFound, ErrorKind::Unsupported];
+    if exchanged.as_ref().is_err_and(|e| needs_rename.contains(&e.kind())) {
         exchanged = vfs.rename(&temp, &path);
         // If the disk is too full for a new spare file, the next write creates it.
-        match exchanged.is_ok().then(|| create(vfs, &temp, stored)) {
-            Some(Err(e)) if !is_full(&e) => return Err(e),
-            Some(_) | None => {}
+        if exchanged.is_ok()
+            && let Err(e) = create(vfs, &temp, stored)
+            && !is_full(&e)
+        {
+            return Err(e);
         }
     }
+
     exchanged.map_err(io_error("replace identity", &path))?;
     sync_dir(vfs, dir)
 }

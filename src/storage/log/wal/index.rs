@@ -1,7 +1,7 @@
 //! The index of a shared log: the small state of each replica, and where its live bytes are.
 //!
-//! The writer and the replay change it in the same way, by the payloads of shared frames. So a
-//! start finds the index that the writer had.
+//! The writer and the replay both change the index by applying the payloads of shared frames. So a
+//! start rebuilds the index that the writer had. Bytes are *live* while a start would need them.
 
 use std::collections::hash_map::Entry as Place;
 use std::path::Path;
@@ -23,11 +23,12 @@ use crate::types::Index;
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct SharedIndex {
-    /// Group 0 is among them, as [`OWN`], once the log has a segment or an item.
+    /// Includes group 0, as [`OWN`], once the log has a segment or an item.
     pub(super) replicas: FnvHashMap<ReplicaId, Box<Replica>>,
     pub(super) spans: Spans,
     /// The membership record of group 0. Every segment begins with it, so it stays in memory.
     membership: Option<Bytes>,
+    /// The highest index of the catalogue that any record has named.
     catalogue: Index,
 }
 
@@ -44,7 +45,8 @@ impl SharedIndex {
 
     /// The state with which a segment would begin now.
     pub(super) fn state(&self) -> State {
-        let (membership, catalogue) = (self.membership.clone(), Some(self.catalogue));
+        let membership = self.membership.clone();
+        let catalogue = Some(self.catalogue);
         let Some(own) = self.replicas.get(&OWN) else { return State::default() };
         let Replica { hard_state, compacted, snapshot, .. } = **own;
         State { hard_state, compacted, last: own.last(), snapshot, membership, catalogue }
@@ -65,7 +67,8 @@ impl SharedIndex {
             Record::State(state) => {
                 let own = self.replicas.entry(OWN).or_insert_with(|| Replica::unknown().into());
                 own.bound(state.compacted, state.last, &mut self.spans)?;
-                (own.hard_state, own.snapshot) = (state.hard_state, state.snapshot);
+                own.hard_state = state.hard_state;
+                own.snapshot = state.snapshot;
                 self.membership = state.membership;
                 if !zoo::has(Bug::CatalogueForgotten) {
                     self.catalogue = self.catalogue.max(state.catalogue.unwrap_or(0));
@@ -90,21 +93,24 @@ impl SharedIndex {
         while !cursor.is_done() {
             let (id, item) =
                 cursor.item().ok_or("a record with a correct checksum cannot be decoded")?;
-            self.item(id, item, Payload { bytes, address })?;
+            self.apply_item(id, item, Payload { bytes, address })?;
         }
         Ok(())
     }
 
-    fn item(
+    /// Applies one item to its replica.
+    fn apply_item(
         &mut self,
         id: ReplicaId,
         item: Item,
         payload: Payload<'_>,
     ) -> Result<(), &'static str> {
-        let fits_own = matches!(item, Item::Append(_) | Item::Compact(_) | Item::CarriedEntries(_));
-        if id.group == 0 && !(id == OWN && fits_own) {
+        let is_valid_for_own =
+            matches!(item, Item::Append(_) | Item::Compact(_) | Item::CarriedEntries(_));
+        if id.group == 0 && !(id == OWN && is_valid_for_own) {
             return Err("a record creates or drops group 0");
         }
+
         let spans = &mut self.spans;
         let replica = match (self.replicas.entry(id), &item) {
             (Place::Occupied(_), Item::Create { .. }) => return Err("a replica is created twice"),
@@ -112,10 +118,15 @@ impl SharedIndex {
             (Place::Vacant(place), Item::Create { .. }) => place.insert(Box::default()),
             (Place::Vacant(place), _) => place.insert(Replica::unknown().into()),
         };
-        if let Some(span) = spans.all.back_mut().filter(|span| span.generation != replica.listed) {
+
+        // Carrying visits only the replicas that a span lists.
+        if let Some(span) = spans.all.back_mut()
+            && span.generation != replica.listed
+        {
             replica.listed = span.generation;
             span.replicas.push_back(id);
         }
+
         match item {
             Item::Create { catalogue, about, change } => {
                 self.catalogue = self.catalogue.max(catalogue);
@@ -165,13 +176,15 @@ impl SharedIndex {
         Ok(())
     }
 
-    /// Lets `moved` change every slot, and counts them all again. Only a start does this.
+    /// Calls `moved` for every slot, which may change its address, and then rebuilds the live bytes
+    /// and the list of replicas of each span. Only a start does this.
     pub(super) fn relocate(&mut self, moved: impl Fn(&mut Slot)) {
         self.spans.live = 0;
         for span in &mut self.spans.all {
             span.live = 0;
             span.replicas.clear();
         }
+
         let mut replicas: Vec<_> = self.replicas.iter_mut().collect();
         replicas.sort_unstable_by_key(|(id, _)| **id);
         for (id, replica) in replicas {
@@ -186,6 +199,7 @@ impl SharedIndex {
             }
             replica.listed = listed;
         }
+
         self.spans.all.iter_mut().for_each(|span| span.replicas.shrink_to_fit());
     }
 
@@ -202,17 +216,20 @@ impl SharedIndex {
         Listing { catalogue: self.catalogue, replicas }
     }
 
-    /// Reads a replica. Its entries share one buffer, which holds nothing else.
+    /// Reads a replica from the files. Its entries share one buffer, which holds nothing else.
     pub(super) fn load(&self, vfs: &dyn Vfs, id: ReplicaId) -> Result<Loaded, StorageError> {
         let replica = self.replicas.get(&id).filter(|replica| !replica.is_dropping);
         let replica = replica.ok_or_else(|| no_replica(id))?;
+
         let mut reader = Reader::new(vfs, &self.spans);
         let membership = reader.blob(replica.membership)?.map(Bytes::from);
-        let (mut encoded, slots) = (Vec::new(), Vec::from_iter(replica.entries.iter().copied()));
+        let mut encoded = Vec::new();
+        let slots = Vec::from_iter(replica.entries.iter().copied());
         reader.read(&slots, &mut encoded)?;
         let entries = item::entries(&encoded.into(), replica.floor, slots.len());
         let entries = entries.ok_or_else(|| contract("a verified entry cannot be decoded"))?;
         let file = reader.blob(replica.file)?.map(Bytes::from);
+
         let Replica { hard_state, compacted, snapshot, .. } = **replica;
         let recovered = Recovered {
             hard_state,

@@ -111,6 +111,7 @@ impl<'a> Parts<'a> {
     }
 }
 
+/// Appends each number as a varint: 7 bits in each byte, lowest first.
 fn put_numbers<const N: usize>(buf: &mut Vec<u8>, numbers: [u64; N]) {
     for mut number in numbers {
         while number >= 0x80 {
@@ -141,6 +142,7 @@ fn put_parts(buf: &mut Vec<u8>, parts: Parts<'_>) {
             | flag(!parts.entries.is_empty(), HAS_ENTRIES)
             | flag(parts.file.is_some(), HAS_FILE),
     );
+
     if let Some(Position { index, term }) = parts.reset {
         put_numbers(buf, [index, term]);
     }
@@ -151,6 +153,7 @@ fn put_parts(buf: &mut Vec<u8>, parts: Parts<'_>) {
         put_numbers(buf, [position.index, position.term, installing.into()]);
     }
     parts.membership.into_iter().chain(parts.file).for_each(|blob| put_blob(buf, blob));
+
     if let Some(first) = parts.entries.first() {
         put_numbers(buf, [first.index, parts.entries.len() as u64]);
     }
@@ -230,7 +233,8 @@ pub(super) fn entries(encoded: &Bytes, above: Index, count: usize) -> Option<Vec
     while !cursor.is_done() {
         let (kind, term, data, context) = cursor.entry()?;
         let index = above.checked_add(entries.len() as u64 + 1)?;
-        let (data, context) = (encoded.slice(data), encoded.slice(context));
+        let data = encoded.slice(data);
+        let context = encoded.slice(context);
         entries.push(Entry { term, index, kind, data, context });
     }
     Some(entries)
@@ -289,8 +293,10 @@ impl<'a> Cursor<'a> {
         self.u8().filter(|byte| *byte <= 1).map(|byte| byte == 1)
     }
 
+    /// Reads a varint. None if it does not fit into 64 bits.
     fn number(&mut self) -> Option<u64> {
-        let (mut number, mut shift) = (0, 0);
+        let mut number = 0;
+        let mut shift = 0;
         loop {
             let byte = self.u8()?;
             if shift == 63 && byte > 1 {
@@ -307,7 +313,9 @@ impl<'a> Cursor<'a> {
     fn blob(&mut self) -> Option<Range<usize>> {
         let length = usize::try_from(u32::try_from(self.number()?).ok()?).ok()?;
         let end = self.at.checked_add(length).filter(|end| *end <= self.bytes.len())?;
-        Some(std::mem::replace(&mut self.at, end)..end)
+        let start = self.at;
+        self.at = end;
+        Some(start..end)
     }
 
     /// Reads a field that exists only if its `flag` is not 0.
@@ -329,19 +337,29 @@ impl<'a> Cursor<'a> {
 
     /// The kind, term, data and context of an entry.
     fn entry(&mut self) -> Option<(EntryKind, u64, Range<usize>, Range<usize>)> {
-        let (start, flags) = (self.at, self.u8()?);
+        let start = self.at;
+        let flags = self.u8()?;
         let kinds = [EntryKind::Normal, EntryKind::ConfChange, EntryKind::ConfChangeV2];
         let kind = *kinds.get(usize::from(flags & !HAS_CONTEXT))?;
-        let (term, data) = (self.number()?, self.blob()?);
+        let term = self.number()?;
+        let data = self.blob()?;
         let context = self.optional(flags & HAS_CONTEXT, Self::blob)?.unwrap_or_default();
-        u32::try_from(self.at - start).ok().map(|_| (kind, term, data, context))
+
+        // A slot of the index stores the length of an entry in 32 bits.
+        u32::try_from(self.at - start).ok()?;
+        Some((kind, term, data, context))
     }
 
     fn run(&mut self) -> Option<Run> {
-        let (first, count) = (self.number()?, self.number().filter(|count| *count > 0)?);
+        let first = self.number()?;
+        let count = self.number().filter(|count| *count > 0)?;
+        // The first index must not be 0, and the last must not overflow.
         first.checked_sub(1)?.checked_add(count)?;
+
         let run = Run { first, count: usize::try_from(count).ok()?, start: self.at };
-        (0..count).try_for_each(|_| self.entry().map(drop))?;
+        for _ in 0..count {
+            self.entry()?;
+        }
         Some(run)
     }
 

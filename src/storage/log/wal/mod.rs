@@ -4,6 +4,9 @@
 //! is followed by a sealing frame, which is synced, too. So a damaged vote is never mistaken for an
 //! unsynced tail. `docs/internals/wal-format.md` describes the bytes.
 //!
+//! A *segment* is one file of the log, and its *generation* is its sequence number. A *frame* holds
+//! one record. A *seal* is a small frame whose presence proves that the write before it was synced.
+//!
 //! Invariants:
 //! - A write begins only after the previous one is synced.
 //! - Every segment begins with the newest hard state, membership record, snapshot record and
@@ -78,11 +81,12 @@ const FULL_REMEDY: &str = "the disk is full: free some space on it, or enlarge i
 
 fn io_error(op: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StorageError {
     move |source| {
-        let lost = zoo::has(Bug::ErrorReworded);
-        let source = match source {
-            e if lost => io::Error::other(e.to_string()),
-            e if vfs::is_full(&e) => io::Error::new(e.kind(), format!("{e}; {FULL_REMEDY}")),
-            e => e,
+        let source = if zoo::has(Bug::ErrorReworded) {
+            io::Error::other(source.to_string())
+        } else if vfs::is_full(&source) {
+            io::Error::new(source.kind(), format!("{source}; {FULL_REMEDY}"))
+        } else {
+            source
         };
         StorageError::Io { op, path: path.to_path_buf(), source }
     }
@@ -144,13 +148,16 @@ impl Default for WalOptions {
     }
 }
 
+/// Where a [`Wal`] is between `open` and `close`.
 #[derive(Debug)]
 enum Phase {
+    /// The directory is locked, and `load` has not been called.
     Opened,
     /// The log was read and is unchanged. The first change begins the next segment.
     Read(Box<examine::Read>),
     /// The log can be changed. There is no writer until the directory has an identity.
     Loaded(Option<Box<Writer>>),
+    /// The file system has returned an error, so nothing more may be written (R5).
     Poisoned,
     Closed,
 }
@@ -164,6 +171,7 @@ pub struct Wal {
     vfs: Arc<dyn Vfs>,
     dir: PathBuf,
     options: WalOptions,
+    /// The content of the identity file. None if the directory has no identity yet.
     stored: Option<Stored>,
     lock: DirLock,
     /// The newest protocol version that this program reads.
@@ -171,7 +179,7 @@ pub struct Wal {
     /// The protocol version of what will be appended.
     protocol: u32,
     /// The disk space to leave free for the Store, in bytes. See [`LogStorage::leave_free`].
-    leave: u64,
+    store_reserve: u64,
     /// Set if this is the log of many groups.
     #[cfg(feature = "groups")]
     groups: Option<Box<groups::Groups>>,
@@ -194,19 +202,17 @@ impl Wal {
         })?;
         // Read again, because the previous owner of the lock may have changed the identity.
         let stored = identity::read(&*vfs, dir)?;
-        let dir = dir.to_path_buf();
-        let phase = Phase::Opened;
-        let (speaks, protocol) = (NEWEST, OLDEST);
+
         Ok(Self {
-            phase,
+            phase: Phase::Opened,
             vfs,
-            dir,
+            dir: dir.to_path_buf(),
             options,
             stored,
             lock,
-            speaks,
-            protocol,
-            leave: 0,
+            speaks: NEWEST,
+            protocol: OLDEST,
+            store_reserve: 0,
             #[cfg(feature = "groups")]
             groups: None,
         })
@@ -267,6 +273,7 @@ impl Wal {
         // log relies on these names, and it will overwrite the file of the previous identity, so a
         // crash must not undo any of that.
         sync_dir(&*self.vfs, &self.dir)?;
+
         let incarnation = stored.identity.incarnation;
         let writer = Writer::restart(self.vfs.clone(), &self.dir, self.options, incarnation, read)?;
         self.lock.keep_files();
@@ -283,6 +290,7 @@ impl Wal {
         {
             written = identity::write(&*self.vfs, &self.dir, stored);
         }
+
         written?;
         self.lock.keep_files();
         self.stored = Some(*stored);
@@ -307,7 +315,7 @@ impl Wal {
         let Phase::Loaded(Some(writer)) = &mut self.phase else {
             return Err(contract("the directory has no identity yet"));
         };
-        writer.pool.leave = self.leave;
+        writer.pool.store_reserve = self.store_reserve;
         Ok(writer)
     }
 
@@ -350,7 +358,7 @@ impl Wal {
     /// Records in the identity that a log exists from now on, so that a missing log is noticed.
     fn record_has_log(&mut self) -> Result<(), StorageError> {
         let Some(stored) = self.stored.filter(|stored| !stored.has_log) else { return Ok(()) };
-        if self.writer()?.first.is_some() {
+        if self.writer()?.next_file.is_some() {
             // An earlier attempt may have swapped the identity file with its spare without syncing
             // the directory. Sync now, before the spare is overwritten.
             sync_dir(&*self.vfs, &self.dir)?;
@@ -373,6 +381,7 @@ impl LogStorage for Wal {
                 return Err(contract("load() was called more than once"));
             }
         }
+
         let Some(stored) = self.stored else {
             self.phase = Phase::Loaded(None);
             return Ok(Recovered::default());
@@ -380,6 +389,7 @@ impl LogStorage for Wal {
         if stored.is_shared != self.is_shared() {
             return Err(identity::other_kind(&self.dir, stored.is_shared));
         }
+
         let mut recovered = Recovered::default();
         self.change(|wal| {
             let free = wal.vfs.free_space(&wal.dir);
@@ -401,6 +411,7 @@ impl LogStorage for Wal {
         if known.is_some_and(|known| known != identity.incarnation) {
             return Err(contract("the incarnation of a directory never changes"));
         }
+
         let stored = Stored { identity: *identity, has_log, is_shared: self.is_shared() };
         self.change(|wal| {
             wal.begin()?;
@@ -449,7 +460,7 @@ impl LogStorage for Wal {
     }
 
     fn leave_free(&mut self, bytes: u64) {
-        self.leave = bytes;
+        self.store_reserve = bytes;
     }
 
     fn reads_back(&self) -> bool {
@@ -488,6 +499,7 @@ impl LogStorage for Wal {
         if matches!(&self.phase, Phase::Read(read) if !read.found.sealed) {
             self.change(Self::begin)?;
         }
+
         match &mut self.phase {
             Phase::Poisoned => return Err(StorageError::Poisoned),
             Phase::Opened | Phase::Read(_) | Phase::Loaded(None) | Phase::Closed => {}

@@ -41,7 +41,8 @@ impl Pace {
     /// Records that the log has used `used` of the `length` bytes of its segment. The file is
     /// begun at one half, and is due at seven eighths.
     pub(super) fn follow(&self, used: u64, length: u64, filler: &Thread) {
-        let (passed, window) = (used.saturating_sub(length / 2), (length / 8 * 3).max(1));
+        let passed = used.saturating_sub(length / 2);
+        let window = (length / 8 * 3).max(1);
         let due = u128::from(self.size) * u128::from(passed) / u128::from(window);
         self.require(u64::try_from(due).unwrap_or(u64::MAX), filler);
     }

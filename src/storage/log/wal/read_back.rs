@@ -1,6 +1,7 @@
 //! Reads the entries of one segment again, while the log is written.
 //!
-//! It changes nothing. If the log reuses the file meanwhile, the checksums end the read early.
+//! The read changes nothing. If the log reuses the file meanwhile, the checksums end the read
+//! early.
 
 use std::path::PathBuf;
 
@@ -25,6 +26,7 @@ pub(super) fn entries(
     let mut frames = Scan::read(path, &bytes, header, salt)?.frames;
     // Drop the frames of an incomplete last write, which a crash may have torn.
     while frames.pop_if(|last| last.frame.left > 0).is_some() {}
+
     let mut entries: Vec<Entry> = Vec::new();
     for scanned in frames {
         let Record::Batch(batch) = scanned.record else { continue };

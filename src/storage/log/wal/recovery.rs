@@ -1,9 +1,12 @@
 //! Recovery: reads the segments, and decides what an unclean shutdown has left behind.
 //!
-//! It only reads. The rule (see `docs/internals/wal-format.md`) relies on this: a write begins only after the
-//! previous one is synced. If write N is damaged and no valid frame of a later write exists, N was
-//! never synced, and its rest is dropped. If there is such a frame, acknowledged data is damaged,
-//! and the log is refused.
+//! Recovery only reads. Its rule (see `docs/internals/wal-format.md`) relies on the fact that a
+//! write begins only after the previous one is synced. If write N is damaged and no valid frame of
+//! a later write exists, N was never synced, and its rest is dropped. If there is such a frame,
+//! acknowledged data is damaged, and the log is refused.
+//!
+//! The *chain* is the segments that the log needs, each linked from the header of the next. All
+//! other files are *off the chain*. A write is *proven* if a later write follows it.
 //!
 //! Invariants:
 //! - Only a later write proves that a write was synced. So the last write is returned separately,
@@ -112,6 +115,7 @@ impl Recovery<'_> {
     pub(super) fn run(&self, paths: &[PathBuf]) -> Result<Found, StorageError> {
         let listed = paths.iter().map(|path| self.inspect(path)).collect::<Result<Vec<_>, _>>()?;
         let protocol = listed.iter().filter_map(|file| file.header).map(|h| h.protocol).max();
+
         let mut generations: LiteMap<u64, Listed> = LiteMap::new();
         let mut off_chain = Vec::new();
         for file in listed {
@@ -124,6 +128,7 @@ impl Recovery<'_> {
                 return Err(corrupt(&file.path, 32, reason));
             }
         }
+
         let (newest, torn) = self.newest(&mut generations)?;
         off_chain.extend(torn.iter().cloned());
         let chain = match &newest {
@@ -131,6 +136,7 @@ impl Recovery<'_> {
             None => Vec::new(),
         };
         off_chain.extend(generations.into_iter().map(|(_, file)| file));
+
         let found = self.finish(newest, chain, off_chain, &torn)?;
         Ok(Found { protocol: protocol.unwrap_or(protocol::OLDEST), ..found })
     }
@@ -142,6 +148,7 @@ impl Recovery<'_> {
         let length = file.len().map_err(io_error("read segment", path))?;
         let mut head = [0u8; SEGMENT_HEADER];
         let n = read_full(&*file, &mut head, 0).map_err(io_error("read segment", path))?;
+
         let newer = |version, release| {
             StorageError::foreign(path, protocol::too_new(version, self.speaks, release))
         };
@@ -151,6 +158,7 @@ impl Recovery<'_> {
             Start::Newer(version, release) => return Err(newer(version, release)),
             Start::Nothing => return Ok(listed),
         };
+
         if header.incarnation != self.incarnation {
             let reason = "belongs to another data directory than the identity file beside it: \
                           move it away, or restore the directory it came with";
@@ -159,6 +167,7 @@ impl Recovery<'_> {
         if header.protocol > self.speaks {
             return Err(newer(header.protocol, Release::of(header.protocol)));
         }
+
         let reason = "the segment header names a predecessor that is no older than itself";
         if header.oldest > header.generation {
             return Err(corrupt(path, 48, reason));
@@ -231,26 +240,31 @@ impl Recovery<'_> {
                 proven = proven.max(c.oldest);
             }
         }
+
         let mut chain = Vec::new();
-        let (mut link, mut above) = (newest.header.previous, newest.path.clone());
+        let mut link = newest.header.previous;
+        let mut successor = newest.path.clone();
         while link.generation != 0 && link.generation >= oldest {
             let Some(file) = generations.remove(&link.generation) else {
                 let reason = format!(
                     "the segment before it (generation {}) is missing or its header is damaged",
                     link.generation
                 );
-                return Err(corrupt(&above, 56, reason));
+                return Err(corrupt(&successor, 56, reason));
             };
-            above.clone_from(&file.path);
+            successor.clone_from(&file.path);
             let next = file.header.map(|header| header.previous).unwrap_or_default();
             chain.push((file, link));
             link = next;
         }
+
+        // The segments that only the last write has freed are needed again if that write is lost.
         while link.generation != 0 && link.generation >= proven {
             let Some(file) = generations.get_mut(&link.generation) else { break };
             file.held = true;
             link = file.header.map(|header| header.previous).unwrap_or_default();
         }
+
         if newest.header.write >= last {
             // Even this segment's first write may be unsynced, so no older file may be reused yet.
             generations.iter_mut().for_each(|(_, file)| file.held = true);
@@ -273,6 +287,7 @@ impl Recovery<'_> {
             let reason = "an acknowledged record is damaged: later segments follow";
             return Err(corrupt(&file.path, scan.end as u64, reason));
         }
+
         replay.begin_segment(&scan, file.length);
         for frame in scan.frames {
             let at = frame.offset as u64;
@@ -281,8 +296,8 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Checks the end of the log and all other files, and then replays the `chain` of closed segments
-    /// and the newest one.
+    /// Checks the end of the log and all other files, and then replays the `chain` of closed
+    /// segments and the newest segment.
     fn finish(
         &self,
         newest: Option<Newest>,
@@ -294,29 +309,35 @@ impl Recovery<'_> {
         for (file, link) in &chain {
             found.note_slack(&file.path, link.end, file.length);
         }
+
         // The number of the first write that is not complete.
         let mut damaged = 1;
-        let mut above = 0;
-        let mut used = None;
+        let mut newest_generation = 0;
+        let mut newest_valid = None;
         if let Some((scan, bytes)) = newest {
-            above = scan.header.generation;
+            newest_generation = scan.header.generation;
             damaged = scan.next_write();
             found.next_write = scan.frames.last().map_or(damaged, |last| last.frame.write);
             found.next_write += u64::from(zoo::has(Bug::TakeOverAnew));
+
             let rest = self.require_no_later(&scan, &bytes, damaged)?;
             // Truncate the log at a torn write, which was never acknowledged.
             if scan.is_torn(&bytes) || rest.generation != 0 {
                 found.drop_tail(&scan.path, scan.end as u64);
             }
-            let end = scan.frames.last().map(|last| &last.record);
-            found.sealed = matches!(end, Some(Record::Seal { clean: true }));
+
+            let last_record = scan.frames.last().map(|last| &last.record);
+            found.sealed = matches!(last_record, Some(Record::Seal { clean: true }));
             let length = bytes.len() as u64;
             found.note_slack(&scan.path, scan.end as u64, length);
-            used = Some((scan.path.clone(), scan.header, length, scan.into_valid_bytes(bytes)));
+
+            newest_valid =
+                Some((scan.path.clone(), scan.header, length, scan.into_valid_bytes(bytes)));
         }
-        found.next_generation = above;
+
+        found.next_generation = newest_generation;
         for file in &off_chain {
-            self.check_off_chain(file, above, damaged, &mut found)?;
+            self.check_off_chain(file, newest_generation, damaged, &mut found)?;
         }
         for file in torn {
             found.drop_tail(&file.path, 0);
@@ -328,22 +349,26 @@ impl Recovery<'_> {
             }
         }
         found.next_generation = found.next_generation.saturating_add(1);
+
         let mut replay = Replay { discards_entries: self.discards_entries, ..Replay::default() };
         for (file, link) in &chain {
             self.replay_closed(&mut replay, file, *link)?;
         }
-        if let Some((path, header, length, bytes)) = used {
+        if let Some((path, header, length, bytes)) = newest_valid {
             let scan = Scan::read(path, &bytes, header, self.salt)?;
-            let repeated = self.low_space && is_repeated(&scan, length);
-            replay_newest(&mut replay, scan, length, repeated, &chain, &mut found)?;
+            let copies_whole = self.low_space && can_copy_whole(&scan, length);
+            replay_newest(&mut replay, scan, length, copies_whole, &chain, &mut found)?;
         }
+
         for file in off_chain {
-            let kept = file.held || !self.low_space;
-            let files = if kept { &mut found.surplus } else { &mut found.free };
+            let must_wait = file.held || !self.low_space;
+            let files = if must_wait { &mut found.surplus } else { &mut found.free };
             files.push((file.path, file.length));
         }
+
         found.state = replay.state;
-        (found.entries, found.floor) = (replay.entries, replay.floor);
+        found.entries = replay.entries;
+        found.floor = replay.floor;
         found.closed = replay.closed;
         #[cfg(feature = "groups")]
         let found = Found { index: replay.index, ..found };
@@ -368,6 +393,7 @@ impl Recovery<'_> {
             );
             return Err(corrupt(&file.path, 0, reason));
         }
+
         if rest.generation != 0 {
             found.drop_tail(&file.path, 0);
         }
@@ -392,48 +418,59 @@ impl Found {
 
 /// Whether this segment is small enough to copy entirely into the next one, instead of only its
 /// last write. Without that, each restart in a series would leave a nearly empty file behind.
-fn is_repeated(scan: &Scan, length: u64) -> bool {
+fn can_copy_whole(scan: &Scan, length: u64) -> bool {
     let compacts = scan.frames.iter().any(|f| matches!(f.record, Record::Compact(_)));
     scan.end as u64 <= MAX_REPEATED.min(length / 4) && !compacts
 }
 
-/// Replays the newest segment except for its last write, which goes to `found.pending`.
+/// Replays the newest segment except for its last write, which goes to `found.pending`. With
+/// `copies_whole`, the batches of all its writes go there.
 fn replay_newest(
     replay: &mut Replay,
     scan: Scan,
     length: u64,
-    repeated: bool,
+    copies_whole: bool,
     chain: &[(Listed, Link)],
     found: &mut Found,
 ) -> Result<(), StorageError> {
     let Some(last) = scan.frames.last().map(|f| f.frame.write) else { return Ok(()) };
     replay.begin_segment(&scan, length);
+
     let mut proven_end = Link::default();
     let mut has_entries = false;
     for frame in scan.frames {
         let at = frame.offset as u64;
-        let unproven = repeated || frame.frame.write == last;
+        let unproven = copies_whole || frame.frame.write == last;
         if unproven && proven_end.generation == 0 {
             proven_end =
                 Link { generation: scan.header.generation, end: at, chain: frame.frame.previous };
         }
-        let changes = matches!(&frame.record,
-            Record::Batch(b) if b.reset.is_some() || !b.entries.is_empty())
-            || matches!(frame.record, Record::Shared(_));
+
+        let changes_entries = match &frame.record {
+            Record::Batch(batch) => batch.reset.is_some() || !batch.entries.is_empty(),
+            Record::Shared(_) => true,
+            Record::State(_) | Record::Compact(_) | Record::Seal { .. } => false,
+        };
         match frame.record {
             Record::Batch(batch) if unproven => found.pending.push(batch),
             Record::Shared(items) if unproven => {
-                found.shared.extend(replay.closed.last().map(|s| (s.clone(), at, items)));
+                if let Some(segment) = replay.closed.last() {
+                    found.shared.push((segment.clone(), at, items));
+                }
             }
             record => {
-                has_entries |= changes;
+                has_entries |= changes_entries;
                 replay.frame(at, record).map_err(|reason| corrupt(&scan.path, at, reason))?;
             }
         }
     }
+
     if has_entries {
+        // The next segment links to the end of the proven writes, and repeats the rest.
         found.link = proven_end;
-        replay.closed.last_mut().into_iter().for_each(|newest| newest.end = proven_end.end);
+        if let Some(newest) = replay.closed.last_mut() {
+            newest.end = proven_end.end;
+        }
         found.cut = Some((scan.path, proven_end.end));
     } else {
         // This segment can be freed: the log needs only its last write and its state record, and
@@ -449,12 +486,14 @@ fn replay_newest(
 /// synced, and checks that no entry is missing. It takes the entries out of `found`. If those were
 /// discarded, it returns only the ones of the last write.
 pub(super) fn complete(found: &mut Found, dir: &Path) -> Result<(State, Vec<Entry>), StorageError> {
-    let (state, entries) = (found.state.clone(), std::mem::take(&mut found.entries));
+    let state = found.state.clone();
+    let entries = std::mem::take(&mut found.entries);
     let floor = entries.first().map_or(state.last, |e| e.index.saturating_sub(1));
     let mut replay = Replay { state, entries, floor, begun: true, ..Replay::default() };
     for batch in &found.pending {
         replay.batch(batch.clone()).map_err(|reason| corrupt(dir, 0, reason))?;
     }
+
     let floor = replay.floor.min(found.floor);
     if floor > replay.state.compacted.index {
         let first = replay.state.compacted.index.saturating_add(1);

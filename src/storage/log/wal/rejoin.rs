@@ -52,6 +52,7 @@ pub(crate) fn finish(
     if !vfs.list(dir).is_ok_and(|names| names.iter().any(|name| name == NEXT)) {
         return Ok(());
     }
+
     let _lock = examine::lock(vfs, dir)?;
     let Some(next) = identity::read_file(vfs, &dir.join(NEXT))? else { return Ok(()) };
     if next.identity.node_id != node_id {
@@ -59,6 +60,7 @@ pub(crate) fn finish(
         let reason = format!("belongs to node {found}, not {node_id}; correct the id or the path");
         return Err(StorageError::Foreign { path: dir.to_path_buf(), reason });
     }
+
     // A process that was killed may not have synced its last rename.
     sync_dir(vfs, dir)?;
     match first(vfs, dir)? {

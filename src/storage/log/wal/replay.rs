@@ -34,12 +34,13 @@ pub(super) struct Replay {
     pub(super) entries: Vec<Entry>,
     /// Entries up to this index are compacted, or were in segments that no longer exist.
     pub(super) floor: Index,
+    /// The segments that were replayed so far, oldest first.
     pub(super) closed: Vec<Segment>,
     /// Whether the first record of the oldest segment, which holds the initial state, was replayed.
     pub(super) begun: bool,
     /// Whether `entries` stays empty, so that the memory does not grow with the log.
     pub(super) discards_entries: bool,
-    /// In the log of many groups, this takes all records, and `entries` stays empty.
+    /// In the log of many groups, the index receives all records, and `entries` stays empty.
     #[cfg(feature = "groups")]
     pub(super) index: Option<Box<SharedIndex>>,
 }
@@ -47,7 +48,8 @@ pub(super) struct Replay {
 impl Replay {
     /// The records that follow are those of this segment, whose file has `length` bytes.
     pub(super) fn begin_segment(&mut self, scan: &Scan, length: u64) {
-        let (generation, path) = (scan.header.generation, scan.path.clone());
+        let generation = scan.header.generation;
+        let path = scan.path.clone();
         self.closed.push(Segment { generation, path, length, end: scan.end as u64, max: 0 });
     }
 
@@ -103,6 +105,7 @@ impl Replay {
         if zoo::has(Bug::ReplayUncompacted) {
             return Ok(());
         }
+
         let dropped =
             usize::try_from(through.index.saturating_sub(self.floor)).unwrap_or(usize::MAX);
         self.entries.drain(..dropped.min(self.entries.len()));
@@ -118,17 +121,20 @@ impl Replay {
             self.state.compacted = position;
             self.truncate(position.index);
         }
+
         if let Some(first) = batch.entries.first() {
             let above = first.index.checked_sub(1).ok_or("an entry has the invalid index 0")?;
             if above > self.state.last || above < self.state.compacted.index {
                 return Err("a record's entries leave a gap in the log, or replace compacted ones");
             }
+
             let kept = above.saturating_sub(self.floor);
             if !zoo::has(Bug::ReplayUntruncated) {
                 self.entries.truncate(usize::try_from(kept).unwrap_or(usize::MAX));
             }
             self.floor = self.floor.min(above);
             self.truncate(above);
+
             self.state.last = above + batch.entries.len() as u64;
             if let Some(current) = self.closed.last_mut() {
                 current.max = self.state.last;
@@ -137,10 +143,12 @@ impl Replay {
                 self.entries.extend(batch.entries);
             }
         }
+
         self.state.adopt(batch.hard_state, batch.membership, batch.snapshot);
         Ok(())
     }
 
+    /// Makes `last` the last index, in the state and in each segment. Leaves `entries` unchanged.
     pub(super) fn truncate(&mut self, last: Index) {
         self.state.last = last;
         for segment in &mut self.closed {

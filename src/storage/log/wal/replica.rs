@@ -28,7 +28,8 @@ pub(super) struct Payload<'a> {
 
 impl Payload<'_> {
     fn slot(self, range: Range<usize>) -> Slot {
-        let (address, length) = (self.address + range.start as u64, range.len() as u32);
+        let address = self.address + range.start as u64;
+        let length = range.len() as u32;
         Slot { address, length, checksum: crc32fast::hash(&self.bytes[range]) }
     }
 
@@ -37,19 +38,23 @@ impl Payload<'_> {
     }
 }
 
+/// The small state of one replica, and the places of its live bytes in the files.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Replica {
+    /// The description with which the replica was created. The log does not interpret it.
     pub(super) about: Bytes,
     pub(super) is_dropping: bool,
     pub(super) hard_state: HardState,
     pub(super) compacted: Position,
     pub(super) snapshot: Option<SnapshotRecord>,
-    /// The item that created the replica or last carried its state. It keeps its segment, and so
-    /// all later changes of the state. None for group 0, whose state begins every segment.
+    /// The item that created the replica or last carried its state. While this slot is live, its
+    /// segment and all later ones are kept, and with them every later change of the state. None for
+    /// group 0, whose state begins every segment.
     pub(super) state: Option<Slot>,
     pub(super) membership: Option<Slot>,
+    /// The snapshot file, if it is small enough to be stored in the log.
     pub(super) file: Option<Slot>,
-    /// `entries` are those above this index. After a replay it is the compaction point.
+    /// `entries` begins just above this index. After a replay, this is the compaction point.
     pub(super) floor: Index,
     pub(super) entries: VecDeque<Slot>,
     /// During a replay: carried entries at or below `floor`, in the order of the log.
@@ -59,8 +64,8 @@ pub(super) struct Replica {
 }
 
 impl Replica {
-    /// A replica whose first items are gone. Until an item says where its log ends, it can end
-    /// anywhere.
+    /// A replica whose first items were in segments that have been freed. The end of its log is
+    /// unknown until a later item shows it, and `floor` is `Index::MAX` until then.
     pub(super) fn unknown() -> Self {
         Self { floor: Index::MAX, ..Self::default() }
     }
@@ -74,7 +79,7 @@ impl Replica {
         records.into_iter().flatten().chain(&mut self.entries)
     }
 
-    /// Makes the item that holds `about` the one that keeps the state.
+    /// Points `state` to the item that contains `about`, so that its segment is kept.
     pub(super) fn anchor(&mut self, about: Range<usize>, payload: Payload<'_>, spans: &mut Spans) {
         let length = (about.len() as u32).saturating_add(STATE_SIZE);
         let slot = Slot { address: payload.address + about.start as u64, length, checksum: 0 };
@@ -82,6 +87,7 @@ impl Replica {
         self.about = payload.copy(about);
     }
 
+    /// Applies a batch, as `LogStorage::append` does.
     pub(super) fn change(
         &mut self,
         change: Change,
@@ -90,8 +96,10 @@ impl Replica {
     ) -> Result<(), &'static str> {
         if let Some(position) = change.reset {
             self.truncate(0, spans);
-            (self.floor, self.compacted) = (position.index, position);
+            self.floor = position.index;
+            self.compacted = position;
         }
+
         if let Some(run) = change.entries {
             let above = run.first - 1;
             if above > self.last() || above < self.compacted.index {
@@ -107,6 +115,7 @@ impl Replica {
                 self.entries.push_back(slot);
             }
         }
+
         self.hard_state = change.hard_state.unwrap_or(self.hard_state);
         if let Some(membership) = change.membership {
             spans.replace(&mut self.membership, Some(payload.slot(membership)));
@@ -139,12 +148,15 @@ impl Replica {
         if !(self.compacted.index..=self.last()).contains(&through.index) {
             return Err("its compaction point is not in the log");
         }
+
         self.compacted = through;
         if through.index >= self.floor {
-            let count = (through.index - mem::replace(&mut self.floor, through.index)) as usize;
+            let count = (through.index - self.floor) as usize;
+            self.floor = through.index;
             self.entries.drain(..count).for_each(|slot| spans.remove(slot));
             self.strays = Vec::new();
         }
+
         if self.entries.capacity() > 2 * self.entries.len() + 8 {
             self.entries.shrink_to_fit();
         }
@@ -153,7 +165,9 @@ impl Replica {
 
     /// Forgets everything but `about`.
     pub(super) fn begin_dropping(&mut self, spans: &mut Spans) {
-        let (state, about, listed) = (self.state.take(), mem::take(&mut self.about), self.listed);
+        let state = self.state.take();
+        let about = mem::take(&mut self.about);
+        let listed = self.listed;
         self.slots().for_each(|slot| spans.remove(*slot));
         *self = Self { state, about, listed, is_dropping: true, ..Self::default() };
     }
@@ -201,6 +215,7 @@ impl Replica {
         if run.first <= self.compacted.index || last > self.last() {
             return Err("a carried entry is not in the log");
         }
+
         for (index, piece) in (run.first..=last).zip(run.pieces(payload.bytes)) {
             let slot = payload.slot(piece);
             if index <= self.floor {
@@ -222,6 +237,7 @@ impl Replica {
         let mut strays = mem::take(&mut self.strays);
         strays.retain(|(index, _)| *index > self.compacted.index);
         strays.sort_by_key(|(index, _)| *index);
+
         self.entries.reserve_exact(strays.len());
         for (index, slot) in strays.into_iter().rev() {
             if index == self.floor {
@@ -230,6 +246,7 @@ impl Replica {
             }
         }
         self.entries.shrink_to_fit();
+
         if self.floor == self.compacted.index { Ok(()) } else { Err(self.floor) }
     }
 }

@@ -45,15 +45,20 @@ impl Writer {
         if !has_files {
             return Ok(writer);
         }
-        if let Some((path, end)) = found.cut.as_ref().filter(|_| zoo::has(Bug::CutFirst)) {
+
+        if let Some((path, end)) = &found.cut
+            && zoo::has(Bug::CutFirst)
+        {
             writer.cut(path, *end)?;
         }
         writer.pool.set_spares(mem::take(&mut found.free));
         let pending = mem::take(&mut found.pending);
         let pending = if found.low_space { merged(pending) } else { pending };
         writer.allocate_first(&pending, &mut found)?;
+
         if !found.shared.is_empty() {
-            let frames: Vec<_> = found.shared.iter().map(|(.., i)| Frame::Shared(i)).collect();
+            let frames: Vec<_> =
+                found.shared.iter().map(|(.., items)| Frame::Shared(items)).collect();
             writer.write(&frames, SEALS)?;
             // The items may hold a vote.
             writer.write(&[Frame::Seal { clean: false }], 0)?;
@@ -62,11 +67,14 @@ impl Writer {
         } else {
             writer.append(&pending)?;
         }
+
         // Add a second write, a seal, as proof that the segment's first write was synced. Only with
         // that proof may a later start reuse the files that this segment replaces.
         if found.low_space && writer.next_write == found.next_write + 1 {
             writer.write(&[Frame::Seal { clean: false }], 0)?;
         }
+
+        // The old copy of the last write may be cut off only now that the new copy is synced.
         if let Some((path, end)) = found.cut {
             writer.cut(&path, end)?;
         }
@@ -85,12 +93,15 @@ impl Writer {
         found: &mut Found,
     ) -> Result<(), StorageError> {
         let frames = pending.iter().filter(|b| !b.is_empty()).map(|b| Frame::Batch(b).size());
-        let frames = frames.chain(found.shared.iter().map(|(.., i)| Frame::Shared(i).size()));
+        let frames =
+            frames.chain(found.shared.iter().map(|(.., items)| Frame::Shared(items).size()));
         // A batch that resets the log is followed by a compaction record, which frees the older
         // segments, and perhaps by a seal. Reserve space for them too.
         let release = Frame::Compact(Compaction::LARGEST).size() + SEALS;
         let resets = pending.iter().any(|batch| batch.reset.is_some());
-        let need = self.need(frames.sum::<usize>() + if resets { release } else { 0 });
+        let extra = if resets { release } else { 0 };
+        let need = self.need(frames.sum::<usize>() + extra);
+
         let mut taken = self.pool.take(need);
         let unused: u64 = found.slack.iter().map(|s| s.length - s.end).sum();
         if taken.as_ref().is_err_and(is_full) && unused >= need {
@@ -98,14 +109,16 @@ impl Writer {
             taken = self.pool.take_all(need);
         }
         let mut taken = taken?;
+
         if !taken.is_new {
             // Erase the old header of the reused file. Otherwise, if the first write is torn,
             // recovery could mistake it for the header of the new segment.
-            let (file, path) = (&mut taken.file, &taken.path);
+            let file = &mut taken.file;
+            let path = &taken.path;
             file.write_all_at(&[0; SEGMENT_HEADER], 0).map_err(io_error("write segment", path))?;
             file.sync_data().map_err(io_error("sync segment", path))?;
         }
-        self.first = Some(taken);
+        self.next_file = Some(taken);
         Ok(())
     }
 
@@ -116,9 +129,10 @@ impl Writer {
         let is_surplus = |slack: &Slack| found.surplus.iter().any(|(path, _)| *path == slack.path);
         let kept =
             |slack: &Slack| if is_surplus(slack) { (slack.length - slack.end) / 2 } else { 0 };
-        let given: u64 = found.slack.iter().map(|s| s.length - s.end - kept(s)).sum();
-        let end = |s: &Slack| if given >= need { s.end + kept(s) } else { s.end };
+        let freed: u64 = found.slack.iter().map(|s| s.length - s.end - kept(s)).sum();
+        let end = |s: &Slack| if freed >= need { s.end + kept(s) } else { s.end };
         let cuts: Vec<_> = found.slack.iter().map(|s| (s.path.clone(), end(s))).collect();
+
         for (path, end) in cuts {
             shorten(&*self.vfs, &path, end)?;
             let closed = self.closed.iter_mut().map(|s| (&s.path, &mut s.length));
@@ -154,6 +168,7 @@ fn merged(batches: Vec<LogBatch>) -> Vec<LogBatch> {
     if batches.len() < 2 || batches.iter().any(|b| b.reset.is_some()) {
         return batches;
     }
+
     let mut whole = LogBatch::default();
     for batch in batches {
         if let Some(first) = batch.entries.first().map(|e| e.index) {

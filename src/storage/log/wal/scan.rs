@@ -17,7 +17,7 @@ use crate::storage::vfs::{OpenMode, Vfs, read_full};
 
 const UNKNOWN: &str = "holds a record of a kind that this release does not know: start this node \
                        with the newer release that wrote it. Nothing was changed";
-/// A block that the search for frames skips at once.
+/// The search for frames skips a block of this many zeros in one comparison.
 static ZEROS: [u8; 256] = [0; 256];
 
 /// A file in the directory that may be a segment.
@@ -71,6 +71,7 @@ impl Scan {
                 let reason = "a record with a correct checksum cannot be decoded";
                 return Err(corrupt(&scan.path, scan.end as u64, reason));
             };
+
             let offset = scan.end;
             scan.end += FRAME_HEADER + payload.len().next_multiple_of(8);
             scan.chain = frame.checksum;
@@ -85,6 +86,7 @@ impl Scan {
         if frame.kind.is_none() && zoo::has(Bug::UnknownFrameEndsLog) {
             return None;
         }
+
         let in_order = match self.frames.last().map(|last| last.frame) {
             None => frame.write == self.header.write,
             Some(last) if last.left > 0 => frame.write == last.write && frame.left == last.left - 1,
@@ -93,9 +95,11 @@ impl Scan {
         let continues = frame.generation == self.header.generation
             && frame.begins == (frame.write == self.header.write)
             && frame.previous == self.chain;
-        if !(in_order && continues || zoo::has(Bug::OldFrames)) {
+        let is_next = in_order && continues;
+        if !is_next && !zoo::has(Bug::OldFrames) {
             return None;
         }
+
         let start = self.end.checked_add(FRAME_HEADER)?;
         let end = start.checked_add(usize::try_from(frame.length).ok()?)?;
         let payload = bytes.get(start..end)?;
@@ -159,6 +163,7 @@ pub(super) fn strays(bytes: &[u8], from: usize, salt: Salt, newest: u64, write: 
         if frame.generation < newest {
             continue;
         }
+
         found.generation = found.generation.max(frame.generation);
         // A frame of a later write proves that `write` was synced. After a crash, a new segment may
         // begin with a copy of the last write under the same number, so a frame of a newer segment

@@ -28,11 +28,14 @@ use crate::storage::vfs::Vfs;
 const IDENTITY: u64 = 0;
 
 impl Wal {
+    /// Implements `LogStorage::file_checks`.
     pub(super) fn checks(&mut self) -> Vec<(u64, Box<dyn FileCheck>)> {
         // Until the log exists, the first append may replace the identity during its check.
         let Some(stored) = self.stored.filter(|stored| stored.has_log) else { return Vec::new() };
-        let (vfs, path) = (self.vfs.clone(), self.dir.join(identity::FILE));
+        let vfs = self.vfs.clone();
+        let path = self.dir.join(identity::FILE);
         let Ok(writer) = self.writer() else { return Vec::new() };
+
         let mut checks: Vec<(u64, Box<dyn FileCheck>)> =
             vec![(IDENTITY, Box::new(IdentityCheck { vfs: vfs.clone(), path, stored }))];
         for segment in writer.segments() {
@@ -48,6 +51,7 @@ impl Wal {
         checks
     }
 
+    /// Implements `LogStorage::repair`.
     pub(super) fn repair_file(&mut self, file: u64) -> Result<Repair, StorageError> {
         self.require_loaded()?;
         if let Some(own) = self.identity()
@@ -55,36 +59,39 @@ impl Wal {
         {
             return Ok(Repair::Blocked(reason));
         }
-        if let Some(stored) = self.stored.filter(|_| file == IDENTITY) {
+
+        if file == IDENTITY
+            && let Some(stored) = self.stored
+        {
             // A failure does not poison the log: the file is no worse than before, and a node that
             // stopped now could not start again. A retry begins with the sync, as a start does.
             let synced = sync_dir(&*self.vfs, &self.dir);
-            return Ok(synced
-                .and_then(|()| self.write_identity(&stored))
-                .map_or_else(blocked, done));
+            return match synced.and_then(|()| self.write_identity(&stored)) {
+                Ok(()) => Ok(Repair::Done),
+                Err(error) => Ok(blocked(error)),
+            };
         }
+
         let mut repair = Repair::Done;
         let changed = self.retryable_change(|wal| {
             #[cfg(feature = "groups")]
             if wal.groups.is_some() {
-                return wal.retire_shared(file).map(|step| repair = step);
+                repair = wal.retire_shared(file)?;
+                return Ok(());
             }
             repair = wal.writer()?.retire(file)?;
             Ok(())
         });
         match changed {
             Err(error) if error.lacks_file() => Ok(blocked(error)),
-            changed => changed.map(|()| repair),
+            Err(error) => Err(error),
+            Ok(()) => Ok(repair),
         }
     }
 }
 
 fn blocked(error: StorageError) -> Repair {
     Repair::Blocked(error.to_string())
-}
-
-fn done((): ()) -> Repair {
-    Repair::Done
 }
 
 impl Writer {
@@ -94,7 +101,9 @@ impl Writer {
             if !self.scrubbing.is_damaged(generation) {
                 self.scrubbing.damaged.push((generation, segment.path));
             }
-            if !self.closed.iter().any(|s| s.generation == generation) {
+            // A damaged segment gets no more writes, so the log continues in a new one.
+            let is_current = !self.closed.iter().any(|s| s.generation == generation);
+            if is_current {
                 if zoo::has(Bug::DamagedSegmentKept) {
                     return Ok(Repair::Done);
                 }
@@ -105,11 +114,13 @@ impl Writer {
             }
             self.release(false)?;
         }
+
         if self.closed.iter().any(|s| s.generation == generation) {
             // Segments are freed oldest first.
             let older = self.closed.iter().take_while(|s| s.generation <= generation);
             return Ok(Repair::CompactThrough(older.map(|s| s.max).max().unwrap_or(0)));
         }
+
         let damaged = &mut self.scrubbing.damaged;
         if let Some((_, path)) = damaged.iter().find(|(damaged, _)| *damaged == generation) {
             // A start reads every segment, so a power loss must not bring this one back.
@@ -150,6 +161,7 @@ impl FileCheck for IdentityCheck {
     }
 }
 
+/// Verifies the checksums of one segment, up to where it ended when the check was created.
 #[derive(Debug)]
 struct SegmentCheck {
     vfs: Arc<dyn Vfs>,
@@ -169,6 +181,7 @@ struct Cursor {
     payload: Option<Payload>,
 }
 
+/// A payload that is partly verified. `left` more bytes must give the checksum `expected`.
 #[derive(Debug)]
 struct Payload {
     frame_offset: u64,
@@ -185,8 +198,10 @@ impl FileCheck for SegmentCheck {
             lock(&self.shared).suspects.remove(&generation);
             return Ok(0);
         }
+
         let count = max.max(SEGMENT_HEADER).min(usize::try_from(left).unwrap_or(usize::MAX));
         let Err(error) = self.verify(count) else { return Ok(count) };
+
         self.cursor = Cursor::default();
         let mut shared = lock(&self.shared);
         if generation <= shared.freed {
@@ -209,6 +224,7 @@ impl SegmentCheck {
         if bytes.len() < count {
             return Err(corrupt(path, start + bytes.len() as u64, "the file is too short"));
         }
+
         if start == 0 {
             cursor.chain = match SegmentHeader::parse(&bytes) {
                 Start::Header(header) if header.generation == *generation => header.encode().1,
@@ -218,6 +234,7 @@ impl SegmentCheck {
             };
             cursor.offset = SEGMENT_HEADER as u64;
         }
+
         let is_last = start + count as u64 == *end;
         while let Some(rest) = bytes.get((cursor.offset - start) as usize..) {
             match cursor.payload.take() {
@@ -242,13 +259,17 @@ impl Cursor {
         end: u64,
         path: &Path,
     ) -> Result<(), StorageError> {
-        let (frame_offset, body) = (self.offset, self.offset + FRAME_HEADER as u64);
+        let frame_offset = self.offset;
+        let body = self.offset + FRAME_HEADER as u64;
         let fits = |f: &FrameHeader| f.previous == self.chain && f.length <= end - body;
         let Some(frame) = FrameHeader::parse(salt, bytes).filter(fits) else {
             return Err(corrupt(path, frame_offset, "the header of a record is invalid"));
         };
-        (self.offset, self.chain) = (body, frame.checksum);
-        let (left, expected) = (frame.length, frame.payload_checksum);
+
+        self.offset = body;
+        self.chain = frame.checksum;
+        let left = frame.length;
+        let expected = frame.payload_checksum;
         self.payload = Some(Payload { frame_offset, left, expected, hasher: salt.hasher() });
         Ok(())
     }
@@ -263,6 +284,7 @@ impl Cursor {
         payload.hasher.update(part);
         payload.left -= part.len() as u64;
         self.offset += part.len() as u64;
+
         if payload.left > 0 {
             self.payload = Some(payload);
         } else if payload.hasher.finalize() == payload.expected {

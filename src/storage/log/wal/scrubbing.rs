@@ -16,7 +16,8 @@ use crate::types::Incarnation;
 pub(super) struct ScrubState {
     /// The generation of the newest segment that was freed.
     pub(super) freed: u64,
-    /// The segments whose last check has failed. The order to repair one comes some ticks later.
+    /// The generations of the segments whose last check has failed. The node requests their repair
+    /// only some ticks later.
     pub(super) suspects: BTreeSet<u64>,
 }
 
@@ -36,10 +37,12 @@ impl Scrubbing {
         shared.freed = shared.freed.max(*generation);
         let is_suspect = shared.suspects.remove(generation);
         drop(shared);
+
         if is_suspect && !self.is_damaged(*generation) {
             self.damaged.push((*generation, path.clone()));
-            // No repair follows if the check has not reported yet. A repair repeats the removal and
-            // reports its error. Otherwise a file that stays is unused until the next start.
+            // The file is removed here, because no repair follows if the check has not reported
+            // yet. An error is ignored: a repair repeats the removal and reports its error, and
+            // without a repair the file stays unused until the next start.
             if path.parent().is_some_and(|dir| obstacle(vfs, dir, own).is_none()) {
                 drop(vfs.remove(path));
             }
@@ -52,8 +55,10 @@ impl Scrubbing {
     }
 }
 
-/// Why no damaged file in `dir` may be replaced or removed now. The directory may have been moved,
-/// and another node may use its path. A damaged identity is no obstacle: it needs a repair too.
+/// Returns the reason why no damaged file in `dir` may be replaced or removed now, if there is one.
+///
+/// The directory may have been moved, and another node may now use its path. A damaged identity
+/// file is no obstacle, because that file needs a repair too.
 pub(super) fn obstacle(vfs: &dyn Vfs, dir: &Path, own: Incarnation) -> Option<String> {
     match identity::read(vfs, dir) {
         Ok(Some(found)) if found.identity.incarnation != own => {

@@ -77,15 +77,19 @@ impl SegmentHeader {
 
     fn parse_whole(bytes: &[u8]) -> Option<Start> {
         let bytes = bytes.get(..SEGMENT_HEADER)?;
-        let (u32_at, u64_at) = (|at| frame::u32_at(bytes, at), |at| frame::u64_at(bytes, at));
+        let u32_at = |at| frame::u32_at(bytes, at);
+        let u64_at = |at| frame::u64_at(bytes, at);
         if bytes.get(..8)? != MAGIC || crc32fast::hash(bytes.get(..76)?) != u32_at(76)? {
             return None;
         }
+
         let protocol = u32_at(8)?;
         if !(OLDEST..=NEWEST).contains(&protocol) {
             return Some(Start::Newer(protocol, Release(u32_at(12)?)));
         }
-        let (generation, write) = (u64_at(32)?, u64_at(40)?);
+
+        let generation = u64_at(32)?;
+        let write = u64_at(40)?;
         if generation.max(write) > MAX_NUMBER {
             return None;
         }
@@ -103,7 +107,10 @@ impl SegmentHeader {
 /// The number in the name of a segment file.
 pub(super) fn slot_of(name: &str) -> Option<u64> {
     let digits = name.strip_prefix("wal-")?.strip_suffix(".seg")?;
-    digits.bytes().all(|b| b.is_ascii_digit()).then(|| digits.parse().ok())?
+    if !digits.bytes().all(|b| b.is_ascii_digit()) {
+        return None;
+    }
+    digits.parse().ok()
 }
 
 #[cfg(test)]

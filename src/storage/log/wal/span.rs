@@ -1,6 +1,9 @@
 //! Where the live bytes of a shared log are, and how they are read again.
 //!
-//! A [`Slot`] holds the checksum of its bytes, taken from memory when they were written or from a
+//! Bytes are *live* while a start would need them. A [`Span`] is a segment as the index sees it,
+//! and a [`Slot`] is the place of some live bytes within a span.
+//!
+//! A slot holds the checksum of its bytes, taken from memory when they were written or from a
 //! verified frame at a start. So a read needs no whole frame, and detects both damage and a file
 //! that was reused.
 
@@ -14,7 +17,8 @@ use crate::error::StorageError;
 use crate::storage::log::shared::ReplicaId;
 use crate::storage::vfs::{OpenMode, Vfs, VfsFile, read_full};
 
-/// The bits of an address that hold the offset in a file. The others number the span, and wrap.
+/// The number of low bits of an address that hold the offset in a file. The high bits number the
+/// span, and wrap around.
 const OFFSET_BITS: u32 = 40;
 /// What a slot weighs besides its bytes: its share of the header of an item. Without it, a log of
 /// empty entries would seem to be mostly garbage right after it was carried.
@@ -46,6 +50,7 @@ impl Slot {
         self.address - self.offset()
     }
 
+    /// How many live bytes this slot counts as.
     fn weight(self) -> u64 {
         u64::from(self.length) + OVERHEAD
     }
@@ -83,11 +88,13 @@ impl Spans {
             }
             None => 0,
         };
-        let (path, replicas) = (path.into(), VecDeque::new());
+        let path = path.into();
+        let replicas = VecDeque::new();
         self.all.push_back(Span { base, generation, path, live: 0, replicas });
         base
     }
 
+    /// The position in `all` of the span that a slot points into.
     fn position(&self, slot: Slot) -> usize {
         let first = self.all.front().map_or(0, |span| span.base);
         (slot.base().wrapping_sub(first) >> OFFSET_BITS) as usize
@@ -102,6 +109,7 @@ impl Spans {
         Some(span)
     }
 
+    /// Stops counting a slot as live.
     pub(super) fn remove(&mut self, slot: Slot) {
         let position = self.position(slot);
         if let Some(span) = self.all.get_mut(position) {
@@ -110,7 +118,7 @@ impl Spans {
         }
     }
 
-    /// Puts `new` into a place, and counts the change.
+    /// Replaces the slot in `place` by `new`, and updates the counts of live bytes.
     pub(super) fn replace(&mut self, place: &mut Option<Slot>, new: Option<Slot>) {
         if let Some(slot) = new {
             self.add(slot);
@@ -165,16 +173,19 @@ impl<'a> Reader<'a> {
     pub(super) fn read(&mut self, slots: &[Slot], out: &mut Vec<u8>) -> Result<(), StorageError> {
         self.verified = 0;
         out.reserve_exact(slots.iter().map(|slot| slot.length as usize).sum());
+
         let mut rest = slots;
         while let Some(&first) = rest.first() {
             let is_near = |pair: &&[Slot]| {
-                let (previous, next) = (pair[0], pair[1]);
+                let previous = pair[0];
+                let next = pair[1];
                 next.base() == first.base()
                     && (previous.end()..=previous.end() + MAX_GAP).contains(&next.offset())
                     && next.end() - first.offset() <= MAX_READ
             };
-            let near;
-            (near, rest) = rest.split_at(1 + rest.windows(2).take_while(is_near).count());
+            let count = 1 + rest.windows(2).take_while(is_near).count();
+            let (near, later) = rest.split_at(count);
+            rest = later;
             self.read_near(first, near, out)?;
         }
         Ok(())
@@ -196,6 +207,8 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Returns the file of a span. Reuses the file in `open` if it is the same, or else replaces
+    /// it.
     fn file<'f>(
         open: &'f mut Option<(u64, Box<dyn VfsFile>)>,
         vfs: &dyn Vfs,
@@ -211,6 +224,8 @@ impl<'a> Reader<'a> {
         Ok(&*open.insert((span.base, file)).1)
     }
 
+    /// Reads neighbouring slots of one span with one call, and appends those that are intact, up to
+    /// the first damaged one.
     fn read_near(
         &mut self,
         first: Slot,
@@ -221,10 +236,13 @@ impl<'a> Reader<'a> {
         let span =
             span.ok_or_else(|| crate::storage::log::contract("a live record has no segment"))?;
         let file = Self::file(&mut self.open, self.vfs, span)?;
+
         let start = first.offset();
-        self.scratch.resize((slots.last().map_or(start, |last| last.end()) - start) as usize, 0);
+        let end = slots.last().map_or(start, |last| last.end());
+        self.scratch.resize((end - start) as usize, 0);
         let count = read_full(file, &mut self.scratch, start)
             .map_err(|e| io_error("read segment", &span.path)(e))?;
+
         for slot in slots {
             let range = (slot.offset() - start) as usize..(slot.end() - start) as usize;
             let is_intact = |bytes: &&[u8]| {

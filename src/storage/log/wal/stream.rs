@@ -49,12 +49,22 @@ impl Stream {
         let Some(stored) = identity::read(&*vfs, dir)? else {
             return identity::survey(&*vfs, dir, false).map(|_| None);
         };
+
         let incarnation = stored.identity.incarnation;
-        let (salt, low_space, speaks) = (Salt::of(incarnation), false, NEWEST);
-        let recovery =
-            Recovery { vfs: &*vfs, incarnation, salt, low_space, speaks, discards_entries: true };
+        let salt = Salt::of(incarnation);
+        let recovery = Recovery {
+            vfs: &*vfs,
+            incarnation,
+            salt,
+            low_space: false,
+            speaks: NEWEST,
+            discards_entries: true,
+        };
         let Read { recovered, found, .. } = examine::read_with(recovery, dir, &stored)?;
-        let (first, mut tail) = (recovered.compacted.index + 1, recovered.entries);
+
+        // Recovery has discarded all entries except those of the last write.
+        let first = recovered.compacted.index + 1;
+        let mut tail = recovered.entries;
         let is_reset = found.pending.iter().any(|batch| batch.reset.is_some());
         let below_tail = match tail.first() {
             Some(entry) => entry.index - 1,
@@ -63,6 +73,7 @@ impl Stream {
         };
         let held = first..=tail.last().map_or(below_tail, |entry| entry.index);
         tail.retain(|entry| wanted.contains(&entry.index));
+
         Ok(Some(Self {
             vfs,
             salt,
@@ -85,9 +96,16 @@ impl Stream {
     ) -> Self {
         let held = log.compacted.index.saturating_add(1)..=log.last_position().index;
         log.entries.retain(|entry| wanted.contains(&entry.index));
-        let (salt, commit) = (Salt::of(incarnation), log.hard_state.commit);
-        let ((segments, current), tail) = (Default::default(), log.entries.into_iter());
-        Self { vfs, salt, held, commit, unread: wanted, segments, current, tail }
+        Self {
+            vfs,
+            salt: Salt::of(incarnation),
+            held,
+            commit: log.hard_state.commit,
+            unread: wanted,
+            segments: IntoIter::default(),
+            current: IntoIter::default(),
+            tail: log.entries.into_iter(),
+        }
     }
 
     /// Reads the next segment that has wanted entries, if there is one.
@@ -96,13 +114,17 @@ impl Stream {
         let found = self.segments.find(|segment| first <= segment.max.min(last));
         let Some(Segment { path, max, .. }) = found else { return Ok(()) };
         let end = max.min(last);
-        // The entries point into the bytes of their segment.
+
+        // Entries point into the bytes of their segment, so this frees the previous segment before
+        // the next one is read.
         self.current = IntoIter::default();
         let entries = read_back::entries(&*self.vfs, path.clone(), self.salt, first..=end)?;
         if !entries.iter().map(|entry| entry.index).eq(first..=end) {
             return Err(corrupt(&path, 0, "it has changed while the log was read"));
         }
-        (self.current, self.unread) = (entries.into_iter(), end + 1..=last);
+
+        self.current = entries.into_iter();
+        self.unread = end + 1..=last;
         Ok(())
     }
 }
@@ -114,7 +136,8 @@ impl Iterator for Stream {
         if self.current.len() == 0
             && let Err(error) = self.refill()
         {
-            (self.segments, self.tail) = Default::default();
+            self.segments = IntoIter::default();
+            self.tail = IntoIter::default();
             return Some(Err(error));
         }
         self.current.next().or_else(|| self.tail.next()).map(Ok)

@@ -11,12 +11,13 @@ use crate::storage::snapshot::SnapshotReader;
 use crate::types::{BackupId, Index, SnapshotMeta};
 
 const PREFIX: &str = "backup-";
-/// No cleanup matches this prefix.
+/// The prefix of a backup of the state that a resync has replaced. No cleanup removes such a file.
 const REPLACED_PREFIX: &str = "before-resync-";
-/// Nor does any match this one.
+/// The prefix of a backup of the contents that a join has replaced. No cleanup removes such a file.
 const CONTENTS_PREFIX: &str = "before-join-";
-/// Follows that prefix if the contents were larger than the initial ones of the cluster.
+/// Follows [`CONTENTS_PREFIX`] if the contents were larger than the cluster's initial contents.
 const LARGER: &str = "larger-";
+/// The prefix of an [`UndoCopy`].
 const UNDO_PREFIX: &str = "before-replay-";
 
 const REMEDY: &str = "Copy the backup that was restored to this path, and start the node again. \
@@ -126,7 +127,7 @@ impl SnapshotDir {
         path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(REPLACED_PREFIX))
     }
 
-    /// Whether this is the path of such a file, of a staged backup, or of an undo copy.
+    /// Whether this is the path of a replaced state, of a staged backup, or of an undo copy.
     #[cfg(feature = "groups")]
     pub(crate) fn is_backup(path: &Path) -> bool {
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
@@ -183,7 +184,9 @@ fn undo_index_of(name: &str) -> Option<Index> {
     name.strip_prefix(UNDO_PREFIX)?.strip_suffix(SUFFIX)?.parse().ok()
 }
 
+/// The index of the membership in the name of a staged backup. None for any other name.
 fn membership_of(name: &str) -> Option<Index> {
     let (membership, number) = name.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?.split_once('-')?;
-    number.parse::<u64>().and(membership.parse()).ok()
+    number.parse::<u64>().ok()?;
+    membership.parse().ok()
 }

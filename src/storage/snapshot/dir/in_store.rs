@@ -1,8 +1,8 @@
 //! The marker file which records that the Store keeps the state, so that a snapshot record needs no
 //! snapshot file (R26).
 //!
-//! It is an empty file. It is durable before the first such record is written, and it is never
-//! removed.
+//! The marker is empty. It is durable before the first snapshot record without a file is written,
+//! and it is never removed.
 
 use std::sync::atomic::Ordering;
 
@@ -24,6 +24,7 @@ impl SnapshotDir {
         if self.shared.is_marked.load(Ordering::Acquire) {
             return Ok(());
         }
+
         let path = self.shared.dir.join(Self::IN_STORE);
         if !self.names()?.iter().any(|name| name == Self::IN_STORE) {
             let mut file = self.shared.open(&path, OpenMode::Create, "create")?;
@@ -32,6 +33,7 @@ impl SnapshotDir {
         if zoo::has(Bug::NoteUnlisted) {
             return Ok(());
         }
+
         // Sync even if the file existed: the process that created it may have died before its sync.
         self.shared.sync_dir()?;
         self.shared.is_marked.store(true, Ordering::Release);
@@ -43,6 +45,7 @@ impl SnapshotDir {
         let file = super::file_name(record.position);
         // If the directory cannot be listed, the caller opens the file and gets the error.
         let names = self.names().unwrap_or_default();
-        !record.installing && names.iter().any(|n| n == Self::IN_STORE) && !names.contains(&file)
+        let is_marked = names.iter().any(|name| name == Self::IN_STORE);
+        !record.installing && is_marked && !names.contains(&file)
     }
 }

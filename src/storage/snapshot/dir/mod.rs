@@ -44,7 +44,7 @@ const PREFIX: &str = "snapshot-";
 /// At most this many bytes are written without a sync. The log is on the same disk, and each of its
 /// writes may wait for one such sync.
 const SYNC_EVERY: usize = 1 << 20;
-/// The same for the first [`GENTLE_BYTES`] of a snapshot that this node takes.
+/// Replaces [`SYNC_EVERY`] for the first [`GENTLE_BYTES`] of a snapshot that this node takes.
 const GENTLE_SYNC_EVERY: usize = 256 << 10;
 /// Small steps delay the log less, but make a snapshot slower. A large one needs the throughput,
 /// and so does a node that waits for one from a peer.
@@ -58,6 +58,7 @@ pub(crate) struct SnapshotDir {
     shared: Arc<Folder>,
 }
 
+/// The state that the clones of a [`SnapshotDir`] and its writers share.
 #[derive(Debug)]
 struct Folder {
     vfs: Arc<dyn Vfs>,
@@ -99,9 +100,16 @@ impl SnapshotDir {
     }
 
     fn new(vfs: Arc<dyn Vfs>, dir: PathBuf, reserve: u64) -> Self {
-        let (temps, numbers, removals) = Default::default();
-        let is_marked = AtomicBool::new(false);
-        Self { shared: Arc::new(Folder { vfs, dir, temps, reserve, numbers, removals, is_marked }) }
+        let folder = Folder {
+            vfs,
+            dir,
+            temps: AtomicU64::new(0),
+            reserve,
+            numbers: Numbers::default(),
+            removals: Removals::default(),
+            is_marked: AtomicBool::new(false),
+        };
+        Self { shared: Arc::new(folder) }
     }
 
     /// The same directory, with this many bytes reserved for the log on the same disk.
@@ -167,10 +175,12 @@ impl SnapshotDir {
     fn writer(&self, meta: SnapshotMeta, received: bool) -> Result<SnapshotWriter, StorageError> {
         let head_len = head_len(meta.position, &meta.membership)?;
         self.shared.removals.wait();
+
         let number = self.shared.temps.fetch_add(1, Ordering::Relaxed);
         let name = format!("{}.{number}{TEMP_SUFFIX}", file_name(meta.position));
         let temp = self.shared.dir.join(name);
         let file = self.shared.create(&temp)?;
+
         let mut writer = SnapshotWriter {
             shared: self.shared.clone(),
             file: Some(file),
@@ -180,7 +190,7 @@ impl SnapshotDir {
             head_len,
             cursor: Cursor::default(),
             unsynced: 0,
-            keep: 0,
+            keep_free: 0,
         };
         writer.require_space(0)?;
         Ok(writer)
@@ -194,8 +204,8 @@ impl SnapshotDir {
     pub(crate) fn open_snapshot(&self, position: Position) -> Result<SnapshotReader, StorageError> {
         let path = self.path(position);
         let reader = SnapshotReader::of_file(&*self.shared.vfs, &path, REMEDY)?;
-        let found @ Position { index, term } = reader.meta().position;
-        if found != position {
+        if reader.meta().position != position {
+            let Position { index, term } = reader.meta().position;
             let reason = format!(
                 "it holds the snapshot at index {index} of term {term}; rename it accordingly"
             );
@@ -301,6 +311,7 @@ pub(crate) struct SnapshotWriter {
     shared: Arc<Folder>,
     /// None after an error: the file is not used again.
     file: Option<Box<dyn VfsFile>>,
+    /// The temporary name of the file. Empty after the rename, so that `drop` removes nothing.
     temp: PathBuf,
     meta: SnapshotMeta,
     /// Whether the snapshot comes from a peer. Then its length and checksum must match `meta`.
@@ -310,7 +321,7 @@ pub(crate) struct SnapshotWriter {
     /// How many bytes of the body were written since the last sync.
     unsynced: usize,
     /// The disk space that this snapshot must leave free for the log, in bytes.
-    keep: u64,
+    keep_free: u64,
 }
 
 impl SnapshotWriter {
@@ -327,7 +338,7 @@ impl SnapshotWriter {
                 format!("the snapshot has {size} bytes, but only {free} are free: free some space");
             return Err(full(&self.temp, reason));
         };
-        self.keep = (rest / 2).min(self.shared.reserve);
+        self.keep_free = (rest / 2).min(self.shared.reserve);
         Ok(())
     }
 
@@ -335,15 +346,16 @@ impl SnapshotWriter {
     /// space.
     fn check_space(&mut self, part: usize) -> Result<(), StorageError> {
         let Some(free) = self.shared.vfs.free_space(&self.shared.dir) else { return Ok(()) };
-        if free >= self.keep + part as u64 {
+        if free >= self.keep_free + part as u64 {
             return Ok(());
         }
+
         self.file = None;
         let reason = format!(
             "after {} bytes of the snapshot, the disk has {free} bytes free, of which the log \
              keeps {} (Config::disk_reserve): free some space",
             self.cursor.offset(),
-            self.keep
+            self.keep_free
         );
         Err(full(&self.temp, reason))
     }
@@ -357,12 +369,14 @@ impl SnapshotWriter {
         if self.received {
             self.cursor.check_fits(&self.meta, bytes.len()).map_err(|why| self.mismatch(why))?;
         }
+
         let mut rest = bytes;
         while !rest.is_empty() {
             let is_gentle = !self.received && self.cursor.offset() < GENTLE_BYTES;
             let step = if is_gentle { GENTLE_SYNC_EVERY } else { SYNC_EVERY };
-            let part;
-            (part, rest) = rest.split_at(step.min(rest.len()));
+            let (part, later) = rest.split_at(step.min(rest.len()));
+            rest = later;
+
             if self.unsynced + part.len() > step {
                 self.sync()?;
             }
@@ -394,8 +408,8 @@ impl SnapshotWriter {
     /// # Errors
     /// `Io`.
     pub(crate) fn read_back(&self) -> Result<SnapshotReader, StorageError> {
-        let (file, (size, crc32)) =
-            (self.shared.open(&self.temp, OpenMode::Read, "open")?, self.written());
+        let file = self.shared.open(&self.temp, OpenMode::Read, "open")?;
+        let (size, crc32) = self.written();
         let source = OpenFile { file, len: self.end() };
         let input = Input { source, path: self.temp.clone(), remedy: REMEDY };
         Ok(input.into_reader(SnapshotMeta { size, crc32, ..self.meta.clone() }, self.head_len))
@@ -407,7 +421,7 @@ impl SnapshotWriter {
     }
 
     fn sync(&mut self) -> Result<(), StorageError> {
-        let synced = self.live()?.sync_data();
+        let synced = self.usable_file()?.sync_data();
         self.unsynced = 0;
         self.check("sync", synced)
     }
@@ -428,12 +442,14 @@ impl SnapshotWriter {
         if self.received {
             self.cursor.check_end(&self.meta).map_err(|why| self.mismatch(why))?;
         }
+
         (self.meta.size, self.meta.crc32) = self.written();
         let head = encode_head(&self.meta, self.head_len);
         self.write_at(&head, 0)?;
         if !zoo::has(Bug::SnapshotUnsynced) {
             self.sync()?;
         }
+
         // The file is closed before the rename, so that no handle refers to the temporary name.
         self.file = None;
         let path = path.unwrap_or_else(|| self.shared.dir.join(file_name(self.meta.position)));
@@ -447,6 +463,7 @@ impl SnapshotWriter {
             }
             Err(e) => return Err(failed(e)),
         }
+
         self.shared.sync_dir()?;
         Ok(self.meta.clone())
     }
@@ -459,7 +476,7 @@ impl SnapshotWriter {
     }
 
     fn write_at(&mut self, bytes: &[u8], offset: u64) -> Result<(), StorageError> {
-        let file = self.live()?;
+        let file = self.usable_file()?;
         let written = file.write_all_at(bytes, offset);
         if let Some(done) = page_cache::evictable(offset..offset + bytes.len() as u64) {
             file.evict(done);
@@ -467,16 +484,22 @@ impl SnapshotWriter {
         self.check("write", written)
     }
 
-    fn live(&mut self) -> Result<&mut Box<dyn VfsFile>, StorageError> {
+    /// The file, unless an earlier error has closed it.
+    fn usable_file(&mut self) -> Result<&mut Box<dyn VfsFile>, StorageError> {
         self.file.as_mut().ok_or_else(|| {
             StorageError::Contract("a snapshot was written to after an error".to_owned())
         })
     }
 
+    /// Converts the result of a call on the file. An error closes the file for good.
     fn check(&mut self, op: &'static str, result: io::Result<()>) -> Result<(), StorageError> {
-        result.inspect_err(|_| self.file = None).map_err(StorageError::io(op, &self.temp))
+        if result.is_err() {
+            self.file = None;
+        }
+        result.map_err(StorageError::io(op, &self.temp))
     }
 
+    /// Closes the file, and returns the error for a received body that differs from its metadata.
     fn mismatch(&mut self, reason: String) -> StorageError {
         self.file = None;
         StorageError::Corrupt {

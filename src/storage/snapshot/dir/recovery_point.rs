@@ -104,21 +104,25 @@ pub(crate) fn find(
 ) -> Result<RecoveryPoint, StorageError> {
     let in_store = log.snapshot.is_some_and(|record| snapshots.is_in_store(record));
     let mut lost = None;
-    if let Some(record) = log.snapshot.filter(|_| !in_store) {
-        match checked_meta(snapshots, record.position, record.is_needed(held, log.compacted)) {
+    if !in_store && let Some(record) = log.snapshot {
+        let will_restore = record.is_needed(held, log.compacted);
+        match checked_meta(snapshots, record.position, will_restore) {
             Ok(meta) => return Ok(RecoveryPoint { snapshot: Some((record, meta)), lost }),
             Err(e) if e.is_out_of_files() => return Err(e),
             Err(e) => lost = Some(e),
         }
     }
+
+    // While a snapshot is being installed, the Store may be half restored.
     let from = log.compacted.index;
     let installing = log.snapshot.filter(|record| record.installing);
-    let trusted = installing.is_none_or(|record| held > record.position.index);
-    let store = trusted && held > BOOTSTRAP_INDEX && held >= from;
-    let from_bootstrap = trusted && from <= BOOTSTRAP_INDEX;
-    if store || (from_bootstrap && lost.is_none()) {
+    let is_store_trusted = installing.is_none_or(|record| held > record.position.index);
+    let continues_from_store = is_store_trusted && held > BOOTSTRAP_INDEX && held >= from;
+    let from_bootstrap = is_store_trusted && from <= BOOTSTRAP_INDEX;
+    if continues_from_store || (from_bootstrap && lost.is_none()) {
         return Ok(RecoveryPoint { snapshot: None, lost });
     }
+
     if let Some(meta) = older(snapshots, log) {
         let record = SnapshotRecord { position: meta.position, installing: false };
         return Ok(RecoveryPoint { snapshot: Some((record, meta)), lost });
@@ -126,6 +130,7 @@ pub(crate) fn find(
     if from_bootstrap {
         return Ok(RecoveryPoint { snapshot: None, lost });
     }
+
     let remedy = Remedy::Unknown.into();
     if in_store {
         return Err(StorageError::StoreLost { held, compacted: from, remedy });
@@ -169,13 +174,15 @@ fn term_at(log: &Recovered, index: Index) -> Option<Term> {
 /// The remedy for damaged data of the node with this raft id.
 pub(crate) fn remedy(membership: Option<&Membership>, raft_id: RaftId) -> Remedy {
     let Some(m) = membership else { return Remedy::Unknown };
-    let elects = |group: &[RaftId]| {
+    let others_have_quorum = |group: &[RaftId]| {
         let others = group.iter().filter(|id| **id != raft_id).count();
         group.is_empty() || others > group.len() / 2
     };
     if m.members.iter().all(|member| member.raft_id == raft_id) {
         Remedy::Alone
-    } else if elects(&m.conf_state.voters) && elects(&m.conf_state.voters_outgoing) {
+    } else if others_have_quorum(&m.conf_state.voters)
+        && others_have_quorum(&m.conf_state.voters_outgoing)
+    {
         Remedy::Replaceable
     } else {
         Remedy::Needed

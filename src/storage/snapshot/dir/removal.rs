@@ -46,8 +46,8 @@ impl Removal {
         in_use: impl Fn(Index) -> bool,
     ) -> Result<usize, StorageError> {
         let mut older = self.0.positions()?.into_iter().map(|position| position.index);
-        let spare = older.find(|index| spare && *index < keep_from);
-        self.0.retain(spare.unwrap_or(keep_from), in_use)
+        let spared = older.find(|index| spare && *index < keep_from);
+        self.0.retain(spared.unwrap_or(keep_from), in_use)
     }
 }
 
@@ -96,7 +96,7 @@ impl Folder {
     }
 
     /// Creates the directory again if it was deleted under a running node, so that a retry works.
-    /// That of a deleted group stays away, and so does a whole data directory.
+    /// Neither the directory of a deleted group nor a whole data directory is created again.
     fn replace_if_deleted(&self) {
         let Self { vfs, dir, .. } = self;
         let has_files = |dir: &Path| vfs.list(dir).is_ok_and(|names| !names.is_empty());

@@ -17,12 +17,14 @@ use crate::types::{BackupId, Position};
 
 impl SnapshotDir {
     pub(crate) fn snapshot_check(&self, position: Position) -> Box<dyn FileCheck> {
-        let (dir, path) = (self.clone(), self.path(position));
+        let dir = self.clone();
+        let path = self.path(position);
         Box::new(Check { dir, path, position: Some(position), number: None, reader: None })
     }
 
     pub(crate) fn backup_check(&self, backup: BackupId) -> Box<dyn FileCheck> {
-        let (dir, path) = (self.clone(), self.backup_path(backup));
+        let dir = self.clone();
+        let path = self.backup_path(backup);
         Box::new(Check { dir, path, position: None, number: None, reader: None })
     }
 
@@ -36,6 +38,7 @@ impl SnapshotDir {
     }
 }
 
+/// A file that is opened for each read, and is read from the disk instead of the page cache.
 #[derive(Debug)]
 struct Uncached {
     vfs: Arc<dyn Vfs>,
@@ -48,13 +51,14 @@ impl Source for Uncached {
     }
 }
 
+/// The background check of one snapshot or staged backup.
 #[derive(Debug)]
 struct Check {
     dir: SnapshotDir,
     path: PathBuf,
     /// None for a backup, which is never replaced once the log names it.
     position: Option<Position>,
-    /// The number of the file at the first step.
+    /// The random id of the file at the first step. The id changes if the file is replaced.
     number: Option<u64>,
     reader: Option<Reader<Uncached>>,
 }
@@ -75,7 +79,11 @@ impl Check {
     }
 
     fn read(&mut self, max: usize) -> Result<usize, StorageError> {
-        let mut reader = self.reader.take().map_or_else(|| self.open(), Ok)?;
+        // An error drops the reader, so that the next step begins at the first byte.
+        let mut reader = match self.reader.take() {
+            Some(reader) => reader,
+            None => self.open()?,
+        };
         let chunk = reader.next_chunk(max)?;
         self.reader = Some(reader);
         Ok(chunk.map_or(0, |chunk| chunk.len()))

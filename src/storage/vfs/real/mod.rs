@@ -106,7 +106,11 @@ pub(crate) fn check_free_descriptors(count: usize) -> io::Result<()> {
     // Opening the null device tests for a free descriptor even in a sandbox that forbids the path,
     // because the system allocates the descriptor before it checks the path.
     let opened: Vec<_> = (0..count).map(|_| File::open(os::NULL_DEVICE)).collect();
-    opened.into_iter().filter_map(Result::err).find(is_out_of_files).map_or(Ok(()), Err)
+    let shortage = opened.into_iter().filter_map(Result::err).find(is_out_of_files);
+    match shortage {
+        Some(error) => Err(error),
+        None => Ok(()),
+    }
 }
 
 /// How many files the process may open.
@@ -139,8 +143,12 @@ fn read_direct(path: &Path, offset: u64, count: usize) -> io::Result<Vec<u8>> {
     let skipped = (offset % BLOCK as u64) as usize;
     let length = (skipped + count).next_multiple_of(BLOCK);
     let mut buffer = vec![0u8; length + BLOCK];
+
+    // The buffer has one extra block, so that it contains `length` bytes at an aligned address.
     let start = buffer.as_ptr().addr().wrapping_neg() % BLOCK;
-    let (blocks, mut done) = (&mut buffer[start..start + length], 0);
+    let blocks = &mut buffer[start..start + length];
+    let mut done = 0;
+
     // A read can continue only at the start of a block.
     while done < length && done.is_multiple_of(BLOCK) {
         match os::read_at(&file, &mut blocks[done..], offset - skipped as u64 + done as u64) {

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::os;
 
-/// It has the retries and the fallbacks of [`RealVfs`](super::RealVfs).
+/// An open file with the retries and the fallbacks of [`RealVfs`](super::RealVfs).
 #[derive(Debug)]
 pub(crate) struct SharedFile(pub(crate) File);
 

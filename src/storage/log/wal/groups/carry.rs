@@ -1,6 +1,10 @@
-//! Carrying: copies what is live in the oldest segment, so that the segment can be freed.
+//! Carrying: copies the records that are still needed (the live ones) from the oldest segment to
+//! the end of the log, so that the segment can be freed.
 //!
-//! It only reads, and builds the payload for a write. Invariants:
+//! The work is divided into steps. This module only reads, and builds the payload of one step,
+//! which the caller writes.
+//!
+//! Invariants:
 //! - Bytes are live only if the index points to this very copy of them.
 //! - Each item stands alone, so a crash may keep any prefix of the steps.
 //! - A step visits only replicas that have written to the segment, and a bounded number of them.
@@ -23,9 +27,9 @@ const BYTES_PER_VISIT: u64 = 16;
 /// How many bytes a step may carry.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Budget {
-    /// The step never exceeds this.
+    /// The hard limit, which the step never exceeds.
     pub(super) limit: u64,
-    /// The step exceeds this only for a single entry or state that is larger.
+    /// The soft limit. The step exceeds it only for a single entry or state that is larger.
     pub(super) step: u64,
 }
 
@@ -33,9 +37,9 @@ pub(super) struct Budget {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Progress {
     pub(super) generation: u64,
-    /// So many replicas at the front of the span's list have nothing left in it.
+    /// How many replicas at the front of the span's list have no live bytes left in the span.
     pub(super) finished: usize,
-    /// The next replica has no entry up to this index left in it.
+    /// The next replica has no live entry up to this index left in the span.
     pub(super) above: Index,
 }
 
@@ -65,6 +69,7 @@ pub(super) fn plan(vfs: &dyn Vfs, index: &SharedIndex, from: Progress, budget: B
         progress = Progress { generation: span.generation, ..Progress::default() };
         reader.prefetch(span);
     }
+
     let step = Step { progress, ..Step::default() };
     let mut planner = Planner { span, reader, budget, step };
     let visits = MIN_VISITS + budget.limit.min(budget.step) / BYTES_PER_VISIT;
@@ -73,7 +78,7 @@ pub(super) fn plan(vfs: &dyn Vfs, index: &SharedIndex, from: Progress, budget: B
             planner.finish_replica();
             continue;
         };
-        if planner.state(*id, replica).and_then(|()| planner.entries(*id, replica)).is_none() {
+        if !planner.carry_state(*id, replica) || !planner.carry_entries(*id, replica) {
             break;
         }
         planner.finish_replica();
@@ -81,7 +86,7 @@ pub(super) fn plan(vfs: &dyn Vfs, index: &SharedIndex, from: Progress, budget: B
     planner.step
 }
 
-/// Builds a step. Its methods return None when the step ends.
+/// Builds one step of carrying.
 struct Planner<'a> {
     span: &'a Span,
     reader: Reader<'a>,
@@ -101,25 +106,35 @@ impl Planner<'_> {
         used + more <= self.budget.limit && (used == 0 || used + more <= self.budget.step)
     }
 
+    /// Whether the slot points into the span that is being carried.
     fn holds(&self, slot: Slot) -> bool {
         slot.base() == self.span.base
     }
 
-    fn state(&mut self, id: ReplicaId, replica: &Replica) -> Option<()> {
+    /// Adds the state of a replica to the payload, if the span holds that state. Returns false if
+    /// the step must end, because the state exceeds the budget or cannot be read.
+    fn carry_state(&mut self, id: ReplicaId, replica: &Replica) -> bool {
         // The membership record and the file are never older than the state.
         if !replica.state.is_some_and(|slot| self.holds(slot)) {
-            return Some(());
+            return true;
         }
+
         let blobs = [replica.membership, replica.file];
         let size: u64 = blobs.iter().flatten().map(|slot| u64::from(slot.length)).sum();
-        self.fits(0, MAX_STATE_HEADER + replica.about.len() as u64 + size).then_some(())?;
-        let (membership, file) = match blobs.map(|slot| self.reader.blob(slot)) {
-            [Ok(membership), Ok(file)] => (membership, file),
-            [Err(error), _] | [_, Err(error)] => {
+        if !self.fits(0, MAX_STATE_HEADER + replica.about.len() as u64 + size) {
+            return false;
+        }
+
+        let membership = self.reader.blob(replica.membership);
+        let file = self.reader.blob(replica.file);
+        let (membership, file) = match (membership, file) {
+            (Ok(membership), Ok(file)) => (membership, file),
+            (Err(error), _) | (_, Err(error)) => {
                 self.step.unreadable = Some(Unreadable { replica: id, index: None, error });
-                return None;
+                return false;
             }
         };
+
         let parts = Parts {
             reset: Some(replica.compacted),
             hard_state: Some(replica.hard_state),
@@ -129,26 +144,35 @@ impl Planner<'_> {
             entries: &[],
         };
         let is_dropping = replica.is_dropping && !zoo::has(Bug::DroppingNotCarried);
-        let (about, last) = (&replica.about, replica.last());
+        let about = &replica.about;
+        let last = replica.last();
         item::put_carried_state(&mut self.step.payload, id, about, is_dropping, last, parts);
-        Some(())
+        true
     }
 
-    fn entries(&mut self, id: ReplicaId, replica: &Replica) -> Option<()> {
+    /// Adds the entries of a replica that the span holds to the payload, as one item for each
+    /// contiguous run. Returns false if the step must end, because an entry exceeds the budget or
+    /// cannot be read.
+    fn carry_entries(&mut self, id: ReplicaId, replica: &Replica) -> bool {
         let done = self.step.progress.above.clamp(replica.floor, replica.last()) - replica.floor;
         let mut at = done as usize;
         while let Some(skipped) = replica.entries.range(at..).position(|slot| self.holds(*slot)) {
             at += skipped;
             let above = replica.floor + at as u64;
-            let (mut slots, mut gathered) = (Vec::new(), 0);
+
+            let mut slots = Vec::new();
+            let mut gathered = 0;
             for slot in replica.entries.range(at..).take_while(|slot| self.holds(**slot)) {
-                let more = u64::from(slot.length) + if gathered == 0 { MAX_RUN_HEADER } else { 0 };
+                let header = if gathered == 0 { MAX_RUN_HEADER } else { 0 };
+                let more = u64::from(slot.length) + header;
                 if !self.fits(gathered, more) {
                     break;
                 }
                 gathered += more;
                 slots.push(*slot);
             }
+
+            // If the read fails, the entries before the unreadable one are still carried.
             let mut encoded = Vec::new();
             let read = self.reader.read(&slots, &mut encoded);
             let count = self.reader.verified;
@@ -157,13 +181,16 @@ impl Planner<'_> {
             }
             at += count;
             self.step.progress.above = above + count as u64;
+
             if let Err(error) = read {
                 let index = Some(above + count as u64 + 1);
                 self.step.unreadable = Some(Unreadable { replica: id, index, error });
-                return None;
+                return false;
             }
-            (count > 0).then_some(())?;
+            if count == 0 {
+                return false;
+            }
         }
-        Some(())
+        true
     }
 }

@@ -1,6 +1,6 @@
 //! Checks the changes of one call against the contract of the log, and encodes them as items.
 //!
-//! It changes nothing, so a call that is refused has no effect.
+//! This module changes neither the index nor the files, so a call that is refused has no effect.
 
 use fnv::FnvHashMap;
 
@@ -28,8 +28,8 @@ pub(super) struct Draft<'a> {
     /// The replicas that this call has named so far. None: there is no such replica.
     changed: FnvHashMap<ReplicaId, Option<Bounds>>,
     pub(super) payload: Vec<u8>,
-    /// Whether a term or a vote changes.
-    pub(super) votes: bool,
+    /// Whether a term or a vote changes. A seal must then follow the write.
+    pub(super) changes_vote: bool,
 }
 
 impl<'a> Draft<'a> {
@@ -37,9 +37,10 @@ impl<'a> Draft<'a> {
     pub(super) fn new(index: &'a SharedIndex, count: usize, mut payload: Vec<u8>) -> Self {
         payload.clear();
         let changed = FnvHashMap::with_capacity_and_hasher(count, Default::default());
-        Self { index, changed, payload, votes: false }
+        Self { index, changed, payload, changes_vote: false }
     }
 
+    /// The bounds of a replica after the changes that the draft holds so far.
     fn bounds(&mut self, id: ReplicaId) -> &mut Option<Bounds> {
         self.changed.entry(id).or_insert_with(|| {
             self.index.replicas.get(&id).map(|replica| Bounds {
@@ -52,6 +53,7 @@ impl<'a> Draft<'a> {
         })
     }
 
+    /// Like [`Draft::bounds`], but refuses a replica that is missing or being dropped.
     fn running(&mut self, id: ReplicaId) -> Result<&mut Bounds, StorageError> {
         self.bounds(id).as_mut().filter(|bounds| !bounds.is_dropping).ok_or_else(|| no_replica(id))
     }
@@ -75,6 +77,7 @@ impl<'a> Draft<'a> {
         if replica.group == 0 {
             return Err(contract("a record names group 0"));
         }
+
         match record {
             Record::Create { about, first, .. } => {
                 require_size(about.len() as u64)?;
@@ -98,13 +101,14 @@ impl<'a> Draft<'a> {
             }
             Record::Compact { through, .. } => return self.compact(replica, *through),
             Record::Dropping { .. } => {
-                self.bounds(replica).as_mut().ok_or_else(|| no_replica(replica))?.is_dropping =
-                    true;
+                let bounds = self.bounds(replica).as_mut().ok_or_else(|| no_replica(replica))?;
+                bounds.is_dropping = true;
             }
             Record::Dropped { .. } => {
                 self.bounds(replica).take().ok_or_else(|| no_replica(replica))?;
             }
         }
+
         item::put_record(&mut self.payload, record);
         Ok(())
     }
@@ -124,16 +128,21 @@ impl<'a> Draft<'a> {
         Ok(())
     }
 
+    /// Checks a batch against the bounds of its replica, and advances the bounds.
     fn check_batch(&mut self, id: ReplicaId, batch: &LogBatch) -> Result<(), StorageError> {
         for entry in &batch.entries {
             require_size(entry.data.len() as u64 + entry.context.len() as u64)?;
         }
         require_size(batch.membership.as_ref().map_or(0, |record| record.len() as u64))?;
+
         let bounds = self.running(id)?;
         (bounds.compacted, bounds.last) = batch.check((bounds.compacted, bounds.last))?;
         bounds.snapshot = batch.snapshot.or(bounds.snapshot);
+
         let vote = batch.hard_state.map_or(bounds.vote, |h| (h.term, h.vote));
-        self.votes |= std::mem::replace(&mut bounds.vote, vote) != vote;
+        let is_new_vote = bounds.vote != vote;
+        bounds.vote = vote;
+        self.changes_vote |= is_new_vote;
         Ok(())
     }
 }

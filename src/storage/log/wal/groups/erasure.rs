@@ -6,8 +6,8 @@
 //!
 //! Invariants:
 //! - One erasure serves all drops before it, and carries each live byte once.
-//! - Nothing about it is durable. Every start assumes that there are such bytes, which also covers
-//!   an interrupted erasure, and a removal that a power loss has undone.
+//! - No record marks an erasure. Every start assumes that the files hold bytes of dropped replicas.
+//!   This also covers an interrupted erasure, and a removal that a power loss has undone.
 
 use crate::error::StorageError;
 use crate::storage::log::wal::is_full;
@@ -17,9 +17,11 @@ use crate::storage::log::wal::writer::Writer;
 pub(super) struct Erasure {
     /// Whether there may be bytes of dropped replicas that no erasure has begun to remove.
     pub(super) is_needed: bool,
+    /// Whether an erasure was requested and has not begun yet.
     is_requested: bool,
 }
 
+/// Whether the log still has a segment that the last erasure must remove.
 fn is_running(writer: &Writer) -> bool {
     writer.closed.front().is_some_and(|oldest| oldest.generation <= writer.erased_through)
 }
@@ -40,12 +42,14 @@ impl Erasure {
         if !self.is_requested || is_running(writer) || !writer.pool.can_replace_spares() {
             return Ok(());
         }
+
         writer.pool.remove_spares()?;
         match writer.reserve_next() {
             Err(error) if is_full(&error) => return Ok(()),
             reserved => reserved?,
         }
         writer.roll()?;
+
         writer.erased_through = newest;
         *self = Self::default();
         Ok(())

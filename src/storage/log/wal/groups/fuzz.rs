@@ -11,7 +11,8 @@ use crate::storage::vfs::{MemVfs, OpenMode, Vfs};
 /// everything was carried.
 #[expect(clippy::expect_used, reason = "a fuzz target reports a failure by panicking")]
 pub(crate) fn replay_and_carry(payload: &[u8]) {
-    let (vfs, mut index) = (MemVfs::default(), SharedIndex::empty());
+    let vfs = MemVfs::default();
+    let mut index = SharedIndex::empty();
     vfs.create_dir_all(Path::new("/d")).expect("a directory in memory");
     let add = |index: &mut SharedIndex, generation: u64, payload: &[u8]| {
         let path = Path::new("/d").join(generation.to_string());

@@ -1,8 +1,12 @@
 //! The log of many groups: a [`Wal`] whose frames hold items of many replicas.
 //!
-//! Segments, frames, recovery and the restart are those of any log. This module writes items, keeps
-//! their index current, and carries. The batches of group 0 are items, too, so that its entries are
-//! carried like all others. Only its small state begins every segment.
+//! Segments, frames, recovery and the restart are the same as in the log of a single group. An
+//! *item* is one change of one replica. This module writes items, and keeps their index current. It
+//! also *carries*: it copies the records that are still needed out of the oldest segment, so that
+//! the segment can be freed.
+//!
+//! The batches of group 0 are items, too, so that its entries are carried like all others. Only the
+//! small state of group 0 is repeated at the start of every segment.
 //!
 //! Invariant: segments are freed oldest first, and only when the index points to nothing in them.
 //! So a replay sees every item that is newer than any live one, and needs no tombstones.
@@ -45,11 +49,12 @@ impl Wal {
         groups.erasure.is_needed = true;
         let last_write: usize = found.shared.iter().map(|(.., payload)| payload.len()).sum();
         groups.loaded_size = found.closed.iter().map(|s| s.end).sum::<u64>() + last_write as u64;
+
         // The next segment begins with the state, and then repeats these frames.
-        let mut copy = SEGMENT_HEADER + Frame::State(&found.state).size();
+        let mut new_offset = SEGMENT_HEADER + Frame::State(&found.state).size();
         for (_, offset, payload) in &found.shared {
-            groups.repeated.push((*offset, copy as u64));
-            copy += Frame::Shared(payload).size();
+            groups.repeated.push((*offset, new_offset as u64));
+            new_offset += Frame::Shared(payload).size();
         }
     }
 
@@ -60,7 +65,8 @@ impl Wal {
         }
     }
 
-    fn halves(&mut self) -> Result<(&mut Groups, &mut Writer), StorageError> {
+    /// Borrows the state of the shared log and the writer together, if a change is allowed now.
+    fn groups_and_writer(&mut self) -> Result<(&mut Groups, &mut Writer), StorageError> {
         let protocol = self.protocol;
         self.writer()?.raise(protocol);
         match (&mut self.groups, &mut self.phase) {
@@ -69,9 +75,10 @@ impl Wal {
         }
     }
 
+    /// `LogStorage::compact` for group 0.
     pub(super) fn compact_own(&mut self, through: Position) -> Result<(), StorageError> {
         self.retryable_change(|wal| {
-            let (groups, writer) = wal.halves()?;
+            let (groups, writer) = wal.groups_and_writer()?;
             groups.append(writer, 1, |draft| draft.compact(OWN, through))?;
             write::release(writer)
         })
@@ -79,7 +86,7 @@ impl Wal {
 
     /// Takes the next step to remove a damaged segment from a shared log.
     pub(super) fn retire_shared(&mut self, generation: u64) -> Result<Repair, StorageError> {
-        let (groups, writer) = self.halves()?;
+        let (groups, writer) = self.groups_and_writer()?;
         match writer.retire(generation)? {
             Repair::CompactThrough(_) => match groups.evacuate(writer, generation)? {
                 Some(obstacle) => Ok(obstacle),
@@ -89,15 +96,19 @@ impl Wal {
         }
     }
 
+    /// `LogStorage::read_back` for group 0.
     pub(super) fn read_back_own(&self, from: Index) -> Option<ReadBack> {
         self.prepare_read(OWN, from)
     }
 
+    /// Prepares a read of about [`MAX_WRITE_BYTES`] of entries, beginning at index `from`. None if
+    /// the replica has no such entry.
     fn prepare_read(&self, id: ReplicaId, from: Index) -> Option<ReadBack> {
         self.require_loaded().ok()?;
         let index = &self.groups.as_ref()?.index;
         let replica = index.replicas.get(&id)?;
         let above = from.checked_sub(1).filter(|a| (replica.floor..replica.last()).contains(a))?;
+
         let mut size = 0;
         let has_space = |slot: &Slot| {
             let before = size;
@@ -106,15 +117,20 @@ impl Wal {
         };
         let rest = replica.entries.range((above - replica.floor) as usize..);
         let slots: Vec<Slot> = rest.copied().take_while(has_space).collect();
-        let (vfs, spans) = (self.vfs.clone(), index.spans.paths());
+
+        let vfs = self.vfs.clone();
+        let spans = index.spans.paths();
         let scrubbing = match &self.phase {
             Phase::Loaded(Some(writer)) => Some(writer.scrubbing.shared.clone()),
             Phase::Opened | Phase::Read(_) | Phase::Loaded(None) => None,
             Phase::Poisoned | Phase::Closed => None,
         };
+
         Some(Box::new(move || {
-            let (mut reader, mut encoded) = (Reader::new(&*vfs, &spans), Vec::new());
+            let mut reader = Reader::new(&*vfs, &spans);
+            let mut encoded = Vec::new();
             let read = reader.read(&slots, &mut encoded);
+
             // A segment that was freed in the meantime is not damaged.
             let freed = scrubbing.map_or(0, |shared| crate::base::lock::lock(&shared).freed);
             let first = slots.first().and_then(|slot| spans.of(*slot));
@@ -133,8 +149,10 @@ impl SharedLog for Wal {
 
     fn load_replica(&mut self, replica: ReplicaId) -> Result<Loaded, StorageError> {
         self.require_loaded()?;
-        let groups = self.groups.as_ref().filter(|_| replica != OWN);
-        groups.ok_or_else(|| no_replica(replica))?.index.load(&*self.vfs, replica)
+        match &self.groups {
+            Some(groups) if replica != OWN => groups.index.load(&*self.vfs, replica),
+            Some(_) | None => Err(no_replica(replica)),
+        }
     }
 
     fn append_all(&mut self, own: &[LogBatch], records: &[Record]) -> Result<(), StorageError> {
@@ -144,7 +162,7 @@ impl SharedLog for Wal {
         };
         self.retryable_change(|wal| {
             wal.record_has_log()?;
-            let (groups, writer) = wal.halves()?;
+            let (groups, writer) = wal.groups_and_writer()?;
             groups.append(writer, records.len() + 1, fill)?;
             let drops = |r: &Record| matches!(r, Record::Dropping { .. } | Record::Dropped { .. });
             groups.erasure.is_needed |= records.iter().any(drops);
@@ -161,7 +179,7 @@ impl SharedLog for Wal {
         // A start that is refused changes nothing, so carrying is never the first change.
         if !self.is_unchanged() {
             self.retryable_change(|wal| {
-                let (groups, writer) = wal.halves()?;
+                let (groups, writer) = wal.groups_and_writer()?;
                 is_due = groups.carry(writer)?;
                 Ok(())
             })?;
@@ -171,7 +189,8 @@ impl SharedLog for Wal {
 
     fn erase(&mut self) -> bool {
         // A log without a writer has not begun any erasure.
-        self.halves().map_or(true, |(groups, writer)| groups.erase(writer))
+        let Ok((groups, writer)) = self.groups_and_writer() else { return true };
+        groups.erase(writer)
     }
 
     fn usage(&self) -> Usage {

@@ -1,6 +1,9 @@
 //! The writing half of a shared log: one write for the changes of all replicas, and the decision
 //! how much is carried with it.
 //!
+//! Carrying copies the records that are still needed (the live ones) out of the oldest segment. See
+//! "Carrying" in `docs/internals/wal-format.md` for when it is due.
+//!
 //! Invariants:
 //! - The index changes only after the write is synced, so a call that gets no file has no
 //!   effect.
@@ -23,13 +26,13 @@ use crate::storage::log::wal::record::Frame;
 use crate::storage::log::wal::writer::{MAX_KEPT_BUFFER, SEALS, Writer};
 use crate::storage::log::{Repair, contract};
 
-/// A log of at most this many segments is not carried, unless the disk is short.
+/// A log of at most this many segments is not carried, unless disk space is low.
 const MIN_SEGMENTS: u64 = 16;
-/// The disk is short if the log can write fewer segments than this.
-const SHORT_SEGMENTS: u64 = 8;
-/// Carrying needs space, so at most this many segments do not count as room.
+/// Disk space is low if the log can write fewer segments than this.
+const LOW_SPACE_SEGMENTS: u64 = 8;
+/// Carrying needs space, so the live bytes, up to this many segments, do not count as free space.
 const RESERVED_SEGMENTS: u64 = 2;
-/// A step carries at most this part of a segment, or as much as the write has new bytes.
+/// A step carries at most a segment divided by this number, or as much as the write has new bytes.
 const STEPS_PER_SEGMENT: u64 = 8;
 
 /// The state of a log that many groups share.
@@ -46,17 +49,21 @@ pub(in crate::storage::log::wal) struct Groups {
     progress: Progress,
     /// The new bytes that were written while carrying was due, less the bytes that were carried.
     credit: u64,
+    /// How many bytes were carried since the log was opened.
     carried: u64,
-    /// The newest segment with new bytes. An idle log carries no later one, so it comes to rest.
+    /// The generation of the newest segment that received new items. An idle log carries no later
+    /// segment, so that it does not copy its own copies forever.
     horizon: u64,
-    /// The segments up to this generation are carried in any case, because it is damaged.
-    forced: u64,
+    /// The generation of the newest damaged segment. The segments up to it are carried even if
+    /// carrying is not due.
+    damaged_through: u64,
     pub(super) erasure: Erasure,
-    /// What has stopped carrying, and the newest generation then. The next segment tries again.
+    /// The newest generation when carrying stopped, and the unreadable record that stopped it.
+    /// Carrying is retried once the next segment has begun.
     stall: Option<(u64, Unreadable)>,
-    /// How much the log can write, if the disk is short.
-    short: Option<u64>,
-    /// The newest generation when `short` was measured.
+    /// How many bytes the log can still write. None unless disk space is low.
+    low_space: Option<u64>,
+    /// The newest generation when `low_space` was measured.
     measured: u64,
 }
 
@@ -83,10 +90,10 @@ impl Groups {
             credit: 0,
             carried: 0,
             horizon: 0,
-            forced: 0,
+            damaged_through: 0,
             erasure: Erasure::default(),
             stall: None,
-            short: None,
+            low_space: None,
             measured: 0,
         }
     }
@@ -96,15 +103,21 @@ impl Groups {
     pub(super) fn attach(&mut self, writer: &mut Writer) {
         let repeated = mem::take(&mut self.repeated);
         let old = self.index.spans.all.back().map(|span| span.base);
-        if let Some((segment, _)) = writer.end().filter(|_| !repeated.is_empty()) {
+        if let Some((segment, _)) = writer.end()
+            && !repeated.is_empty()
+        {
             let new = self.index.spans.enter(segment.generation, &segment.path);
             self.index.relocate(|slot| {
-                let frames = &repeated[..repeated.partition_point(|(at, _)| *at <= slot.offset())];
-                if let Some((from, to)) = frames.last().filter(|_| Some(slot.base()) == old) {
+                // The slot lies in the last repeated frame that begins at or before it.
+                let count = repeated.partition_point(|(at, _)| *at <= slot.offset());
+                if let Some((from, to)) = repeated[..count].last()
+                    && Some(slot.base()) == old
+                {
                     slot.address = new + to + (slot.offset() - from);
                 }
             });
         }
+
         self.horizon = newest(writer);
         self.publish(writer);
     }
@@ -140,18 +153,20 @@ impl Groups {
     ) -> Result<(), StorageError> {
         let mut draft = Draft::new(&self.index, count, mem::take(&mut self.buffer));
         fill(&mut draft)?;
-        let Draft { payload, votes, .. } = draft;
+        let Draft { payload, changes_vote, .. } = draft;
+
         if !payload.is_empty() {
             self.write(writer, &payload)?;
             self.horizon = newest(writer);
-            if votes {
+            if changes_vote {
                 writer.write(&[Frame::Seal { clean: false }], 0)?;
             }
-            if self.short.is_some() {
+            if self.low_space.is_some() {
                 // The next write may need the space.
                 release(writer)?;
             }
         }
+
         if payload.capacity() <= MAX_KEPT_BUFFER {
             self.buffer = payload;
         }
@@ -164,7 +179,9 @@ impl Groups {
         let before = (self.progress, self.carried);
         self.write(writer, &[])?;
         release(writer)?;
-        Ok(before != (self.progress, self.carried) && self.budget(writer, 0).is_some())
+
+        let has_advanced = before != (self.progress, self.carried);
+        Ok(has_advanced && self.budget(writer, 0).is_some())
     }
 
     /// As `SharedLog::erase`.
@@ -175,13 +192,14 @@ impl Groups {
     }
 
     /// Carries up to one segment's worth, towards freeing the damaged segment of this generation.
-    /// Returns what is in the way, unless nothing in it is live any more.
+    /// Returns what prevents the repair, or None once the segment holds nothing live.
     pub(super) fn evacuate(
         &mut self,
         writer: &mut Writer,
         generation: u64,
     ) -> Result<Option<Repair>, StorageError> {
-        (self.forced, self.stall) = (self.forced.max(generation), None);
+        self.damaged_through = self.damaged_through.max(generation);
+        self.stall = None;
         for _ in 0..STEPS_PER_SEGMENT {
             if writer.pinned > generation || !self.carry(writer)? {
                 break;
@@ -190,6 +208,7 @@ impl Groups {
         if writer.pinned > generation {
             return Ok(None);
         }
+
         Ok(match self.stall.as_ref().map(|(_, unreadable)| unreadable) {
             Some(&Unreadable { replica: OWN, index: Some(index), .. }) => {
                 Some(Repair::CompactThrough(index))
@@ -206,21 +225,23 @@ impl Groups {
         })
     }
 
-    /// Measures the free space. That is a system call, so an ample disk is asked only once for
-    /// each segment and each call of `room`.
+    /// Measures the free space. That is a system call, so while space is ample it is made only once
+    /// for each segment and each call of `room`.
     fn measure(&mut self, writer: &mut Writer) {
-        if self.short.is_some() || self.measured != newest(writer) {
+        if self.low_space.is_some() || self.measured != newest(writer) {
             self.measured = newest(writer);
-            let ample = self.segment_size.saturating_mul(SHORT_SEGMENTS);
-            let ample = ample.saturating_add(writer.pool.leave.saturating_mul(2));
-            self.short = writer.writable_bytes().filter(|bytes| *bytes < ample);
+            let ample = self.segment_size.saturating_mul(LOW_SPACE_SEGMENTS);
+            let ample = ample.saturating_add(writer.pool.store_reserve.saturating_mul(2));
+            self.low_space = writer.writable_bytes().filter(|bytes| *bytes < ample);
         }
     }
 
-    /// The dead bytes that a short disk tolerates. Beside databases that are near the reserve, a
-    /// whole segment could be more than that reserve, and differ from node to node.
+    /// How many dead bytes the log tolerates while disk space is low, beyond a quarter of its live
+    /// bytes. That is one segment, but less once databases have filled the disk almost to the
+    /// reserve. A segment of dead bytes could then use up the reserve, which deletes need. It would
+    /// also make the free space differ from node to node.
     fn slack(&self, writer: &Writer, free: u64) -> u64 {
-        if free < writer.pool.leave.saturating_mul(3) {
+        if free < writer.pool.store_reserve.saturating_mul(3) {
             writer.pool.least_unused().min(self.segment_size)
         } else {
             self.segment_size
@@ -230,21 +251,27 @@ impl Groups {
     /// How much may be carried beside `new` bytes. None if carrying is not due, or impossible.
     fn budget(&self, writer: &Writer, new: u64) -> Option<Budget> {
         let oldest = self.index.spans.oldest().filter(|span| span.generation < newest(writer))?;
-        let (total, live) = (size(writer, writer.dead()), self.index.spans.live);
-        let is_due = match self.short {
+        let total = size(writer, writer.dead());
+        let live = self.index.spans.live;
+        let is_due = match self.low_space {
             Some(free) => total > (live + live / 4).saturating_add(self.slack(writer, free)),
             None => total > self.segment_size.saturating_mul(MIN_SEGMENTS) && total / 2 > live,
         };
         let is_due = is_due && (new > 0 || oldest.generation <= self.horizon);
         let is_stalled = self.stall.as_ref().is_some_and(|(at, _)| *at == newest(writer));
-        if !(is_due || oldest.generation <= self.forced.max(writer.erased_through)) || is_stalled {
+        let is_forced = oldest.generation <= self.damaged_through.max(writer.erased_through);
+        if is_stalled || !(is_due || is_forced) {
             return None;
         }
-        let limit = match self.short {
+
+        let limit = match self.low_space {
             // Carrying must not fill the disk, and a start needs space to repeat the write.
             Some(free) => {
                 let free = free.saturating_sub(writer.need(0) + 2 * new);
-                (free >= oldest.live).then_some(free / 2)?
+                if free < oldest.live {
+                    return None;
+                }
+                free / 2
             }
             None if new == 0 => u64::MAX,
             None => self.credit + new,
@@ -257,8 +284,9 @@ impl Groups {
     fn write(&mut self, writer: &mut Writer, new: &[u8]) -> Result<(), StorageError> {
         self.measure(writer);
         let budget = self.budget(writer, new.len() as u64);
-        let plan = |budget| carry::plan(&*writer.vfs, &self.index, self.progress, budget);
-        let step = budget.map(plan);
+        let step =
+            budget.map(|budget| carry::plan(&*writer.vfs, &self.index, self.progress, budget));
+
         let carried = step.as_ref().map_or(&[][..], |step| &step.payload);
         let payloads = [carried, new].into_iter().filter(|payload| !payload.is_empty());
         let mut frames: Vec<Frame<'_>> = payloads.map(Frame::Shared).collect();
@@ -266,20 +294,25 @@ impl Groups {
         if dead > 0 {
             frames.push(writer.freeing(dead));
         }
+
         if !frames.is_empty() {
             writer.write(&frames, SEALS)?;
             self.track(writer, &frames)?;
         }
+
         match step {
             Some(Step { payload, progress, unreadable }) => {
                 let carried = payload.len() as u64;
                 self.credit = (self.credit + new.len() as u64).saturating_sub(carried);
-                (self.carried, self.progress) = (self.carried + carried, progress);
+                self.carried += carried;
+                self.progress = progress;
                 let unreadable = unreadable.filter(|u| !u.error.is_out_of_files());
                 self.stall = unreadable.map(|unreadable| (newest(writer), unreadable));
             }
             None => self.credit = 0,
         }
+
+        // The record that frees these segments is synced now (R10).
         if dead > 0 {
             writer.free(dead)?;
         }

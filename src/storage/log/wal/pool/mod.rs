@@ -69,15 +69,16 @@ pub(super) struct Pool {
     dir: PathBuf,
     segment_size: u64,
     /// Whether background threads prepare the next file and do bulk removals.
-    ahead: bool,
+    prepare_ahead: bool,
     /// Files that the log does not need, with their lengths.
     spares: Vec<(PathBuf, u64)>,
+    /// The number in the name of the next new file.
     pub(super) next_slot: u64,
     /// The disk space to leave free for the Store, in bytes. 0 if the Store does not use the disk.
-    pub(super) leave: u64,
+    pub(super) store_reserve: u64,
     /// Whether the last file handed out was a short one of [`QUICK_SIZE`] bytes. It may fill up
     /// before the next file is prepared, so `take` then does not wait for the preparing thread.
-    hurried: bool,
+    last_was_short: bool,
     preparing: Option<Preparing>,
     /// The pause between the steps in which a file is prepared.
     pause: Duration,
@@ -90,11 +91,11 @@ impl Pool {
             vfs,
             dir: dir.to_path_buf(),
             segment_size: options.segment_size,
-            ahead: options.prepare_ahead,
+            prepare_ahead: options.prepare_ahead,
             spares: Vec::new(),
             next_slot: 1,
-            leave: 0,
-            hurried: false,
+            store_reserve: 0,
+            last_was_short: false,
             preparing: None,
             pause: PAUSE,
             removing: None,
@@ -116,24 +117,27 @@ impl Pool {
 
     /// Whether the disk has less than twice the space that must stay free for the Store.
     pub(super) fn store_needs_space(&self) -> bool {
-        self.leave > 0 && self.surplus() == Some(0)
+        self.store_reserve > 0 && self.surplus() == Some(0)
     }
 
     /// The free space beyond twice what must stay free for the Store.
     fn surplus(&self) -> Option<u64> {
-        Some(self.vfs.free_space(&self.dir)?.saturating_sub(self.leave.saturating_mul(2)))
+        Some(self.vfs.free_space(&self.dir)?.saturating_sub(self.store_reserve.saturating_mul(2)))
     }
 
     /// How many preallocated bytes the log keeps, for votes and other small records, when it gives
     /// up disk space to the Store.
     pub(super) fn least_unused(&self) -> u64 {
-        self.leave / 8
+        self.store_reserve / 8
     }
 
     /// The length of a new file of at least `least` bytes. If a Store shares the disk, the file
     /// must not fill it, even briefly.
     fn affordable(&self, least: u64) -> u64 {
-        let share = self.surplus().filter(|_| self.leave > 0).map_or(u64::MAX, |free| free / 2);
+        let share = match self.surplus() {
+            Some(free) if self.store_reserve > 0 => free / 2,
+            Some(_) | None => u64::MAX,
+        };
         share.max(self.least_unused()).max(least).min(self.segment_size)
     }
 
@@ -143,14 +147,16 @@ impl Pool {
         self.is_low() || self.affordable(0) < self.segment_size
     }
 
-    /// Removes spare files while the Store needs space. A short one stays, because it may be
-    /// impossible to replace.
+    /// Removes spare files while the Store needs space, the longest first. One short file stays,
+    /// because it may be impossible to replace.
     pub(super) fn release_spares(&mut self) -> Result<(), StorageError> {
         if !self.is_preparing() {
             self.finish_preparing();
         }
         self.spares.order_by_key(|(_, length)| *length);
-        let kept = usize::from(self.spares.first().is_some_and(|s| s.1 <= self.least_unused()));
+        let has_short =
+            self.spares.first().is_some_and(|(_, length)| *length <= self.least_unused());
+        let kept = usize::from(has_short);
         while self.spares.len() > kept
             && self.store_needs_space()
             && let Some((path, _)) = self.spares.pop()
@@ -177,7 +183,7 @@ impl Pool {
     /// Returns a file of at least `need` bytes. If the disk has no space for a whole segment, the
     /// file takes half of the remaining space and leaves the rest to other users of the disk.
     pub(super) fn take(&mut self, need: u64) -> Result<Fresh, StorageError> {
-        self.take_part(need, 2, self.hurried && self.is_preparing())
+        self.take_part(need, 2, self.last_was_short && self.is_preparing())
     }
 
     /// Like [`Pool::take`], but does not wait until a whole segment is filled. If no file is ready,
@@ -195,7 +201,8 @@ impl Pool {
     /// Returns a file of at least `need` bytes: a spare one, the prepared one, or a new one. If
     /// less than a whole segment is free, a new file takes `1 / parts` of the free space.
     fn take_part(&mut self, need: u64, parts: u64, quickly: bool) -> Result<Fresh, StorageError> {
-        self.hurried = false;
+        self.last_was_short = false;
+
         if need <= self.segment_size {
             let size = self.segment_size;
             if let Some(at) = self.spares.iter().rposition(|(_, length)| *length == size) {
@@ -210,28 +217,35 @@ impl Pool {
                 self.spares.push((fresh.path, fresh.capacity));
             }
         }
+
+        // While the disk has no space for a whole segment, any spare file that is long enough will
+        // do.
         let longest = (0..self.spares.len()).max_by_key(|at| self.spares[*at].1);
         let longest = longest.filter(|at| self.spares[*at].1 >= need);
-        if let Some(at) = longest.filter(|_| self.is_size_limited()) {
+        if let Some(at) = longest
+            && self.is_size_limited()
+        {
             return self.reuse(at);
         }
+
         let path = self.next_path();
-        let made = if need > self.segment_size {
+        let created = if need > self.segment_size {
             // The file grows as it is written, unless that write would fail and stop the log (R5).
             let is_short = self.vfs.free_space(&self.dir).is_some_and(|free| free < need);
             let least = if is_short { need } else { 0 };
             let size = Size { wanted: least, least, parts: 1 };
             create(&*self.vfs, &self.dir, path, size, None).map(|f| Fresh { capacity: need, ..f })
         } else {
-            self.hurried = quickly;
-            let wanted =
-                self.affordable(need).min(if quickly { QUICK_SIZE.max(need) } else { u64::MAX });
+            self.last_was_short = quickly;
+            let limit = if quickly { QUICK_SIZE.max(need) } else { u64::MAX };
+            let wanted = self.affordable(need).min(limit);
             let size = Size { wanted, least: need, parts };
             create(&*self.vfs, &self.dir, path, size, None)
         };
-        match (made, longest) {
+
+        match (created, longest) {
             (Err(e), Some(at)) if is_full(&e) => self.reuse(at),
-            (made, _) => made,
+            (created, _) => created,
         }
     }
 
@@ -255,7 +269,7 @@ impl Pool {
     /// Prepares a file for the next `take`, unless a spare one exists, once the log has `used` more
     /// than half of the `length` of its segment.
     pub(super) fn prepare(&mut self, used: u64, length: u64) {
-        if !self.ahead || used <= length / 2 {
+        if !self.prepare_ahead || used <= length / 2 {
             return;
         }
         if self.preparing.is_none() {
@@ -269,18 +283,23 @@ impl Pool {
     fn begin_preparing(&mut self) {
         // A short file will do while the disk has no space for a whole one.
         let is_whole = |length: u64| length == self.segment_size;
-        let has_one = self.spares.iter().any(|(_, length)| is_whole(*length))
+        let has_spare = self.spares.iter().any(|(_, length)| is_whole(*length))
             || (!self.spares.is_empty() && self.is_size_limited());
-        if has_one {
+        if has_spare {
             return;
         }
-        let (vfs, dir, size) = (self.vfs.clone(), self.dir.clone(), self.affordable(1));
+
+        let vfs = self.vfs.clone();
+        let dir = self.dir.clone();
+        let size = self.affordable(1);
         let path = self.next_path();
         // On a nearly full disk, the file may take all free space until it is shortened. The
         // simulator waits for the thread.
         let is_urgent = self.is_size_limited() || system::is_simulated();
         let pace = Arc::new(Pace::new(size, if is_urgent { Duration::ZERO } else { self.pause }));
-        let (size, shared) = (Size { wanted: size, least: size / 16, parts: 2 }, pace.clone());
+
+        let size = Size { wanted: size, least: size / 16, parts: 2 };
+        let shared = pace.clone();
         let work = move || create(&*vfs, &dir, path, size, Some(&shared));
         // If the thread cannot be started, the file is created when it is needed.
         let thread = tasks::thread("raftline-segment", work).ok();
@@ -299,6 +318,7 @@ impl Pool {
         if !is_low {
             self.remove_odd_sized()?;
         }
+
         let fits = length == self.segment_size || (length > 0 && is_low);
         if fits && self.spares.len() < MAX_SPARES {
             self.spares.push((path, length));
@@ -314,10 +334,13 @@ impl Pool {
         mut files: Vec<(PathBuf, u64)>,
     ) -> Result<(), StorageError> {
         self.check_removals()?;
+
         let size: u64 = files.iter().map(|(_, length)| length).sum();
         let has_space = || self.vfs.free_space(&self.dir).is_none_or(|free| free > size);
-        if self.ahead && self.removing.is_none() && files.len() > MAX_AT_ONCE && has_space() {
-            let (vfs, rest) = (self.vfs.clone(), files[MAX_SPARES..].to_vec());
+        if self.prepare_ahead && self.removing.is_none() && files.len() > MAX_AT_ONCE && has_space()
+        {
+            let vfs = self.vfs.clone();
+            let rest = files[MAX_SPARES..].to_vec();
             let work = move || rest.iter().try_for_each(|(path, _)| remove(&*vfs, path));
             // If the thread cannot be started, the files are removed here.
             if let Ok(thread) = tasks::thread("raftline-remove", work) {
@@ -325,13 +348,15 @@ impl Pool {
                 files.truncate(MAX_SPARES);
             }
         }
+
         files.into_iter().try_for_each(|(path, length)| self.recycle(path, length))
     }
 
     /// The error of the thread that removes files, once it has ended.
     pub(super) fn check_removals(&mut self) -> Result<(), StorageError> {
         let ended = self.removing.take_if(|thread| thread.is_finished());
-        ended.and_then(|thread| thread.join().ok()).unwrap_or(Ok(()))
+        let Some(thread) = ended else { return Ok(()) };
+        thread.join().unwrap_or(Ok(()))
     }
 
     /// Removes files of unusual length, which were kept only while the disk was full.
@@ -348,6 +373,7 @@ impl Pool {
         if is_little || self.spares.len() >= MAX_SPARES || !self.is_low() {
             return Ok(());
         }
+
         let size = Size { wanted: size.min(self.segment_size), least: size / 2, parts: 1 };
         let path = self.next_path();
         match create(&*self.vfs, &self.dir, path, size, None) {
@@ -361,8 +387,8 @@ impl Pool {
 
     /// Applies the limits on number and length of spare files, which [`Pool::set_spares`] ignores.
     pub(super) fn trim(&mut self) -> Result<(), StorageError> {
-        let lent = std::mem::take(&mut self.spares);
-        lent.into_iter().try_for_each(|(path, length)| self.recycle(path, length))
+        let spares = std::mem::take(&mut self.spares);
+        spares.into_iter().try_for_each(|(path, length)| self.recycle(path, length))
     }
 
     /// The free space on the disk and the size of the spare files, in bytes. None if it is unknown,
@@ -373,6 +399,7 @@ impl Pool {
         } else if self.is_size_limited() {
             return None;
         }
+
         // Read before the free space, so that no byte counts twice.
         let filled = self.preparing.as_ref().map_or(0, |preparing| preparing.pace.filled());
         let free = self.vfs.free_space(&self.dir)?;
@@ -447,15 +474,17 @@ fn fill(
     size: Size,
     pace: Option<&Pace>,
 ) -> Result<u64, StorageError> {
-    let Size { wanted: size, least, parts } = size;
-    let zeros = vec![0u8; size.min(MAX_STEP) as usize];
+    let Size { wanted, least, parts } = size;
+    let zeros = vec![0u8; wanted.min(MAX_STEP) as usize];
+
     let mut capacity = 0;
-    while capacity < size {
+    while capacity < wanted {
         if pace.is_some() && capacity > 0 {
             // One sync of the whole segment would hold up the writes of the log.
             file.sync_data().map_err(io_error("sync segment", path))?;
         }
-        let step = pace.map_or(MAX_STEP, |pace| pace.next_step(capacity)).min(size - capacity);
+
+        let step = pace.map_or(MAX_STEP, |pace| pace.next_step(capacity)).min(wanted - capacity);
         match file.write_all_at(&zeros[..step as usize], capacity) {
             Ok(()) => capacity += step,
             Err(e) if vfs::is_full(&e) => {
@@ -470,6 +499,7 @@ fn fill(
             Err(e) => return Err(io_error("fill segment", path)(e)),
         }
     }
+
     file.sync_data().map_err(io_error("sync segment", path))?;
     Ok(capacity)
 }

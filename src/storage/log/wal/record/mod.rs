@@ -121,9 +121,14 @@ const HAS_CATALOGUE: u8 = 32;
 /// The size of an entry without its data and context, in bytes.
 const ENTRY_OVERHEAD: usize = 8 + 1 + 4 + 4;
 
+/// The encoded size of a position: index and term.
+const POSITION_SIZE: usize = 8 + 8;
+/// The encoded size of a hard state: term, vote and commit index.
+const HARD_STATE_SIZE: usize = 8 + 8 + 8;
+
 /// The number of bytes that [`put_records`] writes.
 fn records_size(snapshot: Option<SnapshotRecord>, membership: &Option<Bytes>) -> usize {
-    snapshot.map_or(0, |_| 17) + membership.as_ref().map_or(0, |b| 8 + b.len())
+    snapshot.map_or(0, |_| POSITION_SIZE + 1) + membership.as_ref().map_or(0, |b| 8 + b.len())
 }
 
 impl Frame<'_> {
@@ -140,17 +145,22 @@ impl Frame<'_> {
     pub(super) fn payload_size(&self) -> usize {
         match self {
             Self::State(s) => {
-                1 + 24 + 24 + records_size(s.snapshot, &s.membership) + s.catalogue.map_or(0, |_| 8)
+                let records = records_size(s.snapshot, &s.membership);
+                let catalogue = s.catalogue.map_or(0, |_| 8);
+                // One byte holds the flags, and eight hold the last index.
+                1 + HARD_STATE_SIZE + POSITION_SIZE + 8 + records + catalogue
             }
             Self::Batch(b) => {
+                let reset = b.reset.map_or(0, |_| POSITION_SIZE);
+                let hard_state = b.hard_state.map_or(0, |_| HARD_STATE_SIZE);
+                let records = records_size(b.snapshot, &b.membership);
+                // The first index and the number of entries precede the entries.
+                let entries_header = if b.entries.is_empty() { 0 } else { 8 + 8 };
                 let entries: usize =
                     b.entries.iter().map(|e| ENTRY_OVERHEAD + e.data.len() + e.context.len()).sum();
-                1 + b.reset.map_or(0, |_| 16)
-                    + b.hard_state.map_or(0, |_| 24)
-                    + records_size(b.snapshot, &b.membership)
-                    + if b.entries.is_empty() { 0 } else { 16 + entries }
+                1 + reset + hard_state + records + entries_header + entries
             }
-            Self::Compact(_) => 24,
+            Self::Compact(_) => POSITION_SIZE + 8,
             Self::Seal { .. } => 1,
             Self::Shared(items) => items.len(),
         }
@@ -203,6 +213,7 @@ fn put_state(buf: &mut Vec<u8>, s: &State) {
             | flag(s.membership.is_some(), HAS_MEMBERSHIP)
             | flag(s.catalogue.is_some(), HAS_CATALOGUE),
     );
+
     let vote = if zoo::has(Bug::StateWithoutVote) { 0 } else { s.hard_state.vote };
     put_hard_state(buf, HardState { vote, ..s.hard_state });
     put_position(buf, s.compacted);
@@ -219,6 +230,7 @@ fn put_batch(buf: &mut Vec<u8>, b: &LogBatch) {
             | flag(b.membership.is_some(), HAS_MEMBERSHIP)
             | flag(!b.entries.is_empty(), HAS_ENTRIES),
     );
+
     if let Some(reset) = b.reset {
         put_position(buf, reset);
     }
@@ -226,6 +238,7 @@ fn put_batch(buf: &mut Vec<u8>, b: &LogBatch) {
         put_hard_state(buf, hard_state);
     }
     put_records(buf, b.snapshot, &b.membership);
+
     if let Some(first) = b.entries.first() {
         buf.extend(first.index.to_le_bytes());
         buf.extend((b.entries.len() as u64).to_le_bytes());
@@ -247,6 +260,7 @@ fn put_batch(buf: &mut Vec<u8>, b: &LogBatch) {
     }
 }
 
+/// Consumes a payload. Each method returns None if the bytes are malformed or end too early.
 struct Reader {
     bytes: Bytes,
 }
@@ -300,8 +314,11 @@ impl Reader {
         let term: Term = self.u64()?;
         let kinds = [EntryKind::Normal, EntryKind::ConfChange, EntryKind::ConfChangeV2];
         let kind = *kinds.get(usize::from(self.u8()?))?;
-        let (data, context) = (self.u32()? as usize, self.u32()? as usize);
-        Some(Entry { term, index, kind, data: self.take(data)?, context: self.take(context)? })
+        let data_len = self.u32()? as usize;
+        let context_len = self.u32()? as usize;
+        let data = self.take(data_len)?;
+        let context = self.take(context_len)?;
+        Some(Entry { term, index, kind, data, context })
     }
 
     fn entries(&mut self) -> Option<Vec<Entry>> {
@@ -311,7 +328,9 @@ impl Reader {
             return None;
         }
         first.checked_add(count as u64)?;
-        // A segment may have 100,000 batches of one entry, and `collect` would reserve four for each.
+
+        // A segment may have 100,000 batches of one entry, and `collect` would reserve four for
+        // each.
         let mut entries = Vec::with_capacity(count.min(4));
         for index in first..first + count as u64 {
             entries.push(self.entry(index)?);

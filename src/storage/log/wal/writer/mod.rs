@@ -54,9 +54,11 @@ struct Current {
     segment: Segment,
     file: Box<dyn VfsFile>,
     protocol: u32,
+    /// The offset after the last frame that was written.
     offset: u64,
     /// Where the last [`VfsFile::prefetch`] ended.
     fetched: u64,
+    /// The checksum of the last frame, which the next frame must contain.
     chain: u32,
 }
 
@@ -69,6 +71,7 @@ pub(super) struct Writer {
     salt: Salt,
     pub(super) pool: Pool,
     pub(super) state: State,
+    /// The segments before the current one that the log still needs, oldest first.
     pub(super) closed: VecDeque<Segment>,
     /// The oldest generation that holds live items of a shared log. `u64::MAX` if there is none.
     pub(super) pinned: u64,
@@ -76,8 +79,9 @@ pub(super) struct Writer {
     /// bytes of dropped replicas.
     pub(super) erased_through: u64,
     current: Option<Current>,
-    /// A file for the next segment, if the caller had to be sure of one, as for the first.
-    pub(super) first: Option<Fresh>,
+    /// A file that was taken in advance for the next segment, because a later step must not fail
+    /// for lack of one.
+    pub(super) next_file: Option<Fresh>,
     /// The end of the newest closed segment, for the header of the next segment.
     pub(super) link: Link,
     pub(super) next_write: u64,
@@ -86,7 +90,7 @@ pub(super) struct Writer {
     buf: Vec<u8>,
     /// The size in bytes of the last write that was not just a seal. A start after a crash needs
     /// this much space to copy that write into a new segment.
-    last: u64,
+    last_write_size: u64,
 }
 
 impl Writer {
@@ -109,13 +113,13 @@ impl Writer {
             pinned: u64::MAX,
             erased_through: 0,
             current: None,
-            first: None,
+            next_file: None,
             link: Link::default(),
             next_write: 1,
             next_generation: 1,
             scrubbing: Scrubbing::default(),
             buf: Vec::new(),
-            last: 0,
+            last_write_size: 0,
         }
     }
 
@@ -140,6 +144,7 @@ impl Writer {
             let error = io::Error::new(io::ErrorKind::NotFound, reason);
             return Err(io_error("write segment", &current.segment.path)(error));
         }
+
         self.pool.check_removals()?;
         self.release_unused()?;
         Ok(self.writable_bytes())
@@ -156,56 +161,65 @@ impl Writer {
         self.pool.release_spares()
     }
 
+    /// How many more bytes the log can write: the free disk space and its preallocated space, less
+    /// what a restart needs. None if the free space is unknown.
     pub(super) fn writable_bytes(&mut self) -> Option<u64> {
         let (free, spare) = self.pool.free_and_spare()?;
         let Some(current) = &self.current else { return Some(free) };
         // On file systems where zeros take no space, a file full of zeros reserves none.
-        let is_solid = current.file.held().is_none_or(|held| held >= current.segment.length);
+        let reserves_space = current.file.held().is_none_or(|held| held >= current.segment.length);
         let rest = current.segment.length.saturating_sub(current.offset);
-        let files = if is_solid { spare.saturating_add(rest) } else { 0 };
-        Some(free.saturating_add(files).saturating_sub(self.last))
+        let files = if reserves_space { spare.saturating_add(rest) } else { 0 };
+        Some(free.saturating_add(files).saturating_sub(self.last_write_size))
     }
 
     /// Truncates the current segment to release some unused space. Returns whether there was any.
     pub(super) fn release_space(&mut self) -> Result<bool, StorageError> {
         let Some(current) = &mut self.current else { return Ok(false) };
         let unused = current.segment.length.saturating_sub(current.offset + SEALS as u64);
-        let given = MAX_RELEASED.min(unused / 2);
-        current.truncate(current.segment.length - given)?;
-        Ok(given > 0)
+        let released = MAX_RELEASED.min(unused / 2);
+        current.truncate(current.segment.length - released)?;
+        Ok(released > 0)
     }
 
     /// Makes sure that a new log has a file in its directory.
     pub(super) fn ready_file(&mut self) -> Result<(), StorageError> {
-        if self.current.is_none() && self.first.is_none() {
+        if self.current.is_none() && self.next_file.is_none() {
             // `is_new: false` keeps the file even if the first write fails, because the identity
             // file is about to record that a log exists.
-            self.first = Some(Fresh { is_new: false, ..self.pool.take(1)? });
+            self.next_file = Some(Fresh { is_new: false, ..self.pool.take(1)? });
         }
         Ok(())
     }
 
+    /// Makes these batches durable with one write. A seal follows if the term or the vote changes.
     pub(super) fn append(&mut self, batches: &[LogBatch]) -> Result<(), StorageError> {
         let after = self.state.after(batches)?;
         if zoo::has(Bug::SplitBatch) && batches.iter().any(can_split) {
             return self.append(&batches.iter().flat_map(split).collect::<Vec<_>>());
         }
+
         let frames: SmallVec<[Frame<'_>; 4]> =
             batches.iter().filter(|b| !b.is_empty()).map(Frame::Batch).collect();
         if frames.is_empty() {
             return Ok(());
         }
+
         let vote = |h: HardState| (h.term, h.vote);
-        let votes = batches
+        let changes_vote = batches
             .iter()
             .filter_map(|b| b.hard_state)
             .any(|h| vote(h) != vote(self.state.hard_state));
         self.write(&frames, SEALS)?;
         self.track(batches);
         self.state = after;
-        if votes {
+
+        // The seal proves that the vote was synced, so that a damaged vote is never mistaken for an
+        // unsynced tail.
+        if changes_vote {
             self.write(&[Frame::Seal { clean: false }], 0)?;
         }
+
         if batches.iter().any(|b| b.reset.is_some()) {
             match self.release(false) {
                 // The batches are durable and must not be retried. The next compaction frees the
@@ -246,6 +260,7 @@ impl Writer {
         if dead == 0 && !always {
             return Ok(());
         }
+
         let freeing = self.freeing(dead);
         let early = if zoo::has(Bug::FreeFirst) { dead } else { 0 };
         self.free(early)?;
@@ -267,13 +282,18 @@ impl Writer {
         Frame::Compact(Compaction { through: self.state.compacted, oldest })
     }
 
-    /// Frees the oldest `count` segments.
+    /// Frees the oldest `count` segments. The caller must first have written the record of
+    /// [`Writer::freeing`] (R10).
     pub(super) fn free(&mut self, count: usize) -> Result<(), StorageError> {
         let freed = self.closed.drain(..count.min(self.closed.len()));
         let freed =
             freed.filter(|segment| self.scrubbing.free(&*self.vfs, self.incarnation, segment));
-        let reusable =
-            |s: Segment| (s.path, if s.generation > self.erased_through { s.length } else { 0 });
+        // The pool never reuses a file whose length is given as 0.
+        let reusable = |segment: Segment| {
+            let is_erased = segment.generation <= self.erased_through;
+            let length = if is_erased { 0 } else { segment.length };
+            (segment.path, length)
+        };
         self.pool.recycle_all(freed.map(reusable).collect())
     }
 
@@ -289,7 +309,7 @@ impl Writer {
         self.pool.require_whole_segment()?;
         // A compaction record may follow at once.
         let need = self.need(Frame::Compact(Compaction::LARGEST).size());
-        self.first = Some(self.pool.take_quickly(need)?);
+        self.next_file = Some(self.pool.take_quickly(need)?);
         Ok(())
     }
 
@@ -304,8 +324,11 @@ impl Writer {
     /// Prepares to read the segment that holds this entry.
     pub(super) fn read_back(&self, from: Index) -> Option<ReadBack> {
         let mut all = self.closed.iter().chain(self.current.iter().map(|c| &c.segment));
-        let &Segment { ref path, max, .. } = all.find(|segment| segment.max >= from)?;
-        let (vfs, path, salt) = (self.vfs.clone(), path.clone(), self.salt);
+        let segment = all.find(|segment| segment.max >= from)?;
+        let max = segment.max;
+        let vfs = self.vfs.clone();
+        let path = segment.path.clone();
+        let salt = self.salt;
         Some(Box::new(move || read_back::entries(&*vfs, path, salt, from..=max)))
     }
 
@@ -330,15 +353,17 @@ impl Writer {
         // Reserved at once, because a buffer that grows in steps would copy a large write several
         // times.
         self.buf.reserve(size);
+
         match &self.current {
             Some(c) if c.has_space(size + reserve) && c.protocol == self.protocol => {
                 self.extend(frames)?;
             }
             Some(_) | None => self.begin(frames, size)?,
         }
+
         self.next_write += 1;
         if self.buf.len() > SEAL_FRAME {
-            self.last = self.buf.len() as u64;
+            self.last_write_size = self.buf.len() as u64;
         }
         if self.buf.capacity() > MAX_KEPT_BUFFER {
             self.buf = Vec::new();
@@ -346,12 +371,17 @@ impl Writer {
         Ok(())
     }
 
+    /// Writes these frames at the end of the current segment.
     fn extend(&mut self, frames: &[Frame<'_>]) -> Result<(), StorageError> {
         let Some(current) = &mut self.current else { return Err(contract("no segment is open")) };
-        let (salt, write) = (self.salt, self.next_write);
-        let (generation, chain) = (current.segment.generation, current.chain);
-        let mut encoder =
-            Encoder { buf: &mut self.buf, salt, generation, begins: false, write, chain };
+        let mut encoder = Encoder {
+            buf: &mut self.buf,
+            salt: self.salt,
+            generation: current.segment.generation,
+            begins: false,
+            write: self.next_write,
+            chain: current.chain,
+        };
         current.chain = encoder.put_all(frames);
         current.write(&self.buf)
     }
@@ -360,10 +390,10 @@ impl Writer {
     fn begin(&mut self, frames: &[Frame<'_>], size: usize) -> Result<(), StorageError> {
         let state = Frame::State(&self.state);
         let need = self.need(size);
-        let fresh = match self.first.take() {
-            Some(first) if need <= first.capacity => first,
-            Some(first) => {
-                self.pool.recycle(first.path, first.capacity)?;
+        let fresh = match self.next_file.take() {
+            Some(reserved) if need <= reserved.capacity => reserved,
+            Some(too_short) => {
+                self.pool.recycle(too_short.path, too_short.capacity)?;
                 self.pool.take(need)?
             }
             // A new protocol version ends the segment early, before the next file is prepared.
@@ -372,6 +402,7 @@ impl Writer {
             }
             None => self.pool.take(need)?,
         };
+
         let previous = self.current.as_ref().map_or(self.link, |c| Link {
             generation: c.segment.generation,
             end: c.offset,
@@ -387,13 +418,20 @@ impl Writer {
             oldest: self.closed.front().map_or(below, |s| s.generation),
             previous,
         };
+
         let (bytes, chain) = header.encode();
         self.buf.extend_from_slice(&bytes);
-        let (salt, write) = (self.salt, self.next_write);
-        let mut encoder =
-            Encoder { buf: &mut self.buf, salt, generation, begins: true, write, chain };
+        let mut encoder = Encoder {
+            buf: &mut self.buf,
+            salt: self.salt,
+            generation,
+            begins: true,
+            write: self.next_write,
+            chain,
+        };
         encoder.put(state, frames.len());
         let chain = encoder.put_all(frames);
+
         let Fresh { path, file, capacity: length, is_new } = fresh;
         let segment = Segment { generation, path, length, end: 0, max: 0 };
         let mut next =
@@ -405,10 +443,12 @@ impl Writer {
             }
             return Err(e);
         }
+
         self.next_generation += 1;
         self.link = previous;
-        let old = self.current.replace(next);
-        self.closed.extend(old.map(|old| Segment { end: old.offset, ..old.segment }));
+        if let Some(old) = self.current.replace(next) {
+            self.closed.push_back(Segment { end: old.offset, ..old.segment });
+        }
         Ok(())
     }
 
@@ -416,10 +456,10 @@ impl Writer {
     fn track(&mut self, batches: &[LogBatch]) {
         for batch in batches {
             if let Some(position) = batch.reset {
-                self.limit(position.index);
+                self.truncate_segments(position.index);
             }
             if let (Some(first), Some(last)) = (batch.entries.first(), batch.entries.last()) {
-                self.limit(first.index.saturating_sub(1));
+                self.truncate_segments(first.index.saturating_sub(1));
                 if let Some(current) = &mut self.current {
                     current.segment.max = last.index;
                 }
@@ -428,9 +468,9 @@ impl Writer {
     }
 
     /// Records that the entries above `last` were replaced or dropped.
-    fn limit(&mut self, last: Index) {
-        for segment in self.closed.iter_mut().chain(self.current.iter_mut().map(|c| &mut c.segment))
-        {
+    fn truncate_segments(&mut self, last: Index) {
+        let current = self.current.iter_mut().map(|current| &mut current.segment);
+        for segment in self.closed.iter_mut().chain(current) {
             segment.max = segment.max.min(last);
         }
     }
@@ -461,6 +501,7 @@ impl Current {
         self.offset + size as u64 <= self.segment.length
     }
 
+    /// Appends these bytes and syncs them.
     fn write(&mut self, bytes: &[u8]) -> Result<(), StorageError> {
         let path = &self.segment.path;
         self.file.write_all_at(bytes, self.offset).map_err(io_error("write segment", path))?;
@@ -469,6 +510,7 @@ impl Current {
             self.file.sync_data().map_err(io_error("sync segment", path))?;
         }
         self.offset += bytes.len() as u64;
+
         if bytes.len() <= SMALL_WRITE
             && self.fetched < self.segment.length.min(self.offset + PREFETCH)
         {

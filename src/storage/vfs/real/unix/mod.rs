@@ -109,7 +109,8 @@ pub(super) fn unlock(file: &File) -> io::Result<()> {
 
 /// Whether the path refers to this file.
 pub(super) fn is_at(file: &File, path: &Path) -> io::Result<bool> {
-    let (open, named) = (file.metadata()?, fs::metadata(path)?);
+    let open = file.metadata()?;
+    let named = fs::metadata(path)?;
     Ok((open.dev(), open.ino()) == (named.dev(), named.ino()))
 }
 

@@ -37,12 +37,15 @@ pub(in crate::storage::vfs::real) fn remove(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// Truncates a removed file step by step, unless it has another name or a reader holds its lock.
 fn shorten(file: &File, dir: &Path) -> io::Result<()> {
     let found = file.metadata()?;
     if found.nlink() > 0 {
         return Ok(());
     }
     flock(file, FlockOperation::NonBlockingLockExclusive)?;
+
+    // The removal must be durable first, or a crash could bring back a truncated file.
     sync_all(&File::open(dir)?)?;
     for step in (0..found.len() / STEP).rev() {
         file.set_len(step * STEP)?;
