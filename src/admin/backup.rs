@@ -69,10 +69,13 @@ impl Mailbox {
         &self,
         open: impl FnOnce(u64) -> W,
     ) -> Result<Backup> {
-        let (reader, caller) = (self.open_backup().await?, Arc::new(()));
+        let reader = self.open_backup().await?;
         let backup = Backup::of(&reader);
-        let mut writer =
-            Waited { writer: open(reader.file_len()), caller: Arc::downgrade(&caller) };
+
+        // The thread outlives this future. Dropping the guard makes its next write fail.
+        let caller_guard = Arc::new(());
+        let caller = Arc::downgrade(&caller_guard);
+        let mut writer = CancellableWriter { writer: open(reader.file_len()), caller };
         on_thread("write", move || reader.copy_to(&mut writer)).await??;
         Ok(backup)
     }
@@ -118,19 +121,23 @@ impl Mailbox {
             if self.replica.is_catalogue() {
                 return Err(Error::Invalid(MANY_GROUPS.to_owned()));
             }
+
             self.read_index().await?;
             self.await_cleared().await?;
+
             // This future must be Sync, and an open file is not.
             let reader = Mutex::new(self.open_newest_snapshot(purpose).await?);
             let index = lock(&reader).meta().position.index;
             let label = self.dated_label(index).await;
             let reader = reader.into_inner().unwrap_or_else(PoisonError::into_inner);
-            self.replica.check_sound().map(|()| reader.with_label(label))
+
+            self.replica.check_sound()?;
+            Ok(reader.with_label(label))
         })
     }
 
-    /// Fails if this replica differs from the majority. If only its replies have, it waits for the
-    /// comparison of states, which may find none.
+    /// Fails if this replica differs from the majority. If only its replies have differed, it waits
+    /// for the comparison of states, which may find no difference.
     async fn await_cleared(&self) -> Result<()> {
         let own = self.replica.status.borrow().id;
         let mut retry = Retry::on_any_executor(self.replica.config.heartbeat).within(self.timeout);
@@ -154,6 +161,7 @@ impl Mailbox {
                 Err(e) if attempts < MAX_ATTEMPTS && !e.is_out_of_files() => attempts += 1,
                 end => return Ok(end?.with_label(self.label())),
             }
+
             // NB: the node ignores this event if it has a newer snapshot by now.
             self.replica.inbox.complete(Event::Snapshot(SnapshotEvent::Unreadable { position }));
         }
@@ -162,12 +170,12 @@ impl Mailbox {
 
 /// A writer that fails once the caller has dropped the backup future, because a second backup may
 /// be writing to the same file by then.
-struct Waited<W> {
+struct CancellableWriter<W> {
     writer: W,
     caller: Weak<()>,
 }
 
-impl<W: Write> Write for Waited<W> {
+impl<W: Write> Write for CancellableWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.caller.strong_count() == 0 {
             return Err(io::Error::other("the backup was cancelled by its caller"));

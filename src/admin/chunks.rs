@@ -64,9 +64,14 @@ pub(crate) async fn on_thread<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, StorageError> + Send + 'static,
 ) -> Result<Result<T, StorageError>> {
     let (sender, done) = oneshot::channel();
-    // The send fails only if the caller was dropped.
-    spawn(move || drop(sender.send(catch_unwind(AssertUnwindSafe(work)))))?;
-    Ok(done.await.map_err(|_| Error::ShuttingDown)?.unwrap_or_else(|panic| {
+    spawn(move || {
+        let outcome = catch_unwind(AssertUnwindSafe(work));
+        // The send fails only if the caller was dropped.
+        drop(sender.send(outcome));
+    })?;
+
+    let outcome = done.await.map_err(|_| Error::ShuttingDown)?;
+    Ok(outcome.unwrap_or_else(|panic| {
         let source = io::Error::other(panic_text(&*panic));
         Err(StorageError::Io { op, path: "the backup".into(), source })
     }))

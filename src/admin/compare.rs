@@ -54,12 +54,14 @@ impl Mailbox {
                     .ask(timeout, |reply| Event::Comparison(ComparisonEvent::Compare { reply }))
                     .await;
             };
+
             let request = Question::Compare(timeout).encode();
             let answer = match self.replica.send(&leader, request, timeout).await {
                 // A comparison changes nothing, so a lost request is repeated.
                 Err(Error::Unknown { .. }) => return Err(Error::NotLeader { leader: None }),
                 answer => answer?,
             };
+
             let report = match answer {
                 Answer::Refused(refused) if refused.code == i32::from(Code::Invalid) => None,
                 Answer::Refused(refused) => return Err(outcomes::error(&refused, 0, 0)),

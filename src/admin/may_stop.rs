@@ -56,12 +56,19 @@ impl Mailbox {
         self.check_stop(node, Stop::Restart).await
     }
 
-    /// Answers [`Command::MayStop`].
-    pub(super) async fn objection(&self, node: NodeId, restart: bool, led: bool) -> Result<Bytes> {
+    /// Answers [`Command::MayStop`] with the reason why `node` must not stop, or with no bytes if
+    /// it may. With `as_leader`, this node must lead, and does not pass the question on.
+    pub(super) async fn objection(
+        &self,
+        node: NodeId,
+        restart: bool,
+        as_leader: bool,
+    ) -> Result<Bytes> {
         let stop = if restart { Stop::Restart } else { Stop::Wipe };
-        let answer = match led {
-            true => self.check_as_leader(node, stop).await,
-            false => self.check_stop(node, stop).await,
+        let answer = if as_leader {
+            self.check_as_leader(node, stop).await
+        } else {
+            self.check_stop(node, stop).await
         };
         match answer {
             Err(Error::NotReady { reason }) => Ok(reason.into()),
@@ -69,11 +76,12 @@ impl Mailbox {
         }
     }
 
-    /// Answers [`Command::Fitness`].
+    /// Answers [`Command::Fitness`]: whether the leader of `term` can count on this voter.
     pub(super) fn own_fitness(&self, term: Term) -> Bytes {
         let status = self.replica.status.borrow().clone();
         let Replicas { is_catching_up, replay_hold, .. } = *lock(&self.replica.replicas);
         let is_current = status.term == term && !is_catching_up && replay_hold.is_none();
+
         Bytes::from_static(match status.store {
             StoreState::Hanging => HANGING,
             StoreState::Current if is_current => match self.ready() {
@@ -88,14 +96,17 @@ impl Mailbox {
         })
     }
 
+    /// Passes the question to the code that decides it: that of the groups, or the leader.
     async fn check_stop(&self, node: NodeId, stop: Stop) -> Result<()> {
         let replica = &self.replica;
         let stop =
             if replica.config.durability == Durability::Volatile { Stop::Wipe } else { stop };
+
         let of_hosted = || replica.catalogue.as_ref().and_then(Weak::upgrade);
         if let Some(groups) = replica.operations().or_else(of_hosted) {
             return groups.check_stop(node, stop, self.timeout()).await;
         }
+
         let is_single = !replica.is_catalogue() && !replica.is_hosted();
         let Some(leader) = replica.leader().filter(|_| is_single) else {
             return refuse("this node is starting or reaches no leader: see `raftctl status`");
@@ -106,6 +117,7 @@ impl Mailbox {
         if replica.leads() {
             return self.check_as_leader(node, stop).await;
         }
+
         let command = Command::MayStop(node, stop == Stop::Restart, true);
         let limit = replica.config.election_timeout() * LEADER_TIMEOUTS;
         match self.inquire(&leader, command, limit).await {
@@ -124,6 +136,7 @@ impl Mailbox {
         let voters = before.members.iter().filter(|m| m.voter && m.reachable != Some(false));
         let asked: Vec<_> = voters.map(|voter| self.ask_fitness(&before, voter)).collect();
         let answers = join_all(asked).await;
+
         let status = self.status().await?;
         if !status.is_leader() || status.term != before.term {
             return refuse("the leader is changing: ask again");
@@ -135,10 +148,12 @@ impl Mailbox {
     async fn ask_fitness(&self, own: &Status, voter: &MemberStatus) -> (NodeId, Fitness) {
         let peer = self.replica.view().reach(Leader { id: voter.id, addr: voter.addr.clone() });
         let limit = self.replica.config.election_timeout();
-        let answer = match voter.id == own.id {
-            true => Ok(Some(self.own_fitness(own.term))),
-            false => self.inquire(&peer, Command::Fitness(own.term), limit).await,
+        let answer = if voter.id == own.id {
+            Ok(Some(self.own_fitness(own.term)))
+        } else {
+            self.inquire(&peer, Command::Fitness(own.term), limit).await
         };
+
         let fitness = match answer.as_ref().map(Option::as_deref) {
             // A node of an earlier release runs, and the view of the leader decides the rest.
             Ok(Some(FIT) | None) => Fitness::Fit,
@@ -170,6 +185,7 @@ impl Mailbox {
     }
 }
 
+/// Decides whether `node` may stop, from the leader's status and the voters' own answers.
 fn judge(
     status: &Status,
     known: &Replicas,
@@ -180,6 +196,7 @@ fn judge(
     if let Some(found) = known.faulty_upgrade.as_ref().filter(|f| f.old_nodes.contains(&node)) {
         return refuse(found.to_string());
     }
+
     let differs = |id| known.difference.iter().any(|d| d.is_in_minority(id));
     let is_disputed = known.difference.iter().any(|d| d.majority.is_empty());
     if stop == Stop::Wipe && (is_disputed || differs(node)) {
@@ -188,9 +205,12 @@ fn judge(
              compare`, and resync before a wipe. If the node keeps its data, ask with --restart"
         ));
     }
+
     let is_full = |m: &MemberStatus| m.disk_short || (m.id == status.id && status.disk_short);
     let space = |m: &MemberStatus| if is_full(m) { Fitness::Full } else { Fitness::Fit };
     let lacks_space = quorum_of(status, &[], space).lacks_space();
+
+    // `Fitness` is ordered from best to worst, so `max` takes the worse of two.
     let fitness = |m: &MemberStatus| {
         let answer = answers.iter().find(|(id, _)| *id == m.id);
         let answer = answer.map_or(Fitness::Doubtful, |(_, fitness)| *fitness);
@@ -206,17 +226,19 @@ fn judge(
     if quorum.allows(node, stop) {
         return Ok(());
     }
+
     let others = status.members.iter().filter(|m| m.voter && m.id != node);
     let unfit = others.filter(|m| fitness(m) != Fitness::Fit);
     let mut causes: Vec<String> = unfit.map(|m| format!("node {} does not count", m.id)).collect();
     let links = known.unproven_links.iter();
     causes.extend(links.map(|(a, b)| format!("nodes {a} and {b} have not reached each other")));
-    let advice = match () {
-        () if causes.is_empty() => "It takes three voters: `raftctl add ID ADDR`".to_owned(),
-        () if quorum.allows(node, Stop::Restart) => {
-            "Most are down, full or hang: if the node keeps its data, ask with --restart".into()
-        }
-        () => format!("Now {}: wait, or see `raftctl status`", causes.join(", and ")),
+
+    let advice = if causes.is_empty() {
+        "It takes three voters: `raftctl add ID ADDR`".to_owned()
+    } else if quorum.allows(node, Stop::Restart) {
+        "Most are down, full or hang: if the node keeps its data, ask with --restart".to_owned()
+    } else {
+        format!("Now {}: wait, or see `raftctl status`", causes.join(", and "))
     };
     refuse(format!(
         "without node {node}, there would be no quorum of sound voters that have caught up, reach \

@@ -36,19 +36,24 @@ impl Mailbox {
     fn own_view(&self, charts: bool) -> Verbatim {
         let status = self.replica.status.borrow().clone();
         let health = self.replica.health_in(&status, Audience::Operator);
+
         let view = self.replica.view();
         let members = view.membership.iter().flat_map(|m| &m.members);
         let weights = members.map(|m| (m.node_id.to_string(), m.leader_weight())).collect();
         let history = charts.then(|| self.replica.metrics().history.samples());
+
         let known = lock(&self.replica.replicas).clone();
         let members = status.members.iter();
         let releases =
             members.filter_map(|m| Some((m.id.to_string(), known.release_of(m)?))).collect();
-        let (difference, compared_at, is_partial) =
-            (known.difference, known.compared_at, known.is_partial);
-        let restored_at = known.restored_at;
-        let replicas =
-            Some(Replicas { difference, compared_at, is_partial, releases, restored_at });
+        let replicas = Some(Replicas {
+            difference: known.difference,
+            compared_at: known.compared_at,
+            is_partial: known.is_partial,
+            releases,
+            restored_at: known.restored_at,
+        });
+
         Verbatim(json(&View { status, health, weights, history, replicas }).into())
     }
 
@@ -72,6 +77,7 @@ impl Mailbox {
             let view = self.replica.view();
             let leader = self.replica.leader();
             let own = view.identity.map_or(0, |identity| identity.node_id);
+
             // Ask the other followers only if there is a leader. Without one, every member would
             // report the same problem.
             let is_other = |id| id != own && leader.as_ref().is_some_and(|leader| leader.id != id);
@@ -79,6 +85,7 @@ impl Mailbox {
             let others = members.filter(|m| m.has_joined() && is_other(m.node_id));
             let others = others.map(|m| view.reach(Leader { id: m.node_id, addr: m.addr.clone() }));
             let others: Vec<_> = others.map(|peer| self.view_of(peer, Command::Trouble)).collect();
+
             let leader = leader.filter(|leader| leader.id != own);
             let leader = async { self.view_of(leader?, Command::View).await };
             let groups = async {
@@ -86,18 +93,22 @@ impl Mailbox {
                 groups.execute(OnGroups::Summary, GROUPS_TIMEOUT).await.ok().map(Verbatim)
             };
             let (leader, others, groups) = tokio::join!(leader, join_all(others), groups);
+
             let leader = if leader.is_some() { leader } else { self.view_as_leader().await };
-            let (others, node) = (others.into_iter().flatten().collect(), self.own_view(true));
+            let others = others.into_iter().flatten().collect();
+            let node = self.own_view(true);
             json(&Overview { leader, others, node, words: words.to_vec(), groups })
         })
     }
 
+    /// The view that a peer returns for this command. None if it has none, or does not answer.
     async fn view_of(&self, peer: Leader, command: Command) -> Option<Verbatim> {
         let view = self.inquire(&peer, command, PEER_TIMEOUT).await.ok()??;
         str::from_utf8(&view).is_ok_and(|view| view != "null").then_some(Verbatim(view))
     }
 }
 
+/// Serializes a value as JSON of any length.
 pub(crate) fn json(value: &impl Serialize) -> String {
     let mut buffer = vec![0; 4096];
     loop {

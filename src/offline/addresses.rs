@@ -41,7 +41,8 @@ pub struct Moved {
 
 impl fmt::Display for Moved {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (recorded, current) = (self.recorded.escape_debug(), self.current.escape_debug());
+        let recorded = self.recorded.escape_debug();
+        let current = self.current.escape_debug();
         write!(f, "node {} is recorded at {recorded} and reached at {current}", self.node_id)
     }
 }
@@ -54,6 +55,7 @@ pub(super) fn read(vfs: &dyn Vfs, dir: &Path) -> Result<Vec<Moved>, StorageError
         Err(e) if e.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         Err(e) => return Err(StorageError::io("open", &path)(e)),
     };
+
     let length = file.len().map_err(StorageError::io("read", &path))?;
     if length > MAX_BYTES {
         let reason = format!("it has {length} bytes, more than the limit of {MAX_BYTES}");
@@ -62,6 +64,7 @@ pub(super) fn read(vfs: &dyn Vfs, dir: &Path) -> Result<Vec<Moved>, StorageError
     let mut bytes = vec![0; usize::try_from(length).unwrap_or(0)];
     let n = read_full(&*file, &mut bytes, 0).map_err(StorageError::io("read", &path))?;
     bytes.truncate(n);
+
     let text = str::from_utf8(&bytes).map_err(|_| "it is not valid UTF-8".to_owned());
     text.and_then(parse).map_err(|reason| unreadable(path, reason))
 }
@@ -154,6 +157,7 @@ pub(super) fn set(
     if examine::identity(&**vfs, dir)?.is_none() {
         return Err(refuse(dir, "it has no identity file; check the path"));
     }
+
     // The log is opened only for its lock. It is not loaded, so only the file `addresses` is
     // written.
     let _wal = Wal::open(vfs.clone(), dir, WalOptions::default())?;
@@ -161,6 +165,7 @@ pub(super) fn set(
     let missing = "it holds no membership yet; start the node with an address of a member";
     let record = record.ok_or_else(|| refuse(dir, missing))?;
     let membership = Membership::decode(record).map_err(|reason| refuse(dir, reason))?;
+
     let moved = moved(dir, &membership, addresses)?;
     write(&**vfs, dir, &moved)?;
     Ok(moved)
@@ -184,8 +189,9 @@ fn moved(
             let reason = format!("nodes {other} and {node_id} cannot both be at {current}");
             return Err(refuse(dir, reason));
         }
-        let (recorded, current) = (member.addr.clone(), current.clone());
-        all.push(Moved { node_id: *node_id, recorded, current });
+
+        let recorded = member.addr.clone();
+        all.push(Moved { node_id: *node_id, recorded, current: current.clone() });
     }
     all.retain(|m| m.recorded != m.current);
     Ok(all)

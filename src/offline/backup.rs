@@ -12,7 +12,6 @@
 //! - The new cluster begins above every term and index of earlier ones: see [`numbering`].
 
 use std::fmt;
-
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -56,12 +55,16 @@ pub struct Backup {
 
 impl Backup {
     pub(crate) fn of(reader: &Reader<impl Source>) -> Self {
-        let (meta, label) = (reader.meta(), reader.label());
+        let meta = reader.meta();
+        let label = reader.label();
         let group = (label.group != 0).then(|| label.name.clone());
         let Membership { cluster_id: cluster, mut members, .. } = meta.membership.clone();
         // The members of one of many groups have no addresses of their own.
-        let placeholders = members.iter_mut().filter(|m| m.addr == placeholder_addr(m.node_id));
-        placeholders.for_each(|member| member.addr.clear());
+        for member in &mut members {
+            if member.addr == placeholder_addr(member.node_id) {
+                member.addr.clear();
+            }
+        }
         Self { cluster, position: meta.position, members, size: meta.size, group }
     }
 }
@@ -123,12 +126,17 @@ pub(super) fn restore<R: Read>(
         return Err(refuse(dir, "the node id must not be 0"));
     }
     super::require_one_group(&**vfs, dir)?;
+
     let reader = open()?;
     let mut wal = Wal::open(vfs.clone(), dir, WAL)?;
     let found = wal.load()?;
     let mut identity = restored_identity(dir, &found, node_id)?;
     let backup = Backup::of(&reader);
-    let cluster = written(&found, &identity).map_or_else(ClusterId::random, Ok).map_err(random)?;
+    let cluster = match interrupted_cluster(&found, &identity) {
+        Some(cluster) => cluster,
+        None => ClusterId::random().map_err(random)?,
+    };
+
     let known = backup.position.index.max(found.compacted.index);
     let index = numbering::index_above(known, crate::base::system::wall_clock());
     let position = Position { index, term: backup.position.term };
@@ -137,6 +145,7 @@ pub(super) fn restore<R: Read>(
         // In earlier versions, a single Raft has lower tokens than a group (R61).
         membership.protocol = membership.protocol.max(TOKEN_FLOOR);
     }
+
     let snapshots = SnapshotDir::peek(vfs.clone(), dir.join(SnapshotDir::NAME));
     wal.identify(&identity)?;
     let term = numbering::next_term(position.term.max(found.hard_state.term));
@@ -144,6 +153,8 @@ pub(super) fn restore<R: Read>(
     copy(&snapshots, reader, position, membership)?.finish()?;
     // An interrupted call may have left a snapshot.
     snapshots.retain(index, |_| false)?;
+
+    // The directory belongs to the new cluster only now that it is complete.
     identity.cluster = Some((cluster, RAFT_ID));
     wal.identify(&identity)?;
     wal.close()?;
@@ -159,11 +170,13 @@ fn write_log(
     label: &BackupLabel,
 ) -> Result<()> {
     let mut known = Sessions::default();
-    // Any other restore is also the way back from a bad release or a wrong clock.
+    // Only a converted backup passes on its agreed time and its program version. Any other restore
+    // is also the way back from a bad release or a wrong clock.
     if label.is_converted {
         let BackupLabel { time, program, .. } = *label;
         known.record_notes(&pb::Notes { time, program, ..pb::Notes::default() });
     }
+
     wal.use_protocol(membership.protocol);
     wal.append(&[LogBatch {
         reset: Some(position),
@@ -195,7 +208,7 @@ fn restored_identity(dir: &Path, found: &Recovered, node_id: NodeId) -> Result<I
 }
 
 /// The id of the new cluster, if an interrupted restore has already written it to this log.
-fn written(found: &Recovered, identity: &Identity) -> Option<ClusterId> {
+fn interrupted_cluster(found: &Recovered, identity: &Identity) -> Option<ClusterId> {
     let membership = Membership::decode(found.membership.clone()?).ok()?;
     let own = membership.by_incarnation(identity.node_id, identity.incarnation)?;
     (own.raft_id == RAFT_ID && found.snapshot.is_some()).then_some(membership.cluster_id)

@@ -89,8 +89,10 @@ pub(super) fn read(
     if !examine::exists(&*vfs, dir)? {
         return Err(no_log());
     }
+
     let _lock = examine::lock(&*vfs, dir)?;
-    Ok(Entries { stream: Stream::open(vfs, dir, inclusive(range))?.ok_or_else(no_log)?, _lock })
+    let stream = Stream::open(vfs, dir, inclusive(range))?.ok_or_else(no_log)?;
+    Ok(Entries { stream, _lock })
 }
 
 pub(super) fn inclusive(range: impl RangeBounds<Index>) -> RangeInclusive<Index> {
@@ -123,9 +125,16 @@ impl LogEntry {
             Some(Ok(Envelope::Commands(body, notes))) => ("commands", notes.time, commands(&body)),
             Some(Err(_)) => ("unreadable", 0, Vec::new()),
         };
+
         let time = SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(millis));
-        let (index, term, time) = (entry.index, entry.term, time.filter(|_| millis > 0));
-        Self { index, term, kind, time, is_committed: index <= commit, commands }
+        Self {
+            index: entry.index,
+            term: entry.term,
+            kind,
+            time: time.filter(|_| millis > 0),
+            is_committed: entry.index <= commit,
+            commands,
+        }
     }
 
     /// The entry as a JSON object on one line. `docs/internals/repair.md` lists its fields.
@@ -163,7 +172,8 @@ impl LogCommand {
         let key = self.key.as_ref().map(|key| tagged(Preview::of_key(key, usize::MAX)));
         let key = key.as_deref().unwrap_or("null");
         let data = tagged(Preview::of_command(&self.data, usize::MAX));
-        let (position, size) = (self.position, self.data.len());
+        let position = self.position;
+        let size = self.data.len();
         format!(r#"{{"position":{position},"size":{size},"key":{key},"data":{data}}}"#)
     }
 }

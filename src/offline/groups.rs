@@ -41,7 +41,8 @@ const REPLICA_REMEDY: &str = "The node starts, but not this replica. Put back an
 /// `Storage` if a node is using the directory or the log is damaged, `DataDir` if the directory has
 /// no replica of this group.
 pub fn inspect_group(dir: impl AsRef<Path>, group: &str) -> Result<Report> {
-    let (vfs, dir) = (real(), dir.as_ref());
+    let vfs = real();
+    let dir = dir.as_ref();
     let (_lock, log, _) = open(&*vfs, dir)?;
     if group == CATALOGUE {
         return inspect::inspect_locked(&vfs, dir, None).map(|(report, _)| report);
@@ -61,7 +62,8 @@ pub fn group_entries(
     group: &str,
     range: impl RangeBounds<Index>,
 ) -> Result<Entries> {
-    let (vfs, dir) = (real(), dir.as_ref());
+    let vfs = real();
+    let dir = dir.as_ref();
     let (_lock, log, identity) = open(&*vfs, dir)?;
     let replica = match group {
         CATALOGUE => log.recovered,
@@ -76,15 +78,24 @@ pub(super) fn inspect_all(vfs: &Arc<dyn Vfs>, dir: &Path) -> Result<Report> {
     let _lock = examine::lock(&**vfs, dir)?;
     let (mut report, log) = inspect::inspect_locked(vfs, dir, None)?;
     let Some(log) = &log else { return Ok(report) };
-    let kinds = read_kinds(&**vfs, dir).map_err(|error| report.damage.push(error));
-    let directory = Directory { vfs, dir, log, kinds: kinds.unwrap_or_default() };
+
+    let kinds = match read_kinds(&**vfs, dir) {
+        Ok(kinds) => kinds,
+        Err(error) => {
+            report.damage.push(error);
+            Vec::new()
+        }
+    };
+    let directory = Directory { vfs, dir, log, kinds };
+
     for Listed { replica, about, is_dropping } in log.listing() {
         let Ok(about) = About::decode(about) else {
             let reason = "the record of this replica was written by a newer release: use that one";
             report.damage.push(StorageError::foreign(&replica.dir(dir), reason));
             continue;
         };
-        let (name, is_dropped) = (name_of(&about), is_dropping || about.is_void);
+        let name = name_of(&about);
+        let is_dropped = is_dropping || about.is_void;
         let mut group = GroupReport { name, id: replica.group, is_dropped, ..Default::default() };
         if !is_dropped {
             let Report { log, in_store, differs, damage, .. } = directory.inspect(replica, &about);
@@ -125,6 +136,8 @@ fn read_kinds(vfs: &dyn Vfs, dir: &Path) -> Result<Vec<String>, StorageError> {
 
 type Lock = Option<Box<dyn VfsLock>>;
 
+/// Locks the directory of a node with many groups, and verifies its log. The caller must keep the
+/// lock for as long as it reads the directory.
 fn open(vfs: &dyn Vfs, dir: &Path) -> Result<(Lock, Examined, Identity)> {
     require_dir(vfs, dir)?;
     let no_log = || refuse(dir, "it holds no log; check the path");
@@ -172,6 +185,7 @@ impl Directory<'_> {
         if let Err(error) = self.verify(id, about, &mut report) {
             report.damage.push(recovery_point::with_remedy(error, REPLICA_REMEDY));
         }
+
         for damage in &mut report.damage {
             if let StorageError::Corrupt { reason, .. } | StorageError::Foreign { reason, .. } =
                 damage
@@ -189,9 +203,11 @@ impl Directory<'_> {
         report: &mut Report,
     ) -> Result<(), StorageError> {
         let Loaded { recovered, file } = self.log.load(&**self.vfs, id)?;
-        let (sealed, dropped_tail) = (self.log.sealed, self.log.recovered.dropped_tail.clone());
+        let sealed = self.log.sealed;
+        let dropped_tail = self.log.recovered.dropped_tail.clone();
         report.log = LogReport { sealed, dropped_tail, ..inspect::whole(&recovered) };
         inspect::inspect_membership(report, recovered.membership.clone());
+
         let snapshots = SnapshotDir::peek(self.vfs.clone(), id.dir(self.dir));
         let is_in_database = |SnapshotRecord { position, installing }| {
             let has_file = snapshots.positions().is_ok_and(|all| all.contains(&position));
@@ -207,6 +223,7 @@ impl Directory<'_> {
             }
             (Some(_), None) | (None, _) => {}
         }
+
         inspect::inspect_snapshots(&snapshots, report, Some(&recovered), REPLICA_REMEDY);
         Ok(())
     }

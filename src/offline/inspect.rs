@@ -46,6 +46,7 @@ pub(super) fn inspect_locked(
         Ok(moved) => report.moved = moved,
         Err(e) => report.damage.push(e),
     }
+
     let log = examined.as_ref().map(|log| &log.recovered).filter(|_| report.damage.is_empty());
     report.has_log = log.is_some();
     let snapshots = SnapshotDir::peek(vfs.clone(), dir.join(SnapshotDir::NAME));
@@ -54,10 +55,12 @@ pub(super) fn inspect_locked(
     let raft_id = report.place().map_or(0, |(_, id)| id);
     let remedy = recovery_point::remedy(report.membership.as_ref(), raft_id).into();
     inspect_snapshots(&snapshots, &mut report, log, remedy);
+
     // `inspect_snapshots` has reported a directory that cannot be listed.
     let kept = snapshots.kept_contents().unwrap_or_default();
     report.kept_contents = kept.into_iter().map(|(path, _)| path).collect();
     report.undo_copy = snapshots.undo_copy().unwrap_or_default().map(|copy| copy.to_string());
+
     let empty = report.log.segments.is_empty() && report.snapshots.is_empty();
     if report.identity.is_none() && empty {
         // The error about unrelated files advises how to start a node there.
@@ -89,11 +92,16 @@ fn inspect_log(vfs: &dyn Vfs, report: &mut Report, lost: Option<Identity>) -> Op
         Salvaged::default()
     });
     let mut record = salvaged.membership.clone();
+
     // Without an identity the log cannot be validated. `examine` returns the same error.
     report.identity = lost.or_else(|| examine::identity(vfs, &dir).ok().flatten());
-    let examined = lost.map(|identity| examine::examine_as(vfs, &dir, identity).map(Some));
+    let examined = match lost {
+        Some(identity) => examine::examine_as(vfs, &dir, identity).map(Some),
+        None => examine::examine(vfs, &dir),
+    };
+
     let mut log = None;
-    match examined.unwrap_or_else(|| examine::examine(vfs, &dir)) {
+    match examined {
         Ok(Some(examined)) => {
             record.clone_from(&examined.recovered.membership);
             report.log = LogReport {
@@ -110,6 +118,7 @@ fn inspect_log(vfs: &dyn Vfs, report: &mut Report, lost: Option<Identity>) -> Op
             report.log = partial(salvaged);
         }
     }
+
     inspect_membership(report, record);
     log
 }
@@ -123,6 +132,7 @@ pub(super) fn inspect_membership(report: &mut Report, record: Option<Bytes>) {
     report.changed_replay = extension.changed_replay.map(|replay| replay.given_by);
     report.differs =
         report.changed_replay.is_some() || extension.verdict.is_some_and(|v| v.outvotes(own));
+
     // An empty record means that the node withdrew from a bootstrap.
     match record.filter(|r| !r.is_empty()).map(Membership::decode) {
         None => {}
@@ -136,9 +146,12 @@ pub(super) fn inspect_membership(report: &mut Report, record: Option<Bytes>) {
             ),
         }),
     }
+
     let known = report.membership.as_ref().map_or(0, |m| m.index);
     report.log.pending_changes.retain(|index| *index > known);
-    let (commit, last) = (report.log.hard_state.commit, report.log.last.index);
+
+    let commit = report.log.hard_state.commit;
+    let last = report.log.last.index;
     if report.log.whole && commit > last {
         report.damage.push(StorageError::Corrupt {
             path: dir,
@@ -182,19 +195,24 @@ fn partial(salvaged: Salvaged) -> LogReport {
 
 /// The range of consecutive entries that have the same term.
 fn term_range(entries: &[Entry]) -> Option<TermRange> {
-    let (first, last) = (entries.first()?, entries.last()?);
+    let first = entries.first()?;
+    let last = entries.last()?;
     Some(TermRange { term: first.term, first: first.index, last: last.index })
 }
 
 /// The indices of the entries above `commit` that restore a backup.
 fn restores(entries: &[Entry], commit: Index) -> Vec<Index> {
-    let names_a_backup = |entry: &&Entry| matches!(envelope::read(&entry.data, NEWEST), Ok(Envelope::Replace(id)) if id.names_a_file());
+    let names_a_backup = |entry: &&Entry| {
+        let content = envelope::read(&entry.data, NEWEST);
+        matches!(content, Ok(Envelope::Replace(id)) if id.names_a_file())
+    };
     let pending = entries.iter().filter(|e| e.index > commit && e.kind == EntryKind::Normal);
     pending.filter(names_a_backup).map(|e| e.index).collect()
 }
 
 /// Checks every snapshot, and whether the log continues from one of them. `remedy` is for the case
-/// that it does not. The report already has a snapshot that is a record of the log.
+/// that it does not. If the snapshot is a record of the log, as the small one of a group is, the
+/// caller must have added it to the report.
 pub(super) fn inspect_snapshots(
     snapshots: &SnapshotDir,
     report: &mut Report,
@@ -205,6 +223,7 @@ pub(super) fn inspect_snapshots(
     // The Store is not available here, so it is assumed to hold everything up to its last sync.
     let reaches = |log| recovery_point::find(snapshots, log, report.in_store.unwrap_or(0)).is_ok();
     report.starts = is_in_log || log.is_some_and(reaches);
+
     let remedy = if report.starts { SPARE_REMEDY } else { remedy };
     let mut damaged = |e| report.damage.push(recovery_point::with_remedy(e, remedy));
     let positions = match snapshots.positions() {
@@ -212,16 +231,19 @@ pub(super) fn inspect_snapshots(
         Err(StorageError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => Vec::new(),
         Err(e) => return damaged(e),
     };
+
     let needs_file = report.in_store.is_none() && !is_in_log;
     let relied = report.log.snapshot.filter(|_| needs_file).map(|record| record.position);
     for position in &positions {
-        let (path, relied) = (snapshots.path(*position), relied == Some(*position));
+        let path = snapshots.path(*position);
+        let relied = relied == Some(*position);
         let verify = |mut reader: SnapshotReader| reader.verify().map(|_| reader.meta().clone());
         match snapshots.open_snapshot(*position).and_then(verify) {
             Ok(meta) => report.snapshots.push(SnapshotFile { path, meta, relied }),
             Err(e) => damaged(e),
         }
     }
+
     if let Some(missing) = relied.filter(|relied| !positions.contains(relied)) {
         damaged(StorageError::Corrupt {
             path: snapshots.path(missing),

@@ -23,11 +23,12 @@ const BOOT: u64 = 1 << 32;
 pub(super) fn reconstruct(vfs: &dyn Vfs, dir: &Path, node_id: NodeId) -> Result<Option<Identity>> {
     if let Ok(Some(known)) = examine::identity(vfs, dir) {
         let found = known.node_id;
-        return match found == node_id {
-            true => Ok(None),
-            false => Err(refuse(dir, format!("it belongs to node {found}, not {node_id}"))),
-        };
+        if found != node_id {
+            return Err(refuse(dir, format!("it belongs to node {found}, not {node_id}")));
+        }
+        return Ok(None);
     }
+
     let salvaged = examine::files(vfs, dir)?;
     if salvaged.is_shared {
         return Err(refuse(dir, ONLY_ONE_GROUP));
@@ -36,6 +37,7 @@ pub(super) fn reconstruct(vfs: &dyn Vfs, dir: &Path, node_id: NodeId) -> Result<
     let Some(Ok(membership)) = record else {
         return Err(refuse(dir, "its log names no members: there is nothing to recover"));
     };
+
     let member = member(dir, &membership, node_id)?;
     let ids = listed(membership.members.iter().map(|m| m.node_id));
     let identity = Identity {

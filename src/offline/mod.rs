@@ -137,7 +137,9 @@ pub fn plan_recovery(dir: impl AsRef<Path>, options: &RecoverOptions) -> Result<
 /// `DataDir` if recovery from this directory is impossible or unnecessary. The message includes a
 /// remedy. `Storage` for errors of the file system.
 pub fn recover(dir: impl AsRef<Path>, options: &RecoverOptions) -> Result<Recovered> {
-    recover::recover(&real(), dir.as_ref(), options).inspect(|_| numbering::pause())
+    let recovered = recover::recover(&real(), dir.as_ref(), options)?;
+    numbering::pause();
+    Ok(recovered)
 }
 
 /// Like [`plan_recovery`], for a directory whose identity file is missing or damaged. The caller
@@ -165,9 +167,12 @@ pub fn recover_as(
     node_id: NodeId,
     options: &RecoverOptions,
 ) -> Result<Recovered> {
-    recover_named(&real(), dir.as_ref(), node_id, options).inspect(|_| numbering::pause())
+    let recovered = recover_named(&real(), dir.as_ref(), node_id, options)?;
+    numbering::pause();
+    Ok(recovered)
 }
 
+/// [`recover_as`] on this file layer, without the pause at its end.
 pub(crate) fn recover_named(
     vfs: &Arc<dyn Vfs>,
     dir: &Path,
@@ -222,7 +227,9 @@ pub fn restore_backup(
     addr: &str,
 ) -> Result<Restored> {
     let open = || BackupReader::open(backup.as_ref());
-    backup::restore(&real(), open, dir.as_ref(), node_id, addr).inspect(|_| numbering::pause())
+    let restored = backup::restore(&real(), open, dir.as_ref(), node_id, addr)?;
+    numbering::pause();
+    Ok(restored)
 }
 
 /// As [`restore_backup`], for a backup that comes from a reader. If it is damaged or truncated, no
@@ -237,7 +244,9 @@ pub fn restore_backup_from(
     addr: &str,
 ) -> Result<Restored> {
     let open = || BackupReader::new(backup, Path::new(STREAM));
-    backup::restore(&real(), open, dir.as_ref(), node_id, addr).inspect(|_| numbering::pause())
+    let restored = backup::restore(&real(), open, dir.as_ref(), node_id, addr)?;
+    numbering::pause();
+    Ok(restored)
 }
 
 /// Records the members' new addresses in a data directory. This is for a cluster in which every
@@ -294,15 +303,19 @@ fn member<'a>(dir: &Path, membership: &'a Membership, node_id: NodeId) -> Result
 
 /// Replaces the file `name` atomically and durably, by way of `name.tmp`, which must not exist.
 fn replace_file(vfs: &dyn Vfs, dir: &Path, name: &str, bytes: &[u8]) -> Result<(), StorageError> {
-    let (path, temp) = (dir.join(name), dir.join(format!("{name}.tmp")));
+    let path = dir.join(name);
+    let temp = dir.join(format!("{name}.tmp"));
+
     let mut file = vfs.open(&temp, OpenMode::Create).map_err(StorageError::io("create", &temp))?;
     file.write_all_at(bytes, 0).map_err(StorageError::io("write", &temp))?;
     file.sync_data().map_err(StorageError::io("sync", &temp))?;
     drop(file);
+
     vfs.rename(&temp, &path).map_err(StorageError::io("replace", &path))?;
     vfs.sync_dir(dir).map_err(StorageError::io("sync directory", dir))
 }
 
+/// The error for a failure of the random generator.
 fn random(e: std::io::Error) -> Error {
     Error::Internal { part: "random generator", reason: e.to_string() }
 }

@@ -4,6 +4,10 @@
 //! tokens. A backup does not show how far its cluster has advanced since, or how often it was
 //! restored before. So the numbers come from the clock: no cluster appends an entry every
 //! microsecond, or holds an election every second.
+//!
+//! Suppose a backup ends in term 7, and its cluster reaches term 9 before it is lost. A restored
+//! cluster that continued in term 8 would repeat tokens. If its clock reads 1,800,000,000 seconds,
+//! it begins with that term instead (R61).
 
 use std::ops::Range;
 use std::time::Duration;
@@ -30,7 +34,7 @@ pub(crate) const PAUSE: Duration = Duration::from_secs(2);
 /// catch up counts as wrong, and is not awaited.
 const MAX_WAIT: Duration = Duration::from_secs(8);
 
-/// Waits for [`PAUSE`].
+/// Waits for [`PAUSE`]. Each public call that has used [`next_term`] must do so before it returns.
 pub(super) fn pause() {
     system::sleep(PAUSE);
 }
@@ -56,7 +60,8 @@ pub(super) fn next_term(known: Term) -> Term {
     term_above(known, wall_clock())
 }
 
-/// A term above all terms of a cluster that is known to have reached `known`.
+/// A term above all terms of a cluster that is known to have reached `known`. The caller should
+/// first wait for a clock that is just behind `known`, as [`next_term`] does.
 pub(crate) fn term_above(known: Term, now: Duration) -> Term {
     above(known, now, now.as_secs(), TERM_STEP)
 }
@@ -78,6 +83,7 @@ pub(crate) fn is_raised(term: Term) -> bool {
     term >= TERM_STEP
 }
 
+/// A number above `known`: `ticks`, the time `now` in the unit of that number, if that is possible.
 fn above(known: u64, now: Duration, ticks: u64, step: u64) -> u64 {
     if PLAUSIBLE.contains(&now.as_secs()) && ticks > known {
         return ticks;

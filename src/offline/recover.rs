@@ -98,11 +98,13 @@ pub(super) fn plan(
         check_addr(addr).map_err(|reason| refuse(dir, reason))?;
     }
     super::require_one_group(&**vfs, dir)?;
+
     let mut report = inspect::inspect(vfs, dir, lost)?;
     // With `force`, the user asserts that the Store holds the state that the snapshots lack.
     report.starts |= options.force && report.has_log;
     let (identity, cluster, membership) = usable(&report).map_err(|reason| refuse(dir, reason))?;
     let found = unfinished(identity, Some(membership)).map_err(|reason| refuse(dir, reason))?;
+
     let members = membership.members.iter().map(|m| m.node_id);
     let mut plan = Plan {
         dir: dir.to_path_buf(),
@@ -116,6 +118,8 @@ pub(super) fn plan(
     if plan.unfinished {
         return Ok(plan);
     }
+
+    // This directory is the first of the survey.
     let mut reports = vec![report];
     for other in &options.others {
         super::require_one_group(&**vfs, other)?;
@@ -141,6 +145,7 @@ fn usable(report: &Report) -> Result<(&Identity, ClusterId, &Membership), String
             if report.has_log { &forced } else { "" }
         ));
     }
+
     let identity = report.identity.as_ref().ok_or("it has no identity file; check the path")?;
     let (cluster, _) =
         identity.cluster.ok_or("it belongs to no cluster yet: there is nothing to recover")?;
@@ -160,6 +165,7 @@ fn check_losses(survey: &Survey, force: bool) -> Result<(), String> {
     if let Some((_, raft_id)) = survey.reports.first().and_then(Report::place) {
         survey.membership.as_ref().and_then(|m| m.by_raft(raft_id)).ok_or(REMOVED)?;
     }
+
     if survey.has_majority() && !force {
         let present = survey.voters(|quorum| &quorum.present);
         let them = if present.len() == 1 { "it" } else { "them" };
@@ -169,6 +175,7 @@ fn check_losses(survey: &Survey, force: bool) -> Result<(), String> {
             nodes(&present)
         ));
     }
+
     if survey.reports.first().is_some_and(|own| own.differs) && !best.differs && !force {
         return Err(format!(
             "its state differs from that of a quorum: recover from {}, or use --force \
@@ -176,8 +183,10 @@ fn check_losses(survey: &Survey, force: bool) -> Result<(), String> {
             best.dir.display()
         ));
     }
+
     if !survey.is_best(0) && !force {
-        let (best, last) = (best.dir.display(), described(best.log.last));
+        let last = described(best.log.last);
+        let best = best.dir.display();
         return Err(format!(
             "{best} is more advanced: its log ends at {last}. Recover from that one, or use \
              --force (RecoverOptions::force) and lose the entries that this one lacks"
@@ -193,6 +202,7 @@ pub(super) fn recover(
     options: &RecoverOptions,
 ) -> Result<Recovered> {
     let plan = plan(vfs, dir, None, options)?;
+
     let mut wal = Wal::open(vfs.clone(), dir, WAL)?;
     let log = wal.load()?;
     // Read again, because now the lock is held until the end.
@@ -201,9 +211,11 @@ pub(super) fn recover(
         return Err(refuse(dir, "it changed during the recovery; retry"));
     };
     let found = unfinished(&identity, Some(&membership)).map_err(|reason| refuse(dir, reason))?;
+
     // Cancel an unfinished rejoin. Otherwise the next start would complete it and delete the log,
     // which is now the last copy (R25).
     rejoin::cancel(&**vfs, dir)?;
+
     let (cluster, raft_id) = match found {
         Some(place) => place,
         None => {
@@ -239,9 +251,11 @@ fn write_new_cluster(
         protocol: newest_protocol(log, old),
     };
     wal.use_protocol(membership.protocol);
+
     let begin = log.compacted.index;
     let sessions = sessions::recorded(log.membership.clone().unwrap_or_default(), begin)
         .map_err(|reason| refuse(dir, reason))?;
+
     let term = numbering::next_term(log.hard_state.term.max(last.term));
     let record = sessions::record(&membership, [(begin, &sessions)]);
     wal.append(&[LogBatch {
@@ -281,7 +295,8 @@ fn highest_raft_id(log: &Log, membership: &Membership) -> RaftId {
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { node_id, cluster, last, .. } = self;
-        let (dir, end) = (self.dir.display(), described(*last));
+        let dir = self.dir.display();
+        let end = described(*last);
         if self.unfinished {
             return write!(
                 f,
@@ -307,6 +322,7 @@ impl fmt::Display for Plan {
              readers of a change feed.",
             last.index
         )?;
+
         write!(f, "WHAT MAY BE LOST, AND WHAT MAY COME BACK:")?;
         if self.losses.is_empty() {
             write!(f, "\n  - nothing known")?;

@@ -236,6 +236,7 @@ impl Report {
                 listed(m.members.iter().map(|m| m.node_id))
             )?;
         }
+
         let Some(m) = &self.membership else { return writeln!(f, "  no membership yet") };
         writeln!(f, "  members as of index {}:", m.index)?;
         let own = self.place().map(|(_, raft_id)| raft_id);
@@ -246,6 +247,7 @@ impl Report {
             let addr = addr.escape_debug();
             writeln!(f, "    node {node_id:<4} {role:<7}  raft id {raft_id:<4} {addr}{here}")?;
         }
+
         if !m.conf_state.voters_outgoing.is_empty() {
             let [old, new] = [&m.conf_state.voters_outgoing, &m.conf_state.voters]
                 .map(|ids| listed(ids.iter().map(|id| self.node_of(*id))));
@@ -269,11 +271,13 @@ impl Report {
         } else if log.last == log.compacted {
             writeln!(f, "  log: no entries above index {}", log.compacted.index)?;
         } else {
-            let (first, last) = (log.compacted.index + 1, log.last.index);
+            let first = log.compacted.index + 1;
+            let last = log.last.index;
             let count = last - log.compacted.index;
             writeln!(f, "  log: entries {first} to {last}, {count} of them, {} bytes", log.bytes)?;
             self.write_terms(f)?;
         }
+
         let vote = match vote {
             0 => "has not voted".to_owned(),
             id => format!("voted for {}", self.node_of(id)),
@@ -285,6 +289,7 @@ impl Report {
                 "    That is the catalogue of `Groups`. Replicas of other groups: {count}"
             )?;
         }
+
         match (&log.dropped_tail, log.sealed) {
             _ if !log.whole => {}
             (Some(tail), _) => writeln!(
@@ -294,6 +299,7 @@ impl Report {
             (None, true) => writeln!(f, "    It was closed cleanly.")?,
             (None, false) => writeln!(f, "    It was not closed cleanly; nothing is torn.")?,
         }
+
         for SegmentFile { path, generation, end, records, entries, .. } in &log.segments {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             let entries = entries.map(|(from, to)| format!(", entries {from} to {to}"));
@@ -329,9 +335,12 @@ impl fmt::Display for Report {
         self.write_identity(f)?;
         self.write_membership(f)?;
         self.write_log(f)?;
+
         for SnapshotFile { meta, relied, .. } in &self.snapshots {
             let why = if *relied { "the log relies on it" } else { "not needed" };
-            let (at, size, index) = (described(meta.position), meta.size, meta.membership.index);
+            let at = described(meta.position);
+            let size = meta.size;
+            let index = meta.membership.index;
             writeln!(f, "  snapshot at {at}, {size} bytes, membership of index {index}: {why}")?;
         }
         if let Some(index) = self.in_store {
@@ -347,6 +356,7 @@ impl fmt::Display for Report {
                 "    The Store was still restoring a snapshot; the next start repeats that."
             )?;
         }
+
         if let Some(version) = self.changed_replay {
             writeln!(
                 f,
@@ -360,6 +370,7 @@ impl fmt::Display for Report {
                 "  ITS STATE DIFFERS from that of a quorum: prefer another directory for a recovery"
             )?;
         }
+
         if let Some(advice) = &self.undo_copy {
             writeln!(f, "  {advice}.")?;
         }
@@ -371,6 +382,7 @@ impl fmt::Display for Report {
                 path.display()
             )?;
         }
+
         self.groups.iter().try_for_each(|group| writeln!(f, "  {group}"))?;
         if self.is_sound() {
             return write!(f, "  Every checksum is right.");

@@ -77,7 +77,8 @@ impl Report {
     /// The sort key for choosing a directory: soundness, last term, last index, commit index and
     /// membership index. Greater is better.
     fn rank(&self) -> ((bool, u64, u64), u64, u64) {
-        let (last, commit) = (self.log.last, self.log.hard_state.commit);
+        let last = self.log.last;
+        let commit = self.log.hard_state.commit;
         let membership = self.membership.as_ref().map_or(0, |m| m.index);
         ((!self.differs, last.term, last.index), commit, membership)
     }
@@ -92,9 +93,11 @@ impl Survey {
         let Some(m) = survey.membership.clone().filter(|_| survey.conflicts.is_empty()) else {
             return survey;
         };
+
         let groups = [&m.conf_state.voters, &m.conf_state.voters_outgoing];
         let groups = groups.into_iter().filter(|group| !group.is_empty());
         survey.quorums = groups.map(|group| survey.quorum(&m, group)).collect();
+
         let usable =
             survey.reports.iter().enumerate().filter(|(_, report)| report.member(&m).is_some());
         // If several are equally advanced, this is the first of them.
@@ -107,7 +110,11 @@ impl Survey {
         for id in voters {
             let node = m.by_raft(*id).map_or(*id, |member| member.node_id);
             let is_present = self.reports.iter().any(|report| report.member(m) == Some(*id));
-            if is_present { &mut quorum.present } else { &mut quorum.missing }.push(node);
+            if is_present {
+                quorum.present.push(node);
+            } else {
+                quorum.missing.push(node);
+            }
         }
         quorum
     }
@@ -138,23 +145,29 @@ impl Survey {
     /// the directory with this index.
     pub fn losses(&self, i: usize) -> Vec<String> {
         let Some(report) = self.reports.get(i) else { return Vec::new() };
-        let (last, commit) = (report.log.last, report.log.hard_state.commit);
+        let last = report.log.last;
+        let commit = report.log.hard_state.commit;
         let mut losses = Vec::new();
+
         if report.differs {
             let doubt = "ITS STATE DIFFERS from that of a quorum, and becomes the state of the \
                 new cluster. A backup may hold a better one.";
             losses.push(doubt.to_owned());
         }
+
         let missing = self.voters(|quorum| &quorum.missing);
         if !missing.is_empty() {
-            let (missing, Position { index, term }) = (nodes(&missing), last);
+            let missing = nodes(&missing);
+            let Position { index, term } = last;
             losses.push(format!(
                 "What only {missing} had beyond index {index} (term {term}) is lost for good, \
                  acknowledged or not."
             ));
         }
+
         for other in self.reports.iter().enumerate().filter(|(at, _)| *at != i).map(|(_, r)| r) {
-            let (dir, Position { index, term }) = (other.dir.display(), other.log.last);
+            let dir = other.dir.display();
+            let Position { index, term } = other.log.last;
             if !other.starts {
                 losses.push(format!("{dir} is damaged; any later entries in it are lost."));
             } else if (term, index) > (last.term, last.index) {
@@ -169,6 +182,7 @@ impl Survey {
                 ));
             }
         }
+
         if commit < last.index {
             losses.push(format!(
                 "Entries {} to {} of this directory are not known to be committed. They count as \
@@ -178,6 +192,7 @@ impl Survey {
                 last.index
             ));
         }
+
         for index in &report.log.pending_restores {
             losses.push(format!(
                 "Entry {index} restores a backup, and takes effect even if that restore was \
@@ -186,6 +201,7 @@ impl Survey {
                  {index} in Config::skip_apply before the node starts."
             ));
         }
+
         if let Some(index) = report.in_store {
             losses.push(format!(
                 "The state up to index {index} is only in the Store of this node, which was not \
@@ -210,7 +226,8 @@ fn conflicts(reports: &[Report]) -> Vec<String> {
     let mut found = Vec::new();
     for (i, a) in reports.iter().enumerate() {
         for b in reports.iter().take(i) {
-            let (dir, other) = (b.dir.display(), a.dir.display());
+            let dir = b.dir.display();
+            let other = a.dir.display();
             let incarnation = |r: &Report| r.identity.map(|identity| identity.incarnation);
             if a.identity.is_some() && incarnation(a) == incarnation(b) {
                 found.push(format!(
@@ -230,6 +247,7 @@ fn conflicts(reports: &[Report]) -> Vec<String> {
     found
 }
 
+/// Formats node ids for messages, as in `node 1` or `nodes 1 and 2`.
 pub(super) fn nodes(ids: &[NodeId]) -> String {
     format!("{} {}", if ids.len() == 1 { "node" } else { "nodes" }, listed(ids))
 }
@@ -242,8 +260,10 @@ impl fmt::Display for Survey {
         for conflict in &self.conflicts {
             writeln!(f, "{conflict}.")?;
         }
+
         for quorum in &self.quorums {
-            let (found, needed) = (quorum.present.len(), quorum.needed());
+            let found = quorum.present.len();
+            let needed = quorum.needed();
             let all = found + quorum.missing.len();
             write!(f, "Found {found} of {all} voters, {needed} are needed")?;
             match quorum.missing.as_slice() {
@@ -252,6 +272,7 @@ impl fmt::Display for Survey {
                 many => writeln!(f, "; {} are missing.", nodes(many))?,
             }
         }
+
         match self.advice() {
             Advice::Start => write!(
                 f,

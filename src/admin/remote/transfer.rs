@@ -32,12 +32,12 @@ type Request = (Bytes, oneshot::Sender<Result<Bytes>>);
 #[derive(Debug)]
 pub(crate) struct Transfers {
     running: Mutex<Vec<(u64, mpsc::Sender<Request>)>>,
-    most: usize,
+    capacity: usize,
 }
 
 impl Transfers {
-    pub(crate) fn new(most: usize) -> Self {
-        Self { running: Mutex::default(), most }
+    pub(crate) fn new(capacity: usize) -> Self {
+        Self { running: Mutex::default(), capacity }
     }
 
     /// Starts `serve`, which is [`download`] or [`upload`], on the node of this Mailbox. Returns the
@@ -47,11 +47,15 @@ impl Transfers {
         node: &Mailbox,
         serve: impl FnOnce(mpsc::Receiver<Request>) -> F,
     ) -> Result<u64> {
-        let (id, (sender, requests)) = (random_number()?, mpsc::channel(1));
+        let id = random_number()?;
+        let (sender, requests) = mpsc::channel(1);
+
+        // The newest transfer comes first. Dropping the channel of the oldest ends its task.
         let mut running = lock(&self.running);
         running.retain(|(_, task)| !task.is_closed());
         running.insert(0, (id, sender));
-        running.truncate(self.most);
+        running.truncate(self.capacity);
+
         node.replica.host.caller().ok_or(Error::ShuttingDown)?.detach(serve(requests));
         Ok(id)
     }
@@ -69,8 +73,12 @@ impl Transfers {
     pub(crate) async fn exchange(&self, id: u64, chunk: Bytes) -> Result<Bytes> {
         let ended = || Error::Invalid(FORGOTTEN.into());
         let running = lock(&self.running).iter().find(|(running, _)| *running == id).cloned();
+        let (_, task) = running.ok_or_else(ended)?;
+
         let (reply, replied) = oneshot::channel();
-        running.ok_or_else(ended)?.1.send((chunk, reply)).await.map_err(|_| ended())?;
+        task.send((chunk, reply)).await.map_err(|_| ended())?;
+        // The channel must close as soon as a newer transfer cancels this one.
+        drop(task);
         replied.await.map_err(|_| Error::unknown("the transfer ended without a result"))?
     }
 }
@@ -80,7 +88,8 @@ pub(crate) async fn download(
     open: impl Future<Output = Result<SnapshotReader>>,
     mut requests: mpsc::Receiver<Request>,
 ) {
-    let (mut open, mut opened) = (pin!(open), None);
+    let mut open = pin!(open);
+    let mut opened = None;
     while let Ok(Some((_, mut reply))) = timeout(IDLE_TIMEOUT, requests.recv()).await {
         let next = async {
             if let Some(chunks) = &mut opened {
@@ -94,6 +103,7 @@ pub(crate) async fn download(
             chunk = next => chunk,
             () = reply.closed() => break,
         };
+
         let continues = chunk.as_ref().is_ok_and(|chunk| !chunk.is_empty());
         if reply.send(chunk).is_err() || !continues {
             break;
@@ -109,17 +119,19 @@ pub(crate) async fn upload<F: Future<Output = Result<u64>> + Send>(
 ) {
     let (sender, receiver) = mpsc::channel(1);
     let mut restore = restore(Box::new(Chunks(receiver).into_reader())).boxed();
+
     // The restore is polled only during a request, so that its error can be returned.
     while let Ok(Some((chunk, reply))) = timeout(IDLE_TIMEOUT, requests.recv()).await {
         let is_last = chunk.is_empty();
         let result = tokio::select! {
             biased;
             ended = &mut restore => ended,
-            sent = sender.send(Ok(chunk)) => match sent.is_ok() && !is_last {
-                true => Ok(0),
-                false => (&mut restore).await,
-            },
+            sent = sender.send(Ok(chunk)) => {
+                let expects_more = sent.is_ok() && !is_last;
+                if expects_more { Ok(0) } else { (&mut restore).await }
+            }
         };
+
         let continues = matches!(result, Ok(0));
         if reply.send(result.map(|index| index.to_string().into())).is_err() || !continues {
             return;

@@ -37,12 +37,17 @@ pub(crate) struct Restore {
     membership: Membership,
     /// The way to the members, if they are those of another group than that of `replica`.
     link: Option<Arc<dyn Link>>,
+    /// A random number that identifies this attempt and its file. It is never 0, which stands for
+    /// an entry without a file.
     number: u64,
     /// Whether a member has refused a step for lack of disk space.
     lacks_space: AtomicBool,
 }
 
 impl Restore {
+    /// Prepares a restore into this membership. The caller must pass the current one: the leader
+    /// refuses the entry for any other.
+    ///
     /// # Errors
     /// `Membership` if a member has no data directory yet.
     pub(crate) fn new(
@@ -56,6 +61,7 @@ impl Restore {
                  remove it"
             )));
         }
+
         let number = random_number()?.max(1);
         Ok(Self { replica, membership, link, number, lacks_space: AtomicBool::new(false) })
     }
@@ -72,21 +78,24 @@ impl Restore {
         given_up: impl Fn() -> bool + Sync,
     ) -> Result<Index> {
         info!(self.replica.logger, "sending a backup to all members"; "bytes" => meta.size);
-        let mut finishes = false;
+
+        let mut has_sent_file = false;
         let steps = async {
             self.ask_all(Step::Begin(meta.to_pb()), &given_up).await?;
             self.send(body, &given_up).await?;
-            finishes = true;
+            has_sent_file = true;
             self.ask_all(Step::Finish(true), &given_up).await?;
             self.ask_leader(self.number, &given_up).await
         };
         let replaced = steps.await;
+
         if replaced.is_err() {
             // A member that misses the cancellation removes its part of the file later.
             join_all(self.membership.members.iter().map(|m| self.ask(m, Step::Cancel(true)))).await;
+
             // A backup file left by an earlier attempt may be what fills the disk, so delete it
             // too.
-            if finishes || self.lacks_space.load(Ordering::Relaxed) {
+            if has_sent_file || self.lacks_space.load(Ordering::Relaxed) {
                 self.drop_files().await;
             }
         }
@@ -103,6 +112,8 @@ impl Restore {
     }
 
     /// Appends a restore entry that names no file, unless the membership has changed already.
+    /// Every restore entry counts as a change of the membership, and a backup is valid only for the
+    /// membership that it was sent to (R27).
     async fn end_membership(&self) -> Result<()> {
         match self.ask_leader(0, &|| false).await {
             Ok(_) | Err(Error::Membership(_)) => Ok(()),
@@ -118,6 +129,7 @@ impl Restore {
         }
     }
 
+    /// Sends the chunks of the backup to every member.
     async fn send(&self, mut body: Chunks, given_up: GivenUp<'_>) -> Result<()> {
         let mut offset = 0;
         while !given_up() {
@@ -137,8 +149,9 @@ impl Restore {
     async fn ask_all(&self, step: Step, given_up: GivenUp<'_>) -> Result<()> {
         let config = &self.replica.config;
         let step = &step;
-        let insist = |member| async move {
-            let (timeout, mut retry) = (config.request_timeout, Retry::every(config.heartbeat));
+        let ask_with_retries = |member| async move {
+            let timeout = config.request_timeout;
+            let mut retry = Retry::every(config.heartbeat);
             loop {
                 let Err(error) = self.ask(member, step.clone()).await else { return Ok(()) };
                 let limit = match error {
@@ -156,15 +169,19 @@ impl Restore {
                     Error::Overloaded { .. } => timeout + member::takeover(config),
                     _ => Duration::ZERO,
                 };
+
                 retry = retry.within(limit);
                 if !retry.wait().await {
                     return Err(refused(member, error));
                 }
             }
         };
-        join_all(self.membership.members.iter().map(insist)).await.into_iter().collect()
+
+        let results = join_all(self.membership.members.iter().map(ask_with_retries)).await;
+        results.into_iter().collect()
     }
 
+    /// Asks the leader for the entry that restores the file with this number. Returns its index.
     async fn ask_leader(&self, number: u64, given_up: GivenUp<'_>) -> Result<Index> {
         let config = &self.replica.config;
         let limit = config.request_timeout + config.election_timeout() * ELECTIONS;
@@ -174,6 +191,8 @@ impl Restore {
             if given_up() {
                 return Err(Error::Timeout);
             }
+
+            // `replica` does not know the leader of another group, so its members take turns.
             let leader = match self.link {
                 Some(_) => in_turn.next(),
                 None => self.replica.leader().and_then(|l| self.membership.by_node(l.id)),
@@ -182,7 +201,9 @@ impl Restore {
                 Some(leader) => self.ask(leader, Step::Commit(number)).await,
                 None => Err(Error::NoLeader),
             };
-            if !(answer.as_ref().is_err_and(outcomes::may_retry) && retry.wait().await) {
+
+            let may_retry = answer.as_ref().is_err_and(outcomes::may_retry);
+            if !may_retry || !retry.wait().await {
                 return answer;
             }
         }
@@ -198,10 +219,13 @@ impl Restore {
         )
     }
 
+    /// Runs one step on one member, once. This node serves its own steps without the transport.
     async fn ask(&self, member: &Member, step: Step) -> Result<Index> {
         let begins = matches!(step, Step::Begin(_));
-        let (membership, number, to) = (self.membership.index, self.number, member.raft_id);
-        let request = pb::Restore { membership, number, to, step: Some(step) };
+        let to = member.raft_id;
+        let membership = self.membership.index;
+        let request = pb::Restore { membership, number: self.number, to, step: Some(step) };
+
         let view = self.replica.view();
         if self.link.is_none() && view.cluster().is_some_and(|(_, me)| me == to) {
             return match member::serve(&self.replica, request).await {
@@ -212,6 +236,7 @@ impl Restore {
                 result => result,
             };
         }
+
         let peer = view.reach(Leader { id: member.node_id, addr: member.addr.clone() });
         let request = pb::Request { restore: Some(Box::new(request)), ..pb::Request::default() };
         match self.send_to(&peer, request).await? {
@@ -228,6 +253,7 @@ impl Restore {
     }
 }
 
+/// The error of a restore in which this member has failed a step.
 fn refused(member: &Member, error: Error) -> Error {
     let node = member.node_id;
     let why = match error {

@@ -1,4 +1,12 @@
 //! Replaces the state of a running cluster by a backup.
+//!
+//! This module has the calls of the `Mailbox`, and the steps before and after the replacement.
+//! [`coordinator`] sends the file to every [`member`], and asks for the log entry (R27).
+//!
+//! Most of those steps keep fencing tokens from repeating (R61). A token contains the Raft term.
+//! Suppose a backup ends in term 7, and its cluster reaches term 9 before it is lost. A cluster
+//! that restored the backup in term 8 would repeat tokens. It cannot ask the lost cluster, so it
+//! first *jumps* to the term of the wall clock, in seconds since 1970 ([`numbering`]).
 
 mod coordinator;
 pub(super) mod member;
@@ -32,11 +40,13 @@ pub(crate) struct Incoming {
     pub(crate) chunks: Mutex<Body>,
 }
 
+/// The chunks of the state in a backup.
 pub(crate) type Body = Box<dyn Iterator<Item = Result<Bytes, StorageError>> + Send>;
 
 impl Incoming {
     pub(crate) fn of(reader: BackupReader<impl Read + Send + 'static>) -> Self {
-        let (meta, label) = (reader.meta().clone(), reader.label().clone());
+        let meta = reader.meta().clone();
+        let label = reader.label().clone();
         Self { meta, label, chunks: Mutex::new(Box::new(reader.chunks())) }
     }
 
@@ -58,6 +68,7 @@ pub(crate) async fn with_retries<T, F: Future<Output = Result<T>>>(
 ) -> Result<T> {
     /// The pauses before the retries, in election timeouts.
     const PAUSES: [u32; 3] = [1, 2, 4];
+
     for pause in PAUSES {
         match attempt().await {
             Err(error) if error.is_retryable() || matches!(error, Error::Membership(_)) => {}
@@ -140,6 +151,7 @@ impl Mailbox {
         self.read_and_restore(move || BackupReader::new(backup, Path::new(STREAM)), foreign).await
     }
 
+    /// Reads the head of a backup on a thread, because `open` may block, and restores the backup.
     async fn read_and_restore<R: Read + Send + 'static>(
         &self,
         open: impl FnOnce() -> Result<BackupReader<R>, StorageError> + Send + 'static,
@@ -151,78 +163,119 @@ impl Mailbox {
     }
 
     /// Refuses the backup of another cluster, or of another group than the one with this full name.
+    /// The name of a single Raft is empty.
     pub(crate) fn check_origin(&self, backup: &Incoming, name: &str) -> Result<()> {
-        let (theirs, source) = (backup.meta.membership.cluster_id, &backup.label.name);
-        let ours = self.replica.view().cluster().ok_or(Error::NoLeader)?.0;
+        let theirs = backup.meta.membership.cluster_id;
+        let (ours, _) = self.replica.view().cluster().ok_or(Error::NoLeader)?;
         let handle = if name.is_empty() { "Mailbox" } else { "Kind" };
         let remedy = format!("use {handle}::restore_foreign, or raftctl restore --foreign");
-        Err(Error::Invalid(match () {
-            () if theirs != ours => format!(
+
+        if theirs != ours {
+            return Err(Error::Invalid(format!(
                 "the backup is of cluster {theirs}, and this is cluster {ours}: if both run the \
                  same program, {remedy}"
-            ),
-            () if !source.is_empty() && source != name => format!(
+            )));
+        }
+
+        let source = &backup.label.name;
+        if !source.is_empty() && source != name {
+            return Err(Error::Invalid(format!(
                 "the backup is of the group {source:?}, and this is {name:?}: if that is intended, \
                  {remedy}"
-            ),
-            () => return Ok(()),
-        }))
+            )));
+        }
+        Ok(())
     }
 
-    /// Runs a restore of the group with this id in the node's runtime, until its entry is committed.
+    /// Runs a restore of the group with this id in the node's runtime, until its entry is
+    /// committed. Returns the index of that entry, which the Stores may not have applied yet.
+    ///
+    /// Before this call, the caller must:
+    /// - wait until every member supports the protocol version of the backup;
+    /// - call [`Mailbox::check_origin`], unless the user has allowed a foreign backup;
+    /// - for one of many groups, let the catalogue adopt the backup, which records the jump (R61).
     pub(crate) async fn coordinate(
         &self,
         restore: Restore,
         group: u64,
         backup: Incoming,
     ) -> Result<Index> {
+        // The leader must reach the term in `meta`. Within one term, the group with the higher id
+        // has the higher tokens, so the backup of another group needs one term more (R52).
         let mut meta = backup.meta.clone();
-        // The leader must reach this term, and in an equal one another group may have higher tokens.
-        meta.position.term =
-            meta.position.term.saturating_add((backup.label.group != group).into());
+        if backup.label.group != group {
+            meta.position.term = meta.position.term.saturating_add(1);
+        }
+
         let caller = self.replica.host.caller().ok_or(Error::ShuttingDown)?;
         let body = Chunks::read_ahead(backup.into_chunks().map(|chunk| chunk.map_err(unreadable)))?;
-        let waits = Arc::new(());
-        let watched = Arc::downgrade(&waits);
-        let ended = caller.spawn(restore.run(meta, body, move || watched.strong_count() == 0));
+
+        // The task outlives this future. Dropping the guard shows the task that its caller left.
+        let caller_guard = Arc::new(());
+        let weak_guard = Arc::downgrade(&caller_guard);
+        let has_given_up = move || weak_guard.strong_count() == 0;
+
+        let ended = caller.spawn(restore.run(meta, body, has_given_up));
         ended.await.map_err(|_| Error::unknown("this node has stopped"))?
     }
 
+    /// Restores a backup into the single Raft or the group of this Mailbox, and returns when the
+    /// local Store has restored it. The numbers below are the steps of R61 for a single Raft.
+    ///
+    /// The caller must set `foreign` if the backup may be of another cluster or group. That skips
+    /// the check of its origin, and adds the wait for the clock.
     pub(crate) fn replace_state(&self, mut backup: Incoming, foreign: bool) -> Call<'_, Index> {
         Box::pin(async move {
-            // Wait until every member supports the backup's protocol version. A member on an older
-            // release would accept the file, and then stop when it has to restore it.
-            let least = match backup.label.group {
-                _ if self.replica.is_hosted() => GROUP_IDENTITY,
-                0 => V2,
-                // In earlier versions, a single Raft has lower tokens than a group (R61).
-                _ => TOKEN_FLOOR,
+            // 1. Wait until every member supports the protocol version that the backup needs. A
+            // member on an older release would accept the file, and stop when it has to restore it.
+            let is_of_a_group = backup.label.group != 0;
+            let min_protocol = if self.replica.is_hosted() {
+                GROUP_IDENTITY
+            } else if is_of_a_group {
+                // In earlier versions, a single Raft has lower tokens than a group.
+                TOKEN_FLOOR
+            } else {
+                V2
             };
-            self.await_versions(least.max(backup.meta.membership.protocol), 0).await?;
+            self.await_versions(min_protocol.max(backup.meta.membership.protocol), 0).await?;
             if !foreign {
                 self.check_origin(&backup, &self.replica.name)?;
             }
+
+            // For one of many groups, the catalogue chooses and records the term of a jump. The
+            // backup of another cluster gets that term and this cluster's id, so it skips step 4.
             if let Some(catalogue) = self.replica.catalogue.as_ref().and_then(Weak::upgrade) {
                 let group = self.replica.group_id;
                 make_sync(catalogue.adopt(group, backup.label.group, &mut backup.meta)).await?;
             }
+
+            // 2. Wait for a clock that is just behind the backup's term, which `coordinate` may
+            // raise by one. A member whose clock has not passed that term takes the clock to be
+            // wrong, and jumps at least twelve days ahead, above the term of the next restore.
             if foreign {
-                // Otherwise the members would take their clocks for wrong, and skip days (R61).
                 numbering::await_clock_above(backup.meta.position.term.saturating_add(1)).await;
             }
-            // Read linearizably first, so that this node knows the current members.
+
+            // 3. Send the file, and commit the entry. For a backup of another cluster, the leader
+            // jumps first. The linearizable read makes sure that this node knows the current
+            // members.
             self.read_index().await?;
             let membership = self.replica.view().membership.clone().ok_or(Error::NoLeader)?;
-            let raises_term = membership.cluster_id != backup.meta.membership.cluster_id;
+            let jumps_to_clock = membership.cluster_id != backup.meta.membership.cluster_id;
             let restore = Restore::new(self.replica.clone(), membership, None)?;
             let index = self.coordinate(restore, self.replica.group_id, backup).await?;
-            if raises_term {
-                // So that a later restore begins above this one (R61).
+
+            // 4. Let the clock pass the new term, so that a later restore begins above this one.
+            if jumps_to_clock {
                 clock::sleep(numbering::PAUSE).await;
             }
+
+            // An unfinished restore of all groups must now leave this group as it is (R60).
             if let Some(catalogue) = self.replica.catalogue.as_ref().and_then(Weak::upgrade) {
                 make_sync(catalogue.keep_restored(self.replica.name.to_string())).await?;
             }
+
+            // The deadline limits the wait for the commit index, but not the Store's restore.
             let restored = async {
                 self.wait_for(|status| status.commit >= index).await?;
                 self.with_timeout(LONGEST_TIMEOUT).read(None, Freshness::AtLeast(index)).await

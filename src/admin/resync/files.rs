@@ -63,6 +63,7 @@ pub(super) struct Partial {
 }
 
 impl Partial {
+    /// Begins a temporary file for the snapshot with this metadata.
     pub(super) async fn create(replica: &Arc<ReplicaHandle>, meta: SnapshotMeta) -> Result<Self> {
         let writer = on_disk(replica, |dir| dir.receive(meta)).await?;
         Ok(Self { replica: replica.clone(), writer: Some(writer) })

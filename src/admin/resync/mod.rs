@@ -96,14 +96,20 @@ impl Mailbox {
             for id in source.into_iter().chain([node]) {
                 wire::member(&self.replica, id)?;
             }
+
+            // A failed replica of a group is rebuilt by the catalogue instead.
             if let Some(catalogue) = self.replica.catalogue.as_ref().and_then(Weak::upgrade)
                 && let Some((index, source)) =
                     catalogue.rebuild(self.replica.group_id, node, mailbox.timeout()).await?
             {
                 return Ok(Resynced { index, source, backup: None });
             }
+
+            // The task outlives this future, so that it can cancel the resync on the target when
+            // the guard is dropped.
             let caller = self.replica.host.caller().ok_or(Error::ShuttingDown)?;
-            let (number, (_waits, dropped)) = (random_number()?, oneshot::channel::<()>());
+            let number = random_number()?;
+            let (_caller_guard, dropped) = oneshot::channel::<()>();
             let work = async move {
                 tokio::select! {
                     biased;
@@ -121,7 +127,8 @@ impl Mailbox {
     }
 }
 
-/// Starts the resync on the target, and waits for its end.
+/// Starts the resync on the target `node`, and waits for its end. `number` identifies the resync in
+/// every request.
 async fn coordinate(
     mailbox: &Mailbox,
     node: NodeId,
@@ -131,6 +138,7 @@ async fn coordinate(
     if mailbox.watch().borrow().id == node {
         return target::run(mailbox.clone(), source).await;
     }
+
     let start = Step::Start(source.unwrap_or(0));
     let mut response = match wire::ask(mailbox, node, number, start).await {
         Err(Error::Unreachable { reason, .. }) => {
@@ -142,6 +150,7 @@ async fn coordinate(
         }
         response => response?,
     };
+
     while !response.is_done {
         tokio::time::sleep(mailbox.replica.config.heartbeat).await;
         response = match wire::ask(mailbox, node, number, Step::Poll(true)).await {
@@ -153,6 +162,7 @@ async fn coordinate(
             }
         };
     }
+
     let Response { index, source, backup, .. } = response;
     Ok(Resynced { index, source, backup: backup.map(PathBuf::from) })
 }
@@ -176,6 +186,7 @@ impl Service {
         let Request { number, step, .. } = wire::decode_request(&mailbox.replica, request)?;
         let running = || lock(&self.resync).clone().filter(|s| s.number == number);
         let offer = || lock(&self.offers).values().find(|s| s.number == number).cloned();
+
         match step.ok_or_else(|| Error::Invalid("unknown step of a resync: upgrade".to_owned()))? {
             Step::Start(source) => {
                 let mut resync = lock(&self.resync);
@@ -217,10 +228,13 @@ impl Service {
         }
     }
 
+    /// Offers a snapshot to the target of a resync. The *ticket* is a random number with which the
+    /// target has paused its Store, and which identifies the download.
     async fn open(&self, mailbox: &Mailbox, ticket: u64, open: Open) -> Result<Response> {
         // A request does not prove its sender. The state must reach members only, so the member
         // must confirm the ticket at its recorded address.
         wire::ask(mailbox, open.node, ticket, Step::Confirm(true)).await?;
+
         let serve = |polls| source::serve(mailbox.clone(), open, polls);
         let mut offers = lock(&self.offers);
         offers.retain(|_, session| session.is_running());

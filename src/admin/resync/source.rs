@@ -22,13 +22,17 @@ pub(super) async fn serve(mailbox: Mailbox, open: Open, mut polls: Polls) {
         Some(Err(error)) => return polls.finish(Err(error)).await,
         Some(Ok(prepared)) => prepared,
     };
+
     let pace = &mailbox.replica.host.rates.sending;
     let mut body = pace.limit(files::chunks(reader, pace.chunk(CHUNK))).fuse();
-    // The last chunk is kept, because its response may get lost.
-    let (mut end, mut last) = (0, Bytes::new());
+
+    // The last chunk is kept, because its response may get lost. The target then asks for the same
+    // offset again.
+    let mut last_chunk = Bytes::new();
+    let mut next_offset = 0;
     while let Some((offset, reply)) = polls.next().await {
-        if offset == Some(end) {
-            last = match body.next().await.transpose() {
+        if offset == Some(next_offset) {
+            last_chunk = match body.next().await.transpose() {
                 Ok(chunk) => chunk.unwrap_or_default(),
                 Err(error) => {
                     let reason = format!("the source cannot read its snapshot: {error}");
@@ -36,17 +40,21 @@ pub(super) async fn serve(mailbox: Mailbox, open: Open, mut polls: Polls) {
                     return polls.finish(Err(Error::NotReady { reason })).await;
                 }
             };
-            end += last.len() as u64;
+            next_offset += last_chunk.len() as u64;
         }
-        drop(reply.send(match offset {
+
+        let last_offset = next_offset - last_chunk.len() as u64;
+        let response = match offset {
             None => Ok(header.clone()),
-            Some(offset) if offset == end - last.len() as u64 => {
-                Ok(Response { data: last.clone(), ..Response::default() })
+            Some(offset) if offset == last_offset => {
+                Ok(Response { data: last_chunk.clone(), ..Response::default() })
             }
             Some(offset) => Err(Error::NotReady {
                 reason: format!("the source has no chunk at offset {offset}"),
             }),
-        }));
+        };
+        // The send fails only if the target has timed out, and then it polls again.
+        drop(reply.send(response));
     }
 }
 
@@ -54,6 +62,7 @@ pub(super) async fn serve(mailbox: Mailbox, open: Open, mut polls: Polls) {
 async fn prepare(mailbox: &Mailbox, open: Open) -> Result<(SnapshotReader, Response)> {
     super::await_applied(mailbox, open.index).await?;
     let reader = mailbox.open_newest_snapshot(Purpose::Resync).await?;
+
     // The target may not know of the latest comparison yet.
     let own = mailbox.watch().borrow().id;
     let difference = lock(&mailbox.replica.replicas).difference.clone();
@@ -61,7 +70,9 @@ async fn prepare(mailbox: &Mailbox, open: Open) -> Result<(SnapshotReader, Respo
         let reason = format!("the source is not in the majority: {difference}");
         return Err(Error::NotReady { reason });
     }
-    let (meta, index) = (reader.meta(), reader.meta().position.index);
+
+    let meta = reader.meta();
+    let index = meta.position.index;
     let known = mailbox.ask(|reply| Event::Resync(ResyncStep::Sessions { index, reply })).await?;
     let data = sessions::record(&meta.membership, [(index, &known)]);
     let header = Response { header: Some(meta.to_pb()), data, ..Response::default() };

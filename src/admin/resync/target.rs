@@ -40,12 +40,14 @@ use crate::types::{Index, NodeId, SnapshotMeta, sessions};
 /// How often a resync is attempted before it fails. Each attempt uses the next possible source.
 const MAX_ATTEMPTS: usize = 4;
 
+/// One resync of this node, across its attempts.
 struct Target {
     /// Its deadline limits each wait for a peer or for the log.
     mailbox: Mailbox,
     id: NodeId,
     /// The source that the operator has named.
     named: Option<NodeId>,
+    /// The backup of the old state, once an attempt has written it.
     backup: Option<PathBuf>,
     /// Completes when the caller has gone away.
     cancelled: Shared<oneshot::Receiver<()>>,
@@ -57,11 +59,12 @@ struct Target {
 /// `Unknown` if the state may have been replaced; otherwise `Invalid` or `NotReady`.
 pub(super) async fn run(mailbox: Mailbox, named: Option<NodeId>) -> Result<Resynced> {
     let caller = mailbox.replica.host.caller().ok_or(Error::ShuttingDown)?;
-    let (_waits, cancelled) = oneshot::channel();
+    let (_caller_guard, cancelled) = oneshot::channel();
     let ended = caller.run(replace(mailbox, named, cancelled)).await;
     ended.ok_or_else(|| Error::unknown("the node has stopped during its resync"))?
 }
 
+/// The task behind [`run`].
 async fn replace(
     mailbox: Mailbox,
     named: Option<NodeId>,
@@ -71,16 +74,19 @@ async fn replace(
     let logger = mailbox.replica.logger.clone();
     let mailbox = Mailbox::new(mailbox.replica);
     let mut target = Target { mailbox, id, named, backup: None, cancelled: cancelled.shared() };
+
     let (index, source) = match target.retry().await {
         Ok(installing) => installing,
         Err(error) => {
             target.remove_backup().await;
-            let (is_final, why) = (matches!(error, Error::Invalid(_)), wire::reason(error));
+            let is_final = matches!(error, Error::Invalid(_));
+            let why = wire::reason(error);
             warn!(logger, "a resync has failed, and the state is unchanged"; "reason" => &why);
             let reason = format!("the state of node {id} was not replaced: {why}");
             return Err(if is_final { Error::Invalid(reason) } else { Error::NotReady { reason } });
         }
     };
+
     let Target { mailbox, backup, .. } = target;
     await_applied(&mailbox.with_timeout(LONGEST_TIMEOUT), index).await.map_err(|error| {
         Error::unknown(format!(
@@ -102,6 +108,7 @@ impl Target {
                 Ok(installing) => return Ok(installing),
                 Err(error) => error,
             };
+
             attempts += 1;
             let is_final =
                 matches!(error, Error::Invalid(_) | Error::Overloaded { .. } | Error::ShuttingDown);
@@ -136,35 +143,47 @@ impl Target {
         if !self.sources()?.is_empty() {
             self.running_source(attempts).await?;
         }
+
         // This node may lag so far that it first needs the snapshot of a leader that differs.
         if let Some(source) = self.named {
-            let (replica, target) = (&self.mailbox.replica, self.id);
+            let replica = &self.mailbox.replica;
+            let target = self.id;
             replica.inbox.complete(Event::Resync(ResyncStep::Name { source, target }));
             // Release 0.3 refuses the step, and sends its snapshot anyway.
             drop(wire::send(replica, source, 0, Step::Name(target)).await?);
         }
+
         files::require_space(&self.mailbox.replica, 0).await?;
         self.mailbox.resign().await?;
+
         // A former leader must answer its proposers before its Store is paused. The new entry also
         // makes the backup a new snapshot, not an old file of the same index.
         let commit = self.mailbox.status().await?.commit;
         await_applied(&self.mailbox, self.advance(commit).await?).await
     }
 
+    /// Steps down, keeps a backup, pauses the Store, and downloads a snapshot for it (R34). Returns
+    /// as [`Target::retry`] does.
     async fn attempt(&mut self, attempts: usize) -> Result<(Index, NodeId)> {
         self.unless_cancelled(self.step_down(attempts)).await?;
+
         if self.backup.is_none() && self.mailbox.replica.config.durability == Durability::Fsync {
             let is_in_group = self.mailbox.replica.is_hosted();
             let no_backup = |error| no_backup(error, is_in_group);
             let copy = async { self.copy_state().await.map_err(no_backup) };
-            let (mut file, number) = (self.unless_cancelled(copy).await?, random_number()? as u32);
+            let mut file = self.unless_cancelled(copy).await?;
+            let number = random_number()? as u32;
             let kept = file.take(move |dir, writer| dir.keep_replaced_state(writer, number));
             self.backup = Some(kept.await.map_err(no_backup)?);
         }
+
         let source = self.unless_cancelled(self.running_source(attempts)).await?;
-        let (ticket, (outcome, decided)) = (random_number()?, reply(None));
+        let ticket = random_number()?;
+        let (outcome, decided) = reply(None);
         let pause = |reply| Event::Resync(ResyncStep::Pause { ticket, outcome, reply });
         let paused = self.mailbox.ask(pause).await?;
+
+        // The transfer ends only with an error. After a download, the node reports the outcome.
         let mut index = 0;
         let transfer = async {
             let above = self.unless_cancelled(self.advance(paused)).await?;
@@ -185,6 +204,7 @@ impl Target {
         Ok((index, source))
     }
 
+    /// The members whose state this node may take.
     fn sources(&self) -> Result<Vec<NodeId>> {
         let leader = self.mailbox.watch().borrow().leader_id;
         match self.named {
@@ -197,7 +217,8 @@ impl Target {
 
     /// The first possible source that answers. Each attempt begins with another one.
     async fn running_source(&self, attempts: usize) -> Result<NodeId> {
-        let (sources, mut silent) = (self.sources()?, Vec::new());
+        let sources = self.sources()?;
+        let mut silent = Vec::new();
         for &source in sources.iter().cycle().skip(attempts).take(sources.len()) {
             let answer = wire::send(&self.mailbox.replica, source, 0, Step::Probe(true)).await;
             match answer.and_then(wire::decode_result) {
@@ -206,6 +227,7 @@ impl Target {
                 Err(error) => silent.push(format!("node {source}: {}", wire::reason(error))),
             }
         }
+
         if silent.is_empty() {
             return Err(Error::NoLeader);
         }
@@ -236,10 +258,11 @@ impl Target {
 
     /// Copies a new snapshot of the Store to a temporary file.
     async fn copy_state(&self) -> Result<Partial> {
-        let (replica, reader) =
-            (&self.mailbox.replica, self.mailbox.open_newest_snapshot(Purpose::Resync).await?);
+        let replica = &self.mailbox.replica;
+        let reader = self.mailbox.open_newest_snapshot(Purpose::Resync).await?;
         // The backup, the snapshot of the source, and the copy that a database restores it into.
         files::require_space(replica, reader.file_len().saturating_mul(3)).await?;
+
         let mut file = Partial::create(replica, reader.meta().clone()).await?;
         let mut body = files::chunks(reader, CHUNK);
         let unreadable = |error: std::io::Error| Error::NotReady { reason: error.to_string() };
@@ -251,9 +274,10 @@ impl Target {
 
     /// Removes the backup of a state that was not replaced, so that failures do not fill the disk.
     async fn remove_backup(&mut self) {
-        let (Some(path), replica) = (self.backup.take(), &self.mailbox.replica) else { return };
-        if let Err(error) = files::on_disk(replica, move |dir| dir.drop_replaced_state(&path)).await
-        {
+        let Some(path) = self.backup.take() else { return };
+        let replica = &self.mailbox.replica;
+        let removed = files::on_disk(replica, move |dir| dir.drop_replaced_state(&path)).await;
+        if let Err(error) = removed {
             warn!(replica.logger, "the backup of a failed resync could not be removed";
                 "error" => %error);
         }
@@ -261,7 +285,10 @@ impl Target {
 
     /// Downloads a snapshot that covers `index`, and hands it to the node. Returns its index.
     async fn download(&self, source: NodeId, ticket: u64, index: Index) -> Result<Index> {
-        let (mailbox, replica) = (&self.mailbox, &self.mailbox.replica);
+        let mailbox = &self.mailbox;
+        let replica = &mailbox.replica;
+
+        // The source responds without a header until its snapshot is ready.
         let open = Step::Open(Open { node: self.id, index, is_named: self.named.is_some() });
         let (header, record) = loop {
             let response = wire::ask(mailbox, source, ticket, open).await?;
@@ -270,18 +297,22 @@ impl Target {
                 None => sleep(replica.config.heartbeat).await,
             }
         };
+
         let not_ready = |reason| Error::NotReady { reason };
         let meta = SnapshotMeta::from_pb(header).map_err(not_ready)?;
         // A file at a lower index could replace a local snapshot.
         if meta.position.index < index {
             return Err(not_ready(format!("its snapshot does not cover index {index}")));
         }
-        let (index, size) = (meta.position.index, meta.size);
+        let index = meta.position.index;
+        let size = meta.size;
         let sessions = Box::new(sessions::recorded(record, index).map_err(not_ready)?);
         files::require_space(replica, size.saturating_mul(2)).await?;
+
         info!(replica.logger, "receiving the snapshot of a resync"; "from" => source,
             "index" => index, "bytes" => size);
-        let (mut file, mut offset) = (Partial::create(replica, meta.clone()).await?, 0);
+        let mut file = Partial::create(replica, meta.clone()).await?;
+        let mut offset = 0;
         loop {
             let chunk = wire::ask(mailbox, source, ticket, Step::Read(offset)).await?.data;
             if chunk.is_empty() {
@@ -290,10 +321,12 @@ impl Target {
             offset += chunk.len() as u64;
             file.write(chunk).await?;
         }
+
         self.check(&mut file, &meta, source).await?;
         if file.take(|_, writer| writer.finish()).await? != meta {
             return Err(not_ready("another file of the same name is in use".to_owned()));
         }
+
         let install = ResyncStep::Install { ticket, source, meta: Box::new(meta), sessions };
         replica.inbox.complete(Event::Resync(install));
         Ok(index)
@@ -301,14 +334,19 @@ impl Target {
 
     /// Checks that the Store can read a snapshot, because a failed restore would stop the node.
     async fn check(&self, file: &mut Partial, meta: &SnapshotMeta, source: NodeId) -> Result<()> {
-        let (reader, check) = (file.read_back().await?, self.mailbox.replica.check_snapshot);
+        let reader = file.read_back().await?;
         if (reader.meta().size, reader.meta().crc32) != (meta.size, meta.crc32) {
             return Err(Error::NotReady { reason: "it was damaged in transit".to_owned() });
         }
-        let (index, size) = (meta.position.index, meta.size);
+
+        let check = self.mailbox.replica.check_snapshot;
+        let index = meta.position.index;
+        let size = meta.size;
         let read = move || {
             let mut snapshot = Snapshot::new(index, size, reader.into_body());
-            Ok((check(&mut snapshot).map_err(reason_of), snapshot.failure().map(String::from)))
+            let checked = check(&mut snapshot).map_err(reason_of);
+            let read_failure = snapshot.failure().map(String::from);
+            Ok((checked, read_failure))
         };
         match on_thread("check", read).await?? {
             (_, Some(reason)) => Err(Error::NotReady { reason }),
@@ -322,9 +360,10 @@ impl Target {
 }
 
 fn no_backup(error: Error, is_in_group: bool) -> Error {
-    let otherwise = match is_in_group {
-        true => "repeat the resync: if the Store fails again, it rebuilds without a backup",
-        false => "stop the node, move its data directory and its Store aside, and start it again",
+    let otherwise = if is_in_group {
+        "repeat the resync: if the Store fails again, it rebuilds without a backup"
+    } else {
+        "stop the node, move its data directory and its Store aside, and start it again"
     };
     let reason = format!(
         "its old state cannot be kept as a backup: {}. If that cannot be fixed, {otherwise}",

@@ -65,7 +65,8 @@ impl<B> Service<Request<B>> for StatusPage {
     }
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
-        let (page, query) = (self.clone(), request.uri().query().unwrap_or_default().to_owned());
+        let page = self.clone();
+        let query = request.uri().query().unwrap_or_default().to_owned();
         Box::pin(async move {
             let (kind, body) = page.respond(&query).await;
             let headers = [

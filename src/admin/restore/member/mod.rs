@@ -60,9 +60,11 @@ pub(crate) async fn serve(replica: &Arc<ReplicaHandle>, request: pb::Restore) ->
     let Some(step) = step else {
         return refuse("that node does not support this step of a restore: upgrade it");
     };
+
     if let Step::Commit(number) = step {
         return commit(replica, BackupId { membership, number }).await;
     }
+
     if !replica.takes_backups() {
         return refuse(
             "its Store does not support restoring a backup into a running cluster: see \
@@ -72,9 +74,11 @@ pub(crate) async fn serve(replica: &Arc<ReplicaHandle>, request: pb::Restore) ->
     let Some(dir) = replica.snapshots.get().cloned() else {
         return refuse("that node has not started yet");
     };
+
     let backup = BackupId { membership, number };
     let held = replica.clone();
-    let (begins, finishes) = (matches!(step, Step::Begin(_)), matches!(step, Step::Finish(_)));
+    let begins = matches!(step, Step::Begin(_));
+    let finishes = matches!(step, Step::Finish(_));
     let finished = blocking(move || {
         let mut state = held.staging.lock();
         if held.phase() >= Phase::Stopping {
@@ -90,6 +94,7 @@ pub(crate) async fn serve(replica: &Arc<ReplicaHandle>, request: pb::Restore) ->
         Ok(state.finished.clone())
     });
     let finished = finished.await?;
+
     // A hosted group has no monitor that would remove the file of a sender which has crashed.
     if begins && replica.is_hosted() {
         let replica = replica.clone();
@@ -101,20 +106,19 @@ pub(crate) async fn serve(replica: &Arc<ReplicaHandle>, request: pb::Restore) ->
             }
         });
     }
-    match finished.filter(|_| finishes) {
-        // Wait for the Store's check of the backup for only half the request timeout, so that the
-        // response arrives before the coordinator gives up.
-        Some(Finished { trial, .. }) => {
-            let passed = trial.passed(replica.config.request_timeout / 2).await;
-            // A change of the members removes the file, maybe before the Store has read it.
-            let is_void = replica.view().membership.as_ref().is_some_and(|m| m.index > membership);
-            if passed.is_err() && is_void {
-                return refuse(LATE);
-            }
-            passed.map(|()| 0)
-        }
-        None => Ok(0),
+
+    let Some(Finished { trial, .. }) = finished.filter(|_| finishes) else { return Ok(0) };
+
+    // The trial is the Store's check of the backup. Wait for it for only half the request timeout,
+    // so that the response arrives before the coordinator gives up.
+    let passed = trial.passed(replica.config.request_timeout / 2).await;
+
+    // A change of the members removes the file, maybe before the Store has read it.
+    let members_changed = replica.view().membership.as_ref().is_some_and(|m| m.index > membership);
+    if passed.is_err() && members_changed {
+        return refuse(LATE);
     }
+    passed.map(|()| 0)
 }
 
 /// Checks that twice the backup's size is free. The backup file is kept until the restored state is
@@ -140,15 +144,18 @@ async fn commit(replica: &Arc<ReplicaHandle>, backup: BackupId) -> Result<Index>
             return Err(Error::Membership(reason.to_owned()));
         };
         trial.passed(timeout / 2).await?;
+
+        // `term` is the lowest term in which this backup may be restored (R61). A leader below it
+        // steps down into that term, and the coordinator asks the next leader.
         if replica.status.borrow().term < term {
             replica.inbox.complete(Event::Restore(RestoreEvent::RaiseTerm { term }));
             return Err(Error::NotLeader { leader: None });
         }
     }
-    Ok(replica
-        .ask(timeout, |reply| Event::Restore(RestoreEvent::ReplaceState { backup, reply }))
-        .await?
-        .index)
+
+    let replace = |reply| Event::Restore(RestoreEvent::ReplaceState { backup, reply });
+    let applied = replica.ask(timeout, replace).await?;
+    Ok(applied.index)
 }
 
 #[cfg(test)]

@@ -60,16 +60,20 @@ pub(super) async fn ask(
     loop {
         let reason = match send(&mailbox.replica, node, number, step).await {
             Ok(answer) => return decode_result(answer),
-            Err(error @ Error::Unreachable { .. }) if !may_have_arrived => match retry.wait().await
-            {
-                true => continue,
-                false => return Err(error),
-            },
+            Err(error @ Error::Unreachable { .. }) if !may_have_arrived => {
+                if retry.wait().await {
+                    continue;
+                }
+                return Err(error);
+            }
             Err(Error::Unreachable { reason, .. } | Error::Unknown { reason }) => reason,
             Err(error) => return Err(error),
         };
+
         // A lost response has used up the deadline, and is retried once in any case.
-        if std::mem::replace(&mut may_have_arrived, true) && !retry.wait().await {
+        let is_first_loss = !may_have_arrived;
+        may_have_arrived = true;
+        if !is_first_loss && !retry.wait().await {
             return Err(Error::unknown(format!("node {node} does not answer ({reason})")));
         }
     }
@@ -82,11 +86,13 @@ pub(super) async fn send(
     number: u64,
     step: Step,
 ) -> Result<Answer> {
-    let (Member { raft_id, addr, .. }, view) = (member(replica, node)?, replica.view());
+    let Member { raft_id, addr, .. } = member(replica, node)?;
+    let view = replica.view();
     let (cluster, _) = view.cluster().ok_or(Error::NoLeader)?;
     let cluster = Bytes::copy_from_slice(&cluster.to_bytes());
     let request = Request { cluster, to: raft_id, number, step: Some(step) };
     let request = PeerRequest::Resync(request.encode_to_vec().into()).encode();
+
     let config = &replica.config;
     let timeout = match step {
         Step::Probe(_) | Step::Cancel(_) => config.request_timeout.min(PROMPT),
@@ -108,6 +114,7 @@ pub(super) fn decode_request(replica: &ReplicaHandle, bytes: &[u8]) -> Result<Re
     Ok(request)
 }
 
+/// Encodes the result of a step. Of an error, only the text and a rough kind reach the peer.
 pub(super) fn encode_result(result: Result<Response>) -> Answer {
     let (code, message) = match result {
         Ok(response) => return peer_request::reply(0, response.encode_to_vec().into()),
@@ -119,6 +126,7 @@ pub(super) fn encode_result(result: Result<Response>) -> Answer {
     Answer::Refused(pb::Refused { code: code.into(), message, ..pb::Refused::default() })
 }
 
+/// The inverse of [`encode_result`].
 pub(super) fn decode_result(answer: Answer) -> Result<Response> {
     let unexpected = || Error::unknown("the member sent an unexpected response");
     match answer {
