@@ -55,6 +55,8 @@ use crate::types::{ClusterId, ConfState, Membership, Position};
 pub async fn import<S: Store>(store: &S, backup: impl AsRef<Path>) -> Result<()> {
     let backup = backup.as_ref().to_owned();
     let mut written = write_store(store, snapshot_check(store), backup.clone(), IMPORTS).await;
+
+    // The Store may hold values that only a later protocol version can encode.
     let needed = written.as_ref().err().and_then(|e| e.downcast_ref::<NeedsProtocol>());
     if let Some(&NeedsProtocol { needed, .. }) = needed {
         written = write_store(store, snapshot_check(store), backup.clone(), needed).await;
@@ -71,6 +73,7 @@ async fn write_store(
     let captured = AssertUnwindSafe(async { store.capture().await }).catch_unwind().await;
     let capture =
         captured.map_err(|panic| format!("capture panicked: {}", panic_text(&*panic)))??;
+
     let write = move || {
         let mut backup = NewBackup::begin(&path)?;
         backup.membership.protocol = protocol;
@@ -113,6 +116,7 @@ impl NewBackup {
             next_raft_id: 1,
             protocol: IMPORTS,
         };
+
         let scratch = parent(path).join(format!("raftline-import-{:016x}", system::random()?));
         RealVfs.create_dir_all(&scratch).map_err(StorageError::io("create directory", &scratch))?;
         let position = Position { index: 1, term: 1 };
@@ -130,9 +134,14 @@ impl NewBackup {
             directory.create_labelled(self.position, self.membership.clone(), &self.label)?;
         let mut out = BufWriter::with_capacity(CHUNK, Body { file, failure: None });
         let written = write(&mut out).and_then(|()| Ok(out.flush()?));
+
         let (Body { mut file, failure }, _) = out.into_parts();
-        // The program may have wrapped or ignored an error of the disk.
-        failure.map_or(written, |failure| Err(failure.into()))?;
+        // The program may have wrapped or ignored an error of the disk, so that error comes first.
+        if let Some(failure) = failure {
+            return Err(failure.into());
+        }
+        written?;
+
         let body = file.read_back()?.into_body();
         let snapshot = Snapshot::new(self.position.index, file.written().0, body);
         let temp = file.seal(&self.label)?;
@@ -140,14 +149,20 @@ impl NewBackup {
         self.publish(temp)
     }
 
+    /// Gives the finished file its name, durably.
     fn publish(&self, temp: &Path) -> Result<(), BoxError> {
         // Unlike a rename, a link cannot replace a file. Some file systems have no links.
         if fs::hard_link(temp, &self.path).is_err() {
             check_absent(&self.path)?;
             RealVfs.rename(temp, &self.path)?;
         }
-        let synced = RealVfs.sync_dir(parent(&self.path));
-        Ok(synced.inspect_err(|_| drop(fs::remove_file(&self.path)))?)
+
+        if let Err(error) = RealVfs.sync_dir(parent(&self.path)) {
+            // A failed import leaves no backup.
+            drop(fs::remove_file(&self.path));
+            return Err(error.into());
+        }
+        Ok(())
     }
 }
 
@@ -163,13 +178,13 @@ fn parent(path: &Path) -> &Path {
 }
 
 fn check_absent(path: &Path) -> Result<(), BoxError> {
-    match path.try_exists()? {
-        true => Err("that file exists: remove it, or choose another name".into()),
-        false => Ok(()),
+    if path.try_exists()? {
+        return Err("that file exists: remove it, or choose another name".into());
     }
+    Ok(())
 }
 
-/// Remembers the first error of the disk.
+/// The writer that the program gets. It remembers the first error of the disk.
 struct Body {
     file: SnapshotWriter,
     failure: Option<StorageError>,
@@ -177,8 +192,11 @@ struct Body {
 
 impl Write for Body {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let written = self.file.write(bytes).map(|()| bytes.len());
-        written.map_err(|error| io::Error::other(self.failure.get_or_insert(error).to_string()))
+        if let Err(error) = self.file.write(bytes) {
+            let first_failure = self.failure.get_or_insert(error);
+            return Err(io::Error::other(first_failure.to_string()));
+        }
+        Ok(bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -66,11 +66,14 @@ impl Mailbox {
         #[cfg(feature = "groups")]
         let is_foreign = after.is_foreign_to(self.replica.group_id);
         let after = after.index();
+
         // Start the read barrier now, not at the first poll. It detects an `after` that the cluster
         // has not reached, and by the first poll the log may have grown past `after`.
         let commit = self.replica.status.borrow().commit;
         let is_reached = after <= commit || self.replica.feed.has_reached(after);
         let barrier = (!is_reached).then(|| self.post_barrier());
+
+        // The first change is returned without waiting for the barrier.
         let checked = async move {
             #[cfg(feature = "groups")]
             if is_foreign {
@@ -136,6 +139,7 @@ impl Mailbox {
             let position = self.skip_idle_entries(after).await.to_string();
             return Ok(batch::Batch { changes: Vec::new(), position });
         };
+
         let first = first.ok_or(Error::ShuttingDown)??;
         let mut position = first.position;
         let mut bytes = first.size();
@@ -171,7 +175,8 @@ impl Mailbox {
         position
     }
 
-    /// False also if the node does not answer: the subscriber then begins again, which is safe.
+    /// Whether the entries after `after`, up to `through`, have no commands. False also if the node
+    /// does not answer: the subscriber then begins again, which is safe.
     async fn is_empty_gap(&self, after: Cursor, through: Index) -> bool {
         let ask = |reply| {
             Event::Feed(FeedEvent::HasNoCommands { after: after.whole_entries(), through, reply })

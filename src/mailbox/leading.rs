@@ -26,6 +26,7 @@ impl Mailbox {
         loop {
             let begins = watch.wait_for(|s| leads(s).is_some() || s.role == Role::Stopped);
             let Some(term) = begins.await.ok().and_then(|s| leads(&s)) else { return };
+
             // The term also shows a leadership that was lost and regained between two polls.
             let ends = async { drop(watch.wait_for(|s| leads(s) != Some(term)).await) };
             let work = task(term);

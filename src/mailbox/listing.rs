@@ -31,9 +31,9 @@ impl Mailbox {
             self.read_index().await?;
             let view = self.replica.view();
             let mut members = view.membership.as_ref().map_or_else(Vec::new, |m| m.members.clone());
-            members
-                .iter_mut()
-                .for_each(|member| self.replica.locate(member.node_id, &mut member.addr));
+            for member in &mut members {
+                self.replica.locate(member.node_id, &mut member.addr);
+            }
             Ok(members)
         });
         Members { mailbox: self, list }

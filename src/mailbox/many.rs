@@ -56,8 +56,11 @@ pub(crate) struct InOrder<'a> {
     /// The most commands and bytes in a part.
     max_commands: usize,
     max_bytes: u64,
+    /// Whether a command has ended with an unknown outcome.
     in_doubt: bool,
+    /// Whether a command was refused because the Store would have applied it too late (R69).
     is_shed: bool,
+    /// The outcomes so far, in the order of the commands.
     pub(crate) outcomes: Vec<Result<Vec<u8>>>,
 }
 
@@ -86,23 +89,29 @@ impl<'a> InOrder<'a> {
         }
     }
 
+    /// The time until the deadline of the call.
     pub(crate) fn left(&self) -> Duration {
         self.timeout.saturating_sub(self.began.elapsed())
     }
 
     /// As many of the next commands as the limits admit, and at least one. None if every command
     /// has its outcome.
+    ///
+    /// The caller must [`record`](Self::record) an outcome for each waiter of a part, in order,
+    /// before it asks for the next part.
     pub(crate) fn next_part(
         &mut self,
         max_bytes: u64,
         admit: &(dyn Fn(&Bytes) -> Admitted + Sync),
     ) -> Option<Part> {
         let rest = self.commands.get(self.outcomes.len()..).filter(|rest| !rest.is_empty())?;
+
         // A later part might get through, and the list would have a hole (R69).
         if self.is_shed {
             self.outcomes.extend(rest.iter().map(|_| Err(Error::shed())));
             return None;
         }
+
         // After an unknown outcome, send no more: that command may still be applied, and must not
         // come after a later one.
         if self.in_doubt || self.left().is_zero() {
@@ -110,6 +119,7 @@ impl<'a> InOrder<'a> {
             self.outcomes.extend(rest.iter().map(|_| Err(error())));
             return None;
         }
+
         let mut proposals = Vec::new();
         let mut waiters = Vec::new();
         let mut bytes = 0;

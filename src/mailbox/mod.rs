@@ -56,6 +56,31 @@ pub(crate) type Call<'a, T> = Pin<Box<dyn Future<Output = Result<T>> + Send + Sy
 /// It works before the node starts: calls wait then, until their deadline. After the node has
 /// ended, they fail with [`Error::ShuttingDown`].
 ///
+/// # Methods by task
+///
+/// | you want to | methods |
+/// | --- | --- |
+/// | write | [`propose`](Self::propose); [`propose_indexed`](Self::propose_indexed) also returns the log index |
+/// | write, and retry safely | [`propose_once`](Self::propose_once) |
+/// | write many commands in order | [`propose_many`](Self::propose_many) |
+/// | read | [`query`](Self::query), [`query_with`](Self::query_with), [`read_index`](Self::read_index) |
+/// | follow what is applied | [`changes`](Self::changes), [`keep_changes`](Self::keep_changes), [`cursor`](Self::cursor) |
+/// | set the deadline of calls | [`with_timeout`](Self::with_timeout) |
+/// | see how the node is | [`health`](Self::health), [`ready`](Self::ready), [`status`](Self::status), [`watch`](Self::watch), [`wait_for`](Self::wait_for) |
+/// | follow the leader, or work on it | [`leader_changes`](Self::leader_changes), [`while_leading`](Self::while_leading) |
+/// | move the leadership | [`transfer_leadership`](Self::transfer_leadership), [`resign`](Self::resign), [`set_leader_weight`](Self::set_leader_weight) |
+/// | list and describe members | [`members`](Self::members), [`publish`](Self::publish), [`published`](Self::published), [`update_member`](Self::update_member) |
+/// | add members | [`add_voter`](Self::add_voter), [`add_voter_with`](Self::add_voter_with), [`add_learner`](Self::add_learner), [`promote`](Self::promote) |
+/// | remove or exchange members | [`remove`](Self::remove), [`leave`](Self::leave), [`demote`](Self::demote), [`replace`](Self::replace), [`change_membership`](Self::change_membership) |
+/// | stop a node | [`may_stop`](Self::may_stop), [`may_restart`](Self::may_restart), [`shutdown`](Self::shutdown) |
+/// | back up | [`backup`](Self::backup), [`backup_with_length`](Self::backup_with_length), [`snapshot_now`](Self::snapshot_now) |
+/// | restore a backup | [`restore`](Self::restore), [`restore_from`](Self::restore_from), [`restore_foreign`](Self::restore_foreign), [`restore_foreign_from`](Self::restore_foreign_from) |
+/// | restore a point in time | `history`, with the feature `archive` |
+/// | find and repair a replica that differs | [`compare`](Self::compare), [`difference`](Self::difference), [`resync`](Self::resync), [`resync_from`](Self::resync_from) |
+/// | set the agreed time back | [`reset_time`](Self::reset_time) |
+/// | authenticate to the servers of peers | [`set_peer_header`](Self::set_peer_header) |
+/// | keep the older names of `propose` | [`send`](Self::send), [`send_proposal`](Self::send_proposal) |
+///
 /// # Calls from the Store
 /// If the Store of this node makes a call that would wait for that Store, the call fails at once
 /// with [`Error::Reentrant`], on a leader and on a follower alike. These are proposals, reads
@@ -175,10 +200,12 @@ impl Mailbox {
         let data = envelope::with_key(key, since, &message).map_err(Error::Invalid)?;
         // The envelope holds a copy, so the original need not stay in memory during the wait.
         drop(message);
+
         self.replica.key_tracking.check()?;
         let protocol = if since > 0 { KEY_HORIZON } else { V2 };
         // Every member must understand the key, or the replicas would diverge on a retry.
         let left = self.await_versions(protocol, self.program_for_keys()).await?;
+
         let (event, waiter) = self.proposal(data, true, left)?;
         // Only the commands of clients have a `since`. Clients send batches, so deferring the
         // wake-up lets the event loop take a whole batch in one turn.
@@ -186,6 +213,7 @@ impl Mailbox {
             0 => self.replica.inbox.request(event),
             _ => deferred_wakes::request(&self.replica.inbox, event),
         }
+
         match self.await_proposal(waiter, left).await {
             Ok(applied) => Ok(applied.into()),
             // The lost reply may be the rejection for a key below the horizon, so the command may
@@ -195,22 +223,6 @@ impl Mailbox {
             )),
             Err(error) => Err(legacy::keyed_error(error)),
         }
-    }
-
-    /// [`Mailbox::propose`] under its older name.
-    ///
-    /// # Errors
-    /// As [`Mailbox::propose`].
-    pub async fn send(&self, message: Vec<u8>) -> Result<Vec<u8>> {
-        self.propose(message).await
-    }
-
-    /// [`Mailbox::propose`] under its older name.
-    ///
-    /// # Errors
-    /// As [`Mailbox::propose`].
-    pub async fn send_proposal(&self, message: Vec<u8>) -> Result<Vec<u8>> {
-        self.propose(message).await
     }
 
     /// Asks the local Store, linearizably: the answer sees every write acknowledged before.
@@ -325,6 +337,7 @@ impl Mailbox {
         // The current status is checked first, even with a timeout of zero.
         watch.mark_changed();
         let mut limit = pin!(clock::sleep(self.timeout));
+
         let status = loop {
             await_status(&mut watch, limit.as_mut()).await?;
             let status = watch.borrow_and_update();
@@ -386,11 +399,13 @@ impl Mailbox {
         let host = &self.replica.host;
         let idle = host.phase() == Phase::Idle;
         host.enter(Phase::Stopping);
+
         // A node that was never started has no event loop that could fail the queued calls.
         if idle {
             self.replica.inbox.close();
             return Ok(());
         }
+
         // The shutdown waits for the Store, so a Store that waited here would deadlock.
         if !reentry::is_store(&self.replica.inbox) {
             await_end(host).await;
@@ -413,11 +428,13 @@ impl Mailbox {
         self.post(data, self.timeout)
     }
 
+    /// Refuses a command that the Store's `check` does not accept.
     pub(crate) fn check(&self, data: &Bytes) -> Result<()> {
         self.check_with(self.replica.check, data)
     }
 
-    /// Also refuses typed bytes from a newer cluster, which would stop a member that cannot read them.
+    /// As [`Mailbox::check`], with this function. Also refuses typed bytes from a newer cluster,
+    /// which would stop a member that cannot read them.
     #[inline]
     pub(crate) fn check_with(&self, check: Check, data: &[u8]) -> Result<()> {
         let needed = needed::by(|| check(data)).map_err(Error::into_invalid)?;
@@ -432,7 +449,8 @@ impl Mailbox {
         Ok(())
     }
 
-    /// Queues a command that the Store's `check` accepts. Its caller waits for this time.
+    /// Queues a command whose caller waits for `timeout`. The caller must make sure that the
+    /// Store's `check` accepts the command.
     pub(crate) fn post(&self, data: Bytes, timeout: Duration) -> Result<Waiter<Applied>> {
         let (event, waiter) = self.proposal(data, false, timeout)?;
         self.replica.inbox.request(event);
@@ -475,6 +493,7 @@ impl Mailbox {
         self.explain(result)
     }
 
+    /// Runs a query once the local Store is fresh enough. Without a query, it only waits for that.
     pub(crate) async fn read(
         &self,
         query: Option<Vec<u8>>,
@@ -485,6 +504,7 @@ impl Mailbox {
         // The block catches a refusal by `post_read`, so that the metrics count refusals, too.
         let read = async { self.post_read(query, freshness)?.wait(self.timeout).await }.await;
         self.replica.metrics().read_ended(read.as_ref().err());
+
         // A local read proves nothing about the quorum, and a missing leader is not its problem.
         if !needs_leader {
             return read;
@@ -542,6 +562,27 @@ impl Mailbox {
             self.replica.locate(leader.id, &mut leader.addr);
         }
         result
+    }
+}
+
+/// # Older names
+///
+/// These do the same as [`Mailbox::propose`], which new code should call.
+impl Mailbox {
+    /// [`Mailbox::propose`] under its older name.
+    ///
+    /// # Errors
+    /// As [`Mailbox::propose`].
+    pub async fn send(&self, message: Vec<u8>) -> Result<Vec<u8>> {
+        self.propose(message).await
+    }
+
+    /// [`Mailbox::propose`] under its older name.
+    ///
+    /// # Errors
+    /// As [`Mailbox::propose`].
+    pub async fn send_proposal(&self, message: Vec<u8>) -> Result<Vec<u8>> {
+        self.propose(message).await
     }
 }
 

@@ -83,6 +83,7 @@ impl Mailbox {
         let mut published = self.replica.host.published.subscribe();
         // The sender lives in the host, so the waits cannot fail.
         drop(published.wait_for(|values| !values.is_empty()).await);
+
         let mut has_warned = false;
         loop {
             let values = published.borrow_and_update().clone();
@@ -90,7 +91,8 @@ impl Mailbox {
             match self.replicate_values(values).await {
                 Ok(()) => has_warned = false,
                 Err(Error::Membership(reason)) => {
-                    if !std::mem::replace(&mut has_warned, true) {
+                    if !has_warned {
+                        has_warned = true;
                         slog::warn!(self.replica.logger, "cannot publish the values of this node";
                             "reason" => reason);
                     }
@@ -102,6 +104,7 @@ impl Mailbox {
         }
     }
 
+    /// Changes this node's metadata in the membership, unless it has these values already.
     async fn replicate_values(&self, mut values: Values) -> Result<()> {
         if metadata::has_values(&self.own_member()?.metadata, &values) {
             return Ok(());
@@ -109,6 +112,7 @@ impl Mailbox {
         if self.replica.status.borrow().leader_id == 0 {
             return Err(Error::NoLeader);
         }
+
         // The other lines are written back, so they must be current.
         self.read_index().await?;
         let own = self.own_member()?;
@@ -116,6 +120,7 @@ impl Mailbox {
             // Leave the weight to the leader, because an operator may be changing it.
             values.insert(weight_name().to_owned(), String::new());
         }
+
         let merged = metadata::with_values(&own.metadata, &values).ok_or_else(|| {
             Error::membership(
                 "its metadata is not lines of name=value: convert it with Mailbox::update_member",
@@ -124,7 +129,8 @@ impl Mailbox {
         self.update_member(own.node_id, None, Some(merged)).await
     }
 
-    /// Fails for a data directory that is being replaced: its change would go to the new one.
+    /// The member of this data directory. Fails for one that is being replaced, because its change
+    /// would go to the new one.
     fn own_member(&self) -> Result<Member> {
         let view = self.replica.view();
         let find = || {
@@ -149,6 +155,7 @@ fn insert(values: &mut Values, name: &str, value: &str) -> Result<(), String> {
     if value.contains(char::is_control) {
         return Err("the value has a line break or another control character".to_owned());
     }
+
     let others = values.iter().filter(|(other, _)| other.as_str() != name);
     let bytes: usize = others.map(|(name, value)| name.len() + value.len()).sum();
     if bytes + name.len() + value.len() > MAX_BYTES {

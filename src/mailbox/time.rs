@@ -21,12 +21,14 @@ impl Mailbox {
     /// agree. After any other error, call it again.
     pub async fn reset_time(&self) -> Result<()> {
         let left = self.await_versions(VITALS, 0).await?;
+
         // Read linearizably first, so that the leader is known and has applied the timestamps of
         // earlier leaders.
         self.read_index().await?;
         if self.replica.leads() {
             return self.ask(|reply| Event::Time(TimeEvent::Reset { reply })).await.map(drop);
         }
+
         let leader = self.replica.leader().ok_or(Error::NoLeader)?;
         match self.replica.send(&leader, Question::ResetTime.encode(), left).await? {
             Answer::Done(_) => Ok(()),

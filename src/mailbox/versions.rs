@@ -35,6 +35,7 @@ impl Mailbox {
         if let Some(migrated) = self.replica.database.gate(program, self.timeout) {
             return self.with_timeout(migrated.await?).wait_for_versions(protocol, program).await;
         }
+
         if (protocol, program) == (0, 0)
             || has_versions(&self.replica.status.borrow(), protocol, program)
         {
@@ -43,12 +44,14 @@ impl Mailbox {
         self.wait_for_versions(protocol, program).await
     }
 
+    /// The slow path of [`Mailbox::await_versions`].
     fn wait_for_versions(&self, protocol: u32, program: u32) -> Call<'_, Duration> {
         Box::pin(async move {
             let begin = Time::now();
             let known = self.explain(self.wait_for(|s| has_versions(s, protocol, program)).await);
             let status = self.replica.status.borrow();
             let waited = Time::now().saturating_duration_since(begin);
+
             let reason = match known {
                 Ok(_) => return Ok(self.timeout.saturating_sub(waited)),
                 Err(Error::Timeout) if status.protocol < protocol => format!(

@@ -1,5 +1,9 @@
 //! Protects what a Store holds before the log has changed it (R48). Every start passes here.
 //!
+//! The *contents* are the state that a Store holds before it has applied an entry, such as an
+//! existing database. The *initial contents* are those to which the cluster applied its first
+//! command.
+//!
 //! Invariants:
 //! - The contents are measured before the node decides on a bootstrap, so that the largest win.
 //! - Contents that a snapshot will replace are durable as a backup before the node can receive or
@@ -64,7 +68,8 @@ pub(super) struct Arrival {
 }
 
 impl Arrival {
-    /// A node without a log asks the members for the initial contents.
+    /// Determines the [`Fate`] of the contents. A node without a log asks the members for the
+    /// initial contents.
     pub(super) fn new(
         cx: &Context,
         boot: &Boot,
@@ -85,6 +90,7 @@ impl Arrival {
     }
 
     /// Checks the contents of the Store or keeps a copy, and records the initial contents.
+    /// `recorded` is what the data directory knows about those so far.
     ///
     /// # Errors
     /// `DataDir` if the contents do not fit the log, or cannot be kept; `Storage`. The Store is
@@ -100,6 +106,7 @@ impl Arrival {
             None => self.measure_again(store).await?,
             measured => measured,
         };
+
         let mut is_kept = false;
         let founding = match self.fate {
             Fate::Initial { .. } => Some(Founding { initial: recorded.initial.or(own) }),
@@ -122,6 +129,7 @@ impl Arrival {
             }
             Fate::Restores { .. } | Fate::Replays => None,
         };
+
         // `kept_state` resets a state in memory once the log has entries.
         let needs_check = match self.fate {
             Fate::Initial { is_alone } => is_durable || !is_alone,
@@ -131,6 +139,7 @@ impl Arrival {
         if needs_check {
             self.check(store, own, recorded.initial).await?;
         }
+
         let Self { replica, vfs, dir, .. } = self;
         if let Some(founding) = founding {
             blocking(move || Ok(founding.write(&*vfs, &dir)?)).await?;
@@ -143,8 +152,9 @@ impl Arrival {
         Ok(())
     }
 
-    /// A Store may need `belongs_to` before it can be read. One in memory may also stay unread,
-    /// because its program supplies the contents.
+    /// Measures a Store for which the first measurement has given no contents. A Store may need
+    /// `belongs_to` before it can be read. One in memory may also stay unread, because its program
+    /// supplies the contents.
     async fn measure_again<S: Store>(&self, store: &S) -> Result<Option<Contents>> {
         let is_at_stake = store.applied().is_some()
             && matches!(self.fate, Fate::Joins(_) | Fate::Restores { .. });
@@ -167,14 +177,18 @@ impl Arrival {
         initial: Option<Contents>,
     ) -> Result<()> {
         let Some((own, initial)) = own.zip(initial) else { return Ok(()) };
-        // Without a digest, the snapshots of one state may differ in order.
-        let differs = match own.program == initial.program {
-            true => own.size != initial.size || own.digest != own.hash,
-            false => own.size == 0 || own.size.abs_diff(initial.size) > Contents::MARGIN,
+
+        let differs = if own.program == initial.program {
+            // Without a digest, the snapshots of one state may differ in order.
+            let has_digest = own.digest != own.hash;
+            own.size != initial.size || has_digest
+        } else {
+            own.size == 0 || own.size.abs_diff(initial.size) > Contents::MARGIN
         };
         if own.equals(&initial) || own.size.max(initial.size) == 0 || !differs {
             return Ok(());
         }
+
         // The cluster may have begun empty, before its program implemented `holds_no_data`.
         if own.size == 0 {
             let measured = fingerprint::of_state(store, own.program).await;
@@ -182,6 +196,7 @@ impl Arrival {
                 return Ok(());
             }
         }
+
         let reason = format!(
             "the Store has applied no entry, but does not hold the contents with which this \
              cluster began: its snapshot has {} bytes, and theirs had {}. Put back the Store that \
@@ -196,7 +211,8 @@ impl Arrival {
         Err(Error::DataDir { dir: self.dir.clone(), reason })
     }
 
-    /// Writes the contents to a backup, unless they equal `usual` ones. Returns whether they differ.
+    /// Writes the contents to a backup, unless they equal one of the `usual` ones, which the
+    /// cluster has too. Returns whether they differ.
     async fn keep<S: Store>(
         &self,
         store: &S,
@@ -205,17 +221,20 @@ impl Arrival {
     ) -> Result<bool> {
         let replica = &self.replica;
         // The catalogue of many groups always begins empty.
-        let measured = measured.filter(|measured| measured.size > 0 && replica.host.mark() == 0);
+        let is_single_raft = || replica.host.mark() == 0;
+        let measured = measured.filter(|measured| measured.size > 0 && is_single_raft());
         let Some(contents) = measured else { return Ok(false) };
         if usual.iter().flatten().any(|u| u.equals(&contents)) || zoo::has(Bug::ContentsUnkept) {
             return Ok(false);
         }
+
         // A few more bytes in a database may be the only copy of a row. A state in memory comes
         // from its program, which may put a host name into it.
         let is_exact = |u: &Contents| store.applied().is_some() && u.program == contents.program;
         let margin = |u: &Contents| if is_exact(u) { 0 } else { Contents::MARGIN };
         let limit = usual.iter().flatten().map(|u| u.size.saturating_add(margin(u))).max();
         let is_larger = contents.size > limit.unwrap_or(MAX_EMPTY);
+
         if replica.config.durability == Durability::Volatile {
             if contents.size > limit.unwrap_or(Contents::MARGIN) && store.applied().is_some() {
                 return Err(self.cannot_keep("a node with Durability::Volatile writes no files"));
@@ -224,6 +243,7 @@ impl Arrival {
                 has begun; a volatile node keeps no backup"; "bytes" => contents.size);
             return Ok(true);
         }
+
         let membership = replica.view().membership.clone().ok_or(Error::ShuttingDown)?;
         let position = Position { index: membership.index, ..BOOTSTRAP };
         let capture = fingerprint::capture(store).await.map_err(|e| self.cannot_keep(e))?;
@@ -283,7 +303,7 @@ pub(super) async fn report(replica: Arc<ReplicaHandle>, snapshots: SnapshotDir) 
     Ok(())
 }
 
-/// Returns whether there is a backup.
+/// Raises or clears the alarms about kept contents. Returns whether there is a backup.
 async fn raise_alarms(replica: &ReplicaHandle, snapshots: &SnapshotDir) -> Result<bool> {
     let snapshots = snapshots.clone();
     let kept = blocking(move || Ok(snapshots.kept_contents()?)).await?;

@@ -45,7 +45,7 @@ pub(crate) struct Start {
     /// Whether the data directory holds enough to rebuild the whole state in an empty Store.
     fills_a_store: bool,
     /// The initial membership, if nothing was ever applied.
-    is_new: Option<Membership>,
+    new_membership: Option<Membership>,
     snapshots: SnapshotDir,
     logger: Logger,
 }
@@ -62,7 +62,7 @@ impl Start {
             directory,
             is_first: boot.snapshot.is_none() && boot.compacted == BOOTSTRAP,
             fills_a_store: boot.snapshot.is_some() || boot.compacted.index <= BOOTSTRAP.index,
-            is_new: boot.membership.clone().filter(|_| boot.entries.is_empty()),
+            new_membership: boot.membership.clone().filter(|_| boot.entries.is_empty()),
             snapshots: snapshots.clone(),
             logger: logger.clone(),
         }
@@ -84,11 +84,10 @@ pub(crate) async fn prepare<S: Store>(store: &mut S, start: Start) -> Result<()>
         Err(panic) => Some(panicked("belongs_to", &*panic)),
     };
     if let Some(reason) = refused {
-        let if_lost = match start.fills_a_store {
-            true => "empty the Store: the node then fills it from this directory",
-            false => {
-                "empty both the Store and this directory, but only if other members are running"
-            }
+        let if_lost = if start.fills_a_store {
+            "empty the Store: the node then fills it from this directory"
+        } else {
+            "empty both the Store and this directory, but only if other members are running"
         };
         let reason = format!(
             "{reason}. Put back the Store and the data directory that belong together. If the \
@@ -96,15 +95,18 @@ pub(crate) async fn prepare<S: Store>(store: &mut S, start: Start) -> Result<()>
         );
         return Err(Error::DataDir { dir: start.dir, reason });
     }
+
     if store.applied().is_some() || !start.is_first {
         return Ok(());
     }
     reset_to_initial_state(store, start).await
 }
 
+/// Saves the initial state of a new Store. At a later start, restores that state if the Store
+/// differs from it.
 async fn reset_to_initial_state<S: Store>(store: &mut S, start: Start) -> Result<()> {
-    let Start { snapshots, logger, is_new, .. } = start;
-    if let Some(membership) = is_new {
+    let Start { snapshots, logger, new_membership, .. } = start;
+    if let Some(membership) = new_membership {
         let Some(capture) = capture(store).await? else { return Ok(()) };
         let write = move || write_snapshot(&snapshots, BOOTSTRAP, membership, capture, |_| Ok(()));
         if let Err(error) = blocking(write).await {
@@ -112,6 +114,7 @@ async fn reset_to_initial_state<S: Store>(store: &mut S, start: Start) -> Result
         }
         return Ok(());
     }
+
     let read = move || {
         if !snapshots.positions()?.contains(&BOOTSTRAP) {
             return Ok(None);
@@ -129,6 +132,7 @@ async fn reset_to_initial_state<S: Store>(store: &mut S, start: Start) -> Result
     if first == now {
         return Ok(());
     }
+
     if let Err(error) = restore(store, reader).await {
         // The failed restore left the Store unchanged. Assume that this is a newer version of the
         // program, whose Store is in its own initial state.
@@ -140,6 +144,7 @@ async fn reset_to_initial_state<S: Store>(store: &mut S, start: Start) -> Result
         }
         return Err(error);
     }
+
     // Warn only if snapshots are deterministic. Otherwise the difference proves nothing.
     if fingerprint_of(store).await? == Some(first) {
         warn!(

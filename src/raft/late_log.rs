@@ -52,20 +52,17 @@ pub(super) struct LateLog {
 
 impl LateLog {
     pub(super) fn new(vfs: Arc<dyn Vfs>, dir: &Path, options: WalOptions, node_id: NodeId) -> Self {
-        let dir = dir.to_path_buf();
-        let (seen, identity, lock, empty, wal) = (None, None, None, None, None);
-        let protocol = protocol::OLDEST;
         Self {
             vfs,
-            dir,
+            dir: dir.to_path_buf(),
             options,
             node_id,
-            seen,
-            identity,
-            lock,
-            empty,
-            wal,
-            protocol,
+            seen: None,
+            identity: None,
+            lock: None,
+            empty: None,
+            wal: None,
+            protocol: protocol::OLDEST,
             is_shared: false,
         }
     }
@@ -95,6 +92,7 @@ impl LateLog {
             self.wal = Some(wal);
             return Ok(recovered);
         }
+
         self.lock = examine::lock(&*self.vfs, &self.dir)?;
         let examined = examine::examine_kind(&*self.vfs, &self.dir, Some(self.is_shared))?;
         Ok(examined.map(|found| found.recovered).unwrap_or_default())
@@ -144,6 +142,7 @@ impl LogStorage for LateLog {
                 return Ok(Recovered::default());
             }
         }
+
         let recovered = self.read().map_err(|error| match error {
             StorageError::Corrupt { .. } | StorageError::Foreign { .. } => {
                 advise(&self.vfs, &self.dir, self.node_id, error)
@@ -187,7 +186,9 @@ impl LogStorage for LateLog {
     }
 
     fn leave_free(&mut self, bytes: u64) {
-        self.wal.iter_mut().for_each(|wal| wal.leave_free(bytes));
+        if let Some(wal) = &mut self.wal {
+            wal.leave_free(bytes);
+        }
     }
 
     fn reads_back(&self) -> bool {
@@ -225,12 +226,14 @@ fn advise(vfs: &Arc<dyn Vfs>, dir: &Path, node_id: NodeId, error: StorageError) 
     let snapshots = || SnapshotDir::peek(vfs.clone(), dir.join(SnapshotDir::NAME));
     let membership = salvaged.and_then(|record| Membership::decode(record).ok());
     let membership = membership.or_else(|| recovery_point::last_membership(&snapshots()));
+
     let id = identity.map_or(node_id, |identity| identity.node_id);
     let member = membership.as_ref().and_then(|m| m.by_node(id));
     let remedy = recovery_point::remedy(
         membership.as_ref().filter(|_| member.is_some()),
         member.map_or(0, |member| member.raft_id),
     );
+
     match error {
         damage @ StorageError::Corrupt { .. } if identity.is_some() => {
             recovery_point::with_remedy(damage, remedy)

@@ -37,7 +37,34 @@ use crate::transport::grpc::RaftService;
 use crate::types::NodeId;
 use unstarted::{Program, Unstarted};
 
-/// A node that is about to start: [`Raft::start`], [`Raft::lead`] or [`Raft::join`] runs it.
+/// A node that is about to start. Create it, take its [`Mailbox`], and run it with [`Raft::start`].
+///
+/// # Creating a node
+///
+/// | you have | constructor | feature |
+/// | --- | --- | --- |
+/// | a state in your own types, in memory | `Raft::typed` | `typed` (default) |
+/// | a state in SQLite | `Raft::sqlite` | `sqlite` |
+/// | a state in redb | `Raft::redb` | `redb` |
+/// | a [`Store`], which works with bytes | [`Raft::new`] | |
+/// | no state, and only need a leader | [`Raft::election`] | |
+/// | a `Store`, and a tonic or axum server whose port the node shares | [`Raft::mounted`] | |
+/// | a `Store`, and a [`Transport`] of your own | [`Raft::with_transport`] | |
+///
+/// [`Raft::with_checks`], [`Raft::with_snapshot_handover`] and [`Raft::with_log`] adjust the node
+/// before it runs, and so does `Raft::with_archive` with the feature `archive`.
+///
+/// # Running it
+///
+/// A data directory that belongs to a cluster resumes with any of these calls. They differ in what
+/// an empty one does.
+///
+/// | call | an empty data directory | use it |
+/// | --- | --- | --- |
+/// | [`Raft::start`] | joins the cluster of the listed nodes, or bootstraps one with them | for a service, on every node and at every start |
+/// | [`Raft::start_with`] | does the same | for a program that ends, and then stops its node |
+/// | [`Raft::lead`] | creates a cluster, even if a silent peer may belong to one | if [`Raft::find_leader_info`] has found no cluster |
+/// | [`Raft::join`] | joins through the address of a member | if `find_leader_info` has found a cluster |
 pub struct Raft<S: Store> {
     node: Unstarted,
     store: PhantomData<S>,
@@ -337,6 +364,9 @@ impl<S: Store> Raft<S> {
     /// cluster through any of its members, as a learner that is promoted once its Store has
     /// caught up; one with data resumes. `addr` is where peers reach this node.
     ///
+    /// `leader_addr` may be the address of any member, because each names the current leader.
+    /// **`leader_id` is ignored**, so None is as good as any id.
+    ///
     /// Contents with which the Store begins are kept as a backup before the state of the cluster
     /// replaces them. If the cluster is only about to be created, by a `lead` with smaller contents,
     /// this node creates it instead. See [`manual::bootstrap`](crate::manual::bootstrap).
@@ -356,7 +386,6 @@ impl<S: Store> Raft<S> {
         leader_id: Option<NodeId>,
         leader_addr: String,
     ) -> impl Future<Output = Result<()>> + Send + 'static {
-        // Any member names the current leader, so the address is enough.
         let _ = leader_id;
         let mode = StartMode { purpose: Purpose::Join, given: vec![leader_addr] };
         self.node.run(id, Some(addr), mode)
@@ -380,6 +409,7 @@ pub(crate) async fn beside<T>(
         }
         result = &mut program => result,
     };
+
     // The node's future carries out the shutdown, so both futures must be polled.
     let (stopped, ended) = tokio::join!(mailbox.shutdown(), node);
     ended.and(stopped).and(result)

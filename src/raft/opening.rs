@@ -55,6 +55,7 @@ pub(super) async fn own_addr(
     if let (None, Some(at)) = (&addr, &listen) {
         addr = own_name(at, given).await;
     }
+
     let reason = match addr.or(listen) {
         Some(addr) if addr.parse::<SocketAddr>().is_ok_and(|at| at.ip().is_unspecified()) => {
             format!("{addr} cannot be reached by peers; use an address of this machine")
@@ -74,9 +75,11 @@ async fn own_name(listen: &str, given: &[String]) -> Option<String> {
     if given.iter().all(|addr| Some(addr) == given.first()) {
         return None;
     }
+
     let port = format!(":{}", listen.port());
     let is_name = |addr: &&String| addr.ends_with(&port) && addr.parse::<SocketAddr>().is_err();
     let names = given.iter().filter(is_name).cloned();
+
     let is_here = |at: &SocketAddr| *at == listen || at.is_ipv4() != listen.is_ipv4();
     let leads_here = |name: String| async move {
         // No timeout: a slow resolver must not change the address of this node.
@@ -146,6 +149,7 @@ pub(super) fn open(
     open_in(dir, host, log, vfs, given, lifetime)
 }
 
+/// As [`open`], once the directory is known.
 fn open_in(
     dir: PathBuf,
     host: &Host,
@@ -154,12 +158,14 @@ fn open_in(
     given: Given,
     lifetime: Option<&Arc<Lifetime>>,
 ) -> Result<Opened> {
-    let (config, id) = (&host.config, given.id);
+    let config = &host.config;
+    let id = given.id;
     if config.rejoin && log.is_some() {
         let reason = "rejoining works only with the default log: turn off Config::rejoin, or do \
             not call Raft::with_log";
         return Err(invalid("rejoin", reason));
     }
+
     let log: Box<dyn LogStorage> = match (log, config.durability) {
         (Some(log), _) => log,
         (None, Durability::Volatile) => Box::new(MemoryLog::new()),
@@ -175,6 +181,7 @@ fn open_in(
     };
     let snapshots = SnapshotDir::peek(vfs.clone(), dir.join(SnapshotDir::NAME));
     let snapshots = snapshots.with_reserve(config.disk_reserve);
+
     let mut opened = Opened::read(Storage { log, snapshots, dir: dir.clone() }, id)?;
     opened.lifetime = lifetime.cloned();
     opened.first = rejoin::first(&*vfs, &dir)?;
@@ -182,6 +189,7 @@ fn open_in(
     if opened.membership()?.is_some() {
         opened.founding = Founding::read(&*vfs, &dir)?;
     }
+
     super::start::check(&mut opened, given.store_applied, host)?;
     let membership = opened.membership()?;
     if let Some((cluster, _)) = opened.identity.cluster.filter(|_| membership.is_none())
@@ -195,15 +203,18 @@ fn open_in(
         )));
     }
     offline::check_addresses(&*vfs, &dir)?;
+
     if opened.identity.cluster.is_none() {
         Notes::new(vfs.clone(), dir.clone()).clear()?;
     }
-    // All initial members have agreed to such a record, so it takes effect regardless of this node.
-    // It is completed before any peer is answered.
+
+    // All initial members have agreed to the record of an interrupted bootstrap, so it takes effect
+    // regardless of this node. The bootstrap is completed before any peer is answered.
     match opened.interrupted_bootstrap()?.filter(|record| record.members.len() > 1) {
         Some(record) => opened.bootstrap(&record)?,
         None => opened.count()?,
     }
+
     let moved = offline::live_addresses(&*vfs, &dir, membership.as_ref())?;
     host.override_addresses(membership.as_ref(), moved);
     Ok(opened)
@@ -217,6 +228,7 @@ pub(super) fn reopen(replica: Arc<ReplicaHandle>, vfs: Arc<dyn Vfs>, given: Give
         let unchanged = opened.recovered.identity.filter(|_| opened.identity.cluster.is_none());
         let old = unchanged.unwrap_or(opened.identity);
         let lifetime = opened.lifetime.clone();
+
         // Releases the lock of the directory.
         drop(opened);
         rejoin::begin(&*vfs, &dir, &old, new)?;
@@ -265,6 +277,7 @@ pub(super) fn listen(
         source,
     };
     let nothing = || unresolved(io::Error::new(io::ErrorKind::NotFound, "no IP address found"));
+
     let mut failure = None;
     for addr in at.map_err(unresolved)? {
         match GrpcTransport::bind(addr, options.clone()) {
@@ -278,6 +291,7 @@ pub(super) fn listen(
     Err(failure.unwrap_or_else(nothing))
 }
 
+/// Whether a bind has failed because this machine does not have the address.
 fn is_elsewhere(e: &Error) -> bool {
     matches!(e, Error::Listen { source, .. } if source.kind() == io::ErrorKind::AddrNotAvailable)
 }

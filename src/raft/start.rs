@@ -34,6 +34,7 @@ pub(crate) fn check(opened: &mut Opened, applied: Option<Index>, scope: &Scope) 
             copy.path.display()
         )));
     }
+
     if let Some((damage, instead)) = opened.check(applied)? {
         warn!(scope.logger, "a snapshot is damaged or missing: the node starts from what is \
             intact, loses nothing, and takes a new snapshot now. If this happens again, check the \
@@ -53,19 +54,22 @@ pub(crate) fn read(
     let (boot, storage) = opened.into_boot(applied)?;
     storage.snapshots.prepare()?;
     let notes = Notes::new(vfs, storage.dir.clone());
-    // Only a database can have one, and thousands of groups in memory need not list a folder.
+
+    // Only a database can have an undo copy of release 0.5. Thousands of groups in memory need not
+    // list a folder for it.
     let undo_copy = if applied.is_some() { storage.snapshots.undo_copy()? } else { None };
     let undo_copy = undo_copy.map(|copy| copy.to_string());
     if let Some(advice) = &undo_copy {
         warn!(scope.logger, "the data directory holds an undo copy that this release does not use";
             "advice" => advice);
     }
+
     let origin = Origin::read(&boot, notes, undo_copy, &scope.config.skip_apply)?;
     Ok((boot, storage, origin))
 }
 
-/// Prepares the Store. `kept` is None if it cannot keep anything across a restart. `held` is
-/// dropped only after the Store, if this future is.
+/// Prepares the Store. `kept` is None if the Store cannot keep anything across a restart. If this
+/// future is dropped, `held` is dropped only after the Store.
 pub(crate) async fn prepare(
     replica: &ReplicaHandle,
     mut store: IdempotentStore<dyn Store>,
@@ -74,7 +78,9 @@ pub(crate) async fn prepare(
     held: impl Send + 'static,
 ) -> Result<IdempotentStore<dyn Store>> {
     store.skipped_keys = origin.notes.skipped_keys(&origin.found);
-    let (Some(kept), inbox) = (kept, replica.inbox.clone()) else { return Ok(store) };
+    let Some(kept) = kept else { return Ok(store) };
+
+    let inbox = replica.inbox.clone();
     let prepared =
         lend(store, held, |store| reentry::scope(inbox, kept_state::prepare(store, kept)).boxed());
     let (store, prepared) = prepared.await?;

@@ -65,7 +65,8 @@ pub(super) struct Program {
 
 impl Program {
     pub(super) fn new<S: Store>(store: S, logger: Logger, config: Config) -> Self {
-        let (store_type, check_snapshot) = (TypeId::of::<S>(), snapshot_check(&store));
+        let store_type = TypeId::of::<S>();
+        let check_snapshot = snapshot_check(&store);
         Self { store: Box::new(store), store_type, check: S::check, check_snapshot, logger, config }
     }
 
@@ -157,11 +158,14 @@ impl Unstarted {
         let Program { store, store_type, check, check_snapshot, logger, config } = program;
         let host = Host::new(config.effective(), logger::harmless(logger));
         host.transport.get_or_init(|| Arc::downgrade(&transport));
+
         let mut replica = ReplicaHandle::new(host, check);
         replica.store_type = Some(store_type);
         let (replica, store) = replica.with_store(store, check_snapshot);
+
         let mut handler = PeerHandler::new(replica.clone());
         handler.admin = Some(Box::new(Remote::new(Mailbox::new(replica.clone()), own_listener)));
+
         let vfs = opening::file_layer(&replica.config);
         let driver = Driver::new(replica, transport, handler);
         Self {
@@ -181,6 +185,7 @@ impl Unstarted {
         Mailbox::new(self.driver.replica.clone())
     }
 
+    /// See [`super::Raft::find_leader_info`].
     pub(super) fn find_leader(
         &self,
         peers: Vec<String>,
@@ -197,14 +202,20 @@ impl Unstarted {
                         known.push(addr.clone());
                     }
                 }
-                (view.seeds, view.entering.may_hold_data) = (known.clone(), may_hold_data);
+                view.seeds = known.clone();
+                view.entering.may_hold_data = may_hold_data;
             });
+
             let cx = Context { caller: driver.serve("raftline")?, replica: driver.replica.clone() };
             let found = clock::with_timers(join::find_leader(&cx, &peers)).await;
-            // A node that claims the bootstrap waits for the next call of this one, so a member, and
-            // a program that repeats the call, get that node at once. So does a node that may hold
-            // data, if the other is meant to lead: its program may insist on a leader. Any other
-            // gets None, because its `lead` can take over if that node ends, and `join` cannot.
+
+            // A *claim* comes from a node that is only about to bootstrap a cluster, and that waits
+            // for this node's next call. The claimant is returned as the leader:
+            // - if the program repeats the call, or this node may be a member;
+            // - if this node may hold data and the claimant is meant to lead, because the program
+            //   may insist on a leader.
+            // Otherwise the result is None. The program then calls `lead`, which can take over if
+            // the claimant ends, while `join` cannot.
             let takes_claim = |leader: &join::Found| {
                 lock(asked).found_none
                     || log.is_some()
@@ -212,6 +223,7 @@ impl Unstarted {
                     || may_be_member(&host.config, &**vfs)
             };
             let found = found.filter(|leader| !leader.is_claim || takes_claim(leader));
+
             lock(asked).found_none = found.as_ref().is_none_or(|leader| leader.is_claim);
             Ok(found.map(|leader| (leader.id, leader.addr)))
         })
@@ -254,6 +266,7 @@ impl Unstarted {
         node
     }
 
+    /// Opens the directory, enters a cluster, prepares the Store, and then runs the driver.
     async fn run_to_end(self, id: NodeId, addr: Option<String>, mut mode: StartMode) -> Result<()> {
         let Self { store, driver, listen, is_known, log, vfs, asked, .. } = self;
         let replica = driver.replica.clone();
@@ -263,11 +276,14 @@ impl Unstarted {
         }
         replica.start();
         require_runtime()?;
+
         let transport = &*driver.transport;
         mode.given = mode.given.into_iter().map(|addr| canonical(transport, addr)).collect();
         let peers = listed(transport, replica.config.peers.clone());
         let known = [lock(&asked).peers.clone(), peers].concat();
         let seeds = [&mode.given[..], &known].concat();
+
+        // Everything before the driver runs is one future, so that a shutdown can cancel it.
         let entering = async {
             if id == 0 {
                 return Err(opening::invalid("id", "a node id must not be 0"));
@@ -275,11 +291,13 @@ impl Unstarted {
             replica.metrics.get_or_init(|| driver::metrics::Metrics::register(id));
             let addr =
                 own_addr(transport, &replica.config, (addr, listen), mode.list(&known)).await?;
+
             let others = seeds.iter().any(|other| *other != addr);
             let given = Given { id, store_applied: store.applied(), others };
             let reopen =
                 log.is_none().then(|| opening::reopen(replica.clone(), vfs.clone(), given));
             let opened = open_directory(&driver, log, vfs.clone(), given).await?;
+
             replica.status.send_modify(|s| s.id = id);
             replica.update_view(|view| {
                 view.addr = addr;
@@ -292,12 +310,14 @@ impl Unstarted {
                 caller: driver.serve(&format!("raftline-{id}"))?,
                 replica: replica.clone(),
             };
+
             let (store, measured) = measure(&driver, store).await?;
             let opened = enter(&cx, opened, mode, known, reopen).await?;
             let start = make_ready(&driver, &cx, opened, vfs, (store, measured)).await?;
             cx.caller.detach(leave::end_when_removed(replica.clone()));
             Ok(Some(start))
         };
+
         let entered = tokio::select! {
             biased;
             () = replica.reached(Phase::Stopping) => Ok(None),
@@ -306,6 +326,7 @@ impl Unstarted {
         let Ok(Some(start)) = entered else {
             return driver.cancel().map(|()| entered.map(drop)).await;
         };
+
         let Identity { cluster, boot, .. } = start.boot.identity;
         let addr = replica.view().addr.clone();
         info!(replica.logger, "starts"; "node" => id, "addr" => &addr,
@@ -331,21 +352,26 @@ async fn open_directory(
     let replica = &driver.replica;
     let can_retry = log.is_none();
     let mut log = log.map(|log| log.into_inner().unwrap_or_else(PoisonError::into_inner));
-    let mut before: Option<String> = None;
+    // What the status said before it reported the full disk. None until the first failure.
+    let mut earlier_waiting: Option<String> = None;
+
     loop {
         let host = replica.host.clone();
         let lifetime = driver.lifetime.clone();
         let log = log.take();
         let vfs = vfs.clone();
         let opened = blocking(move || open(&host, log, vfs, given, Some(&lifetime))).await;
-        if !(can_retry && opened.as_ref().is_err_and(|error| lacks_space(error))) {
-            if let Some(before) = &before {
-                replica.set_waiting(before);
+
+        let must_wait = can_retry && opened.as_ref().is_err_and(|error| lacks_space(error));
+        if !must_wait {
+            if let Some(waiting) = &earlier_waiting {
+                replica.set_waiting(waiting);
             }
             return opened;
         }
-        if before.is_none() {
-            before = Some(replica.status.borrow().waiting.clone());
+
+        if earlier_waiting.is_none() {
+            earlier_waiting = Some(replica.status.borrow().waiting.clone());
             warn!(replica.logger, "waiting for disk space"; "reason" => DISK_FULL);
             replica.set_waiting(DISK_FULL);
         }
@@ -364,6 +390,7 @@ async fn measure(driver: &Driver, store: IdempotentStore<dyn Store>) -> Result<M
         reentry::scope(inbox, fingerprint::measure(store, version)).boxed()
     })
     .await?;
+
     let is_durable = store.applied().is_some();
     let own = match &measured {
         Ok(measured) => *measured,
@@ -379,6 +406,7 @@ async fn measure(driver: &Driver, store: IdempotentStore<dyn Store>) -> Result<M
         }
         Err(_) => None,
     };
+
     // A failure is reported when data depends on a snapshot: in `contents`, or when one is due.
     let measured = measured.unwrap_or_default();
     driver.replica.update_view(|view| {
@@ -403,13 +431,16 @@ async fn make_ready(
     let lifetime = driver.lifetime.clone();
     let replica = driver.replica.clone();
     let files = vfs.clone();
+
     // NB: `lifetime` comes last, so that if the start is cancelled, `storage` releases the
     // directory lock before the node counts as stopped.
     let read = move || Ok((start::read(opened, applied, files, &replica)?, lifetime));
     let ((boot, storage, origin), lifetime) = blocking(read).await?;
+
     let replica = &driver.replica;
     let kept = Start::new(&boot, (&storage.dir, &storage.snapshots), directory, &replica.logger);
     let store = start::prepare(replica, store, &origin, Some(kept), lifetime.clone()).await?;
+
     let arrival = Arrival::new(cx, &boot, &storage, vfs).await;
     let inbox = replica.inbox.clone();
     let (store, settled) = lend(store, lifetime, move |store| {
@@ -417,6 +448,7 @@ async fn make_ready(
     })
     .await?;
     settled?;
+
     contents::report(replica.clone(), storage.snapshots.clone()).await?;
     Ok(driver::Start { store, boot, storage, origin })
 }

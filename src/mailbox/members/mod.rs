@@ -187,15 +187,16 @@ impl Mailbox {
                 of the node, or Cluster::move_replica";
             return Err(Error::Membership(reason.to_owned()));
         }
+
         // A node that is stopping cannot learn of its removal, so wait only one heartbeat interval.
         let stopped = self.replica.phase() >= Phase::Stopping;
         let identity = self.replica.view().identity;
-        let most = match identity {
+        let limit = match identity {
             _ if stopped => self.replica.config.heartbeat,
             Some(own) => self.vacated(own.node_id).await?.timeout,
             None => self.timeout,
         };
-        clock::with_timers(leave::leave(&self.replica, most.min(self.timeout))).await
+        clock::with_timers(leave::leave(&self.replica, limit.min(self.timeout))).await
     }
 
     /// Moves the replicas of many groups off a node. Returns a handle with the rest of the timeout.
@@ -221,6 +222,7 @@ impl Mailbox {
         let pause = self.replica.config.heartbeat.max(MIN_PAUSE);
         let mut retry = Retry::on_any_executor(pause).within(self.timeout);
         let mut timeout = self.timeout;
+
         while let Some(change) = call.request().cloned() {
             let event = |reply| Event::Change { change, reply };
             let answer = self.explain(self.replica.ask(timeout, event).await);
@@ -232,6 +234,7 @@ impl Mailbox {
             }
             timeout = retry.remaining();
         }
+
         if self.poll_until_in_effect(&call, retry).await { Ok(()) } else { Err(call.give_up()) }
     }
 
@@ -248,6 +251,7 @@ impl Mailbox {
                 return false;
             }
         }
+
         // A removed node keeps running until a quorum knows of its removal, so every membership
         // change that it has applied by then is in effect.
         let view = self.replica.view();
