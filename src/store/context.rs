@@ -206,7 +206,8 @@ impl Context {
         Self { term, ..Self::new(index, time.unwrap_or(SystemTime::UNIX_EPOCH)) }
     }
 
-    /// The same context for an entry of this protocol version in the log of this group.
+    /// The same context for an entry of this protocol version in the log of this group. From the
+    /// term of a restore or a recovery on, a single `Raft` may have qualified tokens too (R61).
     pub(crate) fn in_log(self, protocol: u32, group: u64) -> Self {
         let is_qualified = group == 0 && protocol >= TOKEN_FLOOR && may_follow_a_group(self.term);
         Self { protocol, group: if is_qualified { token::SINGLE } else { group }, ..self }

@@ -69,7 +69,8 @@ impl Growth {
     /// How much of the free space of its disk is left for commands. It falls gradually, so that a
     /// leader refuses commands before the Store has to wait.
     pub(crate) fn usable(&self, free: u64) -> u64 {
-        let [next, unused] = [&self.next, &self.unused].map(|bytes| bytes.load(Ordering::Relaxed));
+        let next = self.next.load(Ordering::Relaxed);
+        let unused = self.unused.load(Ordering::Relaxed);
         let free = free.saturating_sub(self.owed.total());
         free.saturating_sub(next).saturating_add(unused).min(free)
     }

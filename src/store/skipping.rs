@@ -54,7 +54,7 @@ pub(crate) fn command_at(position: u32) -> u32 {
 pub(crate) enum Handling {
     /// With the rest of its batch.
     Batched,
-    /// Not at all.
+    /// Not at all, because an operator has skipped it, or an earlier command with its key.
     Skipped,
     /// Not at all, because it fits on no replica. Its key stays unused (R58).
     Refused,
@@ -98,6 +98,9 @@ pub(super) async fn apply<S: Store + ?Sized>(
     if batch.iter().all(|command| command.handling == Handling::Batched) && !resumes(store) {
         return store.apply_commands(batch).await;
     }
+
+    // The Store may hold the first `done` commands of the next entry. That entry must be resumed:
+    // the batch can neither begin after it, nor withhold all of it.
     let done = store.applied_commands();
     let next = store.applied().map(|applied| applied + 1);
     let passed = next.filter(|next| batch.first().is_some_and(|c| c.context.index > *next));
@@ -110,8 +113,10 @@ pub(super) async fn apply<S: Store + ?Sized>(
     {
         return vec![Err(skipped_whole(command.context.index))];
     }
+
     let is_due = |command: &Command<'_>| !command.handling.is_withheld() && !is_done(command);
     let due: Vec<Command<'_>> = batch.iter().copied().filter(is_due).collect();
+
     // A state machine in memory is locked for a whole entry, and names the command by itself.
     let is_typed = store.internals().is_some();
     let can_stop = done.is_some() || (store.applied().is_none() && !is_typed);
@@ -125,6 +130,8 @@ pub(super) async fn apply<S: Store + ?Sized>(
     if due.is_empty() && given.iter().any(is_fatal) {
         return given;
     }
+
+    // The commands that the Store has not seen get a rejection between its replies.
     let mut given = given.into_iter();
     let mut replies = Vec::with_capacity(batch.len());
     for command in batch {
@@ -180,7 +187,8 @@ pub(super) struct EarlyReplies {
 }
 
 impl EarlyReplies {
-    /// Puts them into the replies of the next attempt, and keeps those of one that has failed.
+    /// Puts the kept replies into those of the next attempt at their entry. If this attempt has run
+    /// out of space too, keeps its replies in turn.
     #[inline]
     pub(super) fn exchange(&mut self, batch: &[Command<'_>], replies: &mut [Result<Vec<u8>>]) {
         if batch.first().is_some_and(|first| first.context.index == self.index) {
@@ -189,6 +197,7 @@ impl EarlyReplies {
                 *reply = early.clone().map_err(Error::Rejected);
             }
         }
+
         if let Some((Err(error), before)) = replies.split_last()
             && OutOfSpace::find(error).is_some()
             && let Some(failed) = batch.get(before.len())
@@ -279,6 +288,7 @@ impl SkippedKeys {
         self.keys.range(..=SkippedKey { hash: OF_A_WAKE, index, time: u64::MAX }).next_back()
     }
 
+    /// Records that the wake for `deadline` is skipped at the entry of `first`.
     #[cold]
     fn add_wake(&mut self, first: &Command<'_>, deadline: Option<SystemTime>) -> Result<()> {
         let index = first.context.index;
@@ -308,6 +318,7 @@ impl SkippedKeys {
         if self.keys.is_empty() {
             return Ok(Cow::Borrowed(batch));
         }
+
         let is_retry = |SkippedKey { hash, index, time }| {
             let lowest = SkippedKey { hash, index: 0, time: 0 };
             let mut earlier = self.keys.range(lowest..=SkippedKey { hash, index, time: u64::MAX });

@@ -116,7 +116,8 @@ impl Capture {
         write: impl FnOnce(Self, &mut dyn Write) -> Result<(), BoxError> + Send + 'static,
     ) -> Self {
         let size = self.size.map(|size| size + more);
-        let (protocol, is_checked) = (self.protocol, self.is_checked);
+        let protocol = self.protocol;
+        let is_checked = self.is_checked;
         let write = move |out: &mut dyn Write, protocol| write(self.for_protocol(protocol), out);
         Self { write: Box::new(write), size, protocol, is_checked }
     }
@@ -253,6 +254,7 @@ impl Snapshot {
         if self.is_in_memory {
             return self.read_here(read);
         }
+
         let body = std::mem::replace(&mut self.body, Box::new(io::empty()));
         let read = tasks::blocking(move || read(body)).await;
         let read = read.unwrap_or_else(|e| Err(io::Error::other(e)));

@@ -2,6 +2,15 @@
 //!
 //! Programs store both in their state, and a replay of the log must yield them again. So neither
 //! the encodings nor [`seed`] may ever change.
+//!
+//! The first number of a token has one of two forms. The *plain* form is the term. The *qualified*
+//! form also holds the id of a group, so that no two groups have the same token (R50). In term 9,
+//! a plain token begins with `0000000000000009`, and one of group 7 with `0000000900000007`.
+//!
+//! Every qualified token is above every plain one. So a single `Raft` that may have taken over the
+//! state of a group needs the qualified form too, or its tokens would fall (R61).
+//! `Context::in_log` chooses the form. Restores and recoveries keep the terms rising across
+//! clusters: see `offline::numbering`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,8 +20,8 @@ use serde::{Deserialize, Serialize};
 use crate::error::{Error, Result};
 use crate::types::{Index, Term};
 
-/// In place of the id of a group, in the tokens of a single `Raft` that have the form of a group's
-/// (R61). It is not 0, because a client of release 0.4 would then compute the plain form.
+/// Stands for the id of a group in the qualified tokens of a single `Raft` (R61). It is not 0,
+/// because a client of release 0.4 would then compute the plain form.
 pub(super) const SINGLE: u64 = u32::MAX as u64;
 
 /// Identifies one command or one wake: see [`Context::token`](crate::Context::token). Use it as a
@@ -24,8 +33,8 @@ pub(super) const SINGLE: u64 = u32::MAX as u64;
 #[serde(into = "String", try_from = "String")]
 #[doc(alias = "fencing")]
 pub struct Token {
-    /// It comes first, because a recovery may use an index again, but never a term. It may
-    /// also hold the id of a group: see [`qualify`].
+    /// The term comes first, because a recovery may use an index again, but never a term. In the
+    /// qualified form, this number also holds the id of a group: see [`qualify`].
     pub(crate) term: Term,
     pub(crate) index: Index,
     /// The position of a command in its entry, from 1. The wake before them has 0.
@@ -48,15 +57,20 @@ impl Token {
     /// The inverse of [`Token::to_bytes`].
     pub fn from_bytes(bytes: [u8; Self::SIZE]) -> Self {
         let number = |part: &[u8]| part.iter().fold(0, |all, byte| all << 8 | u64::from(*byte));
-        let (term, index) = (number(&bytes[..8]), number(&bytes[8..16]));
-        Self { term, index, offset: number(&bytes[16..]) as u32 }
+        let term = number(&bytes[..8]);
+        let index = number(&bytes[8..16]);
+        let offset = number(&bytes[16..]) as u32;
+        Self { term, index, offset }
     }
 
     /// The inverse of `Display`. It accepts no other spelling, which would sort differently.
     pub(super) fn parse(text: &str) -> Option<Self> {
         let mut parts = text.split('-').map(|part| u64::from_str_radix(part, 16).ok());
-        let (term, index) = (parts.next()??, parts.next()??);
-        let token = Self { term, index, offset: parts.next()??.try_into().ok()? };
+        let term = parts.next()??;
+        let index = parts.next()??;
+        let offset = parts.next()??.try_into().ok()?;
+
+        let token = Self { term, index, offset };
         (token.to_string() == text).then_some(token)
     }
 }
@@ -96,13 +110,16 @@ impl TryFrom<String> for Token {
     }
 }
 
-/// The first number of a token: the term, with the id of a group in the 32 bits below it (R50). Terms
-/// have 32 bits too (`offline::numbering`), so the result is above every plain term.
+/// The first number of a token: the term, with the id of a group in the 32 bits below it (R50).
+/// Terms have 32 bits too (`offline::numbering`), so the result is above every plain term.
+///
+/// The caller passes 0 as `group` for the plain form. An entry must get the same form in every
+/// replay, so the choice may depend only on the entry and on its log.
 pub(super) fn qualify(term: Term, group: u64) -> u64 {
     if group == 0 { term } else { term << u32::BITS | u64::from(group as u32) }
 }
 
-/// The inverse of [`qualify`].
+/// The inverse of [`qualify`]: the term, and the id of the group or 0.
 #[cfg(any(feature = "client", feature = "groups"))]
 pub(super) fn split(first: u64) -> (Term, u64) {
     match first >> u32::BITS {

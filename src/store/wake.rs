@@ -1,5 +1,8 @@
 //! What a typed layer reports besides its replies: its deadline, its wakes, and the repeats of a
 //! key (R38).
+//!
+//! A *wake* is the call of a typed state's `wake` before an entry whose agreed time has reached its
+//! deadline. A *repeat* is a command that is answered from its idempotency key.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::SystemTime;

@@ -213,6 +213,7 @@ pub fn open_with_codec<M: StateMachine, C: Codec>(
     let directory = directory.as_ref();
     database::create_directory(directory)?;
     let path = directory.join(M::PREDECESSOR.map_or("state.redb", Predecessor::file_name));
+
     let (shared, writer) =
         backend::open(&path, machine).map_err(|error| match OutOfSpace::find(&*error) {
             Some(_) => Error::fatal(error),

@@ -1,9 +1,11 @@
 //! The file of a redb database, which releases disk space gradually.
 //!
 //! While a snapshot is read, the file can grow by gigabytes. Afterwards redb would truncate it in
-//! one commit, which then takes up to half a second.
+//! one commit, which then takes up to half a second. Here redb sees the new length at once, and each
+//! later sync frees [`STEP`] bytes from the end, until the rest can be cut off.
 //!
-//! Only its locks are those of redb. All other calls go through the platform layer.
+//! `Deferring` wraps this file. Reads, writes and syncs go through `storage::vfs`. redb's own
+//! backend supplies the file locks.
 //!
 //! Invariant: the file only has lengths that redb has asked for. After a crash it may have an
 //! earlier and greater one, and redb repairs that.
@@ -54,8 +56,9 @@ impl Usage {
         let is_sparse = file.map_or(cfg!(unix), |mut file| {
             file.set_len(PROBE).is_ok() && file.held().is_some_and(|held| held < PROBE)
         });
-        // A file that stays is used again.
+        // If the removal fails, the next probe uses the file again.
         drop(RealVfs.remove(&path));
+
         let growth = (!is_sparse).then(Arc::default);
         Arc::new(Self { growth, ..Self::default() })
     }
@@ -83,12 +86,15 @@ struct Cut {
 impl Shrinking {
     pub(super) fn open(path: &Path, usage: Arc<Usage>) -> Result<Self, BoxError> {
         let file = SharedFile::open(path)?;
-        let (backend, len) = (FileBackend::new(file.0.try_clone()?), file.0.metadata()?.len());
+        let backend = FileBackend::new(file.0.try_clone()?);
+        let len = file.0.metadata()?.len();
+
         let file = Self { backend, file, cut: Mutex::default(), usage, grown_from: len.into() };
         file.on_resized(len, len);
         Ok(file)
     }
 
+    /// None if the file is sparse.
     pub(super) fn growth(&self) -> Option<&Growth> {
         self.usage.growth.as_deref()
     }
@@ -112,11 +118,12 @@ impl Shrinking {
     /// Returns unused bytes to the disk, if the file system can do that.
     pub(super) fn release(&self, offset: u64, len: u64) {
         if self.growth().is_none() {
-            free(&self.file.0, offset, len);
+            punch_hole(&self.file.0, offset, len);
         }
     }
 
-    /// Takes the bytes that are free anywhere in the file, and completes a truncation.
+    /// Records that a sweep has found `unused` free bytes, which may lie anywhere in the file. Also
+    /// completes a truncation.
     pub(super) fn on_swept(&self, unused: u64) -> Result<()> {
         if let Some(growth) = self.growth() {
             self.grown_from.store(0, Relaxed);
@@ -125,7 +132,10 @@ impl Shrinking {
         self.complete_unless_full(&mut self.cut())
     }
 
-    /// A close trims the file, so that the next write doubles it. If that would not fit, not even a
+    /// Cancels the truncation of a file that is not sparse, unless the disk has room for its next
+    /// growth. Call it before a close.
+    ///
+    /// A close trims the file, and the next write then doubles it. If that did not fit, not even a
     /// delete could be committed.
     pub(super) fn keep_length_unless_regrown(&self, free: Option<u64>) {
         if self.growth().is_some() {
@@ -133,6 +143,7 @@ impl Shrinking {
         }
     }
 
+    /// Updates the [`Growth`] of a file that is not sparse.
     fn on_resized(&self, before: u64, len: u64) {
         let Some(growth) = &self.usage.growth else { return };
         growth.next.store(len.min(MAX_GROWTH), Relaxed);
@@ -155,6 +166,7 @@ impl Shrinking {
         lock(&self.cut)
     }
 
+    /// Completes the truncation in progress, if any, in one step.
     fn complete(&self, cut: &mut Option<Cut>) -> Result<()> {
         if let Some(Cut { len, .. }) = *cut {
             self.file.set_len(len).map_err(BackendError::Io)?;
@@ -164,7 +176,7 @@ impl Shrinking {
         Ok(())
     }
 
-    /// Some file systems need space to truncate a file.
+    /// Likewise, but a full disk is no error. Some file systems need space to truncate a file.
     fn complete_unless_full(&self, cut: &mut Option<Cut>) -> Result<()> {
         match self.complete(cut) {
             Err(BackendError::Io(error)) if is_full(&error) => Ok(()),
@@ -196,8 +208,10 @@ impl StorageBackend for Shrinking {
     }
 
     fn set_len(&self, len: u64) -> Result<()> {
-        let (mut cut, whole) = (self.cut(), self.backend.len()?);
-        let before = cut.unwrap_or(Cut { len: whole, empty_from: whole });
+        let mut cut = self.cut();
+        let real_len = self.backend.len()?;
+        let before = cut.unwrap_or(Cut { len: real_len, empty_from: real_len });
+
         if len < before.len {
             *cut = Some(Cut { len, ..before });
         } else {
@@ -205,7 +219,7 @@ impl StorageBackend for Shrinking {
             // a pause.
             self.complete(&mut cut)?;
             if let Err(error) = self.file.set_len(len) {
-                // It may have grown in part.
+                // The file may have grown in part.
                 self.file.set_len(before.len)?;
                 return Err(error.into());
             }
@@ -216,10 +230,13 @@ impl StorageBackend for Shrinking {
 
     fn sync_data(&self) -> Result<()> {
         self.sync()?;
+
+        // Take the next step of a truncation. The last step, or a file system that cannot make
+        // holes, completes it.
         let mut cut = self.cut();
         if let Some(Cut { len, empty_from }) = cut.as_mut()
             && *empty_from > *len + STEP
-            && free(&self.file.0, *empty_from - STEP, STEP)
+            && punch_hole(&self.file.0, *empty_from - STEP, STEP)
         {
             *empty_from -= STEP;
             return Ok(());
@@ -244,12 +261,12 @@ impl StorageBackend for Shrinking {
 
 /// Frees these bytes, and keeps the length. False if the file system cannot do that.
 #[cfg(target_os = "linux")]
-fn free(file: &File, offset: u64, len: u64) -> bool {
+fn punch_hole(file: &File, offset: u64, len: u64) -> bool {
     use rustix::fs::{FallocateFlags as Flags, fallocate};
     fallocate(file, Flags::PUNCH_HOLE | Flags::KEEP_SIZE, offset, len).is_ok()
 }
 
 #[cfg(not(target_os = "linux"))]
-fn free(_: &File, _: u64, _: u64) -> bool {
+fn punch_hole(_: &File, _: u64, _: u64) -> bool {
     false
 }

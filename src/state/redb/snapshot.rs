@@ -31,11 +31,15 @@ pub(super) fn write<M: StateMachine>(
     tx: &ReadTransaction,
     out: &mut dyn Write,
 ) -> Result<(), BoxError> {
-    if M::PREDECESSOR.map_or(Ok(false), |old| old.write_snapshot(tx, out))? {
+    if let Some(old) = M::PREDECESSOR
+        && old.write_snapshot(tx, out)?
+    {
         return Ok(());
     }
+
     out.write_all(MAGIC)?;
     for table in tables::replicated(M::TABLES) {
+        // The first row writes the item of its table, so an empty table is left out.
         let mut types = Some(table.types());
         table.scan(tx, &mut |key, value| {
             if let Some(types) = types.take() {
@@ -65,19 +69,18 @@ pub(super) fn read<M: StateMachine>(
     let mut head = Vec::new();
     snapshot.take(MAGIC.len() as u64).read_to_end(&mut head)?;
     let mut input = BufReader::new(snapshot);
-    match M::PREDECESSOR {
-        _ if head == MAGIC => read_items(&mut input, &mut rows)?,
-        Some(old) => {
-            let read = old.read_snapshot(&mut head.as_slice().chain(input), &mut rows);
-            rows.check_space().and(read)?;
-        }
-        None => {
-            return Err(
-                "this is not a snapshot of a state machine in redb, or a later release of \
-                        raftline has written it"
-                    .into(),
-            );
-        }
+
+    if head == MAGIC {
+        read_items(&mut input, &mut rows)?;
+    } else if let Some(old) = M::PREDECESSOR {
+        let read = old.read_snapshot(&mut head.as_slice().chain(input), &mut rows);
+        // A lack of space comes first, because the predecessor may have replaced or ignored it.
+        rows.check_space()?;
+        read?;
+    } else {
+        let reason = "this is not a snapshot of a state machine in redb, or a later release of \
+            raftline has written it";
+        return Err(reason.into());
     }
     rows.flush()
 }
@@ -89,7 +92,8 @@ fn read_items(input: &mut impl BufRead, rows: &mut Rows<'_>) -> Result<(), BoxEr
             ([END], _) if input.fill_buf()?.is_empty() => return Ok(()),
             ([TABLE], _) => {
                 let name = String::from_utf8(read_field(input)?)?;
-                table = Some(rows.table(&name, &String::from_utf8(read_field(input)?)?)?);
+                let types = String::from_utf8(read_field(input)?)?;
+                table = Some(rows.table(&name, &types)?);
             }
             ([ROW], Some(table)) => rows.push(table, read_field(input)?, read_field(input)?)?,
             _ => return Err("the snapshot is malformed".into()),
@@ -176,6 +180,7 @@ impl Rows<'_> {
             let name = table.table_name();
             return Err(format!("a row of the table {name:?} does not decode as its types").into());
         }
+
         self.bytes += size_of::<Row>() + key.len() + value.len();
         self.pending.push(Row { table, key, value });
         if self.bytes < SYNC_BYTES { Ok(()) } else { self.flush() }
@@ -185,6 +190,7 @@ impl Rows<'_> {
         self.needed.map_or(Ok(()), |needed| Err(OutOfSpace::needing(needed).into()))
     }
 
+    /// Stages the pending rows, and remembers a lack of space.
     fn flush(&mut self) -> Result<(), BoxError> {
         self.stage().inspect_err(|error| {
             self.needed = OutOfSpace::find(&**error).map(|lack| lack.needed);
@@ -201,9 +207,11 @@ impl Rows<'_> {
                 let own = self.pending.iter().filter(|row| row.table.table_name() == name);
                 table.fill(&tx, &staged(name), &mut own.map(|row| (&*row.key, &*row.value)))?;
             }
+
             db.space.check(&tx, Estimate::UNKNOWN)?;
             db.sync(tx)?;
         }
+
         self.pending.clear();
         self.bytes = 0;
         Ok(())

@@ -34,6 +34,7 @@ pub trait AnyTable: Untyped {}
 impl<K: Key, V: Value> AnyTable for TableDefinition<'static, K, V> {}
 impl<K: Key, V: Key> AnyTable for MultimapTableDefinition<'static, K, V> {}
 
+/// The operations on a table whose rows are passed as bytes.
 pub(super) trait Untyped {
     fn table_name(&self) -> &str;
 
@@ -146,6 +147,7 @@ fn decodes<V: Value>(bytes: &[u8]) -> bool {
         && catch_unwind(|| drop(V::from_bytes(bytes))).is_ok()
 }
 
+/// The name of the table that a restore fills, before it replaces `table`.
 pub(super) fn staged(table: &str) -> String {
     format!("{table}{STAGED}")
 }
@@ -187,8 +189,11 @@ pub(super) fn prepare<M: StateMachine>(db: &mut Smooth) -> Result<(), BoxError> 
             return Err(format!("StateMachine::TABLES lists the table {name:?} twice").into());
         }
     }
+
+    // Delete the tables that are not listed.
     let is_known = |name: &str| name == mark.name() || find(replicated(M::TABLES), name).is_ok();
-    let (view, tx) = (db.begin_read()?, db.begin_write()?);
+    let view = db.begin_read()?;
+    let tx = db.begin_write()?;
     for table in view.list_tables()?.filter(|table| !is_known(table.name())) {
         may_delete(table.name(), view.open_untyped_table(table.clone())?.is_empty()?)?;
         tx.delete_table(table)?;
@@ -197,17 +202,23 @@ pub(super) fn prepare<M: StateMachine>(db: &mut Smooth) -> Result<(), BoxError> 
         may_delete(table.name(), view.open_untyped_multimap_table(table.clone())?.is_empty()?)?;
         tx.delete_multimap_table(table)?;
     }
+
     let before = view.list_tables()?.count() + view.list_multimap_tables()?.count();
-    let count =
+    let count_tables =
         || Ok::<_, BoxError>(tx.list_tables()?.count() + tx.list_multimap_tables()?.count());
-    let kept = count()?;
+    let after_deleting = count_tables()?;
     drop(view);
+
+    // Create the tables that are missing.
     for table in replicated(M::TABLES) {
         table.fill(&tx, table.table_name(), &mut std::iter::empty())?;
     }
     tx.open_table(mark)?;
-    // A close has trimmed the file, so even an empty commit may double it, which a full disk refuses.
-    if [kept, count()?] == [before; 2] {
+    let after_creating = count_tables()?;
+
+    // Commit only a change. A close has trimmed the file, so even an empty commit may double it,
+    // which a full disk refuses.
+    if after_deleting == before && after_creating == before {
         return Ok(tx.abort()?);
     }
     db.sync(tx)

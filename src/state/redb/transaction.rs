@@ -1,8 +1,8 @@
 //! The write transaction that a state machine sees, and how a refused command is undone.
 //!
 //! A batch of commands shares one transaction of redb, which has no savepoints inside. So `insert`
-//! and `remove` note the old row. After any other change, only aborting the transaction undoes the
-//! command.
+//! and `remove` note the old row. After any other change the command is *untracked*: only aborting
+//! the transaction undoes it.
 //!
 //! Invariants:
 //! - Every mutable access to a table is either noted or marks the command as untracked.
@@ -48,6 +48,7 @@ pub struct Transaction {
 pub(super) struct Gate {
     file: Deferring,
     pub(super) has_changed: Cell<bool>,
+    /// The pages that the transaction has changed, for `Space::check`.
     pub(super) estimate: Cell<Estimate>,
     /// The bytes of the rows that the current call has removed or replaced, if the disk is tight.
     pub(super) removed: Cell<u64>,
@@ -55,7 +56,8 @@ pub(super) struct Gate {
 }
 
 impl Gate {
-    /// Called before the change of a row of this size.
+    /// Counts the change of a row of this size, and fails if the disk is full. Call it before each
+    /// change.
     pub(super) fn pass(&self, bytes: impl FnOnce() -> usize) -> Result<(), OutOfSpace> {
         self.has_changed.set(true);
         self.estimate.set(self.estimate.get().with_row(bytes));
@@ -73,8 +75,8 @@ impl Gate {
         }
     }
 
-    /// Called before any other change. It cannot return an error, so it unwinds to
-    /// [`Transaction::run`].
+    /// Call it before a change whose rows the library does not see. `DerefMut` cannot return an
+    /// error, so on a full disk this unwinds to [`Transaction::run`].
     fn admit_any(&self) {
         self.estimate.set(Estimate::UNKNOWN);
         self.on_removed(|| UNSEEN_BYTES);
@@ -95,12 +97,14 @@ struct Undo {
 struct OldRow {
     table: &'static dyn AnyTable,
     key: Vec<u8>,
+    /// None if the row did not exist.
     value: Option<Vec<u8>>,
 }
 
 impl Transaction {
     pub(super) fn new(tx: WriteTransaction, tables: Tables, space: &Space) -> Self {
-        // Otherwise the cache holds earlier commits too, and no row needs to be measured.
+        // Unless the disk is tight, the cache also holds the pages of unsynced commits. The rows of
+        // this transaction then do not bound what a sync writes, and are not measured.
         let estimate = if space.is_tight { Estimate::default() } else { Estimate::UNKNOWN };
         let gate = Gate {
             file: space.file.clone(),
@@ -156,6 +160,7 @@ impl Transaction {
         tables::find(self.tables.iter().copied(), name).map_err(|reason| self.failed(&reason))
     }
 
+    /// Records a fault, so that [`Transaction::run`] fails even if the state machine ignores it.
     fn failed(&self, reason: &dyn fmt::Display) -> Error {
         Error::fatal(self.fault.get_or_init(|| reason.to_string()).as_str())
     }
@@ -166,10 +171,12 @@ impl Transaction {
     pub(super) fn run<R>(&self, method: impl FnOnce(&Self) -> Result<R>) -> Result<R> {
         self.undo.take();
         self.gate.removed.set(0);
+
         let result = catch_unwind(AssertUnwindSafe(|| method(self)));
         if self.gate.has_changed.get() {
             self.gate.file.check()?;
         }
+
         let result = result.unwrap_or_else(|panic| resume_unwind(panic));
         self.fault.get().map_or(result, |fault| Err(Error::fatal(fault.as_str())))
     }
@@ -186,6 +193,7 @@ impl Transaction {
         if undo.is_untracked {
             return Ok(false);
         }
+
         for OldRow { table, key, value } in undo.rows.iter().rev() {
             match value {
                 Some(value) => {
@@ -215,6 +223,7 @@ fn row_bytes<K: Key + 'static, V: Value + 'static>(
 }
 
 impl Undo {
+    /// Notes a row as it was before a change. `stored` is the result of [`Table::stored_key`].
     fn note<K: Key + 'static, V: Value + 'static>(
         &mut self,
         table: &'static dyn AnyTable,
@@ -241,6 +250,7 @@ impl Undo {
 pub struct Table<'a, K: Key + 'static, V: Value + 'static> {
     table: redb::Table<'a, K, V>,
     listed: &'static dyn AnyTable,
+    /// Whether equal keys may have different bytes, so that a change must find the stored ones.
     looks_up_keys: bool,
     undo: &'a RefCell<Undo>,
     gate: &'a Gate,
@@ -269,6 +279,7 @@ impl<K: Key + 'static, V: Value + 'static> Table<'_, K, V> {
         let key: &K::SelfType<'k> = key.borrow();
         let stored = self.stored_key(key)?;
         self.gate.admit(|| row_bytes::<K, V>(key, value.borrow()))?;
+
         let old = match &stored {
             Some(stored) => self.table.insert(K::from_bytes(stored), value)?,
             None => self.table.insert(key, value)?,
@@ -291,6 +302,7 @@ impl<K: Key + 'static, V: Value + 'static> Table<'_, K, V> {
         let key: &K::SelfType<'k> = key.borrow();
         let stored = self.stored_key(key)?;
         self.gate.admit(|| 0)?;
+
         let old = self.table.remove(key)?;
         if let Some(old) = &old {
             self.gate.on_removed(|| row_bytes::<K, V>(key, &old.value()));
@@ -322,8 +334,11 @@ impl<K: Key + 'static, V: Value + 'static> Table<'_, K, V> {
         let gate = self.gate;
         gate.admit(|| 0)?;
         self.undo.borrow_mut().is_untracked = true;
+
         self.table.retain_in(range, |key, value| {
             let bytes = if gate.is_tight { row_bytes::<K, V>(&key, &value) } else { 0 };
+            // The closure cannot fail. So once the disk is full it keeps every further row, and the
+            // last `admit` returns the error.
             let is_kept = gate.file.is_behind() || keep(key, value) || gate.pass(|| 0).is_err();
             if !is_kept {
                 gate.on_removed(|| bytes);

@@ -1,4 +1,5 @@
-//! Finds out how many migrations all members know. One that lacks a migration stops at it.
+//! Finds out how many migrations all members know, before `migrate` proposes them. A member that
+//! lacks a migration would stop at its entry (R54).
 //!
 //! The members compare digests, because a number proves nothing: it may be below the version of the
 //! old program, and a migration that has failed may have been edited.
@@ -64,9 +65,8 @@ async fn ask(replica: &ReplicaHandle, member: &Member) -> Answer {
         Ok(response::Kind::Info(info)) if info.raft_id == member.raft_id => {
             let status = replica.status.borrow();
             let listed = status.members.iter().rfind(|m| m.id == member.node_id);
-            Answer::Version(
-                listed.and_then(|m| m.program_version).unwrap_or(status.program_version),
-            )
+            let version = listed.and_then(|m| m.program_version).unwrap_or(status.program_version);
+            Answer::Version(version)
         }
         Ok(other) => reply_in(other).map_or(Answer::Silent, Answer::Digests),
         Err(_) => Answer::Silent,
@@ -75,12 +75,14 @@ async fn ask(replica: &ReplicaHandle, member: &Member) -> Answer {
 
 /// What this node knows without the answers.
 pub(super) struct Agreement {
+    /// The migrations of this program. `digests` has eight bytes for each.
     pub(super) known: Migrations,
     pub(super) digests: Bytes,
     /// How many migrations the state has had.
     pub(super) done: usize,
-    /// The version of this program, and that of the cluster.
+    /// The version of this program.
     pub(super) own: u32,
+    /// The program version that the cluster has agreed on.
     pub(super) agreed: u32,
     pub(super) allowed: Allowed,
 }
@@ -95,6 +97,7 @@ impl Agreement {
         answers.iter().map(|answer| self.known_by(answer)).fold(allowed, usize::min)
     }
 
+    /// How many migrations count as confirmed by the member that gave this answer.
     fn known_by(&self, answer: &Answer) -> usize {
         match answer {
             Answer::Digests(theirs) => {
@@ -111,7 +114,8 @@ impl Agreement {
         }
     }
 
-    /// The version of an older program tells its migrations only if those are numbered by it.
+    /// How many migrations a program of this version is known to have. An older version shows that
+    /// only if the program numbers its migrations by its own version.
     fn implied_by(&self, version: u32) -> usize {
         let is_numbered = self.known.last().is_some_and(|(last, _)| *last == self.own);
         if is_numbered || version >= self.own { self.up_to(version) } else { 0 }

@@ -1,4 +1,7 @@
-//! Connects the SQLite modules to the layer that is common to all databases.
+//! Connects the SQLite modules to `typed::database`, the layer that is common to all databases.
+//!
+//! That layer decodes the commands and keeps their idempotency keys. It calls the traits here,
+//! which forward to [`Writer`], [`Batch`] and [`Readers`].
 
 use std::marker::PhantomData;
 use std::time::SystemTime;

@@ -46,6 +46,7 @@ pub(super) fn stored_dates(
         let strict = Call { can_refuse: true, stored_dates, ..Call::default() };
         let (computed, strict) = guard.restrict(strict, || compute(db, guard, date, rowids));
         computed?;
+
         if strict.violation.is_some() {
             return Err(Error::Rejected(format!(
                 "non-deterministic use of {}() in an index or a generated column of {}",
@@ -65,6 +66,7 @@ fn compute(
 ) -> Result<()> {
     let StoredDate { table, expression, rowid, .. } = date;
     let sql = format!("SELECT {expression} FROM {} NOT INDEXED", quote(table));
+
     // Returns how many rows have passed before one has failed, if one has.
     let select = |clause: &str, value: i64| {
         let mut select = db.prepare_cached(&format!("{sql} {clause}")).map_err(Error::fatal)?;
@@ -75,11 +77,14 @@ fn compute(
             failed => Ok(failed.map(|(passed, _)| passed)),
         }
     };
+
     // SQLite does not report the changed rows of a table WITHOUT ROWID.
     if let Some((name, rowids)) = rowid.as_ref().zip(rowids) {
         let clause = format!("WHERE {name} = ?");
         return rowids.iter().try_for_each(|rowid| select(&clause, *rowid).map(drop));
     }
+
+    // An error ends a scan, so the next scan begins after the row that has failed.
     let mut done = 0_i64;
     while guard.call().violation.is_none() {
         let Some(passed): Option<i64> = select("LIMIT -1 OFFSET ?", done)? else { break };
@@ -91,7 +96,9 @@ fn compute(
 /// The check of deferred keys under `Rules::Original`.
 pub(super) fn scan_deferred_keys(db: &Connection, schema: &Schema) -> Result<()> {
     for table in &schema.deferring {
-        schema::dangling(db, table).map_err(Error::fatal)?.map_or(Ok(()), Err)?;
+        if let Some(reason) = schema::dangling(db, table).map_err(Error::fatal)? {
+            return Err(reason.into());
+        }
     }
     Ok(())
 }

@@ -26,6 +26,9 @@ impl Frames {
     pub(super) fn admit(&mut self, offset: u64, bytes: &[u8]) -> bool {
         let lowest = |known: Option<u64>, new: u64| Some(known.map_or(new, |old| old.min(new)));
         let is_appended = self.announced.take() == Some(offset);
+
+        // A frame header has six words: the page number, the size of the database if the frame is a
+        // commit, two salts and two checksums. Any other write is a page or the header of the WAL.
         let ([_page, size, salt @ .., _, _], HEADER) =
             (bytes.as_chunks::<4>().0, bytes.len() as u64)
         else {
@@ -34,12 +37,16 @@ impl Frames {
             }
             return true;
         };
+
+        // SQLite leaves the salts blank together with the checksums.
         if salt.iter().all(|word| *word == [0; 4]) {
             self.first_blank = lowest(self.first_blank, offset + HEADER);
         } else {
             *self = Self::default();
         }
         self.announced = Some(offset + HEADER);
+
+        // The commit fills in the checksums only from the first overwritten frame on.
         let is_commit = *size != [0; 4];
         !is_commit || self.first_overwritten <= self.first_blank
     }

@@ -26,10 +26,13 @@ pub fn convert<M: StateMachine>(
 ) -> Result<()> {
     database::convert::<Sqlite<M>>(from.as_ref(), to.as_ref(), |directory, old, context| {
         let mut writer = open_writer(directory, Machine::new(machine))?;
+
         let mut batch = Batch::begin(&mut writer)?.anchored();
         batch.enter(context)?;
         batch.migrate(&migrate::up_to(M::MIGRATIONS, u32::MAX), context)?;
         batch.finish(None, false)?;
+
+        // A command never shares the transaction or the connection of a migration.
         let mut batch = Batch::begin(&mut writer)?.anchored();
         batch.enter(context)?;
         batch.change(Work::Command { needs: 0 }, context, |_, tx| fill(old, tx))?;

@@ -20,8 +20,8 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// become free. So an open with any other error is tried this often.
 const TRIES: u32 = 3;
 
-/// The calls that wait. None while the database itself is opened: a start then fails, and the budget
-/// of groups closes other databases.
+/// Holds the replica's [`Calls`], through which an open waits. None while the database itself is
+/// opened: a start then fails, and the budget of groups closes other databases.
 #[derive(Default)]
 pub(super) struct Descriptors(Mutex<Option<Arc<Calls>>>);
 
@@ -37,15 +37,16 @@ impl Descriptors {
     /// Repeats `open` for as long as the process has no free descriptor.
     pub(super) fn retry<T>(&self, mut open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
         let Some(calls) = lock(&self.0).clone() else { return open() };
+
         let mut tries = 0;
         loop {
             let error = match open() {
                 Ok(file) => return Ok(file),
                 Err(error) => error,
             };
-            let lacks = is_out_of_files(&error) || check_descriptors().is_err();
-            tries = if lacks { 0 } else { tries + 1 };
-            if tries == TRIES || (lacks && !calls.pause(PAUSE)) {
+            let is_exhausted = is_out_of_files(&error) || check_descriptors().is_err();
+            tries = if is_exhausted { 0 } else { tries + 1 };
+            if tries == TRIES || (is_exhausted && !calls.pause(PAUSE)) {
                 return Err(error);
             }
         }

@@ -18,6 +18,8 @@ use crate::store::stream::BoxError;
 
 const SIGNATURE: &[u8; 6] = b"SQLite";
 
+/// The tags of the items in the stream. A record is a row of `raftline_records`, which belongs to
+/// the layer `typed::database`.
 const END: u8 = 0;
 const MIGRATION: u8 = 1;
 const OBJECT: u8 = 2;
@@ -25,6 +27,7 @@ const TABLE: u8 = 3;
 const ROW: u8 = 4;
 const RECORD: u8 = 5;
 
+/// The tags of the values in a row.
 const NULL: u8 = 0;
 const INTEGER: u8 = 1;
 const REAL: u8 = 2;
@@ -44,17 +47,20 @@ pub(super) fn write(
 ) -> Result<(), BoxError> {
     out.write_all(SIGNATURE)?;
     out.write_all(&[format as u8])?;
+
     for (version, sql) in migrations {
         out.write_all(&[MIGRATION])?;
         out.write_all(&version.to_le_bytes())?;
         put(out, sql.as_bytes())?;
     }
+
     let objects = schema::objects(db)?;
     for Object { name, sql, is_virtual, .. } in &objects {
         out.write_all(&[OBJECT, u8::from(*is_virtual)])?;
         put(out, name.as_bytes())?;
         put(out, sql.as_bytes())?;
     }
+
     // The rows of a virtual table are in its shadow tables, which are among these.
     for table in objects.iter().filter(|object| object.has_rows()) {
         let (columns, order) = schema::layout(db, &table.name, format)?;
@@ -111,9 +117,11 @@ fn write_rows(
     let sql = format!("SELECT {} FROM {} ORDER BY {order}", list(columns), quote(table));
     let mut select = db.prepare(&sql)?;
     let mut rows = select.query([])?;
+
     let mut is_first = true;
     while let Some(row) = rows.next()? {
-        if std::mem::take(&mut is_first) {
+        if is_first {
+            is_first = false;
             out.write_all(&[TABLE])?;
             put(out, table.as_bytes())?;
             out.write_all(&u32::try_from(columns.len())?.to_le_bytes())?;
@@ -125,6 +133,7 @@ fn write_rows(
     Ok(())
 }
 
+/// Writes the bytes with their length in front.
 fn put(out: &mut dyn Write, bytes: &[u8]) -> Result<(), BoxError> {
     out.write_all(&u32::try_from(bytes.len())?.to_le_bytes())?;
     Ok(out.write_all(bytes)?)
@@ -148,7 +157,7 @@ fn put_value(out: &mut dyn Write, value: ValueRef<'_>) -> Result<(), BoxError> {
 /// Reads a whole stream.
 pub(super) struct Loader<'a> {
     input: &'a mut dyn Read,
-    /// The tag of the record that comes next.
+    /// The tag of the item that comes next.
     next: u8,
     format: Rules,
     pub(super) migrations: Vec<Applied>,
@@ -163,9 +172,11 @@ impl<'a> Loader<'a> {
         }
         let [format] = loader.array()?;
         loader.format = Rules::of_format(format.into())?;
+
         while loader.advance()? == MIGRATION {
-            let migration = (u32::from_le_bytes(loader.array()?), loader.text()?);
-            loader.migrations.push(migration);
+            let version = u32::from_le_bytes(loader.array()?);
+            let sql = loader.text()?;
+            loader.migrations.push((version, sql));
         }
         Ok(loader)
     }
@@ -176,6 +187,8 @@ impl<'a> Loader<'a> {
         schema::set_format(db, self.format)?;
         self.migrations.iter().try_for_each(|migration| schema::record(db, migration))?;
         let generating = self.load_objects(db)?;
+
+        // Inserts move the counters of `AUTOINCREMENT`. Only those in the stream may remain.
         let mut has_counters = false;
         while self.next == TABLE {
             let table = self.text()?;
@@ -191,18 +204,23 @@ impl<'a> Loader<'a> {
         if !has_counters && has_sequence(db)? {
             db.execute("DELETE FROM sqlite_sequence", [])?;
         }
+
+        // The stored values are in place, so their columns can become generated ones again.
         for (name, sql) in generating {
             let update = "UPDATE sqlite_master SET sql = ?2 WHERE type = 'table' AND name = ?1";
             edit_schema(db, update, &[&name, &sql])?;
         }
+
         while self.next == RECORD {
-            let (key, value) = (self.bytes()?, self.bytes()?);
+            let key = self.bytes()?;
+            let value = self.bytes()?;
             if inserts {
                 db.prepare_cached("INSERT INTO raftline_records VALUES(?, ?)")?
                     .execute((key, value))?;
             }
             self.advance()?;
         }
+
         if self.next == END && self.input.read(&mut [0])? == 0 { Ok(()) } else { Err(malformed()) }
     }
 
@@ -211,7 +229,10 @@ impl<'a> Loader<'a> {
     fn load_objects(&mut self, db: &Connection) -> Result<Vec<(String, String)>, BoxError> {
         let mut generating = Vec::new();
         while self.next == OBJECT {
-            let ([is_virtual], name, sql) = (self.array()?, self.text()?, self.text()?);
+            let [is_virtual] = self.array()?;
+            let name = self.text()?;
+            let sql = self.text()?;
+
             let plain = without_stored(&sql).filter(|_| self.format == Rules::Current);
             let created = match is_virtual {
                 0 => db.execute(plain.as_ref().unwrap_or(&sql), []).map(drop),
@@ -219,7 +240,9 @@ impl<'a> Loader<'a> {
                 _ => edit_schema(db, script::DECLARE, &[&name, &sql]),
             };
             created.map_err(|e| format!("cannot create {name}: {e}"))?;
-            generating.extend(plain.map(|_| (name, sql)));
+            if plain.is_some() {
+                generating.push((name, sql));
+            }
             self.advance()?;
         }
         Ok(generating)
@@ -229,16 +252,21 @@ impl<'a> Loader<'a> {
         let count = u32::from_le_bytes(self.array()?);
         let columns = (0..count).map(|_| self.text()).collect::<Result<Vec<_>, _>>()?;
         let prepare = |parameters: &[&str]| {
-            let (table, columns, parameters) = (quote(table), list(&columns), parameters.join(","));
+            let table = quote(table);
+            let columns = list(&columns);
+            let parameters = parameters.join(",");
             db.prepare(&format!("INSERT INTO {table}({columns}) VALUES({parameters})"))
         };
+
+        // The statement changes only for a row whose text is not UTF-8, which needs a cast.
         let mut prepared = vec!["?"; columns.len()];
         let mut insert = prepare(&prepared)?;
         while self.advance()? == ROW {
             let (parameters, values): (Vec<_>, Vec<_>) =
                 (0..count).map(|_| self.value()).collect::<Result<_, _>>()?;
             if parameters != prepared {
-                (insert, prepared) = (prepare(&parameters)?, parameters);
+                insert = prepare(&parameters)?;
+                prepared = parameters;
             }
             if inserts {
                 insert.execute(params_from_iter(values))?;
@@ -264,6 +292,7 @@ impl<'a> Loader<'a> {
         Ok(("?", value))
     }
 
+    /// Reads the tag of the next item.
     fn advance(&mut self) -> Result<u8, BoxError> {
         [self.next] = self.array()?;
         Ok(self.next)
@@ -291,6 +320,7 @@ impl<'a> Loader<'a> {
 /// A `CREATE TABLE` with ordinary columns in place of its stored generated ones, if it has any.
 fn without_stored(sql: &str) -> Option<String> {
     let mut plain = sql.starts_with("CREATE TABLE").then(|| sql.to_owned())?;
+    // The last clause is replaced first, so that the offsets of the others stay valid.
     for clause in tokens::generated(sql).into_iter().rev() {
         let kind = tokens::of(sql.get(clause.end..)?).next();
         let Some(kind) = kind.filter(|kind| kind.is("stored")) else { continue };

@@ -79,13 +79,15 @@ const MAX_BRIEF: usize = 300;
 /// How many [`Misfit`]s of one call are noted. Later ones count as errors of the data.
 const MAX_MISFITS: usize = 64;
 
-/// An error that another schema might not have caused.
+/// An error that suggests that the SQL does not fit the schema. `pending` decides whether a
+/// migration that has not run would cure it.
 #[derive(Debug)]
 pub(super) struct Misfit {
     pub(super) message: String,
     pub(super) source: Source,
 }
 
+/// Where a [`Misfit`] has occurred.
 #[derive(Debug)]
 pub(super) enum Source {
     /// This SQL could not be prepared.
@@ -101,6 +103,7 @@ pub(super) enum Source {
 #[derive(Debug, Default)]
 pub(super) struct Seen {
     rules: Rules,
+    /// The first error that only this replica may have got. It stops the node.
     pub(super) local: Option<String>,
     /// The first error of each cause that needs a check before it counts as a refusal.
     pub(super) doubts: Vec<(Cause, String)>,
@@ -137,7 +140,8 @@ thread_local! {
 pub(super) fn watching<T>(rules: Rules, work: impl FnOnce() -> T) -> (T, Seen) {
     SEEN.set(Seen { rules, ..Seen::default() });
     native::take_io_failure();
-    let (result, mut seen) = (work(), SEEN.take());
+    let result = work();
+    let mut seen = SEEN.take();
     seen.local = seen.local.or(native::take_io_failure().map(|failure| failure.to_string()));
     (result, seen)
 }
@@ -152,7 +156,7 @@ pub(super) fn note_connection() {
     SEEN.with_borrow_mut(|seen| seen.used_connection = true);
 }
 
-/// Earlier conflicts were not the cause of this rollback.
+/// Call it when SQLite rolls the transaction back. Earlier conflicts were not the cause of that.
 pub(super) fn note_rollback() {
     SEEN.with_borrow_mut(|seen| seen.constraint = None);
 }
@@ -163,6 +167,7 @@ pub(super) fn note(error: &Sql, source: Option<Source>) {
         Sql::InvalidColumnIndex(_) | Sql::InvalidColumnName(_) => Some(Source::Column),
         _ => source,
     };
+
     SEEN.with_borrow_mut(|seen| match (seen.cause(error), source) {
         (Cause::Local, _) => _ = seen.local.get_or_insert_with(|| error.to_string()),
         (Cause::Constraint, _) => _ = seen.constraint.get_or_insert_with(|| error.to_string()),
@@ -190,10 +195,10 @@ pub(super) fn note(error: &Sql, source: Option<Source>) {
 /// [rejection](Error::Rejected). A failure of the disk or of the file is [fatal](Error::Fatal).
 impl From<Sql> for Error {
     fn from(error: Sql) -> Self {
-        note(&error, SEEN.with_borrow(|seen| seen.used_connection).then_some(Source::Connection));
-        match SEEN.with_borrow(|seen| seen.cause(&error)) == Cause::Local {
-            true => Self::fatal(error),
-            false => Self::Rejected(error.to_string()),
-        }
+        let used_connection = SEEN.with_borrow(|seen| seen.used_connection);
+        note(&error, used_connection.then_some(Source::Connection));
+
+        let cause = SEEN.with_borrow(|seen| seen.cause(&error));
+        if cause == Cause::Local { Self::fatal(error) } else { Self::Rejected(error.to_string()) }
     }
 }

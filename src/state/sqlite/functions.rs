@@ -56,6 +56,7 @@ pub(super) fn install(db: &Connection, guard: &Guard) -> Result<()> {
             Err(guard.violate(format!("{name}() differs between replicas: use it in reads only")))
         })?;
     }
+
     let own = guard.clone();
     db.create_scalar_function("random", 0, VARYING, move |_| {
         let mut bytes = [0; 8];
@@ -63,6 +64,7 @@ pub(super) fn install(db: &Connection, guard: &Guard) -> Result<()> {
         // As in SQLite, `abs(random())` never overflows.
         Ok(i64::from_le_bytes(bytes).max(-i64::MAX))
     })?;
+
     let own = guard.clone();
     db.create_scalar_function("randomblob", 1, VARYING, move |call| {
         let length = call.get::<Option<i64>>(0)?.unwrap_or(1).max(1);
@@ -73,6 +75,7 @@ pub(super) fn install(db: &Connection, guard: &Guard) -> Result<()> {
         with_agreed(&own, "randomblob()", |agreed| agreed.fill(&mut bytes))?;
         Ok(bytes)
     })?;
+
     for &(name, first, count) in DATES {
         let builtin = Builtin { name, guard: guard.clone(), db: OnceCell::new() };
         db.create_scalar_function(name, -1, DETERMINISTIC, move |call| {
@@ -88,6 +91,8 @@ pub(super) fn install(db: &Connection, guard: &Guard) -> Result<()> {
     Ok(())
 }
 
+/// Passes the agreed values of the running call to `read`. If the call has none, the use of `what`
+/// is a violation.
 fn with_agreed<T>(guard: &Guard, what: &str, read: impl FnOnce(&mut Agreed) -> T) -> Result<T> {
     let value = guard.call().agreed.as_mut().map(read);
     value.ok_or_else(|| {
@@ -123,6 +128,8 @@ impl Builtin {
         self.query(sql, &[Value::Integer(millis)])
     }
 
+    /// Evaluates the function with the agreed time in place of `'now'`. The `count` arguments from
+    /// position `first` on are time values, as in [`DATES`].
     fn with_agreed_time(
         &self,
         call: &functions::Context<'_>,
@@ -134,6 +141,7 @@ impl Builtin {
         if !has_time_value {
             arguments.push(Value::Text("now".to_owned()));
         }
+
         let is_zone = |value: &Value| is(value, &["localtime", "utc"]);
         let has_zone = arguments.iter().skip(first + count).any(is_zone);
         if has_zone && self.guard.call().rules == Rules::Current {
@@ -151,10 +159,12 @@ impl Builtin {
                 Ok(Value::Null)
             };
         }
+
         let is_now = |value: &Value| is(value, &["now", "subsec", "subsecond"]);
         if !arguments.iter().skip(first).take(count).any(is_now) {
             return self.evaluate(&arguments);
         }
+
         let state = self.guard.call();
         let is_stored = state.stored_dates.contains(&self.name);
         if has_time_value && !state.can_refuse && (is_stored || state.agreed.is_none()) {
@@ -164,13 +174,17 @@ impl Builtin {
         if is_stored {
             return Err(self.guard.violate(stored_now(self.name)));
         }
+
         let now = self.now()?;
         self.guard.call().used_now.insert(self.name);
         if count == 1 && arguments.get(first).is_some_and(|value| !is(value, &["now"])) {
             arguments.push(Value::Text("subsec".to_owned()));
         }
+
         let times = arguments.iter_mut().skip(first).take(count);
-        times.filter(|value| is_now(value)).for_each(|value| value.clone_from(&now));
+        for value in times.filter(|value| is_now(value)) {
+            value.clone_from(&now);
+        }
         self.evaluate(&arguments)
     }
 }

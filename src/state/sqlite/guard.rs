@@ -1,5 +1,8 @@
 //! Restricts the SQL of a program to what is the same on every replica.
 //!
+//! The [`Guard`] is the authorizer and the hooks of one connection. Each call into the program runs
+//! inside [`Guard::restrict`], and its [`Call`] holds what is allowed and what has happened.
+//!
 //! Invariants:
 //! - The program never ends the library's transaction, and never changes a connection's settings.
 //! - A violation is recorded, so it refuses the command even if the program ignores the error.
@@ -115,6 +118,7 @@ impl Guard {
             if let AuthAction::Insert { table_name } = context.action {
                 call.configured.extend(table_name.strip_suffix("_config").map(str::to_owned));
             }
+
             if let Some(verdict) = exception(&call, &context.action) {
                 return verdict;
             }
@@ -135,17 +139,21 @@ impl Guard {
     /// SQLite would call the rollback hook after rusqlite has freed it.
     pub(super) fn install_for_writes(db: &mut Connection) -> rusqlite::Result<Self> {
         let guard = Self::install(db)?;
+
         // After `OR ROLLBACK`, a further statement of the command would commit by itself.
         let own = guard.clone();
         db.commit_hook(Some(move || matches!(own.call().mode, Mode::Migration | Mode::Command)))
             .into_result()?;
+
         let own = guard.clone();
         db.rollback_hook(Some(move || {
-            if !std::mem::replace(&mut own.call().is_aborted, true) {
+            let was_aborted = std::mem::replace(&mut own.call().is_aborted, true);
+            if !was_aborted {
                 note_rollback();
             }
         }))
         .into_result()?;
+
         let own = guard.clone();
         db.update_hook(Some(move |action, _: &str, table: &str, rowid| {
             if action == Action::SQLITE_DELETE {
@@ -191,6 +199,7 @@ impl Guard {
                 self.0.call().mode = Mode::Library;
             }
         }
+
         *self.call() = call;
         let _lift = Lift(self);
         let result = work();
@@ -269,6 +278,7 @@ fn forbidden(mode: Mode, action: &AuthAction<'_>) -> Option<String> {
         Mode::Migration => reserved(name),
         _ => Some(format!("the schema of {name} can only be changed by a migration")),
     };
+
     if mode == Mode::Library {
         return None;
     }
@@ -279,11 +289,10 @@ fn forbidden(mode: Mode, action: &AuthAction<'_>) -> Option<String> {
             let is_root = column_name == "rootpage" && table_name.starts_with("sqlite_");
             let is_local =
                 is_one_of(table_name, LOCAL_TABLES) || (is_root && mode == Mode::Command);
-            match is_local && mode != Mode::Read {
-                true => {
-                    Some(format!("{table_name} differs between replicas: use it in reads only"))
-                }
-                false => reserved(table_name),
+            if is_local && mode != Mode::Read {
+                Some(format!("{table_name} differs between replicas: use it in reads only"))
+            } else {
+                reserved(table_name)
             }
         }
         A::Insert { table_name } | A::Update { table_name, .. } | A::Delete { table_name } => {

@@ -31,7 +31,8 @@ pub fn import<M: StateMachine>(
     schema_version: u32,
     backup: impl AsRef<Path>,
 ) -> Result<()> {
-    let (database, backup) = (database.as_ref(), backup.as_ref());
+    let database = database.as_ref();
+    let backup = backup.as_ref();
     write_backup::<M>(database, schema_version, backup)
         .map_err(|reason| failed(database.display(), backup, &reason))
 }
@@ -42,17 +43,26 @@ fn write_backup<M: StateMachine>(path: &Path, version: u32, backup: &Path) -> Re
     if migrations.last().is_none_or(|(last, _)| *last != version) {
         return Err(format!("MIGRATIONS has no version {version}").into());
     }
+
     let backup = NewBackup::begin(backup)?;
     let db = native::open(path, OpenFlags::SQLITE_OPEN_READ_ONLY, &backup.scratch)?;
     M::extend(&db)?;
     db.execute_batch("BEGIN")?;
+
+    // The database of a node has the library's tables, and so its own list of migrations.
     let is_own = schema::count_reserved(&db)? > 0;
-    if is_own { check_own::<M>(&db, version) } else { check_schema::<M>(&db, migrations.len()) }?;
+    if is_own {
+        check_own::<M>(&db, version)?;
+    } else {
+        check_schema::<M>(&db, migrations.len())?;
+    }
     let migrations = if is_own { schema::migrations(&db)? } else { migrations };
+
     trial::check(&db, M::MIGRATIONS.get(migrations.len()..).unwrap_or_default(), M::extend)?;
     schema::verify(&db, &[], Rules::Current)?;
     modules::check_integrity(&db, None)
         .map_err(|found| format!("it fails PRAGMA integrity_check ({found}): repair it first"))?;
+
     let write = |out: &mut dyn Write| {
         dump::write(&db, &migrations, Rules::Current, out)?;
         if is_own { dump::write_records(&db, out) } else { dump::write_end(out) }
@@ -76,12 +86,15 @@ fn check_own<M: StateMachine>(db: &Connection, version: u32) -> Result<(), BoxEr
 /// Checks that `db` has what the first `count` migrations create, and nothing that they drop. It
 /// may have more, such as the table of a migration tool.
 fn check_schema<M: StateMachine>(db: &Connection, count: usize) -> Result<(), BoxError> {
-    let (trial, mut names) = (Trial::empty(M::extend)?, BTreeSet::new());
+    let trial = Trial::empty(M::extend)?;
+    let mut names = BTreeSet::new();
     for migration in M::MIGRATIONS.iter().take(count) {
         trial.migrate(*migration)?;
         names.extend(by_name(&trial.db)?.into_keys());
     }
-    let (expected, found) = (by_name(&trial.db)?, by_name(db)?);
+
+    let expected = by_name(&trial.db)?;
+    let found = by_name(db)?;
     for name in names {
         let fault = match (expected.get(&name), found.get(&name)) {
             (None, None) => continue,
@@ -97,7 +110,8 @@ fn check_schema<M: StateMachine>(db: &Connection, count: usize) -> Result<(), Bo
     Ok(())
 }
 
-/// Leaves out shadow tables, which change with the version of SQLite.
+/// The objects by their kind and name. Shadow tables are left out, because they change with the
+/// version of SQLite.
 fn by_name(db: &Connection) -> rusqlite::Result<BTreeMap<String, Object>> {
     let named =
         |object: Object| (format!("{} {}", object.kind, object.name.to_lowercase()), object);
@@ -109,6 +123,7 @@ fn describe(db: &Connection, object: &Object) -> rusqlite::Result<String> {
     if !object.has_rows() {
         return Ok(words(&object.sql));
     }
+
     let mut select = db.prepare(
         "SELECT trim(name || ' ' || replace(type, ' ', '')) || iif(`notnull`, ' NOT NULL', '')
             || iif(pk, ' KEY', '') || iif(hidden, ' GENERATED', '')
@@ -130,6 +145,7 @@ fn clauses(sql: &str) -> Vec<String> {
     let pairs = tokens::of(sql).zip(tokens::of(sql).skip(1));
     ranges.extend(pairs.filter(|(word, _)| word.is("collate")).map(|(a, b)| a.start..b.end()));
     ranges.extend(tokens::of(sql).filter(|t| t.is(")")).last().map(|last| last.end()..sql.len()));
+
     let clauses =
         ranges.into_iter().filter_map(|range| Some(words(sql.get(range)?).to_lowercase()));
     clauses.filter(|clause| !clause.is_empty()).collect::<BTreeSet<_>>().into_iter().collect()

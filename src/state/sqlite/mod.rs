@@ -36,6 +36,9 @@
 //! Add `rusqlite` to your own dependencies, usually with its feature `bundled`. [`manual::sqlite`](crate::manual::sqlite) is
 //! the manual.
 
+// Where to begin: `backend` receives the calls of the layer `typed::database`. A write goes through
+// `writer` and `batch`, under the restrictions of `guard`, and `errors` classifies its failure. A
+// read goes through `readers`. `migrate` proposes a migration, and `dump` writes a snapshot.
 mod agreement;
 mod backend;
 mod batch;
@@ -303,6 +306,7 @@ fn open_writer(directory: &Path, machine: Machine) -> Result<Writer> {
     database::create_directory(directory)?;
     let shared = readers::new(machine, directory.join(FILE));
     shared.progress.known.get_or_init(|| shared.machine.migrations);
+
     Writer::open(shared).map_err(|reason| match OutOfSpace::find(&*reason) {
         Some(lack) => OutOfSpace::needing(lack.needed).into(),
         None => Error::DataDir {

@@ -1,5 +1,8 @@
 //! Keeps what virtual tables hold in a connection from changing the results of commands, and tells
 //! damage from a misused index.
+//!
+//! A *module* implements a virtual table, as FTS and R-tree do. It keeps the rows in ordinary
+//! tables, the *shadow tables*, whose names begin with that of the virtual table.
 
 use rusqlite::Connection;
 
@@ -26,7 +29,7 @@ pub(super) fn connect(db: &Connection, schema: &Schema) -> Result<(), BoxError> 
     Ok(())
 }
 
-/// Whether it has the name of a shadow table of `owner`.
+/// Whether `object` has the name of a shadow table of `owner`.
 fn belongs_to(object: &Object, owner: &str) -> bool {
     object.has_rows() && object.name.rsplit_once('_').is_some_and(|(start, _)| start == owner)
 }
@@ -67,6 +70,7 @@ pub(super) fn verify_indexes(db: &Connection) -> Result<bool, BoxError> {
     if check_integrity(db, None).is_ok() {
         return Ok(false);
     }
+
     let computes = |object: &&Object| {
         object.stored_expressions().iter().any(|sql| sql.to_ascii_lowercase().contains("json"))
     };
@@ -83,6 +87,7 @@ fn expect_ok(verdict: String) -> Result<(), BoxError> {
 /// Checks each virtual table by itself, and the tables that it reads. It does not compare an index
 /// with external content, because keeping those equal is the job of the program.
 pub(super) fn verify(db: &Connection, objects: &[Object]) -> Result<(), BoxError> {
+    // The list grows, because a virtual table may read a view, which reads further tables.
     let mut readers: Vec<&Object> = objects.iter().filter(|object| object.is_virtual).collect();
     let mut next = 0;
     while let Some(&reader) = readers.get(next) {
@@ -108,6 +113,7 @@ fn verify_module(db: &Connection, object: &Object) -> Result<(), BoxError> {
     let is_external = tokens::of(&object.sql)
         .zip(tokens::of(&object.sql).skip(1))
         .any(|(option, sign)| option.is("content") && sign.is("="));
+
     match object.module().as_deref() {
         // Its own check would compare the content. This reads the whole index.
         Some("fts4") if is_external => {

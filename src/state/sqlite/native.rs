@@ -2,6 +2,10 @@
 //!
 //! It changes no setting of the process, so the host program's own connections are unaffected.
 //!
+//! A *VFS* is SQLite's interface to the file system. The one here wraps that of the platform. It
+//! puts temporary files beside the database, lets [`Space`] and [`Frames`] refuse a write, and
+//! notes each failure of a file, even one that SQLite or the program then discards.
+//!
 //! Invariants:
 //! - Each connection has a VFS of its own, which is never the default, and outlives its files.
 //! - No callback panics.
@@ -62,7 +66,8 @@ pub(super) enum WalIndex {
     Memory,
 }
 
-/// Follows the platform's part of an open file.
+/// The library's part of an open file, which follows the platform's part in memory. `methods` comes
+/// first, so the file's `pMethods` also points to this struct.
 #[repr(C)]
 struct Tail {
     methods: sqlite3_io_methods,
@@ -97,7 +102,7 @@ pub(super) fn open(path: &Path, flags: OpenFlags, directory: &Path) -> Result<Co
     open_with(path, flags, directory, None, WalIndex::File)
 }
 
-/// Likewise, and `space` decides on each write.
+/// As [`open`], and `space` decides on each write.
 pub(super) fn open_with(
     path: &Path,
     flags: OpenFlags,
@@ -108,15 +113,18 @@ pub(super) fn open_with(
     let name = format!("raftline_{}", random().ok_or_else(|| failure(ffi::SQLITE_CANTOPEN))?);
     let vfs = Arc::new(register(&name, directory, space, index)?);
     let db = Connection::open_with_flags_and_vfs(path, flags, name.as_str())?;
+
     // SQLite drops the functions of a connection after its files, so this one keeps the VFS alive.
     let kept = vfs.clone();
     db.create_scalar_function(name.as_str(), 0, FunctionFlags::SQLITE_UTF8, move |_| {
         Ok(Arc::strong_count(&kept) > 0)
     })?;
+
     db.execute_batch("PRAGMA temp_store = FILE")?;
     Ok(db)
 }
 
+/// Registers a copy of the platform's VFS under `name`, with [`open_file`] as its `xOpen`.
 fn register(
     name: &str,
     directory: &Path,
@@ -125,13 +133,15 @@ fn register(
 ) -> Result<Registered> {
     let prefix = std::path::absolute(directory.join("temporary-"))
         .map_err(|_| Error::InvalidPath(directory.to_owned()))?;
-    let (prefix, name) = (prefix.into_os_string().into_encoded_bytes(), CString::new(name)?);
+    let prefix = prefix.into_os_string().into_encoded_bytes();
+    let name = CString::new(name)?;
     let site = Site { directory: directory.to_owned(), space };
     let platform = match index {
         _ if cfg!(windows) => c"win32",
         WalIndex::File => c"unix",
         WalIndex::Memory => c"unix-excl",
     };
+
     // SAFETY: the VFS of the platform is static. Ours stays at its address until it is
     // unregistered, as does its name. The mutex guards the link in the VFS that is copied.
     unsafe {
@@ -143,6 +153,7 @@ fn register(
         ffi::sqlite3_mutex_enter(mutex);
         let mut methods = *platform;
         ffi::sqlite3_mutex_leave(mutex);
+
         methods.szOsFile = (tail_offset(methods.szOsFile) + size_of::<Tail>()) as c_int;
         methods.xOpen = Some(open_file);
         let vfs = Vfs { methods, platform, name, prefix, site };
@@ -221,6 +232,7 @@ unsafe extern "C" fn write_file(
             LACKS_CHECKSUMS.set(true);
             return ffi::SQLITE_IOERR_WRITE;
         }
+
         let code = match &site.space {
             Some(space) if !space.on_write(role, offset.unsigned_abs(), data) => ffi::SQLITE_FULL,
             _ => platform
@@ -255,6 +267,8 @@ unsafe extern "C" fn close_file(file: *mut sqlite3_file) -> c_int {
     }
 }
 
+/// Opens a file through the platform's VFS, and wraps its methods. SQLite passes no `path` for a
+/// temporary file.
 unsafe extern "C" fn open_file(
     vfs: *mut sqlite3_vfs,
     mut path: *const c_char,
@@ -265,24 +279,30 @@ unsafe extern "C" fn open_file(
     // SAFETY: `vfs` is the start of a `Vfs`. `file` has `szOsFile` aligned bytes, which stay at
     // their address until the file is closed, as its methods and its path must.
     unsafe {
-        let (platform, prefix) = ((*vfs.cast::<Vfs>()).platform, &(*vfs.cast::<Vfs>()).prefix);
+        let platform = (*vfs.cast::<Vfs>()).platform;
+        let prefix = &(*vfs.cast::<Vfs>()).prefix;
         let tail = file.byte_add(tail_offset((*platform).szOsFile)).cast::<Tail>();
         (*file).pMethods = std::ptr::null();
-        let role = match flags & ffi::SQLITE_OPEN_WAL {
-            _ if path.is_null() => Role::Temporary { length: 0 },
-            0 => Role::Database,
-            _ => Role::Wal,
+
+        let role = if path.is_null() {
+            Role::Temporary { length: 0 }
+        } else if flags & ffi::SQLITE_OPEN_WAL == 0 {
+            Role::Database
+        } else {
+            Role::Wal
         };
         let site = &(*vfs.cast::<Vfs>()).site;
         (*tail).site = site;
         (*tail).role = role;
         (*tail).frames = Frames::default();
+
         let noted = |code| site.noted(role, code);
         if path.is_null() {
             let Some(own) = temporary_path(prefix) else { return noted(ffi::SQLITE_CANTOPEN) };
             (*tail).path = own;
             path = (&raw const (*tail).path).byte_add(PADDING).cast();
         }
+
         let Some(open) = (*platform).xOpen else { return noted(ffi::SQLITE_CANTOPEN) };
         let waiting = site.space.as_ref().filter(|space| space.descriptors.has_waiter());
         let mut mode = 0;
@@ -306,11 +326,13 @@ unsafe extern "C" fn open_file(
                 opened.unwrap_or(ffi::SQLITE_CANTOPEN)
             }
         };
+
         if let Some(opened_as) = opened_as.as_mut() {
             *opened_as = mode;
         }
         if let Some(methods) = (*file).pMethods.as_ref() {
-            ((*tail).platform, (*tail).methods) = (methods, watching(*methods));
+            (*tail).platform = methods;
+            (*tail).methods = watching(*methods);
             (*file).pMethods = tail.cast();
         }
         noted(code)
@@ -318,7 +340,8 @@ unsafe extern "C" fn open_file(
 }
 
 impl Site {
-    /// Call it right after the platform's method, while `errno` is still from that.
+    /// Records a failure, and returns the code for SQLite: `SQLITE_FULL` if the cause is a lack of
+    /// space. Call it right after the platform's method, while `errno` is still from that method.
     fn noted(&self, role: Role, code: c_int) -> c_int {
         let is_late = || self.space.as_ref().is_some_and(|space| space.is_late(role));
         let lacks_space = match code {
@@ -338,6 +361,7 @@ impl Site {
             }
             _ => false,
         };
+
         let code = if lacks_space { ffi::SQLITE_FULL } else { code };
         IO_FAILURE.set(Some(code));
         if let Some(space) = &self.space {
@@ -359,7 +383,9 @@ pub(super) fn take_lacks_checksums() -> bool {
 
 /// Whether SQLite's count of violated deferred foreign keys is above zero.
 pub(super) fn has_violations(db: &Connection) -> Result<bool> {
-    let (mut current, mut highest, counter) = (0, 0, ffi::SQLITE_DBSTATUS_DEFERRED_FKS);
+    let counter = ffi::SQLITE_DBSTATUS_DEFERRED_FKS;
+    let mut current = 0;
+    let mut highest = 0;
     // SAFETY: the connection is open, and no other thread has it.
     check(unsafe { ffi::sqlite3_db_status(db.handle(), counter, &mut current, &mut highest, 0) })?;
     Ok(current > 0)
@@ -397,7 +423,8 @@ pub(super) fn take_wal_pages() -> u32 {
 
 /// Syncs the file of a database. Closing a descriptor of our own would release SQLite's locks.
 pub(super) fn sync(db: &Connection) -> Result<()> {
-    let (mut file, request) = (null_mut::<sqlite3_file>(), ffi::SQLITE_FCNTL_FILE_POINTER);
+    let mut file = null_mut::<sqlite3_file>();
+    let request = ffi::SQLITE_FCNTL_FILE_POINTER;
     // SAFETY: the connection is open, no other thread has it, and its file lives as long as it does.
     unsafe {
         let out = (&raw mut file).cast();
@@ -418,8 +445,10 @@ pub(super) fn tracing<T>(db: &Connection, work: impl FnOnce() -> T) -> (T, VecDe
             unsafe { ffi::sqlite3_trace_v2(self.0.handle(), 0, None, null_mut()) };
         }
     }
+
     let traced = Traced::default();
-    let (_stop, context) = (Stop(db), (&raw const traced).cast_mut().cast());
+    let _stop = Stop(db);
+    let context = (&raw const traced).cast_mut().cast();
     // SAFETY: `_stop` removes the callback before `traced` is dropped, also after a panic.
     unsafe {
         ffi::sqlite3_trace_v2(db.handle(), ffi::SQLITE_TRACE_STMT as _, Some(trace), context)

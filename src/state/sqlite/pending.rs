@@ -43,7 +43,7 @@ pub(super) fn curable<'a>(
     Ok(None)
 }
 
-/// `trial` has just had `migration`.
+/// Whether `misfit` may no longer occur on `trial`, which has just had `migration`.
 fn cures(trial: &Connection, migration: &str, misfit: &Misfit) -> rusqlite::Result<bool> {
     match &misfit.source {
         Source::Statement(sql) => Ok(trial.prepare(sql).is_ok()),
@@ -57,6 +57,7 @@ fn cures(trial: &Connection, migration: &str, misfit: &Misfit) -> rusqlite::Resu
                 "SELECT 1 FROM sqlite_master AS t WHERE t.name = ?1 COLLATE NOCASE OR (type = 'table'
                  AND EXISTS (SELECT 1 FROM pragma_table_xinfo(t.name) WHERE name = ?1 COLLATE NOCASE))",
             )?;
+
             // rusqlite may append " in " and the whole SQL. A value is in single quotes.
             let message = misfit.message.split(" in ").next().unwrap_or_default();
             for word in words(message.split('\'').next().unwrap_or_default()) {

@@ -33,7 +33,7 @@ pub(super) struct Progress {
     pub(super) digests: OnceLock<Bytes>,
     /// See [`cascades::hazards`].
     hazards: OnceLock<Vec<bool>>,
-    /// Those that the database has had with another text, such as with their "down" part.
+    /// The migrations that the database has had with another text, such as with their "down" part.
     pub(super) deviating: Mutex<Vec<Applied>>,
     /// The number of migrations in the last commit.
     count: AtomicUsize,
@@ -41,7 +41,7 @@ pub(super) struct Progress {
     highest: AtomicUsize,
     /// Why the next migration has failed.
     failure: Mutex<Option<Failure>>,
-    /// A member whose program has another text for it.
+    /// A member whose program has another text for a pending migration.
     conflict: Mutex<Option<NodeId>>,
     /// The node, once the database has a handle.
     mailbox: OnceLock<Mailbox>,
@@ -60,11 +60,12 @@ pub(super) struct Failure {
     pub(super) reason: String,
     /// The protocol version of the attempt. 0 if it was only a trial, or is to be repeated.
     pub(super) protocol: u32,
-    /// Set if it has fitted on no replica. It is repeated when there is more room.
+    /// Set if the migration has fitted on no replica. It is repeated when there is more room.
     pub(super) has_room: Option<HasRoom>,
 }
 
 impl Progress {
+    /// Links the database to its node, and reports the state of the schema for the first time.
     pub(super) fn attach(self: &Arc<Self>, mailbox: &Mailbox) {
         if self.mailbox.set(mailbox.clone()).is_ok() {
             mailbox.replica.database.attach(Arc::<Self>::downgrade(self), self.calls.clone());
@@ -124,7 +125,8 @@ impl Progress {
             self.change(|failure| {
                 self.highest.fetch_max(count, Ordering::AcqRel);
                 self.count.store(count, Ordering::Release);
-                (*failure, *lock(&self.conflict)) = (None, None);
+                *failure = None;
+                *lock(&self.conflict) = None;
             });
         }
     }
@@ -175,6 +177,7 @@ impl Progress {
         let mut failure = lock(&self.failure);
         let result = change(&mut failure);
         *lock(&self.unconfirmed_at) = None;
+
         let Some(Mailbox { replica, .. }) = self.mailbox.get() else { return result };
         let conflict = lock(&self.conflict).map(|node| {
             format!("node {node} has another text for a pending migration: deploy one program")
@@ -185,6 +188,7 @@ impl Progress {
         );
         let refuses = self.count() == 0 && failure.as_ref().is_some_and(|f| f.protocol > 0);
         replica.set_alarm(Kind::NoSchema, refuses.then(|| "the database has no tables".to_owned()));
+
         let version = |(version, _): &(u32, &str)| *version;
         replica.inbox.complete(Event::Database(Database {
             // SQLite belongs to the node, so group 0 reports it once for all.

@@ -1,5 +1,8 @@
 //! Read-only connections, and the views that reads, snapshots and digests take through them.
 //!
+//! A *view* is a read transaction. It is *pinned* once it has read something: later commits then no
+//! longer change what it sees.
+//!
 //! Invariant: a view is pinned when it is created. SQLite would pin it at its first read.
 
 use std::io::{BufWriter, Write};
@@ -43,7 +46,9 @@ pub(crate) struct OpenDatabase {
 pub(super) type Readers = Arc<OpenDatabase>;
 
 pub(super) fn new(machine: Machine, path: PathBuf) -> Readers {
-    let (progress, wal, idle) = Default::default();
+    let progress = Arc::default();
+    let wal = Wal::default();
+    let idle = Arc::default();
     let space = Space::new(path.clone());
     Arc::new(OpenDatabase { machine, path, progress, wal, space, idle })
 }
@@ -58,6 +63,7 @@ impl OpenDatabase {
         let space = flags.contains(OpenFlags::SQLITE_OPEN_READ_WRITE).then(|| self.space.clone());
         let flags = flags | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         let db = native::open_with(&self.path, flags, self.space.directory(), space, index)?;
+
         db.set_prepared_statement_cache_capacity(CACHED_STATEMENTS);
         (self.machine.extend)(&db)?;
         db.execute_batch(
@@ -81,16 +87,19 @@ impl OpenDatabase {
                 Reader { guard, db, schema_version: 0 }
             }
         };
+
         // The comments keep the program from finding these statements in the cache.
         reader.db.prepare_cached("BEGIN -- library")?.execute([])?;
         let sql = "SELECT mark, (SELECT ifnull(max(version), 0) FROM raftline_migrations)
             FROM raftline_mark";
         let (mark, schema_version): (Option<Vec<u8>>, u32) =
             reader.db.prepare_cached(sql)?.query_row([], |row| Ok((row.get(0)?, row.get(1)?)))?;
-        if std::mem::replace(&mut reader.schema_version, schema_version) != schema_version {
+        if reader.schema_version != schema_version {
+            reader.schema_version = schema_version;
             // A cached statement reports its old columns until it has run.
             reader.db.flush_prepared_statement_cache();
         }
+
         let mark = mark.as_deref().map(Mark::from_bytes).transpose()?;
         let idle = Arc::downgrade(&self.idle);
         Ok(View { reader: Some(reader), idle, mark, interrupt, place })
@@ -157,8 +166,10 @@ impl View {
         let Reader { db, guard, schema_version } = self.reader()?;
         let tx = Transaction { db, schema_version: *schema_version };
         let call = Call { mode: Mode::Read, interrupt: self.interrupt.clone(), ..Call::default() };
+
         native::take_io_failure();
         let (result, call) = guard.restrict(call, || read(&tx));
+
         // The program may have taken the error for the end of its rows.
         if call.is_interrupted() {
             return Err(wal::interrupted());

@@ -66,7 +66,7 @@ pub(super) struct Schema {
     pub(super) stored_dates: Vec<StoredDate>,
     /// The virtual tables.
     pub(super) modules: Vec<String>,
-    /// Those that may merge at a commit.
+    /// The virtual tables that may merge their index at a commit: see `modules::stop_merges`.
     pub(super) merging: Vec<String>,
 }
 
@@ -84,6 +84,7 @@ impl Schema {
     pub(super) fn read(db: &Connection) -> Result<Self, BoxError> {
         let objects = objects(db)?;
         let mut schema = Self { migrations: migrations(db)?, ..Self::default() };
+
         for object @ Object { name, .. } in &objects {
             if object.has_rows() && object.mentions("deferrable") && object.mentions("deferred") {
                 schema.deferring.push(name.clone());
@@ -91,6 +92,7 @@ impl Schema {
             for sql in object.stored_expressions() {
                 schema.add_dates(db, &object.table, sql)?;
             }
+
             let Some(module) = object.module() else { continue };
             let has_settings = objects.iter().any(|o| o.name.strip_suffix("_stat") == Some(name));
             if has_settings && (module == "fts3" || module == "fts4") {
@@ -101,6 +103,7 @@ impl Schema {
         Ok(schema)
     }
 
+    /// Adds a [`StoredDate`] for each call of a date function in `sql`, an expression on `table`.
     fn add_dates(&mut self, db: &Connection, table: &str, sql: &str) -> Result<(), BoxError> {
         for &(function, ..) in DATES {
             for call in tokens::calls(sql, |word| word.names(function)) {
@@ -138,7 +141,10 @@ pub(super) fn objects(db: &Connection) -> rusqlite::Result<Vec<Object>> {
          WHERE name NOT LIKE 'sqlite!_%' ESCAPE '!' ORDER BY rowid",
     )?;
     let objects = select.query_map([], |row| {
-        let (kind, name, sql, is_virtual) = (row.get(0)?, row.get(1)?, row.get(2)?, row.get(3)?);
+        let kind = row.get(0)?;
+        let name = row.get(1)?;
+        let sql = row.get(2)?;
+        let is_virtual = row.get(3)?;
         let table: String = row.get(4)?;
         Ok((!is_reserved(&table)).then_some(Object { kind, name, table, sql, is_virtual }))
     })?;
@@ -175,7 +181,8 @@ pub(super) fn layout(
     let mut select =
         db.prepare("SELECT name, coll, desc FROM pragma_index_xinfo(?) WHERE key ORDER BY seqno")?;
     let key = select.query_map([table], |row| {
-        let (name, collation): (String, String) = (row.get(0)?, row.get(1)?);
+        let name: String = row.get(0)?;
+        let collation: String = row.get(1)?;
         let direction = if row.get(2)? { "DESC" } else { "ASC" };
         Ok(format!("{} COLLATE {} {direction}", quote(&name), quote(&collation)))
     })?;
@@ -183,6 +190,7 @@ pub(super) fn layout(
     if !key.is_empty() {
         return Ok((stored.collect(), key.join(",")));
     }
+
     let is_free = |alias: &&str| !all.iter().any(|(name, _)| name.eq_ignore_ascii_case(alias));
     let Some(rowid) = ["rowid", "_rowid_", "oid"].into_iter().find(is_free) else {
         return Err(format!("the columns of {table} hide its rowid: rename one of them").into());
@@ -226,12 +234,14 @@ pub(super) fn verify(db: &Connection, before: &[Object], rules: Rules) -> Result
     if rules == Rules::Original && db.prepare(temporary)?.exists([])? {
         return Err(TEMPORARY.into());
     }
+
     for table in objects(db)?.iter().filter(|object| object.has_rows()) {
         let (columns, order) = layout(db, &table.name, rules)?;
         let sql = format!("SELECT 1 FROM {} WHERE {order} = ?", quote(&table.name));
         if columns.first() == Some(&order) && db.prepare(&sql)?.exists([i64::MAX])? {
             return Err(largest_rowid(&table.name).into());
         }
+
         if !before.contains(table) {
             verify_virtual_columns(db, &table.name)?;
         }
@@ -248,7 +258,8 @@ pub(super) fn verify(db: &Connection, before: &[Object], rules: Rules) -> Result
     Ok(())
 }
 
-/// SQLite numbers columns of one name from `id:1` to `id:4`, and any further one at random.
+/// Refuses a new table whose column names would differ between replicas. SQLite numbers columns of
+/// one name from `id:1` to `id:4`, and any further one at random.
 pub(super) fn verify_names(db: &Connection, before: &[Object], sql: &str) -> Result<(), BoxError> {
     let mut select = db.prepare(
         "SELECT name FROM pragma_table_info(?) WHERE name GLOB '*:[0-9][0-9]*' OR name GLOB '*:[05-9]'",
@@ -289,12 +300,12 @@ pub(super) fn record(db: &Connection, (version, sql): &Applied) -> rusqlite::Res
 }
 
 pub(super) fn check_order(known: Migrations) -> Result<(), String> {
-    match known.is_sorted_by(|a, b| a.0 < b.0) && known.first().is_some_and(|first| first.0 > 0) {
-        true => Ok(()),
-        false => Err("MIGRATIONS must not be empty, and its versions must be above 0 and \
-            increase: give each migration the Config::program_version that introduces it"
-            .to_owned()),
+    if known.is_sorted_by(|a, b| a.0 < b.0) && known.first().is_some_and(|first| first.0 > 0) {
+        return Ok(());
     }
+    Err("MIGRATIONS must not be empty, and its versions must be above 0 and \
+        increase: give each migration the Config::program_version that introduces it"
+        .to_owned())
 }
 
 /// Checks that the program knows every migration that a state has had.
@@ -314,6 +325,8 @@ pub(super) fn check_known(applied: &[Applied], known: Migrations) -> Result<(), 
                 format!("in line {here}, where the cluster ran {ran:?}")
             }
         };
+
+        // The program differs. If it has this migration further down, only the order is wrong.
         let own = text::title(*own, written);
         let moved = known.iter().skip(n + 1).find(|(_, own)| text::difference(own, sql).is_none());
         return Err(match moved {

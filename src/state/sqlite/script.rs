@@ -52,10 +52,13 @@ struct Script<'a> {
     has_begun: bool,
     /// The virtual tables of a dump, in lower case. They cannot connect without their rows.
     declared: Vec<String>,
-    /// The tables that it has created and that may be shadow tables, while they are surely empty.
+    /// The tables that the script has created and that may be shadow tables, while they are surely
+    /// empty.
     listed: Vec<String>,
 }
 
+/// Runs the statements of `sql`. A refusal names the line that has failed.
+///
 /// Call it in a transaction, under `Mode::Migration`. It leaves foreign keys off, and unchecked.
 pub(super) fn run(db: &Connection, guard: &Guard, sql: &str, rows: Rows) -> Result<()> {
     let mut script = Script {
@@ -68,6 +71,7 @@ pub(super) fn run(db: &Connection, guard: &Guard, sql: &str, rows: Rows) -> Resu
         listed: Vec::new(),
     };
     script.defer(rows != Rows::Strict)?;
+
     for (start, statement) in tokens::statements(sql) {
         let result = script.run(statement).map_err(Error::from);
         let result = result.and_then(|()| script.autocommit(statement));
@@ -85,6 +89,7 @@ pub(super) fn run(db: &Connection, guard: &Guard, sql: &str, rows: Rows) -> Resu
             (Err(failure), _) => return Err(failure),
         }
     }
+
     if rows == Rows::Strict && native::has_violations(db)? {
         return Err(Error::Rejected(format!("the commit: {VIOLATED}")));
     }
@@ -97,6 +102,7 @@ pub(super) fn enforce_foreign_keys(db: &Connection, on: bool) -> rusqlite::Resul
 }
 
 impl Script<'_> {
+    /// Runs, checks or ignores one statement, depending on its verb and its table.
     fn run(&mut self, sql: &str) -> rusqlite::Result<()> {
         let head: Vec<_> = tokens::of(sql).take(32).collect();
         let Some((verb, rest)) = head.split_first() else { return Ok(()) };
@@ -107,6 +113,7 @@ impl Script<'_> {
         if !verb.is("create") {
             self.listed.clear();
         }
+
         match verb.text.to_ascii_lowercase().as_str() {
             // Only the syntax is checked: a missing semicolon must not drop the next statement.
             "begin" | "commit" | "end" | "vacuum" | "analyze" => {
@@ -135,6 +142,8 @@ impl Script<'_> {
         }
     }
 
+    /// Under [`Rows::Strict`], refuses a statement that plain SQLite would refuse inside or outside
+    /// of the script's own transaction.
     fn check_transaction(&self, verb: &Token<'_>) -> rusqlite::Result<()> {
         let needs_one = verb.is("commit") || verb.is("end");
         if self.rows != Rows::Strict || verb.is("analyze") || needs_one == self.has_begun {
@@ -160,7 +169,8 @@ impl Script<'_> {
         self.unguarded(&format!("PRAGMA defer_foreign_keys = {on}"))
     }
 
-    /// With foreign keys on, the usual way to rebuild a table would delete the rows that refer to it.
+    /// Runs a `DROP` while the script has foreign keys on. The usual way to rebuild a table would
+    /// then delete the rows that refer to it, so [`Drops`] decides.
     fn drop_with_keys(&self, sql: &str, tokens: &[Token<'_>]) -> rusqlite::Result<()> {
         let drops = match self.rows {
             Rows::Change(drops) | Rows::WithoutActions(drops) => drops,
@@ -180,11 +190,13 @@ impl Script<'_> {
                 name.text
             )));
         }
+
         self.unguarded(FLUSH)?;
         self.execute(sql, drops == Drops::Cascade)
     }
 
-    /// After a `VACUUM`, `.schema` lists the shadow tables before their virtual table.
+    /// Runs a `CREATE`. After a `VACUUM`, `.schema` lists the shadow tables before their virtual
+    /// table. Creating that table then fails, so the empty shadow tables are dropped first.
     fn create(&mut self, sql: &str, tokens: &[Token<'_>], table: String) -> rusqlite::Result<()> {
         let is = |kind| tokens.first().is_some_and(|token| token.is(kind));
         if is("table")
@@ -193,6 +205,7 @@ impl Script<'_> {
         {
             self.listed.push(table.clone());
         }
+
         self.unguarded(FLUSH)?;
         match self.execute(sql, false) {
             Err(error) if is("virtual") && Cause::of(&error) == Cause::Statement => {
@@ -217,12 +230,14 @@ impl Script<'_> {
         self.guard.lifted(|| self.db.execute_batch(sql))
     }
 
+    /// Applies the pragmas that change what the script does, and ignores those that tune the file.
     fn pragma(&mut self, sql: &str, tokens: &[Token<'_>]) -> rusqlite::Result<()> {
-        let mut parts =
-            tokens.iter().skip(tokens.iter().position(|t| t.is(".")).map_or(0, |n| n + 1));
+        let after_schema = tokens.iter().position(|t| t.is(".")).map_or(0, |n| n + 1);
+        let mut parts = tokens.iter().skip(after_schema);
         let name = parts.next().map(|name| name.unquoted().to_ascii_lowercase());
         let values: Vec<_> = parts.filter(|token| !"=()+-".contains(token.text)).collect();
         let is_on = |value: &Token<'_>| ["1", "on", "true", "yes"].iter().any(|on| value.names(on));
+
         match (name.as_deref().unwrap_or_default(), values.as_slice()) {
             ("foreign_keys", [value]) if !self.has_begun => self.cascades = is_on(value),
             // What `OFF` does to the count of violated keys depends on the version of SQLite.
@@ -264,8 +279,10 @@ impl Script<'_> {
         let Some(name) = name.as_ref().map(Token::unquoted) else {
             return exhaust(self.db, insert);
         };
+
         self.db.prepare(&sql)?;
         self.declared.push(name.to_ascii_lowercase());
+
         let defend = |on| self.db.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, on);
         self.guard.lifted(|| {
             defend(false)?;
@@ -283,6 +300,7 @@ impl Script<'_> {
 pub(super) fn clean_up(db: &Connection) -> rusqlite::Result<()> {
     db.execute_batch(FLUSH)?;
     enforce_foreign_keys(db, false)?;
+
     let sql = "SELECT type, name FROM sqlite_temp_master WHERE name NOT GLOB 'sqlite_*'";
     let mut select = db.prepare(sql)?;
     let objects = select.query_map([], |row| Ok((row.get(0)?, row.get(1)?)))?;
@@ -290,6 +308,7 @@ pub(super) fn clean_up(db: &Connection) -> rusqlite::Result<()> {
     for (kind, name) in objects.iter().filter(|(_, name)| !is_reserved(name)) {
         db.execute_batch(&format!("DROP {kind} IF EXISTS temp.{}", quote(name)))?;
     }
+
     // Turning the last one off also clears the count of violated keys.
     for name in SWITCHES.iter().chain(&["defer_foreign_keys"]) {
         db.execute_batch(&format!("PRAGMA {name} = OFF"))?;

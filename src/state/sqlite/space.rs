@@ -1,6 +1,9 @@
 //! Counts what the writer of a database takes from its disk, and refuses the write that takes too
 //! much (R58). The VFS of its connections reports each write here.
 //!
+//! A commit only appends to the WAL. The database file grows later, at a checkpoint, and *owes*
+//! that growth until then. The *room* is the free space less what all databases of the node owe.
+//!
 //! Invariants:
 //! - A commit leaves room for the checkpoints of all databases of its node.
 //! - After a lack of space the attempt fails, whatever SQLite or the program do with the error.
@@ -54,12 +57,15 @@ pub(super) struct Space {
 /// All sizes are in bytes.
 #[derive(Default)]
 struct State {
-    /// What transactions must leave free, and the most that was ever asked for. 0: no limit.
+    /// What transactions must leave free. 0: no limit.
     keep: u64,
+    /// The highest `keep` so far.
     most_kept: u64,
-    /// The size of the database at its last commit, and the lengths of its files.
+    /// The size of the database at its last commit.
     size: u64,
+    /// The length of the database file, which reaches `size` at a checkpoint.
     file: u64,
+    /// The length of the WAL.
     wal: u64,
     /// The last measurement, less what was written since.
     free: Option<u64>,
@@ -69,23 +75,35 @@ struct State {
 /// A transaction, or a step of housekeeping.
 #[derive(Default)]
 struct Attempt {
+    /// What the attempt must leave free. 0: no limit.
     keep: u64,
     /// What it has added to the WAL, to temporary files, and to the size of the database.
     wal: u64,
     temporary: u64,
     grown: u64,
-    /// The free space before its first write, and what it may write until the next measurement.
+    /// The free space before its first write.
     first_free: Option<u64>,
+    /// What it may write until the next measurement.
     credit: u64,
+    /// Whether a measurement has shown that the database file can grow by what it owes.
     checkpoint_fits: bool,
     /// The offset in the WAL of the frames that no commit frame follows.
     uncommitted: Option<u64>,
-    /// The offset of the frames that one follows, and the size of the database in that frame.
-    sealed: Option<(u64, u64)>,
+    /// Set once a commit frame is written.
+    sealed: Option<Sealed>,
     /// The free bytes that it needs, once it has lacked space.
     needed: Option<u64>,
     /// The code of a failure that more space would not cure.
     failure: Option<i32>,
+}
+
+/// The frames of a transaction in the WAL, once a commit frame follows them.
+#[derive(Clone, Copy)]
+struct Sealed {
+    /// The offset of the first frame.
+    start: u64,
+    /// The size of the database, according to the commit frame.
+    size: u64,
 }
 
 impl Attempt {
@@ -94,7 +112,8 @@ impl Attempt {
         self.sealed.is_some() && matches!(role, Role::Temporary { .. })
     }
 
-    /// Earlier debts are left out, because emptying the WAL pays for them.
+    /// Records how many free bytes the attempt needs. Earlier debts are left out, because emptying
+    /// the WAL pays for them.
     fn note_lack(&mut self) {
         let taken = self.wal + self.temporary.max(self.grown);
         self.needed.get_or_insert(self.keep.saturating_add(taken.max(PAGE)));
@@ -136,11 +155,13 @@ impl Space {
         let mut state = lock(&self.state);
         state.most_kept = state.most_kept.max(bytes);
         // A delete may extend no file, and must still find out that the disk is tight.
-        if std::mem::replace(&mut state.keep, bytes) != bytes {
+        if state.keep != bytes {
+            state.keep = bytes;
             self.measure(&mut state);
         }
     }
 
+    /// Begins an attempt. Call [`Space::check`] after its work, even if that has succeeded.
     pub(super) fn begin(&self) {
         let mut state = lock(&self.state);
         state.attempt = Attempt { keep: state.keep, ..Attempt::default() };
@@ -166,10 +187,13 @@ impl Space {
     pub(super) fn check_commit(&self, pages: u32) -> Result<()> {
         let mut state = lock(&self.state);
         state.attempt.grown = state.growth_to(u64::from(pages) * PAGE);
+
+        // The commit is only tried, so its bytes are taken back. Without credit, `admit` measures.
         state.attempt.wal += COMMIT;
         state.attempt.credit = 0;
         self.admit(&mut state, COMMIT);
         state.attempt.wal -= COMMIT;
+
         drop(state);
         self.check()
     }
@@ -179,16 +203,19 @@ impl Space {
         self.check()?;
         lock(&self.state).attempt.sealed = None;
         let result = db.prepare_cached("COMMIT -- library").and_then(|mut end| end.execute([]));
+
         let mut state = lock(&self.state);
         let Attempt { sealed, needed, failure, .. } = state.attempt;
         let Err(error) = result else {
-            state.size = sealed.map_or(state.size, |(_, size)| size);
+            state.size = sealed.map_or(state.size, |sealed| sealed.size);
             state.attempt = Attempt::default();
             self.publish(&state);
             return Ok(());
         };
-        // SQLite extends the index of the WAL after it has written the commit frame.
-        if let (Some((start, _)), Some(_), None) = (sealed, needed, failure)
+
+        // SQLite extends the index of the WAL after it has written the commit frame. If only that
+        // has lacked space, a recovery would find the transaction, so its frames are cut off.
+        if let (Some(Sealed { start, .. }), Some(_), None) = (sealed, needed, failure)
             && self.cut_wal(&mut state, start).is_err()
         {
             state.attempt.failure = Some(ffi::SQLITE_IOERR_TRUNCATE);
@@ -233,6 +260,7 @@ impl Space {
         state.free = (state.most_kept > 0).then(|| free_space(self.directory())).flatten();
     }
 
+    /// Reports what this database owes to the account that the node's databases share.
     fn publish(&self, state: &State) {
         self.growth.owed.set(state.size.saturating_sub(state.file));
     }
@@ -259,11 +287,13 @@ impl Space {
         state.wal > self.room(&state).saturating_sub(reserve) / 4
     }
 
-    /// Decides on `bytes` more, which the attempt has already counted.
+    /// Returns whether `bytes` more fit on the disk. The caller has already added them to the
+    /// attempt.
     fn admit(&self, state: &mut State, bytes: u64) -> bool {
         if state.attempt.keep == 0 {
             return true;
         }
+
         if state.attempt.credit <= bytes {
             self.measure(state);
             state.attempt.credit = MEASURE_EVERY;
@@ -271,11 +301,13 @@ impl Space {
         let attempt = &mut state.attempt;
         attempt.credit = attempt.credit.saturating_sub(bytes);
         let Some(free) = state.free else { return true };
+
         // Some file systems report a write only later.
         let first = *attempt.first_free.get_or_insert(free);
         let counted = first.saturating_sub(attempt.wal + attempt.temporary);
         let left = free.saturating_sub(bytes).min(counted);
         state.free = Some(left);
+
         // The temporary files are gone before the checkpoint.
         let owed = self.growth.owed.total() + attempt.grown.saturating_sub(attempt.temporary);
         let fits = left.saturating_sub(owed) >= attempt.keep;
@@ -313,6 +345,7 @@ impl Space {
             state.attempt.uncommitted = None;
             self.measure_all(state);
         }
+
         // The header of a commit frame has the size of the database, and any other a 0.
         let size = match *bytes {
             [_, _, _, _, a, b, c, d, ..] if bytes.len() == FRAME_HEADER => {
@@ -326,14 +359,16 @@ impl Space {
         if seals {
             state.attempt.grown = state.growth_to(size);
         }
+
         let added = (offset + bytes.len() as u64).saturating_sub(state.wal);
         state.attempt.wal += added;
         if (added > 0 || (seals && state.attempt.grown > 0)) && !self.admit(state, added) {
             return false;
         }
+
         state.wal += added;
         if let Some(start) = state.attempt.uncommitted.take_if(|_| size > 0) {
-            state.attempt.sealed.get_or_insert((start, size));
+            state.attempt.sealed.get_or_insert(Sealed { start, size });
         }
         true
     }
@@ -357,6 +392,7 @@ impl Space {
         lock(&self.state).attempt.is_late(role)
     }
 
+    /// Records that an operation on a file has failed with this code of SQLite.
     pub(super) fn on_failure(&self, role: Role, code: i32) {
         let attempt = &mut lock(&self.state).attempt;
         // After an earlier lack the commit has failed, and this is its rollback.

@@ -8,7 +8,7 @@ use super::tokens;
 /// What `migrations!` may put before the name of a file, to run it as its tool does.
 const SETTINGS: &[&str] = &["", "PRAGMA foreign_keys = ON; ", "PRAGMA foreign_keys = ON; BEGIN; "];
 
-/// What it may put after the name. To release 0.5, that is a part of the name.
+/// What `migrations!` may put after the name. To release 0.5, that is a part of the name.
 const NOTES: [(&str, Tool); 3] = [
     (", in a transaction", Tool::AddsTransaction),
     (", without a transaction", Tool::RunsAsWritten),
@@ -60,7 +60,7 @@ fn split_note(name: &str) -> Option<(&str, Tool)> {
     NOTES.iter().find_map(|(note, tool)| Some((name.strip_suffix(note)?, *tool)))
 }
 
-/// None for a text that is listed by hand.
+/// How the migration tool would run this text. None for a text that is listed by hand.
 pub(super) fn tool(sql: &str) -> Option<Tool> {
     Some(match split_note(file(sql)?.0) {
         Some((_, tool)) => tool,
@@ -95,6 +95,7 @@ pub(super) fn proposed(sql: &str) -> String {
 pub(super) fn up(sql: &str) -> String {
     // "Down" alone is an ordinary comment, unless it follows "Up" in a file without other markers.
     let bare = contents(sql).lines().all(|line| Marker::of(line, false).is_none());
+
     let mut kept = String::new();
     let mut part = String::new();
     let mut direction = (!bare).then_some(Marker::Up);
@@ -111,13 +112,14 @@ pub(super) fn up(sql: &str) -> String {
             }
             _ => {}
         }
+
         let is_cut = direction == Some(Marker::Down) && !line.trim_ascii_start().starts_with("--");
         part += if is_cut { "\n" } else { line };
     }
     kept + &part
 }
 
-/// Whether a string or a comment is open at the end.
+/// Whether a string or a comment is open at the end. It then swallows an appended semicolon.
 fn ends_in_text(sql: &str) -> bool {
     tokens::of(&format!("{sql};")).last().is_none_or(|last| last.start < sql.len())
 }
@@ -133,6 +135,8 @@ pub(super) fn difference(own: &str, ran: &str) -> Option<(usize, usize)> {
         let (here, there) = tokens::difference(own, ran)?;
         Some((tokens::line(own, here), tokens::line(ran, there)))
     };
+
+    // Each `?` returns None if `ran` equals that form of the migration.
     let whole = lines(contents(own), contents(ran))?;
     lines(&proposed(own), ran)?;
     let cut = lines(&up(own), contents(ran))?;

@@ -38,11 +38,13 @@ impl<'a> Token<'a> {
         self.unquoted().eq_ignore_ascii_case(name)
     }
 
-    /// Line ends may change with a checkout, and the case of a word with a formatter.
+    /// The form in which tokens are compared. Line ends may change with a checkout, and the case of
+    /// a word with a formatter.
     pub(super) fn meaning(&self) -> String {
-        match self.text.starts_with(['\'', '"']) {
-            true => self.text.replace("\r\n", "\n"),
-            false => self.text.to_ascii_lowercase(),
+        if self.text.starts_with(['\'', '"']) {
+            self.text.replace("\r\n", "\n")
+        } else {
+            self.text.to_ascii_lowercase()
         }
     }
 }
@@ -57,6 +59,7 @@ pub(super) fn of(sql: &str) -> impl Iterator<Item = Token<'_>> {
         let tail = match chars.next()? {
             '[' => after(rest, "]"),
             quote @ ('\'' | '"' | '`') => {
+                // A doubled quote continues the text.
                 let mut tail = rest;
                 while let Some(inner) = tail.strip_prefix(quote) {
                     tail = inner.split_once(quote).map_or("", |(_, tail)| tail);
@@ -66,7 +69,9 @@ pub(super) fn of(sql: &str) -> impl Iterator<Item = Token<'_>> {
             first if is_word(first) => rest.trim_start_matches(is_word),
             _ => chars.as_str(),
         };
-        let (start, end) = (sql.len() - rest.len(), sql.len() - tail.len());
+
+        let start = sql.len() - rest.len();
+        let end = sql.len() - tail.len();
         rest = tail;
         Some(Token { text: sql.get(start..end)?, start })
     })
@@ -94,13 +99,18 @@ pub(super) fn statements(sql: &str) -> impl Iterator<Item = (usize, &str)> {
         let first = tokens.find(|token| !token.is(";"))?;
         let kind = of(sql.get(first.end()..)?).find(|t| !t.is("temp") && !t.is("temporary"));
         let is_trigger = first.is("create") && kind.is_some_and(|kind| kind.is("trigger"));
-        let (mut previous, mut last, mut end) = (first, first, sql.len());
+
+        // The body of a trigger has semicolons of its own, so only `; END ;` ends a trigger.
+        let mut previous = first;
+        let mut last = first;
+        let mut end = sql.len();
         for token in tokens.by_ref() {
             if token.is(";") && (!is_trigger || (previous.is(";") && last.is("end"))) {
                 end = token.start;
                 break;
             }
-            (previous, last) = (last, token);
+            previous = last;
+            last = token;
         }
         Some((first.start, sql.get(first.start..end)?))
     })
@@ -130,7 +140,10 @@ pub(super) fn difference(a: &str, b: &str) -> Option<(usize, usize)> {
 
 /// Each place where `word` stands before an opening parenthesis, up to the closing one.
 pub(super) fn calls(sql: &str, is_word: impl Fn(&Token<'_>) -> bool) -> Vec<Range<usize>> {
-    let (mut found, mut open, mut previous) = (Vec::new(), Vec::new(), None::<Token<'_>>);
+    let mut found = Vec::new();
+    // For each open parenthesis, the word before it if that word matches.
+    let mut open = Vec::new();
+    let mut previous = None::<Token<'_>>;
     for token in of(sql) {
         if token.is("(") {
             open.push(previous.filter(&is_word));

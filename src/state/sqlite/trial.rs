@@ -30,8 +30,10 @@ impl Trial {
 
     /// Copies the schema of `original`.
     pub(super) fn of(original: &Connection, extend: Extend) -> rusqlite::Result<Self> {
-        let (trial, mut objects) = (Self::empty(extend)?, schema::declared_objects(original)?);
+        let trial = Self::empty(extend)?;
+        let mut objects = schema::declared_objects(original)?;
         trial.db.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, false)?;
+
         // A virtual table may read the table of its content.
         objects.sort_by_key(|object| object.is_virtual);
         for object in objects {
@@ -51,6 +53,7 @@ impl Trial {
         let sql = &text::proposed(sql);
         db.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
         let before = schema::objects(db)?;
+
         let call = Call { mode: Mode::Migration, rules: Rules::Current, ..Call::default() };
         let run = || guard.restrict(call, || script::run(db, guard, sql, Rows::Skip)).0;
         let checked = match errors::watching(Rules::Current, run).0 {
@@ -80,7 +83,8 @@ impl Writer {
         let machine = &self.shared.machine;
         match check(&self.db, machine.migrations.get(done..).unwrap_or_default(), machine.extend) {
             Ok(()) => {}
-            // It may be about to get an imported state, for which that migration never runs.
+            // An empty database may be about to get an imported state, for which that migration
+            // never runs.
             Err(reason) if done == 0 => self.shared.progress.set_refused(0, reason.to_string(), 0),
             Err(reason) => {
                 let reason = format!("{reason}. Fix it; the database is unchanged");

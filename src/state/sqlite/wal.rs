@@ -36,36 +36,44 @@ pub(super) struct Wal(Arc<Mutex<State>>);
 struct State {
     /// None stands for a view of the library, as of a snapshot, which is never interrupted.
     views: Slab<Option<Interrupt>>,
-    /// The size at the last step, or less if the WAL has shrunk since.
+    /// The size of the WAL at the last step, or less if the WAL has shrunk since.
     floor: u64,
-    /// The steps since it has last shrunk.
+    /// How often the WAL has grown by [`STEP`] since it last shrank.
     steps: u32,
     /// Until when new reads are held back. It is set as long as the WAL waits to be emptied.
     hold: Option<Instant>,
 }
 
-/// The place of a view in the WAL.
-pub(super) struct Place(Wal, usize);
+/// Registers a view for as long as the view keeps the WAL from being emptied.
+pub(super) struct Place {
+    wal: Wal,
+    /// The key of the view in `State::views`.
+    key: usize,
+}
 
 impl Place {
     /// Gives the place to another read. False while the WAL waits to be emptied.
     pub(super) fn pass_to(&self, read: &Interrupt) -> bool {
-        let mut state = lock(&self.0.0);
-        state.hold.is_none()
-            && state.views.get_mut(self.1).map(|v| v.replace(read.clone())).is_some()
+        let mut state = lock(&self.wal.0);
+        if state.hold.is_some() {
+            return false;
+        }
+        let Some(view) = state.views.get_mut(self.key) else { return false };
+        *view = Some(read.clone());
+        true
     }
 }
 
 impl Drop for Place {
     fn drop(&mut self) {
-        lock(&self.0.0).views.try_remove(self.1);
+        lock(&self.wal.0).views.try_remove(self.key);
     }
 }
 
 impl Wal {
     /// Registers a view of the library.
     pub(super) fn enter(&self) -> Place {
-        Place(self.clone(), lock(&self.0).views.insert(None))
+        Place { wal: self.clone(), key: lock(&self.0).views.insert(None) }
     }
 
     /// Has the WAL emptied once the running reads have ended, whatever its size.
@@ -80,12 +88,22 @@ impl Wal {
     pub(super) fn admit(&self, read: &Interrupt) -> Option<Place> {
         let mut state = lock(&self.0);
         let is_held = state.hold.is_some_and(|end| Instant::now() < end && !state.is_frozen());
-        (!is_held).then(|| Place(self.clone(), state.views.insert(Some(read.clone()))))
+        if is_held {
+            return None;
+        }
+        Some(Place { wal: self.clone(), key: state.views.insert(Some(read.clone())) })
     }
 }
 
 impl State {
-    /// Whether the WAL would grow without reads too.
+    /// Counts the growth of the WAL from this size on, and admits reads again.
+    fn reset(&mut self, size: u64) {
+        self.floor = size;
+        self.steps = 0;
+        self.hold = None;
+    }
+
+    /// Whether a view of the library is open. The WAL would then grow without reads too.
     fn is_frozen(&self) -> bool {
         self.views.iter().any(|(_, read)| read.is_none())
     }
@@ -93,16 +111,19 @@ impl State {
     /// Takes the size of the WAL, and returns whether to empty it now.
     fn is_due(&mut self, size: u64) -> bool {
         if size < self.floor {
-            (self.floor, self.steps, self.hold) = (size, 0, None);
+            self.reset(size);
         }
+
         if size - self.floor > STEP && !self.is_frozen() {
-            (self.floor, self.steps) = (size, self.steps + 1);
-            self.hold =
-                Some(Instant::now() + if self.steps == MAX_STEPS { LAST_HOLD } else { HOLD });
+            self.floor = size;
+            self.steps += 1;
+            let hold = if self.steps == MAX_STEPS { LAST_HOLD } else { HOLD };
+            self.hold = Some(Instant::now() + hold);
             if self.steps >= MAX_STEPS {
                 self.views.iter().filter_map(|(_, read)| read.as_ref()).for_each(Interrupt::raise);
             }
         }
+
         self.hold.is_some() && self.views.is_empty()
     }
 }
@@ -117,14 +138,15 @@ impl Wal {
     ) -> Result<(), BoxError> {
         // SQLite has followed any link.
         let path = db.path().map(|path| PathBuf::from(format!("{path}-wal")));
-        let (state, path) = (&self.0, path.unwrap_or_else(|| database.with_extension("db-wal")));
+        let path = path.unwrap_or_else(|| database.with_extension("db-wal"));
         let size = path.metadata()?.len();
-        if !lock(state).is_due(size) {
+        if !lock(&self.0).is_due(size) {
             return Ok(());
         }
+
         let emptied = empty();
-        let (size, mut state) = (path.metadata()?.len(), lock(state));
-        (state.floor, state.steps, state.hold) = (size, 0, None);
+        let size = path.metadata()?.len();
+        lock(&self.0).reset(size);
         emptied
     }
 }

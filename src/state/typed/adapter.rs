@@ -1,4 +1,7 @@
-//! A [`Machine`] as the [`Store`] of a node.
+//! A [`Machine`] as the [`Store`] of a node, which passes bytes where the state machine has values.
+//!
+//! This file takes the locks and chooses the path. `wake` applies one entry, and `snapshot` encodes
+//! the state.
 
 use std::io::Read as _;
 use std::time::SystemTime;
@@ -22,6 +25,7 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
         let mut replies = Vec::with_capacity(batch.len());
         self.replies.clear();
         self.journal.begin(batch.first().map(|first| first.context.index));
+
         let shared = self.state.clone();
         shared.readers.leave_gap().await;
         let mut writer = shared.readers.writer();
@@ -43,6 +47,7 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
 
     async fn capture(&self) -> Result<Capture> {
         let state = self.read()?;
+        // A view is encoded later, while commands are applied.
         if let Some(view) = self.extent.view(&state.machine) {
             return Ok(Capture::checked(None, move |out, protocol| {
                 let encoded = encode_state::<M, C>(&view)?;
@@ -50,6 +55,8 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
                 write_state::<M, C>(encoded, out, protocol)
             }));
         }
+
+        // Without one, the state is encoded under the lock. Only the check runs later.
         let encoded = encode_state::<M, C>(&state.machine).map_err(Error::fatal)?;
         self.extent.set_size(&state.machine, encoded.size());
         Ok(Capture::checked(Some(encoded.size()), move |out, protocol| {

@@ -86,6 +86,7 @@ where
         if has_ended {
             return Poll::Ready(None);
         }
+
         let decode = |record: Record| {
             let index = record.position.index();
             Change::decode::<C>(record).map_err(|reason| undecodable(index, reason))
@@ -96,7 +97,7 @@ where
     })
 }
 
-/// For [`decoded`], if another program may have written the record.
+/// The error of [`decoded`] for a record that another program may have written.
 #[cfg(any(feature = "client", feature = "groups"))]
 pub(crate) fn foreign(_: Index, reason: String) -> crate::store::feed::ChangesError {
     crate::error::Error::Invalid(format!("a change cannot be decoded: {reason}")).into()

@@ -44,7 +44,9 @@ pub(super) fn is_plainly_shallow(bytes: &[u8]) -> bool {
     let Some(last) = bytes.last_chunk::<SHALLOW>() else {
         return !bytes.contains(&0xc1);
     };
-    // The heads in each column, as one vector. A prefix or a suffix counts as too many.
+
+    // A value is no deeper than the number of its bytes that look like the head of an array or a
+    // map. They are counted in rows of 16, with one counter for each column, as one vector.
     let mut heads = [0_u8; SHALLOW];
     let (rows, rest) = bytes.as_chunks::<SHALLOW>();
     for row in rows {
@@ -60,7 +62,9 @@ pub(super) fn is_plainly_shallow(bytes: &[u8]) -> bool {
 #[inline(always)]
 fn count_heads(heads: &mut [u8; SHALLOW], row: &[u8; SHALLOW]) {
     for (count, byte) in heads.iter_mut().zip(row) {
+        // 0x80 to 0x9f begin a short map or array, and 0xdc to 0xdf a long one.
         *count += u8::from((byte & 0xe0 == 0x80) | (byte & 0xfc == 0xdc));
+        // 0xc1 begins a prefix or a suffix, and counts as too many heads.
         *count |= u8::from(*byte == 0xc1) << 7;
     }
 }
@@ -72,7 +76,10 @@ fn count_heads(heads: &mut [u8; SHALLOW], row: &[u8; SHALLOW]) {
 /// If the depth exceeds `limit`.
 pub(super) fn of_bytes(mut bytes: &[u8], limit: usize) -> Result<(usize, &[u8]), String> {
     // Values remaining in the innermost open array or map, and in each enclosing one.
-    let (mut left, mut outer, mut deepest) = (1, SmallVec::<[u64; SHALLOW]>::new(), 0);
+    let mut left = 1;
+    let mut outer = SmallVec::<[u64; SHALLOW]>::new();
+    let mut deepest = 0;
+
     while let Some(item) = next(&mut bytes) {
         left -= 1;
         if let Item::Level(values) = item {
@@ -119,15 +126,20 @@ fn next(bytes: &mut &[u8]) -> Option<Item> {
     let mut length = |size: usize| {
         Some(bytes.split_off(..size)?.iter().fold(0, |n, byte| n << 8 | u64::from(*byte)))
     };
+
     let payload = match marker {
+        // fixmap, fixarray, array 16 and 32, map 16 and 32. An entry of a map is two values.
         0x80..=0x8f => return Some(Item::Level(2 * u64::from(marker & 0x0f))),
         0x90..=0x9f => return Some(Item::Level(u64::from(marker & 0x0f))),
         0xdc | 0xdd => return Some(Item::Level(length(2 << (marker - 0xdc))?)),
         0xde | 0xdf => return Some(Item::Level(2 * length(2 << (marker - 0xde))?)),
+        // fixint, nil and bool, which are only a marker.
         0x00..=0x7f | 0xc0..=0xc3 | 0xe0..=0xff => 0,
+        // fixstr, bin, and ext with its type byte.
         0xa0..=0xbf => u64::from(marker & 0x1f),
         0xc4..=0xc6 => length(1 << (marker - 0xc4))?,
         0xc7..=0xc9 => length(1 << (marker - 0xc7))? + 1,
+        // float, uint and int, fixext with its type byte, and str.
         0xca | 0xcb => 4 << (marker - 0xca),
         0xcc..=0xd3 => 1 << (marker & 0x03),
         0xd4..=0xd8 => (1 << (marker - 0xd4)) + 1,

@@ -21,7 +21,7 @@ pub(super) struct Extent {
     has_view: AtomicBool,
     /// The bytes of the encoded state.
     size: AtomicU64,
-    /// What [`measure`] gives for such a state of [`LARGE`] bytes; 0: unknown.
+    /// What [`measure`] would return for such a state of [`LARGE`] bytes, or 0 if that is unknown.
     limit: AtomicU64,
 }
 
@@ -33,7 +33,8 @@ impl Extent {
         view
     }
 
-    /// Records the size of the encoded state.
+    /// Records the size of the encoded state. Whenever that passes a power of two between
+    /// [`SMALL`] and [`LARGE`], it also compares the size with [`measure`], which may overestimate it.
     pub(super) fn set_size<M: StateMachine>(&self, state: &M, bytes: u64) {
         let before = self.size.swap(bytes, Relaxed);
         if !(SMALL..LARGE).contains(&bytes) {

@@ -51,9 +51,10 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
     /// As [`Handle::propose`].
     pub async fn propose_indexed(&self, command: M::Command) -> Result<(M::Reply, Index)> {
         let command = encode_command::<M, C>(command)?;
-        let left = self.gated(command.protocol, command.program).await?;
+        let left = self.await_gate(command.protocol, command.program).await?;
         let waiter = self.mailbox.post(self.checked(command)?, left)?;
         let answer = self.mailbox.await_proposal(waiter, left).await?;
+
         let reply = decode_reply::<M, C>(&answer.data)?;
         buffers::recycle(answer.data);
         Ok((reply, answer.index))
@@ -68,7 +69,7 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
     ) -> Vec<Result<M::Reply>> {
         let send = |commands: Vec<Encoded>| async move {
             let (protocol, program) = remote::versions(&commands);
-            match self.gated(protocol, program).await {
+            match self.await_gate(protocol, program).await {
                 Ok(left) => {
                     let commands = commands.into_iter().map(|c| c.for_log(&self.mailbox));
                     self.mailbox.with_timeout(left).propose_many(Vec::from_iter(commands)).await
@@ -92,8 +93,8 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
         command: M::Command,
     ) -> Result<M::Reply> {
         let command = encode_command::<M, C>(command)?;
-        let mailbox =
-            self.mailbox.with_timeout(self.gated(command.protocol, command.program).await?);
+        let left = self.await_gate(command.protocol, command.program).await?;
+        let mailbox = self.mailbox.with_timeout(left);
         let answer = mailbox.propose_keyed(key.as_ref(), 0, self.checked(command)?).await?;
         decode_reply::<M, C>(&answer.data)
     }
@@ -105,17 +106,19 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
         if mailbox.replica.store_type == Some(TypeId::of::<Machine<M, C>>()) {
             return Ok(command.for_log(mailbox));
         }
+
         let command = match mailbox.replica.key_tracking {
             KeyTracking::Store { .. } => command.for_log(mailbox),
             // A Store that wraps the `Machine` may compare a retry with the bytes of release 0.3.0.
             _ => command.unpacked(),
         };
-        mailbox.check(&command).map(|()| command)
+        mailbox.check(&command)?;
+        Ok(command)
     }
 
-    /// Waits until every member can read a command that needs these versions. Returns the rest of
-    /// the timeout.
-    async fn gated(&self, protocol: u32, program: u32) -> Result<Duration> {
+    /// Waits at the *gate*: until every member can read a command that needs these versions.
+    /// Returns the rest of the timeout.
+    async fn await_gate(&self, protocol: u32, program: u32) -> Result<Duration> {
         let left = self.mailbox.await_versions(protocol, program).await?;
         // After the gate, so that a command follows the migration that it needs.
         M::migrate(self).await?;
@@ -159,13 +162,14 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
         let least = self.mailbox.read_index().await?;
         self.await_apply().await?;
         let (result, index) = self.with_state(|state| {
+            // A leader whose apply waits for this read keeps leading, within the timeout (R39).
             let _loan = self.mailbox.replica.loans.to_program(self.mailbox.timeout());
             inspect(state)
         })?;
         Ok((result, index.max(least)))
     }
 
-    /// Lets an apply go first that already waits for earlier queries.
+    /// If an apply already waits for earlier queries, waits until its batch has ended.
     pub(super) async fn await_apply(&self) -> Result<()> {
         let readers = &self.shared.state.readers;
         if !readers.is_closed() {

@@ -294,6 +294,7 @@ pub struct Machine<M, C = MessagePack> {
     journal: Journal,
     /// The fields that this clone has dropped in its last restore.
     dropped: dropped::Fields,
+    /// The size of the state, which shows whether a snapshot would delay applies for long.
     extent: extent::Extent,
     codec: PhantomData<C>,
 }
@@ -305,10 +306,17 @@ impl<M, C> Machine<M, C> {
     }
 
     fn sharing(state: Arc<Shared<M>>) -> Self {
-        let (replies, journal, dropped, extent) = Default::default();
-        Self { state, replies, journal, dropped, extent, codec: PhantomData }
+        Self {
+            state,
+            replies: ReplyDigests::default(),
+            journal: Journal::default(),
+            dropped: dropped::Fields::default(),
+            extent: extent::Extent::default(),
+            codec: PhantomData,
+        }
     }
 
+    /// Locks the state for reading. Fails if an apply has left an entry half applied.
     fn read(&self) -> Result<RwLockReadGuard<'_, Applied<M>>> {
         let state = self.state.lock.read().ok().filter(|state| !state.is_torn);
         state.ok_or_else(|| Error::fatal("apply has failed in the middle of an entry"))
@@ -332,6 +340,7 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
     async fn replace(&mut self, snapshot: &[u8], index: Option<Index>) -> Result<()> {
         let (state, mut dropped) = decode_noting::<M, C>(snapshot).map_err(unrestorable)?;
         self.extent.set_size(&state, snapshot.len() as u64);
+
         {
             let mut writer = self.state.readers.writer();
             let mut applied = writer.lock(&self.state.lock).await;
@@ -342,6 +351,7 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
         }
         self.journal = Journal::default();
         self.state.lock.clear_poison();
+
         if !dropped.is_empty() {
             // A field that this program writes too is not lost. If the state cannot be encoded,
             // the next snapshot reports that.
@@ -387,6 +397,7 @@ pub(crate) fn encode_command<M: StateMachine, C: Codec>(
     codec::encode_checked::<_, C>(command).map(|checked| checked.bytes)
 }
 
+/// The error for a reply that cannot be "encoded" or "decoded", which is `step`.
 fn lost_reply(step: &str, reason: &str) -> Error {
     Error::rejected(format!("the command was applied, and its reply cannot be {step}: {reason}"))
 }

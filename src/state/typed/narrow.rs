@@ -18,8 +18,8 @@ pub(super) struct Narrow<T> {
     pub(super) style: Style,
 }
 
-/// rmp-serde has other types of serializers for these, for which a program would compile each
-/// `Serialize` again.
+/// Flags for how a value is written. They are values and not types: rmp-serde has other types of
+/// serializers for such options, but a program would compile each `Serialize` again for each.
 #[derive(Clone, Copy)]
 pub(super) struct Style(u8);
 
@@ -167,6 +167,7 @@ impl<S: Serializer> Serializer for Narrow<S> {
             }
             return self.wrapped.serialize_bytes(&bytes);
         }
+
         let mut list = self.serialize_seq(if most == Some(least) { most } else { None })?;
         for item in items {
             list.serialize_element(&item)?;

@@ -37,6 +37,7 @@ pub(super) fn header_of<E: serde::ser::Error>(
     let written = write();
     let counts = COUNTS.replace(outer);
     written?;
+
     let length = u32::try_from(counts.len()).map_err(|_| E::custom("it has too many nils"))?;
     Ok([&PREFIX[..], &length.to_be_bytes()[..], &counts[..]].concat())
 }
@@ -53,11 +54,14 @@ pub(super) fn split(bytes: &[u8]) -> (&[u8], &[u8]) {
 
 /// Deserializes a nil inside a number of `Some`s. It visits no compound value, so a program compiles
 /// little code for it.
-pub(super) struct Nil<E>(u8, PhantomData<E>);
+pub(super) struct Nil<E> {
+    somes: u8,
+    error: PhantomData<E>,
+}
 
 impl<E> Nil<E> {
     pub(super) fn inside(somes: u8) -> Self {
-        Self(somes, PhantomData)
+        Self { somes, error: PhantomData }
     }
 }
 
@@ -65,14 +69,14 @@ impl<'de, E: de::Error> Deserializer<'de> for Nil<E> {
     type Error = E;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, E> {
-        match self.0 {
+        match self.somes {
             0 => visitor.visit_unit(),
             somes => visitor.visit_some(Self::inside(somes - 1)),
         }
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, E> {
-        match self.0 {
+        match self.somes {
             0 => visitor.visit_none(),
             somes => visitor.visit_some(Self::inside(somes - 1)),
         }

@@ -1,5 +1,9 @@
 //! Lets an apply wait for the queries of a state in memory without blocking its thread (R39).
 //!
+//! The state is behind an `RwLock`, which would block. So the queries are counted here as well. An
+//! apply that finds the lock taken *closes* the state to new queries, and sleeps until the running
+//! ones have left. The end of its batch reopens the state.
+//!
 //! Invariants:
 //! - The state is never copied or replaced for a query.
 //! - While an apply waits, new queries wait behind it, but for one batch only. So neither starves.
@@ -30,12 +34,15 @@ pub(super) struct Readers {
     /// How many queries there have been. It may wrap around.
     total: AtomicUsize,
     gap: Mutex<Gap>,
-    /// Whether the current batch has had to wait.
+    /// Whether new queries must wait. Set when a batch finds the lock taken, until that batch ends.
     is_closed: AtomicBool,
+    /// Wakes the apply when a query has released the lock.
     left: Notify,
+    /// Wakes the waiting queries at the end of the batch.
     reopened: Notify,
 }
 
+/// The pause after a long batch, in which queries can take the lock.
 #[derive(Debug, Default)]
 struct Gap {
     /// When the gap after the last batch ends, if that was a long one.
@@ -50,6 +57,7 @@ pub(super) struct Reader<'a>(&'a Readers);
 /// Takes the write lock for each entry of one batch.
 pub(super) struct Writer<'a> {
     readers: &'a Readers,
+    /// Whether this batch has closed the state, and so must reopen it.
     has_closed: bool,
     /// When the batch began. None if the state has no queries, so that a gap would serve none.
     began: Option<Time>,
@@ -61,8 +69,9 @@ impl Readers {
         self.is_closed.load(SeqCst)
     }
 
-    /// Waits for the end of a batch that has had to wait. Cancel safe.
+    /// Waits until the state is open to new queries. Cancel safe.
     pub(super) async fn reopened(&self) {
+        // The future is created before the check, so that it cannot miss the notification.
         let reopened = self.reopened.notified();
         if self.is_closed() {
             reopened.await;
@@ -82,8 +91,9 @@ impl Readers {
         Writer { readers: self, has_closed: false, began }
     }
 
-    /// Call it before a batch. A Store without a break takes the lock again before any waiting query
-    /// has woken, so under overload the queries would starve (R69). Cancel safe.
+    /// Waits for the gap after a long batch, if any. Call it before a batch. Without a gap, a busy
+    /// Store takes the lock again before any waiting query has woken, so under overload the queries
+    /// would starve (R69). Cancel safe.
     pub(super) async fn leave_gap(&self) {
         let Some(until) = lock(&self.gap).until.take() else { return };
         while Time::now() < until {
@@ -120,8 +130,10 @@ impl Writer<'_> {
                 Err(TryLockError::Poisoned(poisoned)) => return poisoned.into_inner(),
                 Err(TryLockError::WouldBlock) => {}
             }
+
             self.has_closed = true;
             self.readers.is_closed.store(true, SeqCst);
+
             let is_empty = self.readers.is_empty();
             if is_empty && was_empty {
                 // No query was counted before or after the attempt, so a `peek` holds the lock.
@@ -146,6 +158,7 @@ impl Drop for Writer<'_> {
             gap.until = (total != gap.total).then(|| Time::now() + took / GAP_DIVISOR);
             gap.total = total;
         }
+
         if self.has_closed {
             self.readers.is_closed.store(false, SeqCst);
             self.readers.reopened.notify_waiters();

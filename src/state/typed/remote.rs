@@ -48,32 +48,42 @@ pub(crate) async fn propose_many<M: Replicated, C: Codec, F: Future<Output = Rep
     send: impl FnOnce(Vec<Encoded>) -> F,
 ) -> Vec<Result<M::Reply>> {
     let mut encoded = Vec::new();
-    let encode = |command| encode_command::<M, C>(command).map(|command| encoded.push(command));
-    let taken: Vec<Result<()>> = commands.into_iter().map(encode).collect();
+    let encode = |command| -> Result<()> {
+        encoded.push(encode_command::<M, C>(command)?);
+        Ok(())
+    };
+    // One result for each command, whereas `encoded` lacks those that have failed.
+    let encodings: Vec<Result<()>> = commands.into_iter().map(encode).collect();
+
     let mut replies = send(encoded).await.into_iter();
-    let mut next = || decode_reply::<M, C>(&replies.next().unwrap_or(Err(Error::Dropped))?);
-    taken.into_iter().map(|taken| taken.and_then(|()| next())).collect()
+    let mut next_reply = || decode_reply::<M, C>(&replies.next().unwrap_or(Err(Error::Dropped))?);
+    encodings.into_iter().map(|encoding| encoding.and_then(|()| next_reply())).collect()
 }
 
 /// The versions of the protocol and of the program that all of these commands need.
 pub(crate) fn versions(commands: &[Encoded]) -> (u32, u32) {
-    commands.iter().fold((0, 0), |(a, b), c| (c.protocol.max(a), c.program.max(b)))
+    commands.iter().fold((0, 0), |(protocol, program), command| {
+        (command.protocol.max(protocol), command.program.max(program))
+    })
 }
 
 /// The outcomes if no command is sent. `needed` has the version of the program for each. The first
 /// command that needs the newest one gets the error.
 pub(crate) fn none_sent(needed: &[u32], error: Error) -> Replies {
-    let (mut error, newest) = (Some(error), needed.iter().max());
+    let mut error = Some(error);
+    let newest = needed.iter().max();
     let outcome = |program| error.take_if(|_| Some(program) == newest).unwrap_or(Error::Dropped);
     needed.iter().map(outcome).map(Err).collect()
 }
 
+/// The version of the program that each command needs, for [`none_sent`].
 pub(crate) fn needed(commands: &[Encoded]) -> Vec<u32> {
     commands.iter().map(|command| command.program).collect()
 }
 
 pub(crate) fn encode_command<M: Replicated, C: Codec>(command: M::Command) -> Result<Encoded> {
     let program = M::required_version(&command);
+    // As a `Message`, a command is never packed, so a retry has the same bytes in every release.
     let subject = if M::HAS_FIXED_BYTES { Subject::Message } else { Subject::Command };
     let Checked { bytes, protocol, is_packed } = encode::<_, C>(subject, "command", command)?;
     Ok(Encoded { bytes: bytes.into(), protocol, program, is_packed })
@@ -106,21 +116,29 @@ pub(crate) fn decode_value<T: DeserializeOwned, C: Codec>(what: &str, bytes: &[u
     use std::any::TypeId;
 
     let decode = |bytes: &[u8]| codec::decode_as::<T, C>(Subject::Message, bytes);
-    decode(bytes)
-        .or_else(|reason| match TypeId::of::<C>() == TypeId::of::<super::MessagePack>() {
-            // A client in another language sends readable forms without the prefix.
-            true => decode(&[&codec::READABLE_PREFIX[..], bytes].concat()).map_err(|_| reason),
-            false => Err(reason),
-        })
-        .map_err(|reason| Error::Invalid(format!("the {what} cannot be decoded: {reason}")))
+    let reason = match decode(bytes) {
+        Ok(value) => return Ok(value),
+        Err(reason) => reason,
+    };
+
+    // A client in another language sends readable forms without the prefix.
+    if TypeId::of::<C>() == TypeId::of::<super::MessagePack>()
+        && let Ok(value) = decode(&[&codec::READABLE_PREFIX[..], bytes].concat())
+    {
+        return Ok(value);
+    }
+    Err(Error::Invalid(format!("the {what} cannot be decoded: {reason}")))
 }
 
 /// Turns a value of the default codec into plain MessagePack, in which `Some(None)` is nil.
 #[cfg(feature = "client")]
 pub(crate) fn plain(mut value: Bytes) -> Bytes {
-    if let header @ 1.. = value.len() - super::nils::split(&value).1.len() {
-        value = value.slice(header..);
+    let (_, bare) = super::nils::split(&value);
+    let header_len = value.len() - bare.len();
+    if header_len > 0 {
+        value = value.slice(header_len..);
     }
+
     let prefix = codec::READABLE_PREFIX;
     if value.starts_with(&prefix) {
         return value.slice(prefix.len()..);

@@ -91,7 +91,8 @@ pub trait Queryable: Replicated + Sized {
         query: Self::Query,
         encode: impl FnOnce(Self::Answer) -> Result<Vec<u8>> + Send + 'static,
     ) -> impl Future<Output = Result<(Vec<u8>, Index)>> + Send {
-        let (handle, runtime) = (handle.clone(), tokio::runtime::Handle::current());
+        let handle = handle.clone();
+        let runtime = tokio::runtime::Handle::current();
         on_blocking_thread(move || {
             let (answer, index) = runtime.block_on(Self::answer_locally(&handle, query))?;
             Ok((encode(answer)?, index))
@@ -131,6 +132,7 @@ impl<M: Queries> Queryable for M {
     ) -> Result<(Vec<u8>, Index)> {
         handle.shared.state.readers.reopened().await;
         let handle = handle.clone();
+
         // The channel holds the loan until this call ends, at the latest at its deadline.
         let (lend, _loan) = tokio::sync::oneshot::channel();
         on_blocking_thread(move || {
@@ -142,7 +144,9 @@ impl<M: Queries> Queryable for M {
     }
 }
 
-/// Runs a query on a view, or else on the live state while it holds the result of `lend`.
+/// Runs a query on a view, or else on the live state while it holds the result of `lend`. That
+/// *loan* tells the node that a caller still waits for the query, so that a leader whose apply waits
+/// for it keeps leading (R39).
 fn answer<M: Queries, C: Codec, L>(
     handle: &Handle<M, C>,
     query: M::Query,

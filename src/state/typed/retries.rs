@@ -12,9 +12,11 @@ pub(super) fn hasher<M: StateMachine, C: Codec>() -> CommandHasher {
     CommandHasher { schema: schema::of::<M::Command>(), digest: digest::<M, C> }
 }
 
+/// The digest of a command by its value. None if it cannot be compared, and so counts as a retry.
 fn digest<M: StateMachine, C: Codec>(bytes: &[u8]) -> Option<u64> {
     let command = decode_stored::<M::Command, C>(bytes).ok()?;
     let digest = state_digest(&command, &|_| Ok(())).ok()?;
+
     // A node with another program may have dropped a field that the other attempt still has. The
     // length shows that, and does not depend on the order in a map.
     let own = encode_command::<M, C>(command).ok()?;

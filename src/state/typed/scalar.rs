@@ -7,7 +7,8 @@ use crate::types::digest::{mix, mix_bytes};
 pub(super) const KINDS: u64 = 32;
 /// A hash of each byte value.
 static BYTE_HASHES: [u64; 256] = {
-    let (mut hashes, mut byte) = ([0; 256], 0);
+    let mut hashes = [0; 256];
+    let mut byte = 0;
     while byte < hashes.len() {
         hashes[byte] = mix(0, byte as u64);
         byte += 1;
@@ -18,7 +19,8 @@ static BYTE_HASHES: [u64; 256] = {
 pub(super) const BYTE: u64 = 6;
 /// What each `u8` adds to the digest of a sequence whose order does not count.
 pub(super) static BYTE_ITEMS: [u64; 256] = {
-    let (mut hashes, mut byte) = ([0; 256], 0);
+    let mut hashes = [0; 256];
+    let mut byte = 0;
     while byte < hashes.len() {
         hashes[byte] = mix(0, number(BYTE, byte as u64));
         byte += 1;
@@ -46,7 +48,8 @@ pub(super) fn wide_number(kind: u64, bits: u128) -> u64 {
     if bits == 0 { kind } else { mix(mix(kind, (bits >> 64) as u64), bits as u64) }
 }
 
-/// The sign and payload of a NaN, and the sign of some zeros, depend on the processor.
+/// All NaNs have one digest, and so have both zeros. The sign and payload of a NaN, and the sign of
+/// some zeros, depend on the processor.
 pub(super) fn float(kind: u64, value: f64) -> u64 {
     match value {
         0.0 => kind,

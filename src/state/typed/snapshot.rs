@@ -50,6 +50,7 @@ pub(super) fn write_state<M: StateMachine, C: Codec>(
         let what = unencodable(&newest_part(&checked.bytes));
         return Err(NeedsProtocol { what, needed: checked.protocol, used: protocol }.into());
     }
+
     let plain = (checked.is_packed && protocol < PACKED_BYTES).then(|| unpack(&checked.bytes));
     let bytes = LargeBuffer(plain.flatten().unwrap_or(checked.bytes));
     Ok(out.write_all(bytes.as_ref())?)

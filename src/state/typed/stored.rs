@@ -136,8 +136,13 @@ pub(super) struct StateWalk<'a> {
 
 impl<'a> StateWalk<'a> {
     pub(super) fn new(pace: &'a dyn Fn(usize) -> io::Result<()>) -> Self {
-        let (mark, current, unpaced, is_partial) = Default::default();
-        Self { mark, current, unpaced, pace, is_partial }
+        Self {
+            mark: Cell::new(0),
+            current: Cell::new(""),
+            unpaced: Cell::new(0),
+            pace,
+            is_partial: Cell::new(false),
+        }
     }
 
     /// Runs `walk` in frames of its own. Call it at the start, and on each new stack.
@@ -161,6 +166,7 @@ impl<'a> StateWalk<'a> {
         self.account(VALUE_BYTES)
     }
 
+    /// Counts bytes against the rate limit. It may block.
     #[inline]
     pub(super) fn account(&self, bytes: usize) -> io::Result<()> {
         self.unpaced.set(self.unpaced.get() + bytes);
@@ -175,10 +181,12 @@ impl<'a> StateWalk<'a> {
         is_sized && size_of_val(field) > 0 && !self.is_on_stack(address(field))
     }
 
+    /// Whether this address lies between the mark and the current frame, in the frames of the walk.
     #[inline(never)]
     fn is_on_stack(&self, field: usize) -> bool {
         let local = 0_u8;
-        let (here, mark) = (address(black_box(&local)), self.mark.get());
+        let here = address(black_box(&local));
+        let mark = self.mark.get();
         (here.min(mark)..here.max(mark)).contains(&field)
     }
 

@@ -1,5 +1,8 @@
 //! Decides when a typed layer calls `wake`, and applies an entry to a [`StateMachine`] (R38).
 //!
+//! A *wake* is a call of `wake`, which is due once the agreed time of an entry has reached the
+//! deadline that `next_wake` has returned. The [`Journal`] records wakes for the change feed.
+//!
 //! Invariants:
 //! - `wake` runs at most once for an entry, before the first command that the Store gets of it. So
 //!   whether and when it runs depends only on the log and its skips.
@@ -69,9 +72,10 @@ pub(crate) fn failed(index: Index, reason: String) -> Error {
 /// The fatal error for a panic in the wake with this context.
 pub(crate) fn panicked(context: &Context, text: &str) -> Error {
     let reason = format!("wake panicked: {text}");
-    match context.protocol >= REFUSALS {
-        true => Error::fatal(WakePanicked { index: context.index, reason }),
-        false => failed(context.index, reason),
+    if context.protocol >= REFUSALS {
+        Error::fatal(WakePanicked { index: context.index, reason })
+    } else {
+        failed(context.index, reason)
     }
 }
 
@@ -96,14 +100,22 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
         replies: &mut Vec<Result<Vec<u8>>>,
     ) -> Result<()> {
         let Some(first) = entry.first() else { return Ok(()) };
-        let (index, before, mut step) = (first.context.index, replies.len(), Step::Apply);
+        let index = first.context.index;
+        let earlier_replies = replies.len();
+        let mut step = Step::Apply;
+
         // Hold the lock for a whole entry, so that an index identifies exactly what a reader saw. A
         // panic poisons it, so no reader sees a half-applied command.
         let applied = catch_unwind(AssertUnwindSafe(|| {
+            // The first command is decoded before anything changes, so that its failure leaves the
+            // state readable.
             let mut ahead = Self::decode_unless_no_op(first)?;
+            // The closure owns the guard, so that a panic drops it while it unwinds.
             let mut state = state;
+
             step = Step::Wake;
-            let (deadline, state) = (state.deadline(), &mut *state);
+            let deadline = state.deadline();
+            let state = &mut *state;
             let machine = &mut state.machine;
             if let Some(context) = self.journal.wake_before(first, deadline)
                 && withheld(first, deadline).is_none()
@@ -116,23 +128,30 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
                 // If `wake` has left a state on which this panics, no command must be blamed.
                 state.deadline = machine.next_wake().into();
             }
+
             for (command, count) in entry.iter().zip(1..) {
                 progress::begin_command();
                 step = Step::Apply;
                 // One at a time, so that each reuses the memory that the last one has freed.
                 let decoded =
                     if count == 1 { Ok(ahead.take()) } else { Self::decode_unless_no_op(command) };
-                let decoded = decoded.inspect_err(|_| state.is_torn = true)?;
+                if decoded.is_err() {
+                    state.is_torn = true;
+                }
+                let decoded = decoded?;
+
                 let (encoded, digest) = decoded.map_or((Ok(Vec::new()), 0), |decoded| {
                     let reply = machine.apply(decoded, &command.context);
                     codec::encode_reply::<_, C>(&reply, command.context.protocol)
                 });
+
                 // After a failure, the commands of the entry are marked to find the cause.
                 let is_alone = command.handling == Handling::Alone;
                 if is_alone || count == entry.len() {
                     step = Step::NextWake { is_exact: is_alone || count == 1 };
                     state.deadline = machine.next_wake().into();
                 }
+
                 // A lost reply affects only the caller: the command counts as applied, and the
                 // node keeps running.
                 self.replies.add(index, Some(digest));
@@ -141,6 +160,8 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
             state.index = index;
             Ok(())
         }));
+
+        // The error of a panic blames a command only if exactly that one can be its cause.
         applied.unwrap_or_else(|panic| {
             let text = panic_text(&*panic);
             Err(match step {
@@ -149,7 +170,7 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
                     Panicked::error(&format!("in next_wake: {text}"))
                 }
                 Step::NextWake { is_exact: false } => {
-                    replies.truncate(before);
+                    replies.truncate(earlier_replies);
                     let reason = format!("next_wake panicked: {text}");
                     Error::StoreFailed { index, reason, remedy: SKIP_REMEDY }
                 }

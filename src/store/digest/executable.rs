@@ -27,7 +27,8 @@ fn open() -> io::Result<File> {
 
 pub(crate) fn hash(mut file: impl Read + Seek) -> io::Result<u64> {
     let len = file.seek(SeekFrom::End(0))?;
-    let (mut hash, mut block) = (len, Vec::new());
+    let mut hash = len;
+    let mut block = Vec::new();
     for n in 0..BLOCKS {
         file.seek(SeekFrom::Start(len / BLOCKS * n))?;
         block.clear();

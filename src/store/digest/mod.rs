@@ -133,12 +133,19 @@ impl StateHasher<'_> {
         feed: impl FnOnce(&mut StateHasher<'_>) -> Result<(), BoxError>,
         pace: Pace<'_>,
     ) -> Result<StateDigest, BoxError> {
-        let (ordered, unordered, unpaced, failed, is_partial) = Default::default();
-        let mut hasher = StateHasher { ordered, unordered, unpaced, pace, failed, is_partial };
+        let mut hasher = StateHasher {
+            ordered: Sha256::default(),
+            unordered: 0,
+            unpaced: 0,
+            pace,
+            failed: false,
+            is_partial: false,
+        };
         feed(&mut hasher)?;
         if hasher.failed {
             return Err(CANCELLED.into());
         }
+
         let value = first_word(hasher.ordered.chain_update(hasher.unordered.to_le_bytes()));
         Ok(StateDigest { value, is_partial: hasher.is_partial })
     }
@@ -172,7 +179,12 @@ impl StateHasher<'_> {
         if self.unpaced < PIECE {
             return Ok(());
         }
-        (self.pace)(std::mem::take(&mut self.unpaced)).inspect_err(|_| self.failed = true)
+
+        let paced = (self.pace)(std::mem::take(&mut self.unpaced));
+        if paced.is_err() {
+            self.failed = true;
+        }
+        paced
     }
 }
 
@@ -311,6 +323,8 @@ impl ReplyDigests {
         for entry in batch.chunk_by(|a, b| a.context.index == b.context.index) {
             let own = replies.split_off(..entry.len().min(replies.len())).unwrap_or_default();
             let (Some(first), false) = (entry.first(), own.is_empty()) else { return };
+
+            // An entry that is split into several calls continues its digest.
             let index = first.context.index;
             let earlier = self.0.pop_if(|(last, _)| *last == index);
             let start = earlier.map_or(ReplyDigest::start(index), |(_, digest)| digest);

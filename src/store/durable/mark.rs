@@ -46,13 +46,15 @@ impl Mark {
 
     /// The mark of the state between two commands of the batch that ends with this whole mark.
     pub(crate) fn between(self, last: &Context, next: &Context) -> Self {
-        match last.index == next.index {
-            true => Self::new(self.directory, last.index.saturating_sub(1), last.offset),
-            false => Self::new(self.directory, last.index, 0),
+        if last.index == next.index {
+            Self::new(self.directory, last.index.saturating_sub(1), last.offset)
+        } else {
+            Self::new(self.directory, last.index, 0)
         }
     }
 
-    /// The inverse of [`Mark::new`]. None if the mark is of another directory.
+    /// How many commands of the next entry the state holds, as passed to [`Mark::new`]. None if the
+    /// mark is of another directory.
     pub(crate) fn commands(self, directory: Incarnation) -> Option<u32> {
         let [own, other] = [self.directory, directory].map(|id| u128::from_be_bytes(id.to_bytes()));
         u32::try_from(own ^ other).ok().filter(|count| (*count > 0) == self.is_partial())
@@ -90,6 +92,7 @@ pub(crate) struct Marks {
     found: Option<Mark>,
     /// The data directory of this node.
     directory: Incarnation,
+    /// The last entry whose whole effect is in the state.
     pub(crate) applied: Index,
     /// How many commands of the entry after `applied` are in the state.
     pub(crate) commands: u32,
@@ -108,6 +111,7 @@ impl Marks {
         self.directory = directory;
         let commands = self.found.and_then(|found| found.commands(directory));
         self.commands = commands.unwrap_or(0);
+
         match self.found {
             Some(found) if commands.is_none() && !zoo::has(Bug::AnyDirectory) => {
                 Err(Error::rejected(format!(
@@ -128,6 +132,7 @@ impl Marks {
                 can resume: pass it to Raft::new directly";
             return Err(Error::fatal(reason));
         }
+
         let (applied, commands) = match batch.last() {
             Some(last) if last.handling == Handling::Unfinished => {
                 (last.context.index.saturating_sub(1), last.position)
@@ -142,10 +147,10 @@ impl Marks {
     /// Refuses to count the log up to `index` as applied if that passes a partly applied entry. An
     /// entry of protocol version 2 or less is skipped whole, without a call of the Store (R35).
     pub(super) fn check_reaches(&self, index: Index) -> Result<()> {
-        match self.commands > 0 && index > self.applied {
-            true => Err(skipped_whole(self.applied + 1)),
-            false => Ok(()),
+        if self.commands > 0 && index > self.applied {
+            return Err(skipped_whole(self.applied + 1));
         }
+        Ok(())
     }
 
     /// The mark of the state that a snapshot holds.
@@ -160,7 +165,8 @@ impl Marks {
 
     /// Records that the database has committed one of these marks.
     pub(crate) fn on_written(&mut self, mark: Mark) {
-        (self.applied, self.commands) = (mark.index(), mark.commands(self.directory).unwrap_or(0));
+        self.applied = mark.index();
+        self.commands = mark.commands(self.directory).unwrap_or(0);
     }
 
     /// Refuses a query while the state is that of no index, because it holds a part of an entry (R35).

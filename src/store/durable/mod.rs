@@ -234,6 +234,7 @@ impl<D: DurableStore> Durable<D> {
     /// state may not match its database any more, so all later calls fail without reaching it.
     fn change<T>(&mut self, call: impl FnOnce(&mut D) -> Result<T, BoxError>) -> Result<T> {
         self.working()?;
+        // The flag is set before the call, so that it stays set after a panic.
         self.has_failed = true;
         let result = call(&mut self.store).map_err(failure);
         self.has_failed = result.as_ref().is_err_and(|error| OutOfSpace::find(error).is_none());
@@ -262,10 +263,12 @@ impl<D: DurableStore> Durable<D> {
         let committed = std::mem::take(&mut lack.committed);
         if !committed.is_empty() {
             match self.change(|store| store.mark()) {
-                Ok(mark) => mark.into_iter().for_each(|mark| self.marks.on_written(mark)),
+                Ok(Some(mark)) => self.marks.on_written(mark),
+                Ok(None) => {}
                 Err(error) => return vec![Err(error)],
             }
         }
+
         if let [lone] = batch {
             lack.position.get_or_insert(lone.context.offset);
         }
@@ -280,8 +283,12 @@ impl<D: DurableStore> Durable<D> {
             progress::begin_command();
             let next = batch.get(at + 1);
             let mark = next.map_or(end, |next| end.between(&command.context, &next.context));
+
             // The earlier commands are committed, so a panic must not discard their replies.
             let given = catch_unwind(AssertUnwindSafe(|| self.commit(&[*command], mark)));
+
+            // An old entry can only be skipped whole, which is wrong once a part is committed
+            // (R35).
             let Context { index, protocol, .. } = command.context;
             let forbids_skip = protocol < SKIPS_BY_COMMAND && self.marks.commands > 0;
             replies.push(only_reply(given).map_err(|error| match error {
@@ -297,11 +304,12 @@ impl<D: DurableStore> Durable<D> {
         replies
     }
 
+    /// Returns the database, unless an earlier change has failed.
     fn working(&self) -> Result<&D> {
-        match self.has_failed {
-            true => Err(Error::fatal("the database failed earlier: reopen it")),
-            false => Ok(&self.store),
+        if self.has_failed {
+            return Err(Error::fatal("the database failed earlier: reopen it"));
         }
+        Ok(&self.store)
     }
 }
 
@@ -343,9 +351,10 @@ impl<D: DurableStore> Store for Durable<D> {
             Ok(mark) => mark,
             Err(error) => return vec![Err(error)],
         };
-        match !batch.is_empty() && self.store.commits_each_command() {
-            true => self.commit_each(batch, mark),
-            false => self.commit(batch, mark),
+        if !batch.is_empty() && self.store.commits_each_command() {
+            self.commit_each(batch, mark)
+        } else {
+            self.commit(batch, mark)
         }
     }
 
@@ -401,6 +410,7 @@ impl<D: DurableStore> Store for Durable<D> {
         if zoo::has(Bug::StoreUnsynced) {
             return Ok(true);
         }
+
         self.marks.check_reaches(index)?;
         let mark = self.marks.through(index);
         let synced = self.change(|store| store.sync_through(mark))?;

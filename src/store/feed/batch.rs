@@ -31,7 +31,8 @@ pub(crate) fn follow<S: Source>(source: S, after: Cursor) -> Records {
                 return Ok(Some((Record::try_from(change)?, (source, after, received))));
             }
             let batch = source.poll(after).await?;
-            (after, received) = (batch.position.parse()?, batch.changes.into());
+            after = batch.position.parse()?;
+            received = batch.changes.into();
         }
     }))
 }
@@ -67,8 +68,10 @@ impl TryFrom<wire::Change> for Record {
                 return Err(Error::Invalid("the node sent a change without a result".to_owned()));
             }
         };
+
         let is_wake = sent.command.is_none();
-        let (command, key) = (sent.command.unwrap_or_default().into(), sent.key.map(Into::into));
+        let command = sent.command.unwrap_or_default().into();
+        let key = sent.key.map(Into::into);
         let context = Context::of(sent.token.parse()?, sent.time_ms)
             .with_program_version(sent.program_version);
         let change = Change { command, answer, context, key };

@@ -20,6 +20,7 @@ pub(super) struct Borrowed<'a> {
 }
 
 impl Borrowed<'_> {
+    /// The command, the key and the answer, in the order in which a block stores them.
     fn parts(&self) -> [&[u8]; 3] {
         let answer = self.answer.unwrap_or_else(str::as_bytes);
         [self.command.unwrap_or_default(), self.key.unwrap_or_default(), answer]
@@ -30,6 +31,7 @@ impl Borrowed<'_> {
 pub(super) struct Block {
     /// The position after its last change.
     pub(super) end: Cursor,
+    /// The context of its last change. The others differ only in their offset.
     context: Context,
     items: Vec<Item>,
     bytes: Vec<u8>,
@@ -37,6 +39,7 @@ pub(super) struct Block {
 
 #[derive(Debug)]
 struct Item {
+    /// The offset in the token of the change.
     offset: u32,
     /// Where its command, its key and its answer end in the bytes. No key is empty.
     ends: [usize; 3],
@@ -47,12 +50,15 @@ struct Item {
 impl Block {
     /// Takes a block from the front of the changes of one entry. None if there are none.
     pub(super) fn take(entry: &mut &[Borrowed<'_>]) -> Option<Self> {
-        let (mut count, mut size) = (0, 0);
+        let mut count = 0;
+        let mut size = 0;
         while let Some(change) = entry.get(count).filter(|_| size < BLOCK_BYTES) {
             size += change.parts().iter().map(|part| part.len()).sum::<usize>();
             count += 1;
         }
-        let (changes, mut bytes) = (entry.split_off(..count)?, Vec::with_capacity(size));
+        let changes = entry.split_off(..count)?;
+
+        let mut bytes = Vec::with_capacity(size);
         let item = |change: &Borrowed<'_>| Item {
             offset: change.context.offset,
             ends: change.parts().map(|part| {
@@ -62,7 +68,9 @@ impl Block {
             is_wake: change.command.is_none(),
             is_rejected: change.answer.is_err(),
         };
-        let (context, items) = (*changes.last()?.context, changes.iter().map(item).collect());
+        let context = *changes.last()?.context;
+        let items = changes.iter().map(item).collect();
+
         let last = Cursor::after(context.token());
         let end = if entry.is_empty() { last.end_of_entry() } else { last };
         Some(Self { end, context, items, bytes })
@@ -88,16 +96,20 @@ impl Block {
         item.map_or(self.end, |item| Cursor::after(self.context_of(item).token()))
     }
 
+    /// Copies the change with this number out of the block. None beyond the end.
     pub(super) fn record(&self, at: usize) -> Option<Record> {
-        let item @ &Item { ends: [command, key, answer], is_wake, .. } = self.items.get(at)?;
+        let item = self.items.get(at)?;
+        let &Item { ends: [command_end, key_end, answer_end], is_wake, .. } = item;
         let begin = at.checked_sub(1).map_or(0, |previous| self.items[previous].ends[2]);
-        let answer = &self.bytes[key..answer];
+        let answer = &self.bytes[key_end..answer_end];
+
         let change = Change {
-            command: self.bytes[begin..command].to_vec(),
-            key: (key > command).then(|| self.bytes[command..key].to_vec()),
-            answer: match item.is_rejected {
-                true => Err(String::from_utf8_lossy(answer).into_owned()),
-                false => Ok(answer.to_vec()),
+            command: self.bytes[begin..command_end].to_vec(),
+            key: (key_end > command_end).then(|| self.bytes[command_end..key_end].to_vec()),
+            answer: if item.is_rejected {
+                Err(String::from_utf8_lossy(answer).into_owned())
+            } else {
+                Ok(answer.to_vec())
             },
             context: self.context_of(item),
         };

@@ -71,7 +71,9 @@ impl Share {
     /// Counts a batch, and evicts the oldest ones of any group. The newest always stays.
     pub(super) fn charge(&self, index: Index, bytes: usize) {
         let Some(own) = self.own.as_ref().filter(|_| bytes > 0) else { return };
-        let (mut spent, mut evicted) = (lock(&self.budget().spent), Vec::new());
+
+        let mut spent = lock(&self.budget().spent);
+        let mut evicted = Vec::new();
         while spent.bytes + bytes > MAX_BYTES
             && let Some((feed, index, size)) = spent.batches.pop_front()
         {
@@ -80,8 +82,12 @@ impl Share {
         }
         spent.bytes += bytes;
         spent.batches.push_back((own.clone(), index, bytes));
+
+        // An eviction locks a buffer, so the lock of the budget is released first.
         drop(spent);
-        evicted.into_iter().for_each(|(feed, index)| feed.evict_through(index));
+        for (feed, index) in evicted {
+            feed.evict_through(index);
+        }
     }
 }
 

@@ -81,7 +81,8 @@ pub(crate) struct Record {
 #[derive(Debug)]
 struct Buffer {
     is_enabled: bool,
-    /// The replica is isolated, so subscribers get no change.
+    /// The replica is isolated, because its state differs from the others. Subscribers then get no
+    /// change.
     is_held: bool,
     /// The buffer holds every change after this position.
     begin: Cursor,
@@ -130,17 +131,21 @@ impl Feed {
                 && journal.repeats.binary_search(&command.context.token()).is_err()
         });
         let mut applied = applied.map(|(_, applied)| applied);
+
         let mut buffer = lock(&self.buffer);
         #[cfg(feature = "groups")]
         if self.share.keeps_all() {
             buffer.is_enabled = true;
         }
         if !buffer.is_enabled {
+            // Nothing is kept. The position still moves, so that a later subscriber learns of the
+            // gap.
             let command = applied.next_back().map(|(command, _)| command.context.token());
             let last = command.max(wakes.map(|(context, _)| context.token()).max());
             buffer.begin = last.map_or(buffer.begin, |last| Cursor::after(last).end_of_entry());
             return;
         }
+
         let wakes = wakes.map(|(context, answer)| {
             let answer = answer.as_deref().map_err(String::as_str);
             Borrowed { context, command: None, key: None, answer }
@@ -154,11 +159,15 @@ impl Feed {
             };
             Some(Borrowed { context, command: Some(data), key, answer })
         });
+
+        // A wake comes before the commands of its entry.
         let mut changes = Vec::with_capacity(batch.len());
         changes.extend(commands);
         for wake in wakes {
-            changes.insert(changes.partition_point(|c| c.context.index < wake.context.index), wake);
+            let at = changes.partition_point(|c| c.context.index < wake.context.index);
+            changes.insert(at, wake);
         }
+
         let _bytes = buffer.append(&changes);
         drop(buffer);
         self.wake();
@@ -176,7 +185,8 @@ impl Feed {
 
     /// Keeps the changes from the subscribers, or lets them go on.
     pub(crate) fn hold(&self, is_held: bool) {
-        if std::mem::replace(&mut lock(&self.buffer).is_held, is_held) != is_held {
+        let was_held = std::mem::replace(&mut lock(&self.buffer).is_held, is_held);
+        if was_held != is_held {
             self.wake();
         }
     }
@@ -274,12 +284,17 @@ impl Buffer {
         self.first_after(after).map(|first| first.filter(|_| !self.is_held))
     }
 
+    /// The first change after the position, if there is one yet. Fails if changes may be missing in
+    /// between, or if the position is not one of this log.
     fn first_after(&self, after: Cursor) -> Result<Option<Place>, Missed> {
         if after < self.begin {
             return Err(Missed { through: self.begin.index() });
         }
+
         let before = self.blocks.partition_point(|block| block.end <= after);
         let first = self.blocks.get(before).map(|block| (block.clone(), block.count_before(after)));
+
+        // The positions on both sides of `after` show whether a recovery has lost its entry.
         let previous = match &first {
             Some((block, at @ 1..)) => block.position(at - 1),
             _ => before.checked_sub(1).map_or(self.begin, |last| self.blocks[last].end),
@@ -315,9 +330,12 @@ impl Reader {
             if let Some((block, at)) = &mut self.next
                 && let Some(record) = block.record(*at)
             {
-                (self.after, *at) = (record.position, *at + 1);
+                self.after = record.position;
+                *at += 1;
                 return Some(Ok(record));
             }
+
+            // Marked before the buffer is read, so that a later change ends the wait below.
             if let Some(notify) = &mut self.notify {
                 notify.mark_unchanged();
             }
@@ -328,6 +346,7 @@ impl Reader {
                     return Some(Err(missed));
                 }
             }
+
             if self.next.is_none() {
                 let notify = self.notify.as_mut()?;
                 notify.changed().await.ok()?;

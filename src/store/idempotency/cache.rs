@@ -1,5 +1,8 @@
 //! The cache of idempotency keys and their replies, and its limits.
 //!
+//! The keys are in three queues (see `generated`), in the order of their arrival. Each record has a
+//! number, and `by_key` maps a key to that number.
+//!
 //! Invariant: what it evicts depends only on the log, so every replica caches the same keys.
 
 use std::collections::hash_map::Entry;
@@ -104,7 +107,8 @@ impl Queue {
             Err(_) => return,
         };
         let Some(kept) = self.at(number) else { return };
-        (kept.answer, kept.is_rejected) = (Some(answer), reply.is_err());
+        kept.answer = Some(answer);
+        kept.is_rejected = reply.is_err();
         let size = kept.reply_size();
         self.hold(size);
         self.evict_replies(number, protocol >= V3);
@@ -158,12 +162,16 @@ impl IdempotencyCache {
     /// The inverse of [`Self::records`].
     pub(super) fn restored(records: Vec<pb::Kept>, ignores_payload: bool) -> Self {
         let mut cache = Self::new(ignores_payload);
+
+        // The last record without a key has the horizon and the index of each key. The one before
+        // it has the digests.
         let last = records.iter().rfind(|kept| is_horizon(kept)).cloned().unwrap_or_default();
         cache.horizon = Horizon { long: last.check, short: last.time };
         let indices =
             if let Some(Answer::Reply(bytes)) = last.answer { bytes } else { Bytes::new() };
         let mut indices = indices.as_chunks().0.iter().copied().map(Index::from_le_bytes);
         let digests = records.iter().rev().filter(|kept| is_horizon(kept)).nth(1).cloned();
+
         for kept in records.into_iter().filter(|kept| !is_horizon(kept)) {
             let index = indices.next().unwrap_or(0);
             let queue = queue_of(index);
@@ -218,6 +226,7 @@ impl IdempotencyCache {
             queues.flat_map(|(queue, first)| queue.kept.iter().map(move |kept| kept.index | first));
         // Generated keys have no digests.
         let digests = self.comparison.record(&self.queues[PROGRAM].kept);
+
         let is_needed = digests.is_some()
             || self.horizon != Horizon::default()
             || indices.clone().any(|index| index > 0);
@@ -227,6 +236,7 @@ impl IdempotencyCache {
             let Horizon { long, short } = self.horizon;
             pb::Kept { check: long, time: short, answer, ..pb::Kept::default() }
         });
+
         let copies = self.queues.each_ref().map(|queue| queue.kept.clone());
         copies.into_iter().flatten().map(|kept| kept.encode()).chain(digests).chain(horizon)
     }
@@ -237,13 +247,16 @@ impl IdempotencyCache {
         let now = millis(command);
         for queue in 0..QUEUES {
             if command.context.protocol >= V3 {
+                // After the agreed time was set back, a key counts from the new time.
                 let from_newest = self.queues[queue].kept.iter_mut().rev();
                 from_newest.take_while(|kept| kept.time > now).for_each(|kept| kept.time = now);
             }
+
             let is_old = |kept: &Kept| has_expired(queue, kept.time, now);
             while self.queues[queue].kept.front().is_some_and(is_old) {
                 self.evict_oldest(queue, command);
             }
+
             let kept = &mut self.queues[queue].kept;
             if kept.len() < kept.capacity() / 8 {
                 kept.shrink_to_fit();
@@ -297,8 +310,10 @@ impl IdempotencyCache {
         let ignores_payload = self.ignores_payload;
         let check =
             if ignores_payload && protocol >= V4 { ANY_COMMAND } else { fingerprint(command.data) };
+        // A command of a chain is early if the key of its predecessor is unknown (R65).
         let is_early =
             required_key(command).is_some_and(|key| !self.by_key.contains_key(&Blob::new(&key)));
+
         let stored = self.stored_key(key, protocol);
         let number = match self.by_key.entry(stored) {
             Entry::Occupied(known) => *known.get(),
@@ -324,21 +339,26 @@ impl IdempotencyCache {
                 return Source::Store(Some(number));
             }
         };
+
+        // The key is known, so the command is a retry, or another command that reuses the key.
         let comparison = self.comparison;
-        let is_retry = self.at(number).is_some_and(|kept| match ignores_payload {
-            true => !comparison.differs(kept, command),
-            false => [check, ANY_COMMAND].contains(&kept.check),
+        let is_retry = self.at(number).is_some_and(|kept| {
+            if ignores_payload {
+                !comparison.differs(kept, command)
+            } else {
+                [check, ANY_COMMAND].contains(&kept.check)
+            }
         });
         if !is_retry {
             return Source::Cached(Err(Error::rejected(KEY_REUSED)));
         }
+
         let new_in_batch = &new_in_batch[queue_of(number)];
-        // Copy the reply now: a later command of the batch may evict the record.
-        let same = new_in_batch.binary_search_by_key(&number, |(number, _)| *number);
-        same.map_or_else(
-            |_| Source::Cached(self.answer(number)),
-            |at| Source::SameBatch(new_in_batch[at].1),
-        )
+        match new_in_batch.binary_search_by_key(&number, |(number, _)| *number) {
+            Ok(at) => Source::SameBatch(new_in_batch[at].1),
+            // Copy the reply now: a later command of the batch may evict the record.
+            Err(_) => Source::Cached(self.answer(number)),
+        }
     }
 
     pub(super) fn answer(&mut self, number: u64) -> Result<Vec<u8>> {

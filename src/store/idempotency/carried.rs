@@ -17,11 +17,15 @@ impl Carried {
         body: impl Read + Send + 'static,
         keeps_replies: bool,
     ) -> io::Result<(Self, Vec<u8>)> {
-        let (((mut records, _), mut rest), mut state) =
-            (section::read(Box::new(body))?, Vec::new());
+        let ((mut records, _), mut rest) = section::read(Box::new(body))?;
+        let mut state = Vec::new();
         rest.read_to_end(&mut state)?;
-        let replies = records.iter_mut().filter(|kept| !keeps_replies && !is_horizon(kept));
-        replies.for_each(|kept| kept.answer = None);
+
+        if !keeps_replies {
+            for kept in records.iter_mut().filter(|kept| !is_horizon(kept)) {
+                kept.answer = None;
+            }
+        }
         Ok((Self(IdempotencyCache::restored(records, true)), state))
     }
 

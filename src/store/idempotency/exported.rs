@@ -27,6 +27,7 @@ pub(crate) fn read(snapshot: &mut Snapshot) -> Result<(Vec<Exported>, Horizon)> 
     let (records, bytes) = snapshot.read_here(section::read)?;
     snapshot.exclude_prefix(bytes);
     let cache = IdempotencyCache::restored(records, true);
+
     // A converted backup has one queue and one horizon, as its protocol version requires. With the
     // generated keys in front, they evict no others (R65).
     let all = cache.queues.iter().rev().flat_map(|queue| &queue.kept);

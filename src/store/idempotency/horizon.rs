@@ -28,7 +28,8 @@ pub(crate) struct Horizon {
     pub(crate) short: Index,
 }
 
-/// The index to store with the new key of this command.
+/// The index to store with the new key of this command. It is 0 for a command without `since`, so
+/// that forgetting its key does not move the horizon.
 pub(crate) fn key_index(command: &Command<'_>) -> Index {
     if command.since > 0 { command.context.index } else { 0 }
 }

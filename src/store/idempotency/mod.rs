@@ -136,6 +136,7 @@ fn check_snapshot(snapshot: &mut Snapshot, is_durable: bool, state: SnapshotChec
     if is_durable && has_answers {
         return Err(Error::fatal(ANSWERS_UNUSABLE));
     }
+
     snapshot.exclude_prefix(bytes);
     catch_unwind(AssertUnwindSafe(|| state(snapshot))).unwrap_or_else(|panic| {
         Err(Error::fatal(format!("check_snapshot panicked: {}", panic_text(&*panic))))
@@ -159,6 +160,7 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
         // The replies to the first commands of a resumed entry are lost, so the feed omits it.
         let resumes = skipping::resumes(&*store);
         feed.restored(applied.unwrap_or(0) + u64::from(resumes));
+
         let cache = IdempotencyCache::new(!store.repeats_are_equal());
         let in_memory = Arc::new(applied.is_none().into());
         let digests = store.replies_are_comparable().then(ReplyDigests::default);
@@ -192,6 +194,7 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
             let reason = format!("entry {index} wakes a typed state, and this Store is none");
             return vec![Err(Error::StoreFailed { index, reason, remedy: NOT_TYPED })];
         }
+
         let mut replies = skipping::apply(&mut *self.store, batch).await;
         self.early_replies.exchange(batch, &mut replies);
         match (&mut self.digests, self.store.internals()) {
@@ -223,6 +226,8 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
         let mut firsts = Vec::with_capacity(batch.len());
         let mut new_in_batch = NewKeys::default();
         let mut entry = None;
+
+        // The first pass finds the duplicates. Only the other commands, `firsts`, reach the Store.
         for (position, command) in batch.iter().enumerate() {
             // The commands of an entry share their time.
             let current = Some((command.context.index, command.context.time));
@@ -246,10 +251,10 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
             }
             sources.push(source);
         }
-        let given = match firsts.is_empty() {
-            true => Vec::new(),
-            false => self.apply_to_store(&firsts).await,
-        };
+
+        let given = if firsts.is_empty() { Vec::new() } else { self.apply_to_store(&firsts).await };
+
+        // The second pass merges the Store's replies with those of the duplicates, in order.
         let mut given = given.into_iter();
         let mut replies = Vec::with_capacity(batch.len());
         for (source, command) in sources.into_iter().zip(batch) {
@@ -271,6 +276,7 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
             };
             replies.push(reply);
         }
+
         // If the Store returned too many replies, keep the extra ones: the caller detects that bug
         // by counting them.
         replies.extend(given);
@@ -286,9 +292,13 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
             Ok(screened) => screened,
             Err(error) => return vec![Err(error)],
         };
+
+        // The feed leaves out the commands that the Store does not see.
         let is_skipped = |c: &Command<'_>| c.handling.is_withheld();
         let mut repeated: Vec<usize> =
             (0..batch.len()).filter(|at| is_skipped(&batch[*at])).collect();
+
+        // The cache serves a Store in memory. One that persists its state keeps the keys itself.
         let keyed = batch.iter().find(|c| c.key.is_some());
         let replies = match (keyed, keyed.and_then(|_| self.store.applied())) {
             (None, _) => self.apply_to_store(batch).await,
@@ -307,10 +317,13 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
                 remedy: "Start a version of the program whose Store::remembers_answers returns true",
             })],
         };
+
+        // Keys expire at every entry, also in a batch without keys.
         if keyed.is_none() && !self.cache.by_key.is_empty() {
             let entries = batch.chunk_by(|a, b| a.context.index == b.context.index);
             entries.filter_map(<[_]>::first).for_each(|command| self.cache.expire(command));
         }
+
         let whole = whole_entries(batch, &replies);
         if whole.len() == batch.len() {
             self.refresh();
@@ -355,6 +368,9 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
 
     async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
         let (mut kept, bytes) = snapshot.read_with(read).await?;
+
+        // A Store that persists its state takes only skipped keys. For one in memory, the cache
+        // takes all records but the skipped wakes.
         if self.store.applied().is_some() {
             let keys = kept.drain(..).filter(|kept| !is_horizon(kept));
             let keys: Option<Vec<_>> = keys.map(|kept| SkippedKey::decode(&kept)).collect();
@@ -364,10 +380,12 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
             self.skipped_keys.add(kept.iter().filter_map(wake))?;
             kept.retain(|kept| wake(kept).is_none());
         }
+
         snapshot.exclude_prefix(bytes);
         let comparison = self.cache.comparison;
         self.cache = IdempotencyCache::restored(kept, self.cache.ignores_payload);
         self.cache.set_comparison(comparison);
+
         self.store.restore_from(snapshot).await?;
         self.refresh();
         self.feed.0.restored(snapshot.index());

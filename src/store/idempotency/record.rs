@@ -52,7 +52,9 @@ impl Hash for Blob {
 #[derive(Clone, Debug)]
 pub(super) struct Kept {
     pub(super) key: Blob,
+    /// The agreed time of the first command with this key, in milliseconds since 1970.
     pub(super) time: u64,
+    /// The `fingerprint` of that command, or 0 if a retry may have any bytes.
     pub(super) check: u64,
     /// The digest of a typed command: see [`super::values`].
     pub(super) digest: Option<NonZeroU32>,
@@ -74,14 +76,16 @@ impl Kept {
     }
 
     pub(super) fn encode(&self) -> pb::Kept {
-        let (key, &Self { time, check, .. }) = (Bytes::copy_from_slice(&self.key), self);
-        pb::Kept { key, time, check, answer: self.answer() }
+        let key = Bytes::copy_from_slice(&self.key);
+        pb::Kept { key, time: self.time, check: self.check, answer: self.answer() }
     }
 
     pub(super) fn answer(&self) -> Option<Answer> {
-        self.answer.as_deref().map(|bytes| match self.is_rejected {
-            true => Answer::Rejected(String::from_utf8_lossy(bytes).into_owned()),
-            false => Answer::Reply(Bytes::copy_from_slice(bytes)),
+        let bytes = self.answer.as_deref()?;
+        Some(if self.is_rejected {
+            Answer::Rejected(String::from_utf8_lossy(bytes).into_owned())
+        } else {
+            Answer::Reply(Bytes::copy_from_slice(bytes))
         })
     }
 

@@ -46,8 +46,10 @@ pub(super) fn scan(mut body: Body, mut found: impl FnMut(pb::Kept)) -> io::Resul
     let mut first = Vec::new();
     (&mut body).take(MAGIC.len() as u64).read_to_end(&mut first)?;
     if first != MAGIC {
+        // There is no section, so these bytes are the start of the state.
         return Ok((0, Box::new(Cursor::new(first).chain(body))));
     }
+
     let mut total = MAGIC.len() as u64;
     loop {
         let mut length = [0; 4];
@@ -57,6 +59,7 @@ pub(super) fn scan(mut body: Body, mut found: impl FnMut(pb::Kept)) -> io::Resul
         if length == 0 {
             return Ok((total, body));
         }
+
         let mut bytes = Vec::new();
         (&mut body).take(length).read_to_end(&mut bytes)?;
         let kept = pb::Kept::decode(&bytes[..]);
@@ -77,6 +80,7 @@ impl<'a> EscapeMagic<'a> {
         Self { out, first: Vec::new() }
     }
 
+    /// Call it after the last write. A state that is shorter than [`MAGIC`] is still in the buffer.
     pub(super) fn finish(self) -> io::Result<()> {
         if self.first.len() < MAGIC.len() { self.out.write_all(&self.first) } else { Ok(()) }
     }
@@ -88,6 +92,7 @@ impl Write for EscapeMagic<'_> {
         if missing == 0 {
             return self.out.write(bytes);
         }
+
         let (taken, _) = bytes.split_at(missing.min(bytes.len()));
         self.first.extend_from_slice(taken);
         if self.first.len() == MAGIC.len() {

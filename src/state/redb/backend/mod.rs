@@ -1,4 +1,11 @@
-//! Connects redb to the layer for databases.
+//! Implements the traits of `typed::database` for redb.
+//!
+//! That layer decides what a transaction holds, and this file how redb runs it. [`OpenDatabase`]
+//! serves reads, [`Writer`] begins transactions and restores snapshots, and a [`Batch`] is one write
+//! transaction. The *mark* is the position in the log that the database has reached.
+//!
+//! On a full disk, a sync of redb succeeds without being durable. So each commit that must be
+//! durable is followed by a check of the file (R58).
 
 use std::io::Write;
 use std::marker::PhantomData;
@@ -26,6 +33,7 @@ use crate::store::{Command, Context};
 /// The database for reads. None while it is closed.
 type Slot = Arc<Mutex<Option<Arc<redb::Database>>>>;
 
+/// The part of a database that handles share.
 pub(crate) struct OpenDatabase<M> {
     db: Slot,
     path: PathBuf,
@@ -33,6 +41,7 @@ pub(crate) struct OpenDatabase<M> {
     machine: Arc<M>,
 }
 
+/// A read transaction.
 pub(crate) struct View<M> {
     pub(super) tx: ReadTransaction,
     /// Shows [`Smooth`] that a long view is open.
@@ -53,8 +62,9 @@ pub(crate) struct Writer<M> {
 pub(crate) struct Batch<'a, M> {
     tx: Transaction,
     writer: &'a mut Writer<M>,
+    /// Whether a refused command could not be undone alone, so that `tx` must be dropped.
     is_aborted: bool,
-    /// The bytes that its marked commands have deleted.
+    /// The bytes that its commands with `frees_space` have deleted.
     deleted: u64,
 }
 
@@ -62,8 +72,10 @@ pub(super) fn open<M: StateMachine>(
     path: &Path,
     machine: M,
 ) -> Result<(OpenDatabase<M>, Writer<M>), BoxError> {
-    let (usage, machine) = (Usage::probe(path), Arc::new(machine));
+    let usage = Usage::probe(path);
+    let machine = Arc::new(machine);
     let shared = OpenDatabase { db: Slot::default(), path: path.to_owned(), usage, machine };
+
     let mut writer = Redb::<M>::reopen(&shared)?;
     tables::prepare::<M>(&mut writer.db)?;
     // A kill may have left the pages of a large command or of a restore.
@@ -83,7 +95,7 @@ fn open_file<M: StateMachine>(path: &Path, usage: &Arc<Usage>) -> Result<Smooth,
     Ok(db)
 }
 
-/// Returns the bytes of the old mark.
+/// Writes the mark, or with None removes it. Returns the bytes of the old mark.
 fn replace_mark<M: StateMachine>(
     tx: &redb::WriteTransaction,
     mark: Option<&[u8]>,
@@ -171,7 +183,7 @@ impl<M: StateMachine> database::View for View<M> {
         read_mark::<M>(&self.tx)
     }
 
-    /// Another program may have filled the tables.
+    /// A missing mark is not enough, because another program may have filled the tables.
     fn is_new(&self) -> Result<bool, BoxError> {
         for table in self.tx.list_tables()? {
             if !self.tx.open_untyped_table(table)?.is_empty()? {
@@ -194,9 +206,12 @@ impl<M: StateMachine> database::View for View<M> {
     fn digest(&self, hasher: &mut StateHasher<'_>) -> Result<(), BoxError> {
         for table in tables::replicated(M::TABLES) {
             let name = table.table_name();
-            table.scan(&self.tx, &mut |key, value| match name == RECORDS.name() {
-                true => Ok(database::hash_record(hasher, key, value)?),
-                false => Ok(hasher.unordered(&[name.as_bytes(), key, value])?),
+            table.scan(&self.tx, &mut |key, value| {
+                if name == RECORDS.name() {
+                    Ok(database::hash_record(hasher, key, value)?)
+                } else {
+                    Ok(hasher.unordered(&[name.as_bytes(), key, value])?)
+                }
             })?;
         }
         Ok(())
@@ -225,18 +240,23 @@ impl<M: StateMachine> Writer<M> {
         for table in tables::replicated(M::TABLES) {
             table.swap_in(&tx.tx)?;
         }
+
         // The hook needs the state from before the backup, not a later one.
-        let is_behind = read_mark::<M>(&old)?.is_some_and(|own| own.index() < mark.index());
-        if let Some(hooks) = M::PREDECESSOR.filter(|_| is_behind && is_backup) {
+        let is_older = read_mark::<M>(&old)?.is_some_and(|own| own.index() < mark.index());
+        if let Some(hooks) = M::PREDECESSOR.filter(|_| is_older && is_backup) {
             tx.run(|new| Ok(hooks.restored_backup(&old, new)?))?;
         }
         drop(old);
+
         replace_mark::<M>(&tx.tx, Some(&mark.to_bytes()))?;
         self.db.space.check(&tx.tx, tx.gate.estimate.get())?;
+
         // No read may see a commit that is taken back.
         let _readers = lock(&self.readers);
         self.db.sync(tx.tx)?;
         let Err(lack) = self.db.space.file.check() else { return Ok(()) };
+
+        // The disk has filled during the commit, so the sync is only queued. Take the commit back.
         let mut tx = self.db.begin_write()?;
         tx.restore_savepoint(&before)?;
         self.db.sync(tx)?;
@@ -286,16 +306,18 @@ impl<M: StateMachine> database::Writer<Redb<M>> for Writer<M> {
             && (!self.db.has_unsynced_commits() || self.db.space.flush().unwrap_or(false))
     }
 
-    /// No staged table exists before: the start and `recover` delete them.
+    /// It begins without staged tables, because the start and `recover` delete them.
     fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
         self.db.make_room()?;
         self.db.space.file.check()?;
+
         self.has_staged = true;
         snapshot::read::<M>(snapshot, Some(&mut self.db))?;
         self.swap_in(!snapshot.is_of_replica(), mark)?;
         self.has_staged = false;
+
+        // A sweep and a flush both free the pages of the old tables.
         self.db.space.measure()?;
-        // Either frees the pages of the old tables.
         if self.db.space.is_tight { self.db.sweep() } else { self.db.space.flush().map(drop) }
     }
 }
@@ -311,6 +333,7 @@ impl<M: StateMachine> Batch<'_, M> {
         db.space.file.check()?;
         replace_mark::<M>(&self.tx.tx, Some(&mark.to_bytes()))?;
         db.space.check(&self.tx.tx, self.tx.gate.estimate.get())?;
+
         end(db, self.tx.tx)?;
         if self.deleted > 0 {
             db.on_deleted(self.deleted)?;
@@ -325,6 +348,8 @@ impl<M: StateMachine> Batch<'_, M> {
         let old = replace_mark::<M>(&self.tx.tx, Some(&mark.to_bytes()))?;
         db.sync(self.tx.tx)?;
         let Err(lack) = db.space.file.check() else { return Ok(()) };
+
+        // The disk has filled during the commit, so the sync is only queued. Take the mark back.
         let tx = db.begin_write()?;
         replace_mark::<M>(&tx, old.as_deref())?;
         db.sync(tx)?;
@@ -377,7 +402,8 @@ impl<M: StateMachine> database::Transaction<Redb<M>> for Batch<'_, M> {
         let frees_space = M::frees_space(&command);
         let reply = self.tx.run(|tx| self.writer.machine.apply(tx, command, context));
         if frees_space {
-            // Even one that finds no row returns the pages of earlier commands to a full disk.
+            // Even a delete that finds no row counts, so that it can cause a sweep. That returns the
+            // pages of earlier commands to a full disk.
             self.deleted += self.tx.gate.removed.get().max(1);
         }
         self.undo_refusal(reply)
@@ -387,7 +413,8 @@ impl<M: StateMachine> database::Transaction<Redb<M>> for Batch<'_, M> {
         self.is_aborted
     }
 
-    /// So no command runs more than twice, however many are refused.
+    /// A transaction that has repeated commands commits at once. So no command runs more than
+    /// twice, however many are refused.
     fn should_commit(&self, is_repeated: bool) -> bool {
         is_repeated
     }
@@ -402,10 +429,10 @@ impl<M: StateMachine> database::Transaction<Redb<M>> for Batch<'_, M> {
 
     fn next_wake(&mut self) -> Result<Option<SystemTime>> {
         let deadline = self.tx.run(|tx| self.writer.machine.next_wake(tx));
-        match self.tx.has_written() {
-            true => Err(Error::fatal("next_wake has changed a table: do that in wake")),
-            false => self.undo_refusal(deadline),
+        if self.tx.has_written() {
+            return Err(Error::fatal("next_wake has changed a table: do that in wake"));
         }
+        self.undo_refusal(deadline)
     }
 
     fn wake(&mut self, context: &Context) -> Result<Option<M::Reply>> {
@@ -415,15 +442,19 @@ impl<M: StateMachine> database::Transaction<Redb<M>> for Batch<'_, M> {
     }
 
     fn commit(self, mark: Mark, sync: bool) -> Result<()> {
-        match (sync, self.tx.gate.has_changed.get()) {
-            (false, _) => self.finish(mark, Smooth::commit),
-            (true, false) => self.sync_mark(mark),
-            // The layer syncs only a mark. Other changes could not be taken back.
-            (true, true) => self.finish(mark, |db, tx| {
-                db.sync(tx)?;
-                Ok(db.space.file.check().map_err(|lack| lack.to_string())?)
-            }),
+        if !sync {
+            return self.finish(mark, Smooth::commit);
         }
+        if !self.tx.gate.has_changed.get() {
+            return self.sync_mark(mark);
+        }
+
+        // The layer syncs only a mark. Other changes could not be taken back, so a full disk must
+        // not become `OutOfSpace` here, which promises a rollback. As a text, the error is fatal.
+        self.finish(mark, |db, tx| {
+            db.sync(tx)?;
+            Ok(db.space.file.check().map_err(|lack| lack.to_string())?)
+        })
     }
 }
 

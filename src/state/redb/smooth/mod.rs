@@ -31,9 +31,10 @@ const MAX_UNSYNCED: u64 = 16_384;
 /// After a view, each sync frees the pages of this many earlier syncs.
 const STEP: u64 = 8;
 
+/// The writer's side of an open database. It decides which commits are synced.
 pub(super) struct Smooth {
-    /// Reads that began during a view, each with that view. A read keeps the pages of the syncs
-    /// after it.
+    /// Reads that began during a view, each with that view. A read keeps the pages that later
+    /// syncs replace. So once the view has ended, each sync drops one read to free a part of them.
     steps: VecDeque<(Weak<()>, ReadTransaction)>,
     syncs: u64,
     /// The commits since the last sync.
@@ -51,25 +52,39 @@ impl Smooth {
     /// Opens a database, or creates it. `cache`: bytes of memory for its pages.
     pub(super) fn open(path: &Path, cache: usize, usage: Arc<Usage>) -> Result<Self, BoxError> {
         if !path.try_exists()? {
-            create(path).map_err(name_lack)?;
+            create(path).map_err(full_disk_as_out_of_space)?;
         }
+
         let file = Deferring::new(Shrinking::open(path, usage.clone())?, path);
         let db = Database::builder().set_cache_size(cache).create_with_backend(file.clone())?;
         let db = Arc::new(db);
         let space = Space::new(db.clone(), file, cache);
-        let (steps, view) = Default::default();
-        Ok(Self { steps, syncs: 0, commits: 0, commits_per_sync: 1, usage, view, space, db })
+
+        Ok(Self {
+            steps: VecDeque::new(),
+            syncs: 0,
+            commits: 0,
+            commits_per_sync: 1,
+            usage,
+            view: Weak::new(),
+            space,
+            db,
+        })
     }
 
-    /// Called before a batch or a restore.
+    /// Measures the disk, and runs the sweep or the sync that is due if it is tight. Call it before
+    /// a batch or a restore, with no transaction open.
     pub(super) fn make_room(&mut self) -> Result<(), BoxError> {
         self.space.measure()?;
+
         if self.space.is_sweep_due() && !self.has_view() {
             self.sweep()?;
         }
         if self.space.is_tight && !self.space.is_pausing() {
             self.release_deletes()?;
         }
+
+        // The free space accounts only for commits that are synced.
         if self.space.is_tight && self.has_unsynced_commits() && self.space.flush()? {
             self.commits = 0;
             self.space.measure()?;
@@ -79,16 +94,18 @@ impl Smooth {
 
     /// Returns the free pages of the file to the disk.
     pub(super) fn sweep(&mut self) -> Result<(), BoxError> {
+        // Like any read of an older commit, the steps would keep a sweep from finishing.
         self.steps.clear();
         self.space.sweep()
     }
 
-    /// Called after the commit of marked commands that have deleted this many bytes.
+    /// Call it after the commit of commands with `frees_space` that have deleted this many bytes.
     pub(super) fn on_deleted(&mut self, bytes: u64) -> Result<(), BoxError> {
         self.space.measure()?;
         if !self.space.is_tight {
             return Ok(());
         }
+
         self.space.deleted += bytes;
         if self.space.is_pausing() || !self.space.is_worth_a_sweep() {
             return Ok(());
@@ -135,7 +152,7 @@ impl Smooth {
         self.db.clone()
     }
 
-    /// Begins a view. Drop the second value together with it.
+    /// Begins a view. The second value counts the view as open, so drop both together.
     pub(super) fn freeze(&mut self) -> Result<(ReadTransaction, Arc<()>), BoxError> {
         let view = self.db.begin_read()?;
         // This empty commit syncs. While a read of an unsynced commit is open, redb reuses no page
@@ -150,14 +167,14 @@ impl Smooth {
     pub(super) fn commit(&mut self, tx: WriteTransaction) -> Result<(), BoxError> {
         // redb writes changed pages when they fill half of its cache. Then the commits have grown,
         // and the sync is due.
-        let is_much = self.usage.written.load(Ordering::Relaxed) >= SYNC_BYTES as u64;
-        if is_much || self.commits + 1 >= self.commits_per_sync.min(MAX_UNSYNCED) {
+        let has_written_much = self.usage.written.load(Ordering::Relaxed) >= SYNC_BYTES as u64;
+        if has_written_much || self.commits + 1 >= self.commits_per_sync.min(MAX_UNSYNCED) {
             return self.sync(tx);
         }
         self.commit_part(tx)
     }
 
-    /// Likewise, and syncs only on a tight disk.
+    /// Commits a transaction without a sync, unless the disk is tight.
     pub(super) fn commit_part(&mut self, mut tx: WriteTransaction) -> Result<(), BoxError> {
         if self.space.is_tight {
             return self.sync(tx);
@@ -169,8 +186,10 @@ impl Smooth {
         Ok(())
     }
 
-    /// Commits a transaction, and makes it durable together with all earlier ones. If the disk fills
-    /// meanwhile, they all remain unsynced.
+    /// Commits a transaction, and makes it durable together with all earlier ones.
+    ///
+    /// If the disk fills meanwhile, they all remain unsynced, **and the result is still `Ok`**. A
+    /// caller that needs durability must call [`Deferring::check`] afterwards (R58).
     pub(super) fn sync(&mut self, tx: WriteTransaction) -> Result<(), BoxError> {
         self.syncs += 1;
         if self.steps.front().is_some_and(|(view, _)| view.strong_count() == 0) {
@@ -179,21 +198,23 @@ impl Smooth {
         if self.has_view() && self.syncs.is_multiple_of(STEP) {
             self.steps.push_back((self.view.clone(), self.db.begin_read()?));
         }
+
         self.space.file.keep_attempt();
         tx.commit()?;
         if self.space.file.is_behind() {
             self.commits += 1;
             return Ok(());
         }
+
         let commits = std::mem::take(&mut self.commits) + 1;
         let written = self.usage.written.swap(0, Ordering::Relaxed).max(1);
-        // It grows slowly, because a few commits predict little about the next ones.
+        // The number at most doubles, because a few commits predict little about the next ones.
         self.commits_per_sync = (commits * SYNC_BYTES as u64 / written).clamp(1, 2 * commits);
         Ok(())
     }
 }
 
-fn name_lack(error: BoxError) -> BoxError {
+fn full_disk_as_out_of_space(error: BoxError) -> BoxError {
     let source = match error.downcast_ref() {
         Some(DatabaseError::Storage(StorageError::Io(source))) => Some(source),
         _ => error.downcast_ref(),
@@ -206,6 +227,7 @@ fn create(path: &Path) -> Result<(), BoxError> {
     // The rename must not replace a file that another process has created meanwhile.
     let guard = path.with_extension("lock");
     let lock = RealVfs.lock(&guard)?.ok_or("another process is creating it")?;
+
     let new = std::path::absolute(path.with_extension("new"))?;
     if !path.try_exists()? {
         if new.try_exists()? {
@@ -216,6 +238,7 @@ fn create(path: &Path) -> Result<(), BoxError> {
         Database::builder().create_with_backend(Shrinking::open(&new, Arc::default())?)?.close()?;
         RealVfs.rename(&new, path)?;
     }
+
     drop(lock);
     RealVfs.remove(&guard)?;
     // A failed sync never counts as a full disk.

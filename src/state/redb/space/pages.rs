@@ -6,7 +6,7 @@ use std::ops::Range;
 /// The size of a page of redb, in bytes.
 pub(super) const PAGE: u64 = 4096;
 
-/// A sparse bitmap of page numbers.
+/// A sparse bitmap of page numbers. Page `n` is bit `n % 64` of the word with the key `n / 64`.
 #[derive(Debug, Default)]
 pub(super) struct Pages(BTreeMap<u64, u64>);
 
@@ -36,6 +36,7 @@ impl Pages {
         }
     }
 
+    /// The pages in ascending order.
     pub(super) fn iter(&self) -> impl Iterator<Item = u64> {
         let pages = self.0.keys().flat_map(|word| word * 64..(word + 1) * 64);
         pages.filter(|page| self.contains(*page))

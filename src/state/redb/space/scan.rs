@@ -20,10 +20,13 @@ const CACHE_BYTES: usize = 4 << 20;
 const LAYOUT: [(usize, &[u8]); 4] =
     [(0, b"redb\x1a\n\xa9\r\n"), (12, &(PAGE as u32).to_le_bytes()), (64, &[3]), (192, &[3])];
 
+/// The file as the second instance sees it.
 #[derive(Debug)]
 struct Recording {
     file: Deferring,
+    /// What the second instance writes. It never reaches the file.
     changes: Mutex<Backlog>,
+    /// The pages of the file that it has read.
     read: Arc<Mutex<Pages>>,
 }
 
@@ -35,7 +38,8 @@ pub(super) fn has_known_layout(file: &Deferring) -> Result<bool> {
     Ok(LAYOUT.iter().all(|(offset, bytes)| header[*offset..].starts_with(bytes)))
 }
 
-/// The header is not among them. Nothing may be committed meanwhile.
+/// The pages of the last commit, without the header. The caller must have checked
+/// [`has_known_layout`], and must commit nothing meanwhile.
 pub(super) fn used_pages(file: &Deferring) -> Result<Pages, BoxError> {
     let read = Arc::<Mutex<Pages>>::default();
     let file = Recording { file: file.clone(), changes: Mutex::default(), read: read.clone() };

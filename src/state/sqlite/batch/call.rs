@@ -20,14 +20,22 @@ use crate::state::sqlite::writer::Writer;
 use crate::state::sqlite::{Transaction, native, pending};
 
 impl Batch<'_> {
+    /// Runs `work`, and returns its value with what the guard has recorded. `agreed` is None for
+    /// `next_wake`, which has no log entry.
+    ///
+    /// After a refusal, the caller must undo the changes and call `verify_doubts`. An error that
+    /// may be damage counts as a refusal only once the file has passed that check (R53).
     pub(super) fn call<T>(
         &mut self,
         kind: Work,
         agreed: Option<Agreed>,
         work: impl FnOnce(&Machine, &Transaction<'_>) -> Result<T>,
     ) -> Result<(T, Call)> {
-        let (Writer { shared, db, guard, rules, .. }, schema) = (&*self.writer, self.schema());
-        let (rules, tx) = (*rules, Transaction { db, schema_version: schema.version() });
+        let Writer { shared, db, guard, rules, .. } = &*self.writer;
+        let rules = *rules;
+        let schema = self.schema();
+        let tx = Transaction { db, schema_version: schema.version() };
+
         let flushes = rules == Rules::Current && agreed.is_some() && !schema.modules.is_empty();
         let traces = !self.pending().is_empty() && !schema.modules.is_empty();
         let work = || {
@@ -38,12 +46,18 @@ impl Batch<'_> {
             }
             Ok(value)
         };
+
+        // `drop_searches` needs the statements that the program has run.
         let work = || if traces { native::tracing(db, work) } else { (work(), VecDeque::new()) };
-        let (((result, traced), mut call), mut seen) =
-            errors::watching(rules, || guard.restrict(self.restrictions(kind, agreed), work));
+        let guarded = || guard.restrict(self.restrictions(kind, agreed), work);
+        let (outcome, mut seen) = errors::watching(rules, guarded);
+        let ((result, traced), mut call) = outcome;
+
         // Older versions of FTS5 keep a setting in the connection through a rollback.
         self.writer.is_stale |= call.configured.iter().any(|table| schema.modules.contains(table));
         self.is_aborted |= call.is_aborted;
+
+        // The program may have caught an error, so what the library has noted overrides its result.
         let mut result = match result {
             Err(Error::Invalid(reason) | Error::Rejected(reason)) => Err(reason),
             Err(failure) => return Err(failure),
@@ -56,6 +70,7 @@ impl Batch<'_> {
         if let Some(violation) = call.violation.take() {
             return Err(Error::Rejected(violation));
         }
+
         self.drop_searches(&mut seen.misfits, &traced, &call)?;
         if let Some(missing) = self.missing_migration(kind, &seen.misfits)? {
             result = result.map_err(|reason| {
@@ -65,12 +80,17 @@ impl Batch<'_> {
                 )
             });
         }
+
         if let Some((cause, error)) = self.doubts.first() {
             let error = result.err().unwrap_or_else(|| error.clone());
             return Err(Error::Rejected(format!("{error} ({})", explain(*cause))));
         }
+        if !call.is_aborted {
+            return Ok((result.map_err(Error::Rejected)?, call));
+        }
+
+        // SQLite has rolled the whole transaction back, so even a call that returned `Ok` is refused.
         let conflict = match seen.constraint {
-            _ if !call.is_aborted => return Ok((result.map_err(Error::Rejected)?, call)),
             Some(conflict) => conflict,
             // No file has failed.
             None if rules == Rules::Current => "a conflict has rolled the command back".to_owned(),
@@ -85,10 +105,12 @@ impl Batch<'_> {
     }
 
     fn restrictions(&self, kind: Work, agreed: Option<Agreed>) -> Call {
-        let (rules, dates) = (self.writer.rules, self.schema().stored_dates.iter());
+        let rules = self.writer.rules;
+        let dates = self.schema().stored_dates.iter();
         let mode = if kind == Work::Migration { Mode::Migration } else { Mode::Command };
         let mut call =
             Call { mode, rules, agreed, can_refuse: kind != Work::Wake, ..Call::default() };
+
         match rules {
             Rules::Original => call.stored_dates.extend(dates.map(|date| date.function)),
             // A migration may rename tables, so all rows are checked.
@@ -98,12 +120,15 @@ impl Batch<'_> {
         call
     }
 
+    /// The migrations of the program that the state has not had.
     fn pending(&self) -> Migrations {
         let known = self.writer.shared.machine.migrations;
         known.get(self.schema().migrations.len()..).unwrap_or_default()
     }
 
-    /// Removes the errors that one of the `traced` statements gives when it runs again.
+    /// Removes the misfits that come from a full-text search, and not from the schema. Both can be
+    /// "no such column". But a `traced` statement has compiled, so if it gives the error when it
+    /// runs again, its data is the cause.
     fn drop_searches(
         &self,
         misfits: &mut Vec<Misfit>,
@@ -118,6 +143,7 @@ impl Batch<'_> {
         if !is_due || !misfits.iter().any(is_ambiguous) {
             return Ok(());
         }
+
         let Writer { db, guard, .. } = &*self.writer;
         db.execute_batch("SAVEPOINT raftline_again").map_err(Error::fatal)?;
         guard.restrict(self.restrictions(Work::Wake, call.agreed.clone()), || {
@@ -133,10 +159,12 @@ impl Batch<'_> {
     /// # Errors
     /// If SQL for a pending migration has failed in a call that an older program also makes.
     fn missing_migration(&self, kind: Work, misfits: &[Misfit]) -> Result<Option<u32>> {
-        let (pending, version) = (self.pending(), self.schema().version());
+        let pending = self.pending();
+        let version = self.schema().version();
         let Some(&(next, _)) = pending.first().filter(|_| !misfits.is_empty()) else {
             return Ok(None);
         };
+
         let curable = match kind {
             Work::Migration => return Ok(None),
             Work::Command { needs } if next <= needs => return Ok(Some(next)),
@@ -145,6 +173,7 @@ impl Batch<'_> {
                 pending::curable(db, (pending, shared.machine.extend), misfits)
             }
         };
+
         // If the trial fails, stopping is the safe choice.
         let Some(Misfit { message, .. }) = curable.unwrap_or(misfits.first()) else {
             return Ok(None);

@@ -17,7 +17,8 @@ use crate::state::sqlite::{Transaction, cascades, checks, functions, text, token
 use crate::store::Context;
 use crate::store::stream::BoxError;
 
-/// SQLite has no codes for these errors. The trial at the start of a program finds its own.
+/// The errors for something that `StateMachine::extend` has not registered. SQLite has no codes for
+/// them. In the program's own migrations, the trial at its start finds them.
 const UNREGISTERED: &[&str] =
     &["no such function", "unknown function", "no such collation", "no such module"];
 
@@ -30,8 +31,8 @@ impl Batch<'_> {
     ) -> Result<()> {
         let _call = self.writer.shared.progress.calls.begin(Some(context));
         let done = &self.schema().migrations;
-        let differs = |((own, ran), (version, sql)): &(&Applied, &Applied)| match self.writer.rules
-        {
+        let rules = self.writer.rules;
+        let differs = |((own, ran), (version, sql)): &(&Applied, &Applied)| match rules {
             Rules::Original => own != version || ran.lines().ne(sql.lines()),
             Rules::Current => own != version || tokens::difference(ran, sql).is_some(),
         };
@@ -40,21 +41,25 @@ impl Batch<'_> {
                 "the proposed migrations differ from migration {version}, which the cluster has run"
             )));
         }
+
         let missing = migrations.get(done.len()..).unwrap_or_default();
         if missing.is_empty() {
             return Ok(());
         }
+
         self.writer.is_stale = true;
         if self.writer.rules == Rules::Current {
             // The virtual tables forget the earlier commands of this transaction.
             self.stop_merges()?;
             self.db()?.execute_batch(script::RELOAD).map_err(Error::fatal)?;
         }
+
         enforce_foreign_keys(self.db()?, false).map_err(Error::fatal)?;
         let migrated = self.run_or_undo(missing, context);
         enforce_foreign_keys(&self.writer.db, true).map_err(Error::fatal)?;
         // A cached statement would fail only when it runs, and not when it is prepared.
         self.writer.db.flush_prepared_statement_cache();
+
         let schema = migrated.map_err(|error| self.failed(migrations, context.protocol, error))?;
         // Checked only now, so that a program with a fix can replay the failed attempt.
         schema::check_known(&schema.migrations, self.writer.shared.machine.migrations)
@@ -68,14 +73,14 @@ impl Batch<'_> {
         let Error::Rejected(reason) = &error else { return error };
         let newest = migrations.last().map_or(0, |(version, _)| *version);
         let known = self.writer.shared.machine.migrations;
-        // It may have succeeded elsewhere, with a function that only a newer program registers. That
-        // program has not waited for this member, or this one was rolled back since.
-        let may_have_run = match self.lacks_schema() {
-            true => known.iter().all(|(own, _)| *own < newest),
-            false => {
-                self.writer.rules == Rules::Current
-                    && UNREGISTERED.iter().any(|error| reason.contains(error))
-            }
+
+        // The migration may have succeeded elsewhere, with a function that only a newer program
+        // registers. That program has not waited for this member, or this member was rolled back.
+        let may_have_run = if self.lacks_schema() {
+            known.iter().all(|(own, _)| *own < newest)
+        } else {
+            self.writer.rules == Rules::Current
+                && UNREGISTERED.iter().any(|error| reason.contains(error))
         };
         if may_have_run && schema::check_known(migrations, known).is_err() {
             return Error::fatal(format!(
@@ -83,12 +88,16 @@ impl Batch<'_> {
                  program, or a later one"
             ));
         }
+
         let failure = Failure { reason: reason.clone(), protocol, has_room: None };
         self.writer.shared.progress.on_failed(migrations, failure);
         error
     }
 
-    /// A folder that has run under protocol version 5 may rely on its cascades, and can no longer be
+    /// Runs all of `missing`, or none. If a folder fails on a new database, it runs again under the
+    /// rules of protocol version 5 (R53).
+    ///
+    /// A folder that has run under that version may rely on its cascades, and can no longer be
     /// edited. It must still build a new database, which has no rows of commands to lose.
     fn run_or_undo(&mut self, missing: &[Applied], context: &Context) -> Result<Schema> {
         let may_fall_back = self.lacks_schema()
@@ -109,31 +118,34 @@ impl Batch<'_> {
         context: &Context,
         protocol: u32,
     ) -> Result<Schema> {
-        let (mut schema, mut agreed) = (Schema::default(), Some(Agreed::new(context)));
+        let mut schema = Schema::default();
+        // The migrations of one command draw from one sequence of random numbers.
+        let mut agreed = Some(Agreed::new(context));
         for migration in missing {
-            schema =
-                self.run_migration(migration, protocol, &mut agreed).map_err(
-                    |error| match error {
-                        Error::Rejected(reason) => Error::Rejected(format!(
-                            "migration {} failed, and changed nothing: {reason}",
-                            migration.0
-                        )),
-                        failure => failure,
-                    },
-                )?;
+            let migrated = self.run_migration(migration, protocol, &mut agreed);
+            schema = migrated.map_err(|error| match error {
+                Error::Rejected(reason) => Error::Rejected(format!(
+                    "migration {} failed, and changed nothing: {reason}",
+                    migration.0
+                )),
+                failure => failure,
+            })?;
         }
         Ok(schema)
     }
 
+    /// Runs one migration, checks that its result can be replicated, and returns the new schema.
     fn run_migration(
         &mut self,
         migration @ (_, sql): &Applied,
         protocol: u32,
         agreed: &mut Option<Agreed>,
     ) -> Result<Schema> {
-        let (rules, guard) = (self.writer.rules, self.writer.guard.clone());
+        let rules = self.writer.rules;
+        let guard = self.writer.guard.clone();
         let reserved = schema::count_reserved(&self.writer.db).map_err(Error::fatal)?;
         let before = schema::objects(&self.writer.db).map_err(Error::fatal)?;
+
         let is_new = self.lacks_schema();
         let may_cascade = protocol >= CASCADING_DROPS && text::tool(sql).is_some();
         let drops = if may_cascade { Drops::Cascade } else { Drops::Keep };
@@ -146,18 +158,22 @@ impl Batch<'_> {
         };
         let ((), mut call) = self.call(Work::Migration, agreed.take(), work)?;
         *agreed = call.agreed.take();
+
         let db = &self.writer.db;
         if schema::count_reserved(db).map_err(Error::fatal)? != reserved {
             return Err(Error::rejected("names that begin with raftline_ are reserved"));
         }
         let checks = Call { can_refuse: true, ..Call::default() };
-        guard.restrict(checks, || schema::verify(db, &before, rules)).0.map_err(refusal)?;
+        let (verified, _) = guard.restrict(checks, || schema::verify(db, &before, rules));
+        verified.map_err(refusal)?;
+
         schema::record(db, migration)?;
         let schema = Schema::read(db).map_err(Error::Fatal)?;
         if rules == Rules::Current {
             schema::verify_names(db, &before, sql).map_err(refusal)?;
             return checks::stored_dates(db, &guard, &schema, &call).map(|()| schema);
         }
+
         let is_stored = |used: &&str| schema.stored_dates.iter().any(|date| date.function == *used);
         match call.used_now.into_iter().find(is_stored) {
             None => Ok(schema),

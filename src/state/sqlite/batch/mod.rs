@@ -34,6 +34,7 @@ pub(crate) struct Batch<'a> {
     pub(super) writer: &'a mut Writer,
     /// The schema after a migration in this batch.
     migrated: Option<Schema>,
+    /// The format that the database has once this batch is committed: see [`schema::format`].
     format: Rules,
     /// The errors of the last call that may be faults of this replica.
     doubts: Vec<(Cause, String)>,
@@ -44,7 +45,7 @@ pub(crate) struct Batch<'a> {
     /// Whether `BEGIN` has run. It is delayed, because a commit with a sync needs a setting that
     /// cannot change inside a transaction.
     has_begun: bool,
-    /// Whether it begins with [`checksums::anchor`].
+    /// Whether the transaction begins with [`checksums::anchor`].
     is_anchored: bool,
 }
 
@@ -68,13 +69,13 @@ fn run(db: &Connection, sql: &str, params: impl Params) -> Result<()> {
 
 impl<'a> Batch<'a> {
     pub(super) fn new(writer: &'a mut Writer) -> Self {
-        let (format, doubts) = (writer.format, Vec::new());
+        let format = writer.format;
         Self {
             is_anchored: std::mem::take(&mut writer.needs_anchor),
             writer,
             migrated: None,
             format,
-            doubts,
+            doubts: Vec::new(),
             is_aborted: false,
             is_repaired: false,
             has_begun: false,
@@ -90,7 +91,8 @@ impl<'a> Batch<'a> {
         Ok(Self::new(writer))
     }
 
-    /// For a caller that cannot repeat the transaction.
+    /// Anchors the transaction from the start, so that its commit is never refused for blank
+    /// checksums. This is for a caller that cannot repeat the transaction.
     pub(super) fn anchored(mut self) -> Self {
         self.is_anchored = true;
         self
@@ -113,7 +115,7 @@ impl<'a> Batch<'a> {
         shared.space.check_commit(vacuum::pages(db).map_err(Error::fatal)?)
     }
 
-    /// Changes to the rules of this entry.
+    /// Adopts the rules of this entry's protocol version (R53). Call it before each entry.
     pub(super) fn enter(&mut self, context: &Context) -> Result<()> {
         let rules = Rules::of(context);
         if rules > self.format {
@@ -127,8 +129,10 @@ impl<'a> Batch<'a> {
         }
     }
 
+    /// Returns the connection, and begins the transaction at the first call.
     fn db(&mut self) -> Result<&Connection> {
-        if !std::mem::replace(&mut self.has_begun, true) {
+        if !self.has_begun {
+            self.has_begun = true;
             run(&self.writer.db, "BEGIN IMMEDIATE -- library", [])?;
             if self.is_anchored {
                 checksums::anchor(&self.writer.db).map_err(Error::fatal)?;
@@ -148,7 +152,8 @@ impl<'a> Batch<'a> {
         context: &Context,
         work: impl FnOnce(&Machine, &Transaction<'_>) -> Result<T>,
     ) -> Result<T> {
-        let (mut work, mut value) = (Some(work), None);
+        let mut work = Some(work);
+        let mut value = None;
         self.run_change(kind, context, &mut |machine, tx| {
             value = work.take().map(|work| work(machine, tx)).transpose()?;
             Ok(())
@@ -169,12 +174,15 @@ impl<'a> Batch<'a> {
                  migrations first",
             ));
         }
+
         let _call =
             self.writer.shared.progress.calls.begin((kind != Work::Wake).then_some(context));
         self.undoable(|batch| {
             let before = batch.writer.db.total_changes();
             let (value, call) = batch.call(kind, Some(Agreed::new(context)), work)?;
-            let (Writer { db, guard, rules, .. }, schema) = (&*batch.writer, batch.schema());
+
+            let Writer { db, guard, rules, .. } = &*batch.writer;
+            let schema = batch.schema();
             match rules {
                 _ if db.total_changes() == before => {}
                 Rules::Original => checks::scan_deferred_keys(db, schema)?,
@@ -191,14 +199,17 @@ impl<'a> Batch<'a> {
         self.schema().migrations.is_empty()
     }
 
+    /// Calls `next_wake` of the program. It has no savepoint, so a change is fatal.
     pub(super) fn deadline(&mut self) -> Result<Option<SystemTime>> {
         if self.lacks_schema() {
             return Ok(None);
         }
+
         let _call = self.writer.shared.progress.calls.begin(None);
         let before = self.db()?.total_changes();
         let next_wake = self.writer.shared.machine.next_wake;
         let result = self.call(Work::Wake, None, next_wake).map(|(deadline, _)| deadline);
+
         if matches!(result, Ok(_) | Err(Error::Rejected(_))) {
             if self.is_aborted || self.writer.db.total_changes() != before {
                 return Err(Error::fatal("next_wake has changed the database: it must only read"));
@@ -214,10 +225,13 @@ impl<'a> Batch<'a> {
         self.stop_merges()?;
         run(self.db()?, "SAVEPOINT raftline_command -- library", [])?;
         self.reset_counters()?;
+
         let result = self.metered(work);
+
         let db = &self.writer.db;
         match &result {
             Ok(_) => run(db, "RELEASE raftline_command -- library", [])?,
+            // The savepoint has ended with the transaction.
             Err(Error::Rejected(_)) if self.is_aborted => {}
             Err(Error::Rejected(_)) => {
                 run(db, "ROLLBACK TO raftline_command -- library", [])?;
@@ -228,6 +242,8 @@ impl<'a> Batch<'a> {
         self.verify_doubts().and(result)
     }
 
+    /// Resets `last_insert_rowid()` and `changes()`, which would show the previous command of the
+    /// batch. A statement that changes no row resets the latter.
     fn reset_counters(&mut self) -> Result<()> {
         let db = self.db()?;
         native::reset_last_rowid(db);
@@ -237,7 +253,7 @@ impl<'a> Batch<'a> {
         Ok(())
     }
 
-    /// Fails if only this replica may have got the errors of the last call, which is undone.
+    /// Fails if only this replica may have got the errors of the last call. Undo that call first.
     fn verify_doubts(&mut self) -> Result<()> {
         self.writer.is_stale |= !self.doubts.is_empty();
         let db = &self.writer.db;
@@ -245,7 +261,8 @@ impl<'a> Batch<'a> {
             if cause == Cause::VirtualTable {
                 modules::verify(db, &schema::objects(db)?)
             } else if cause == Cause::Index {
-                modules::verify_indexes(db).map(|is_repaired| self.is_repaired = is_repaired)
+                self.is_repaired = modules::verify_indexes(db)?;
+                Ok(())
             } else if vacuum::number(db, "PRAGMA max_page_count -- library")? < UNLIMITED_PAGES {
                 Err("max_page_count is set".into())
             } else {
@@ -253,13 +270,18 @@ impl<'a> Batch<'a> {
                 Ok(())
             }
         };
+
         self.doubts.drain(..).try_for_each(|(cause, error)| {
             verify(cause).map_err(|found| Error::fatal(format!("{error} ({found})")))
         })
     }
 
+    /// Commits the batch with its `mark`, and then checkpoints and vacuums as needed. With `sync`,
+    /// the commit is durable on return.
     pub(super) fn finish(mut self, mark: Option<Mark>, sync: bool) -> Result<()> {
         self.writer.shared.progress.calls.check()?;
+
+        // `PRAGMA synchronous` cannot change inside a transaction.
         let syncs_itself = sync && !self.has_begun;
         let synchronous = |db: &Connection, level: &str| {
             db.execute_batch(&format!("PRAGMA synchronous = {level}")).map_err(Error::fatal)
@@ -267,15 +289,18 @@ impl<'a> Batch<'a> {
         if syncs_itself {
             synchronous(&self.writer.db, "FULL")?;
         }
+
         let free = self.metered(|batch| vacuum::free_pages(batch.db()?).map_err(Error::fatal))?;
         let wal_pages = self.metered(|batch| batch.commit_with(mark))?;
         self.writer.format = self.format;
+
         if syncs_itself {
             synchronous(&self.writer.db, "NORMAL")?;
         } else if sync {
             // A second commit, with a sync, could lack space after this one has taken effect.
             self.writer.shared.space.open_wal()?.sync_all()?;
         }
+
         if let Some(schema) = self.migrated.take() {
             let progress = &self.writer.shared.progress;
             progress.log_migration(self.writer.schema.version(), schema.version());
@@ -285,22 +310,27 @@ impl<'a> Batch<'a> {
     }
 
     fn stop_merges(&mut self) -> Result<()> {
-        match self.writer.rules == Rules::Current && self.has_begun {
-            true => modules::stop_merges(&self.writer.db, self.schema()).map_err(Error::fatal),
-            false => Ok(()),
+        if self.writer.rules == Rules::Current && self.has_begun {
+            modules::stop_merges(&self.writer.db, self.schema()).map_err(Error::fatal)?;
         }
+        Ok(())
     }
 
-    /// Returns the number of pages in the WAL, or 0 if it has written none.
+    /// Writes the mark and commits. Returns the number of pages in the WAL, or 0 if the commit has
+    /// written none.
     fn commit_with(&mut self, mark: Option<Mark>) -> Result<u32> {
         self.stop_merges()?;
         let db = self.db()?;
-        mark.map_or(Ok(()), |mark| write_mark(db, mark)).map_err(Error::fatal)?;
+        if let Some(mark) = mark {
+            write_mark(db, mark).map_err(Error::fatal)?;
+        }
         if self.writer.is_stale {
             // A migration may have used temporary tables. SQLite would write their pages after the
             // commit frame, when a lack of space can no longer be rolled back.
             self.writer.db.cache_flush().map_err(Error::fatal)?;
         }
+
+        // The count of an earlier commit on this thread is discarded.
         native::take_wal_pages();
         let committed = self.writer.shared.space.commit(&self.writer.db);
         self.writer.needs_anchor = native::take_lacks_checksums() && !self.is_anchored;

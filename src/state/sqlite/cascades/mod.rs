@@ -3,6 +3,8 @@
 //! With foreign keys on, `DROP TABLE` first deletes the rows, and so runs `ON DELETE` in the tables
 //! that refer to them. Some files rely on that. Others rely on their tool to prevent it.
 //!
+//! A *folder* holds the files of a migration *tool* such as sqlx, and is embedded by `migrations!`.
+//!
 //! Invariants (R53):
 //! - An action takes effect only if the whole file succeeds in the way that its tool runs it.
 //! - If that way is unknown or fails, a `DROP` that would cascade into rows is refused, unless the
@@ -32,6 +34,8 @@ pub(super) fn run(db: &Connection, guard: &Guard, sql: &str, is_new: bool) -> Re
         Some(Tool::AddsTransaction) => &format!("BEGIN; {sql}"),
         Some(Tool::RunsAsWritten) => sql,
     };
+
+    // The file first runs strictly, as its tool runs it. If that fails, it runs without actions.
     let library = |sql: &str| guard.lifted(|| db.execute_batch(sql));
     library("SAVEPOINT raftline_file")?;
     match run(sql, Rows::Strict) {
@@ -67,7 +71,7 @@ pub(super) fn hazards(migrations: Migrations) -> Vec<bool> {
     migrations.iter().map(is_hazard).collect()
 }
 
-/// Otherwise foreign keys stay off.
+/// Whether the file names `foreign_keys`. If it does not, foreign keys stay off.
 fn mentions_pragma(sql: &str) -> bool {
     tokens::of(sql).any(|token| token.names("foreign_keys"))
 }

@@ -35,8 +35,9 @@ const MAX_WAL: u32 = 14_336;
 #[derive(Default)]
 pub(super) struct Checkpoints {
     thread: Option<JoinHandle<rusqlite::Result<()>>>,
-    /// The size of the WAL after the last commit, and when the last thread began.
+    /// The size of the WAL after the last commit.
     pages: u32,
+    /// The size of the WAL when the last thread began.
     handled: u32,
     /// The passes since the WAL was reset.
     passes: u32,
@@ -52,14 +53,19 @@ impl Checkpoints {
         path: &Path,
         pages: u32,
     ) -> Result<(), BoxError> {
-        if pages <= std::mem::replace(&mut self.pages, pages) {
-            (self.handled, self.passes) = (0, 0);
+        // A WAL that has not grown has been reset.
+        if pages <= self.pages {
+            self.handled = 0;
+            self.passes = 0;
         }
+        self.pages = pages;
+
         let was_running = match &self.thread {
             Some(thread) if !thread.is_finished() && pages < MAX_WAL => return Ok(()),
             thread => thread.is_some(),
         };
         self.wait(db)?;
+
         let new = pages - self.handled;
         if pages >= MAX_WAL || self.passes >= MAX_PASSES || (self.passes > 0 && new <= REST) {
             return self.copy_now(db);
@@ -68,11 +74,15 @@ impl Checkpoints {
         if was_running || (self.passes == 0 && new < SYNC_STEP) {
             return Ok(());
         }
+
         let size = path.metadata().map_or(0, |file| file.len() / 4096);
         let start = (3 * size).clamp(START[0].into(), START[1].into());
         let is_pass = self.passes > 0 || u64::from(pages) >= start;
-        (self.handled, self.passes) = (pages, self.passes + u32::from(is_pass));
-        let (work, path) = (if is_pass { pass } else { sync_wal }, path.to_owned());
+        self.handled = pages;
+        self.passes += u32::from(is_pass);
+
+        let work = if is_pass { pass } else { sync_wal };
+        let path = path.to_owned();
         // Without a thread, the writer does the work later.
         self.thread = tasks::thread("raftline-wal", move || work(&path)).ok();
         Ok(())
@@ -95,6 +105,7 @@ impl Checkpoints {
         self.wait(db)?;
         let emptied = wal::empty(db);
         self.judge(db, &emptied)?;
+
         self.handled = 0;
         self.passes = 0;
         match emptied {
@@ -103,6 +114,8 @@ impl Checkpoints {
         }
     }
 
+    /// Fails if this checkpoint or an earlier one has failed to sync. Other errors are ignored.
+    ///
     /// A checkpoint that fails, as on a full disk, loses nothing, and a later one repeats its work.
     /// But after a failed sync, pages that count as copied may be only in the WAL, which must stay.
     pub(super) fn judge(
@@ -137,7 +150,7 @@ fn pass(path: &Path) -> rusqlite::Result<()> {
     db.set_db_config(SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
     db.execute_batch("PRAGMA synchronous = NORMAL; PRAGMA fullfsync = ON")?;
     copy(&db)?;
-    // SQLite leaves that to the checkpoint which reaches the end of the WAL.
+    // SQLite leaves the sync to the checkpoint which reaches the end of the WAL.
     native::sync(&db)
 }
 

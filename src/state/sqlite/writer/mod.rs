@@ -73,7 +73,7 @@ pub(crate) struct Writer {
     pub(super) needs_anchor: bool,
     /// A vacuum that has failed is not tried again for this many commits.
     vacuum_delay: u32,
-    /// Whether it has free pages that a tight disk should get back.
+    /// Whether the database has free pages that a tight disk should get back.
     may_shrink: bool,
     index: WalIndex,
     checkpoints: checkpoints::Checkpoints,
@@ -98,12 +98,14 @@ impl Writer {
             )
             .into());
         }
+
         let open = |index| -> Result<Self, BoxError> {
             shared.space.begin();
             let opened = Self::open_with(shared.clone(), index);
             shared.space.check()?;
             opened
         };
+
         shared.space.descriptors.set_waiter(None);
         // An index that a crash has left keeps its attribute, and the open reports a failing disk.
         #[cfg(target_os = "linux")]
@@ -118,8 +120,10 @@ impl Writer {
 
     fn open_with(shared: Readers, index: WalIndex) -> Result<Self, BoxError> {
         let (db, guard) = Self::connect(&shared, index)?;
-        let (format, schema) = (schema::format(&db)?, Schema::read(&db)?);
+        let format = schema::format(&db)?;
+        let schema = Schema::read(&db)?;
         schema::check_known(&schema.migrations, shared.machine.migrations)?;
+
         let mut writer = Self {
             shared,
             db,
@@ -134,6 +138,7 @@ impl Writer {
             index,
             checkpoints: Default::default(),
         };
+
         writer.publish(schema);
         writer.prepare()?;
         writer.may_shrink = writer.measure()? >= vacuum::MIN_FREE_IF_TIGHT;
@@ -146,6 +151,7 @@ impl Writer {
         db.busy_timeout(BUSY_TIMEOUT)?;
         initialize(&db)?;
         tune(&db)?;
+
         native::watch_wal(&db);
         db.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
         shared.progress.watch(&mut db);
@@ -170,6 +176,7 @@ impl Writer {
         Ok(())
     }
 
+    /// Sets the connection up to apply entries under these rules.
     pub(super) fn adopt(&mut self, rules: Rules) -> Result<(), BoxError> {
         self.rules = rules;
         self.db.flush_prepared_statement_cache();
@@ -189,7 +196,8 @@ impl Writer {
         self.schema = schema;
     }
 
-    /// Keeps the files small, after a commit that has left this many pages in the WAL, and free.
+    /// Keeps the files small. Call it after a commit, with the number of pages that it has left in
+    /// the WAL and on the free list.
     pub(super) fn tidy(&mut self, wal_pages: u32, free_pages: u32) -> Result<(), BoxError> {
         if self.shared.space.is_wal_in_the_way() {
             self.empty_wal()?;
@@ -233,15 +241,19 @@ impl Writer {
         self.shared.wal.limit(&self.db, &self.shared.path, || self.checkpoints.empty(&self.db))
     }
 
+    /// Replaces the whole state with a snapshot, and writes `mark` in the same synced transaction.
     pub(super) fn replace(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
         self.shared.space.begin();
         let loaded = self.load(snapshot, mark);
         self.shared.space.check()?;
         let db = loaded?;
-        (self.format, self.is_stale) = (schema::format(&db)?, true);
+
+        self.format = schema::format(&db)?;
+        self.is_stale = true;
         self.publish(Schema::read(&db)?);
         self.shared.progress.forget_failure();
         drop(db);
+
         self.reconnect_if_stale()?;
         self.checkpoints.copy_now(&self.db)?;
         if self.shared.space.is_wal_in_the_way() {
@@ -255,6 +267,7 @@ impl Writer {
         let mut input = BufReader::new(snapshot);
         let loader = Loader::open(&mut input)?;
         schema::check_known(&loader.migrations, self.shared.machine.migrations)?;
+
         self.checkpoints.wait(&self.db)?;
         let db = self.shared.connect(OpenFlags::SQLITE_OPEN_READ_WRITE, self.index)?;
         tune(&db)?;
@@ -262,6 +275,7 @@ impl Writer {
         script::exhaust(&db, "PRAGMA secure_delete = OFF")?;
         // SQLite would discard the error of a sync in that checkpoint.
         script::exhaust(&db, "PRAGMA wal_autocheckpoint = 0")?;
+
         db.execute_batch(
             "PRAGMA synchronous = FULL; BEGIN IMMEDIATE;
              DELETE FROM raftline_migrations; DELETE FROM raftline_records",
@@ -285,6 +299,7 @@ pub(super) fn check_snapshot<M: StateMachine>(snapshot: &mut Snapshot) -> Result
     let Some(directory) = &snapshot.scratch else {
         return try_snapshot(snapshot, None, M::MIGRATIONS, M::extend);
     };
+
     let space = Space::new(directory.join("temporary"));
     space.keep_free(TRIAL_KEEPS);
     space.begin();
@@ -302,6 +317,7 @@ fn try_snapshot(
     let mut input = BufReader::new(snapshot);
     let loader = Loader::open(&mut input)?;
     schema::check_known(&loader.migrations, known)?;
+
     let db = scratch(space, extend)?;
     loader.load(&db, space.is_some())?;
     let schema = Schema::read(&db)?;
@@ -347,6 +363,7 @@ fn initialize(db: &Connection) -> Result<(), BoxError> {
             raftline::sqlite::import to make it the first state of a cluster"
             .into());
     }
+
     if is_empty {
         db.execute_batch(LAYOUT)?;
     }

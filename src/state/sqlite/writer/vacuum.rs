@@ -49,7 +49,8 @@ impl Writer {
         Ok(())
     }
 
-    /// The pages that move pass through the WAL, so that is emptied around each step.
+    /// Gives free pages back in small steps while the disk is tight. The pages that move pass
+    /// through the WAL, so the WAL is emptied around each step.
     pub(super) fn vacuum_if_tight(&mut self, free: u32) -> Result<(), BoxError> {
         self.may_shrink = free >= MIN_FREE_IF_TIGHT
             && self.shared.space.tight_room().is_some()
@@ -57,6 +58,7 @@ impl Writer {
         if !self.may_shrink {
             return Ok(());
         }
+
         self.empty_wal()?;
         for _ in 0..MAX_STEPS {
             let free = self.measure()?;
@@ -64,6 +66,7 @@ impl Writer {
             // A view that keeps the WAL also keeps the file from shrinking.
             let room = space.tight_room().filter(|_| free > 0 && !space.has_large_wal());
             let Some(room) = room else { break };
+
             let step = (room / PAGE / 8).clamp(1, STEP.into());
             space.begin_housekeeping();
             let moved = exhaust(&self.db, &format!("PRAGMA incremental_vacuum({step})"));
@@ -77,6 +80,7 @@ impl Writer {
         Ok(())
     }
 
+    /// Shrinks a file in which more than half of the pages are free.
     fn vacuum_if_sparse(&mut self, free: u32) -> Result<(), BoxError> {
         self.vacuum_delay = self.vacuum_delay.saturating_sub(1);
         if free < MIN_FREE || self.vacuum_delay > 0 {
@@ -86,6 +90,7 @@ impl Writer {
         if free <= used {
             return Ok(());
         }
+
         if used <= SMALL {
             self.checkpoints.wait(&self.db)?;
         }
@@ -95,9 +100,10 @@ impl Writer {
         let Err(error) = shrunk else {
             return if used <= SMALL { self.empty_wal() } else { Ok(()) };
         };
+
         self.vacuum_delay = RETRY_AFTER;
         self.shared.progress.log_failed_vacuum(&error.to_string());
-        // A failed sync is the exception.
+        // Only a failed sync stops the node.
         if let Ok(error) = error.downcast() {
             self.checkpoints.judge(&self.db, &Err(*error))?;
         }
@@ -105,7 +111,9 @@ impl Writer {
     }
 
     fn shrink(&mut self, used: u32) -> Result<(), BoxError> {
-        match (number(&self.db, "PRAGMA auto_vacuum -- library")? > 0, used <= SMALL) {
+        let can_move_pages = number(&self.db, "PRAGMA auto_vacuum -- library")? > 0;
+        let is_small = used <= SMALL;
+        match (can_move_pages, is_small) {
             (true, false) => {
                 exhaust(&self.db, &format!("PRAGMA incremental_vacuum({STEP})"))?;
             }
@@ -127,6 +135,7 @@ impl Writer {
         let mut bytes = Vec::new();
         dump::write(&self.db, &self.schema.migrations, Rules::Current, &mut bytes)?;
         dump::write_records(&self.db, &mut bytes)?;
+
         let copy = scratch(Some(&self.shared.space), self.shared.machine.extend)?;
         Loader::open(&mut bytes.as_slice())?.load(&copy, true)?;
         let mark: Option<Vec<u8>> =
@@ -134,6 +143,7 @@ impl Writer {
         copy.execute("UPDATE raftline_mark SET mark = ?", [mark])?;
         schema::set_format(&copy, self.format)?;
         copy.execute_batch("COMMIT")?;
+
         self.is_stale = true;
         match Backup::new(&copy, &mut self.db)?.step(-1)? {
             StepResult::Done => Ok(()),

@@ -28,6 +28,8 @@ pub(super) fn unwalked(
     if subject != Subject::State || is_too_deep(MAX_TRACED_DEPTH) {
         return reason;
     }
+
+    // Only the bytes matter, which end at the fault. `reason` already describes the error.
     let mut bytes = Vec::new();
     _ = with_stack(MAX_TRACED_DEPTH, || write(&mut bytes, Style::PACKED));
     unwritten(subject, reason, &bytes)
@@ -67,6 +69,7 @@ pub(super) fn changed(
     let Some(Ok(again)) = call.names_path.then(|| Call { formats, ..call }.run(encode)) else {
         return CHANGED.to_owned();
     };
+
     match path::of_difference(bare(bytes), bare(&again)) {
         Some(path) => format!("at {path}, {CHANGED}"),
         None => {

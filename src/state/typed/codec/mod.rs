@@ -3,6 +3,10 @@
 //! Some types have a compact and a readable form. serde expects the readable one under `tag`,
 //! `flatten` and `untagged`, whatever the codec has written. Format 1 holds the compact form, and
 //! format 2 the readable one. Format 4 puts a header before either, for values such as `Some(None)`.
+//! A *packed* value has format 1, with its long lists of bytes as MessagePack's `bin`.
+//!
+//! A command or a state is encoded in two steps. [`Unchecked::new`] writes it in each format that it
+//! may need. [`Unchecked::check`] decodes those again, and picks the first that preserves the value.
 //!
 //! Invariant: a node writes format 1 whenever that preserves the value, because every release reads
 //! it.
@@ -84,6 +88,7 @@ pub(super) enum Subject {
     Message,
     /// A command on its way to the log.
     Command,
+    /// The state, on its way to a snapshot.
     State,
     /// Bytes in the log or in a snapshot. Refusing them would lose data.
     Stored,
@@ -153,10 +158,12 @@ impl Codec for MessagePack {
             // For a `Serialize` that calls the codec itself: its bytes are a part of the value.
             CALL.set(Call { formats: Formats::Compact, ..call });
         }
+
         let write: Writer<'_> = &|bytes, style| {
-            value
-                .serialize(Narrow { wrapped: &mut Serializer::new(bytes).with_struct_map(), style })
+            let mut serializer = Serializer::new(bytes).with_struct_map();
+            value.serialize(Narrow { wrapped: &mut serializer, style })
         };
+
         match Shape::of(value, call.subject.max_depth()) {
             Ok(shape) if shape.has_nil_in_some => encode_with_counts(call, shape, write),
             Ok(shape) => encode_with(call, shape, write),
@@ -174,14 +181,18 @@ impl Codec for MessagePack {
         let Located { value, depth, style, counts } = locate(bytes, subject)?;
         let mut reader = Deserializer::from_read_ref(value);
         reader.set_max_depth(MAX_STORED_DEPTH);
+
         match with_stack(depth, || dropped::deserialize(&mut reader, notes_dropped, style, counts))
         {
             Ok(value) => Ok(value),
-            // The type may have changed into one that reads only an array.
-            Err(error) => match if is_strict { None } else { unpack(bytes) } {
-                Some(plain) => Self::decode(&plain),
-                None => Err(explain::undecoded(&error, value, &mut reader)),
-            },
+            Err(error) => {
+                // The type may have changed into one that reads only an array, not a packed list.
+                let unpacked = if is_strict { None } else { unpack(bytes) };
+                match unpacked {
+                    Some(plain) => Self::decode(&plain),
+                    None => Err(explain::undecoded(&error, value, &mut reader)),
+                }
+            }
         }
     }
 }
@@ -208,10 +219,13 @@ fn encode_with_counts(call: Call, shape: Shape, write: Writer<'_>) -> Result<Vec
 fn encode_with(call: Call, shape: Shape, write: Writer<'_>) -> Result<Vec<u8>, String> {
     let mut bytes = SCRATCH.try_with(Cell::take).unwrap_or_default();
     bytes.clear();
+
     let written = with_stack(shape.depth, || {
         match call.formats {
             Formats::Packed if shape.can_pack => {
-                return write(&mut bytes, Style::PACKED).map(|()| bytes.extend(packed::SUFFIX));
+                write(&mut bytes, Style::PACKED)?;
+                bytes.extend(packed::SUFFIX);
+                return Ok(());
             }
             Formats::Both if shape.has_two_forms => write(&mut bytes, Style::COMPACT)?,
             Formats::Compact | Formats::Packed | Formats::Both => {
@@ -224,6 +238,7 @@ fn encode_with(call: Call, shape: Shape, write: Writer<'_>) -> Result<Vec<u8>, S
     });
     SHAPE.set(Some(shape));
     written.map_err(|error| explain::unwritten(call.subject, error.to_string(), &bytes))?;
+
     if bytes.capacity() > MAX_SCRATCH {
         return Ok(bytes);
     }
@@ -242,6 +257,7 @@ struct Located<'a> {
     counts: &'a [u8],
 }
 
+/// Finds the value among the prefixes and suffixes of the formats, and checks its depth.
 fn locate(bytes: &[u8], subject: Subject) -> Result<Located<'_>, String> {
     if depth::is_plainly_shallow(bytes) {
         return Ok(Located {
@@ -251,11 +267,15 @@ fn locate(bytes: &[u8], subject: Subject) -> Result<Located<'_>, String> {
             counts: &[],
         });
     }
+
+    // Format 4 has a header before any other format.
     let length = bytes.len();
     let (counts, bytes) = nils::split(bytes);
     if bytes.len() < length {
         needed::note(NIL_IN_SOME);
     }
+
+    // `rest` is what follows the value in format 1, or everything if there is no such value.
     let limit = subject.max_depth();
     let (depth, rest) = match bytes {
         [LATER_FORMAT, format, ..] if *format != READABLE => {
@@ -267,6 +287,8 @@ fn locate(bytes: &[u8], subject: Subject) -> Result<Located<'_>, String> {
         [LATER_FORMAT, ..] => (0, bytes),
         _ => depth::of_bytes(bytes, limit)?,
     };
+
+    // Format 2 behind format 1 counts only in a direct call: see `Formats::Both`.
     let (value, depth, style) = match rest {
         [LATER_FORMAT, READABLE, readable @ ..]
             if subject == Subject::Own || rest.len() == bytes.len() =>
@@ -338,13 +360,16 @@ impl Unchecked {
                 encoded
             })
         };
+
         let is_default = TypeId::of::<C>() == TypeId::of::<MessagePack>();
         let packs = is_default && matches!(subject, Subject::Command | Subject::State);
         SHAPE.set(None);
         let compact = encode(if packs { Formats::Packed } else { Formats::Compact })?;
         let shape = SHAPE.get();
+
         let has_two_forms = shape.is_some_and(|shape| shape.has_two_forms);
         let readable = has_two_forms.then(|| encode(Formats::Readable)).transpose()?;
+
         let is_packed = packs && shape.is_some_and(|shape| shape.can_pack);
         let shape = shape.filter(|_| is_default);
         Ok(Self { is_packed, has_nil_in_some, subject, compact, readable, shape })
@@ -374,7 +399,8 @@ impl Unchecked {
     pub(super) fn check<T: Serialize + DeserializeOwned, C: Codec>(
         self,
     ) -> Result<Checked, String> {
-        let (subject, shape) = (self.subject, self.shape);
+        let subject = self.subject;
+        let shape = self.shape;
         self.choose(&|bytes, names_path| {
             let call = Call { subject, is_strict: true, names_path, ..Call::OWN };
             let back: T = call
@@ -389,22 +415,27 @@ impl Unchecked {
         })
     }
 
+    /// Like [`Unchecked::choose_style`], and drops the header of format 4 if the value decodes
+    /// correctly only without it.
     fn choose(self, check: Check<'_>) -> Result<Checked, String> {
         if !self.has_nil_in_some {
             return self.choose_style(check);
         }
+
         // A `deserialize_with` may supply the `Some` itself, as in serde's idiom for a patch.
-        let header = Cell::new(0);
+        let header_to_drop = Cell::new(0);
         let mut checked = self.choose_style(&|bytes, names_path| {
-            check(bytes, names_path).or_else(|reason| {
-                let (_, bare) = nils::split(bytes);
-                check(bare, false).map(|()| header.set(bytes.len() - bare.len())).or(Err(reason))
-            })
+            let Err(reason) = check(bytes, names_path) else { return Ok(()) };
+            let (_, bare) = nils::split(bytes);
+            check(bare, false).map_err(|_| reason)?;
+            header_to_drop.set(bytes.len() - bare.len());
+            Ok(())
         })?;
-        checked.bytes.drain(..header.get());
+        checked.bytes.drain(..header_to_drop.get());
         Ok(checked)
     }
 
+    /// Returns the first candidate that passes `check`: the packed, the compact or the readable one.
     fn choose_style(self, check: Check<'_>) -> Result<Checked, String> {
         let protocol = self.protocol();
         let is_state = self.subject == Subject::State;
@@ -412,10 +443,12 @@ impl Unchecked {
         let Err(reason) = check(&self.compact, names_path) else {
             return Ok(Checked { bytes: self.compact, protocol, is_packed: self.is_packed });
         };
+
         if let Some(compact) = self.is_packed.then(|| unpack(&self.compact)).flatten() {
             drop(self.compact);
             return Self { compact, is_packed: false, ..self }.choose_style(check);
         }
+
         let bytes = self.readable.ok_or(reason)?;
         let protocol = protocol.max(READABLE_PROTOCOL);
         check(&bytes, is_state).map(|()| Checked { bytes, protocol, is_packed: false })
@@ -445,11 +478,13 @@ pub(super) fn encode_reply<T: Serialize + DeserializeOwned, C: Codec>(
     if type_name::<T>() == type_name::<()>() && TypeId::of::<C>() == TypeId::of::<MessagePack>() {
         return (Ok(buffers::copy(&[NIL])), reply_digest(reply));
     }
+
     let encoded = match Unchecked::new::<T, C>(Subject::Message, reply) {
         Ok(encoded) => encoded,
         Err(reason) => return (Err(reason), reply_digest(reply)),
     };
     let digest = encoded.shape.map_or_else(|| reply_digest(reply), |shape| shape.digest);
+
     if encoded.has_nil_in_some && protocol < NIL_IN_SOME {
         let what = "a value such as Some(None)".to_owned();
         let error = NeedsProtocol { what, needed: NIL_IN_SOME, used: protocol };
@@ -458,6 +493,8 @@ pub(super) fn encode_reply<T: Serialize + DeserializeOwned, C: Codec>(
     if encoded.has_nil_in_some {
         return (encoded.check::<T, C>().map(|checked| checked.bytes), digest);
     }
+
+    // If neither of two formats passes the check, the reply keeps the compact one.
     let Some(compact) = encoded.readable.as_ref().map(|_| encoded.compact.clone()) else {
         return (Ok(encoded.compact), digest);
     };

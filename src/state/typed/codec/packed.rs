@@ -16,11 +16,18 @@ pub(super) const SUFFIX: [u8; 2] = [super::LATER_FORMAT, 3];
 pub(in crate::state::typed) fn unpack(bytes: &[u8]) -> Option<Vec<u8>> {
     let (_, value) = nils::split(bytes);
     let mut rest = value.strip_suffix(&SUFFIX)?;
-    depth::of_bytes(value, MAX_STORED_DEPTH).ok().filter(|(_, after)| *after == SUFFIX)?;
+    // The suffix must follow the value. A value that is not packed may end with the same bytes.
+    let (_, after_value) = depth::of_bytes(value, MAX_STORED_DEPTH).ok()?;
+    if after_value != SUFFIX {
+        return None;
+    }
+
+    let header = &bytes[..bytes.len() - value.len()];
     let mut out = Vec::with_capacity(bytes.len());
-    out.extend_from_slice(&bytes[..bytes.len() - value.len()]);
+    out.extend_from_slice(header);
     while let Some(item) = depth::split_item(&mut rest) {
         match item {
+            // `bin 8`, `bin 16` and `bin 32`: a marker, the length, and the bytes.
             [0xc4, _, list @ ..] | [0xc5, _, _, list @ ..] | [0xc6, _, _, _, _, list @ ..]
                 if list.len() >= MIN_PACKED =>
             {

@@ -72,6 +72,7 @@ fn find<'a>(bytes: &'a [u8], is_target: &mut dyn FnMut(&[u8], usize) -> bool) ->
     // For each open array or map: the current step, and how many values are not complete.
     let mut open: Vec<(Step<'a>, u64)> = Vec::new();
     for item in items(bytes) {
+        // An empty key means that the map expects its next key, which is this item.
         if let Some((Step::Key(key), _)) = open.last_mut()
             && key.is_empty()
         {
@@ -80,10 +81,14 @@ fn find<'a>(bytes: &'a [u8], is_target: &mut dyn FnMut(&[u8], usize) -> bool) ->
         if is_target(item, open.len()) {
             break;
         }
+
+        // The head of an array or a map opens a level, unless it is empty.
         if let values @ 1.. = values_after(item) {
             open.push((if is_map(item) { Step::Key(&[]) } else { Step::Index(0) }, values));
             continue;
         }
+
+        // Any other item completes a value, and each level of which that was the last value.
         while matches!(open.last(), Some((_, 1))) {
             open.pop();
         }
@@ -130,6 +135,8 @@ pub(super) fn of_last_read<'a>(
             Err(_) => attempts += 1,
         }
     };
+
+    // The attempts have consumed the last of these items, and the failed decoding all others.
     let consumed = items(bytes).take_while(|item| item.as_ptr() < end).count();
     let mut seen = 0;
     find(bytes, &mut |_, _| {
@@ -198,6 +205,7 @@ fn parts(mut value: &[u8]) -> Vec<&[u8]> {
     parts
 }
 
+/// A hash that ignores the order of the items.
 fn hash(value: &[u8]) -> u64 {
     items(value).map(|item| mix_bytes(1, item)).fold(0, u64::wrapping_add)
 }

@@ -1,7 +1,7 @@
 //! What the layer needs from a database.
 //!
 //! Besides the user's tables, a backend stores two things for the layer:
-//! - the [`Mark`], which is local: it is in no snapshot and in no digest;
+//! - the [`Mark`], its position in the log, which is local: it is in no snapshot and in no digest;
 //! - *records*, a table from bytes to bytes. They are replicated state like the user's rows.
 
 use std::io::Write;
@@ -81,7 +81,8 @@ pub(crate) trait View: Send + 'static {
         Ok(self.mark()?.is_none())
     }
 
-    /// Passes the view from one read of the program to this one. False if it must end instead.
+    /// Passes the view from one read of the program to this one. Returns false if the view must end
+    /// instead.
     fn reuse(&mut self, _read: &Interrupt) -> bool {
         true
     }
@@ -198,7 +199,7 @@ pub(crate) trait Transaction<T: Backend>: Records {
     }
 
     /// Asked after each command: whether the next one should get another transaction.
-    /// `is_repeated`: this one has caught up with a transaction that was aborted.
+    /// `is_repeated` says that this transaction has repeated an aborted one, up to its refusal.
     fn should_commit(&self, is_repeated: bool) -> bool;
 
     /// Fails with `OutOfSpace` if the changes so far could not be committed. After a lack of space,

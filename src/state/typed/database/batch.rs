@@ -1,8 +1,8 @@
 //! Applies a batch of commands in as few transactions as the backend allows.
 //!
 //! Invariant: a refused command leaves nothing but the outcome for its key, and a refused wake
-//! nothing at all. If the backend can only undo one together with the whole transaction, that
-//! runs again without it.
+//! nothing at all. If the backend can only undo one together with the whole transaction, the
+//! transaction is *aborted*, and a new attempt runs with that command or wake refused in advance.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -51,11 +51,13 @@ impl Progress {
     pub(super) fn at<T: Backend>(mark: Option<Mark>, writer: &mut T::Writer) -> Result<Self> {
         let resumed = mark.filter(|mark| mark.is_partial());
         let journal = resumed.map(|mark| Journal::resuming(mark.index() + 1)).unwrap_or_default();
+
         let mut tx = writer.begin()?;
         // When the database is opened, this runs on the caller's thread.
         let deadline = catch_unwind(AssertUnwindSafe(|| tx.next_wake())).map_err(|panic| {
             Error::fatal(format!("next_wake panicked: {}", panic_text(&*panic)))
         })?;
+
         let mut progress = Self { journal, ..Self::default() };
         progress.set_deadline(deadline, DATABASE_RULES)?;
         Ok(progress)
@@ -72,7 +74,9 @@ impl Progress {
         if protocol < DATABASE_RULES {
             return Err(Error::fatal(reason));
         }
-        (self.deadline, self.refused_wake) = (None, Some(reason));
+
+        self.deadline = None;
+        self.refused_wake = Some(reason);
         Ok(false)
     }
 
@@ -82,7 +86,8 @@ impl Progress {
         self.replies.keep_only(index.unwrap_or(0));
     }
 
-    /// Applies and commits a batch.
+    /// Applies and commits a batch. Each pass of the loop is one transaction, which works on a copy
+    /// of the progress, so that a transaction that is dropped leaves no trace.
     pub(super) fn apply<T: Backend, C: Codec>(
         &mut self,
         writer: &mut T::Writer,
@@ -102,16 +107,21 @@ impl Progress {
                 refused: &mut refused,
                 position: &mut reached.position,
             };
-            if !attempt.apply_batch::<T, C>(rest)? {
+            let can_commit = attempt.apply_batch::<T, C>(rest)?;
+            if !can_commit {
                 continue;
             }
+
+            // The braces move the whole attempt, which ends its borrows.
             let Attempt { mut tx, progress, keys, outcomes, .. } = { attempt };
             let (done, left) = rest.split_at(outcomes.len());
             reached.position = None;
             keys.save(&mut tx)?;
+
+            // If commands are left, the transaction gets the mark of its last command.
             let split = done.last().zip(left.first());
-            let part = split.map(|(last, next)| mark.between(&last.context, &next.context));
-            let committed = match part {
+            let part_mark = split.map(|(last, next)| mark.between(&last.context, &next.context));
+            let committed = match part_mark {
                 Some(part) => tx.commit_part(part),
                 None => tx.commit(mark, false),
             };
@@ -120,8 +130,10 @@ impl Progress {
                 continue;
             }
             committed?;
-            reached.mark = part.or(Some(mark));
-            (*self, rest) = (progress, left);
+
+            reached.mark = part_mark.or(Some(mark));
+            *self = progress;
+            rest = left;
             reached.outcomes.extend(outcomes);
             refused.clear();
             if rest.is_empty() {
@@ -145,7 +157,7 @@ struct Attempt<'a, X> {
     progress: Progress,
     keys: Keys,
     outcomes: Vec<Outcome>,
-    /// Whether it has passed one of `refused`.
+    /// Whether this attempt has reached one of `refused`, and so has repeated an aborted attempt.
     is_repeated: bool,
     /// The refusals that have aborted earlier attempts.
     refused: &'a mut BTreeMap<Step, String>,
@@ -163,35 +175,46 @@ impl<X> Attempt<'_, X> {
             // The rest of an entry is refused, and its committed part may have moved the deadline.
             self.progress.set_deadline(self.tx.next_wake(), DATABASE_RULES)?;
         }
+
         for entry in batch.chunk_by(|a, b| a.context.index == b.context.index) {
             let Some(first) = entry.first() else { continue };
             let Context { protocol, time, .. } = first.context;
             self.tx.begin_entry(&first.context)?;
+
+            // A wake that is due runs before the commands of the entry (R38).
             if let Some(context) = self.progress.journal.wake_before(first, self.progress.deadline)
             {
                 *self.position = None;
-                let waits = postponed::reason(&mut self.tx, first, self.progress.deadline)?;
+                let postponement = postponed::reason(&mut self.tx, first, self.progress.deadline)?;
                 *self.position = Some(WAKE);
-                match waits.or_else(|| wake::withheld(first, self.progress.deadline)) {
-                    Some(reason) => self.progress.refused_wake = Some(reason.to_owned()),
-                    None if self.wake::<T, C>(context)? => self.check_space::<T>(first)?,
-                    None => return Ok(false),
+                let why_not =
+                    postponement.or_else(|| wake::withheld(first, self.progress.deadline));
+                if let Some(reason) = why_not {
+                    self.progress.refused_wake = Some(reason.to_owned());
+                } else {
+                    if !self.wake::<T, C>(context)? {
+                        return Ok(false);
+                    }
+                    self.check_space::<T>(first)?;
                 }
             }
+
             for (count, command) in (1..).zip(entry) {
                 begin_command();
                 *self.position = Some(position_to_refuse(command));
                 let Some(outcome) = self.apply_once::<T, C>(command)? else { return Ok(false) };
                 self.check_space::<T>(command)?;
                 self.outcomes.push(outcome);
+
                 let may_split = count < entry.len() && protocol >= DATABASE_RULES;
                 if may_split && self.tx.should_commit(self.is_repeated) {
                     return Ok(true);
                 }
             }
-            if self.progress.set_deadline(self.tx.next_wake(), protocol)?
-                && self.progress.deadline.is_none_or(|deadline| deadline > time)
-            {
+
+            // The refusal of a wake is reported until no deadline is due.
+            let knows_deadline = self.progress.set_deadline(self.tx.next_wake(), protocol)?;
+            if knows_deadline && self.progress.deadline.is_none_or(|deadline| deadline > time) {
                 self.progress.refused_wake = None;
             }
             if self.tx.should_commit(self.is_repeated) {
@@ -201,6 +224,7 @@ impl<X> Attempt<'_, X> {
         Ok(true)
     }
 
+    /// After a lack of space, checks each command and wake, to name the one that does not fit (R58).
     fn check_space<T: Backend>(&mut self, command: &Command<'_>) -> Result<()>
     where
         X: Transaction<T>,
@@ -220,6 +244,8 @@ impl<X> Attempt<'_, X> {
             None => wake::failed(context.index, format!("wake failed: {error}")),
         };
         self.is_repeated |= self.refused.contains_key(&step);
+
+        // The outer result is a failure, which stops the node. The inner one is a refusal.
         let wake = || match call::<T, _, _>(&mut self.tx, |tx| tx.wake(&context)) {
             // If `wake` leaves a state on which `next_wake` fails, no command must be blamed.
             Ok(reply) => {
@@ -234,6 +260,7 @@ impl<X> Attempt<'_, X> {
                 .map_err(|panic| wake::panicked(&context, &panic_text(&*panic)))?
                 .map_err(failed)?,
         };
+
         self.progress.refused_wake = outcome.as_ref().err().cloned();
         match outcome {
             Ok(None) => {}
@@ -263,23 +290,25 @@ impl<X> Attempt<'_, X> {
             self.progress.journal.repeated(command);
             return Ok(Some(first));
         }
-        let (step, context) = (Step::Command(self.outcomes.len()), &command.context);
+
+        let step = Step::Command(self.outcomes.len());
+        let context = &command.context;
         let reserved = command.data.strip_prefix(RESERVED);
         if reserved.is_some() || command.is_refused {
             // Like a repeat, it is left out of the change feed.
             self.progress.journal.repeated(command);
         }
         self.is_repeated |= self.refused.contains_key(&step);
+
         let applied = match (self.refused.get(&step), reserved) {
             _ if command.is_refused => Err(Error::rejected(FITS_NOWHERE)),
             (Some(reason), _) => Err(Error::rejected(reason)),
             (None, Some(payload)) => {
-                call::<T, _, _>(&mut self.tx, |tx| tx.apply_reserved(payload, context)).map(
-                    |reply| {
-                        let digest = mix_bytes(0, &reply);
-                        (Ok(reply), digest)
-                    },
-                )
+                let reply = call::<T, _, _>(&mut self.tx, |tx| tx.apply_reserved(payload, context));
+                reply.map(|reply| {
+                    let digest = mix_bytes(0, &reply);
+                    (Ok(reply), digest)
+                })
             }
             (None, None) => {
                 let reply = call::<T, _, _>(&mut self.tx, |tx| {
@@ -288,6 +317,7 @@ impl<X> Attempt<'_, X> {
                 reply.map(|reply| encode_reply::<_, C>(&reply, context.protocol))
             }
         };
+
         let outcome = match applied {
             Ok(encoded) => self.progress.replied(context.index, encoded),
             Err(Error::Rejected(reason)) if self.tx.is_aborted() => {
@@ -316,10 +346,12 @@ impl Progress {
     }
 }
 
-/// What the members refuse if this command fits nowhere. A caller's own key stays unused.
+/// The position that the members refuse if this command fits nowhere (R58). With [`UNDER_KEY`], the
+/// refusal becomes the outcome of a key that a `Client` has generated. Any other key stays unused.
 fn position_to_refuse(command: &Command<'_>) -> u32 {
     let is_generated = command.key.is_some_and(generated_key::is_generated);
-    command.context.offset | if is_generated && !command.is_refused { UNDER_KEY } else { 0 }
+    let flag = if is_generated && !command.is_refused { UNDER_KEY } else { 0 };
+    command.context.offset | flag
 }
 
 /// Makes a call that changes the database, and repeats it after a repair.

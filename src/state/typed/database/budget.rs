@@ -70,6 +70,7 @@ pub(super) trait Closable: Send + Sync {
 
 /// The budget of one node. Documented in docs/internals/databases.md.
 pub(crate) struct Budget {
+    /// How many file descriptors the databases may hold together.
     descriptors: usize,
     /// A database that is unused for this long is closed.
     idle: Duration,
@@ -86,16 +87,21 @@ pub(crate) struct Budget {
     pub(super) owed: Arc<AtomicU64>,
     last_id: AtomicU64,
     ledger: Mutex<Ledger>,
+    /// Signals the end of a lease or of a close.
     released: Condvar,
+    /// Signals that a database was dropped, so that the sweeper can end if it was the last one.
     emptied: Condvar,
 }
 
+/// The open databases by the id of their [`Account`], and what each costs in descriptors.
 #[derive(Default)]
 struct Ledger {
     open: BTreeMap<u64, Entry>,
     /// Each database costs at least this, which limits their number and so their caches.
     least_cost: usize,
+    /// The threads that wait for a lease.
     waiters: usize,
+    /// Whether the thread that closes idle databases is running.
     has_sweeper: bool,
 }
 
@@ -106,6 +112,7 @@ struct Entry {
     leases: usize,
     /// How many of the leases are for reads.
     reads: usize,
+    /// When it last became busy or idle.
     used: Instant,
     is_closing: bool,
     /// Whether the last attempt to close it was declined.
@@ -113,6 +120,7 @@ struct Entry {
 }
 
 impl Ledger {
+    /// The total cost of the databases for which `counts` is true.
     fn cost(&self, counts: impl Fn(u64, &Entry) -> bool) -> usize {
         self.open.iter().filter(|(id, entry)| counts(**id, entry)).map(|(_, e)| e.cost).sum()
     }
@@ -166,19 +174,26 @@ impl Budget {
         lock(&self.ledger).least_cost = self.descriptors / count.saturating_add(1) + 1;
     }
 
+    /// Closes a database, unless it declines. The ledger is unlocked meanwhile, so the caller must
+    /// read it again.
     fn close<'a>(&'a self, mut ledger: MutexGuard<'a, Ledger>, id: u64) -> MutexGuard<'a, Ledger> {
         let Some(entry) = ledger.open.get_mut(&id) else { return ledger };
-        (entry.is_closing, entry.used) = (true, Instant::now());
+        entry.is_closing = true;
+        entry.used = Instant::now();
         let account = entry.account.clone();
         drop(ledger);
+
         let files = account.upgrade().and_then(|account| account.files.get()?.upgrade());
         // After a panic, the next open finds out whether commits are lost.
         let closed = catch_unwind(AssertUnwindSafe(|| files.is_none_or(|files| files.close())));
+
         let mut ledger = lock(&self.ledger);
         if closed.unwrap_or(true) {
             ledger.open.remove(&id);
         } else if let Some(entry) = ledger.open.get_mut(&id) {
-            (entry.is_closing, entry.has_declined, entry.used) = (false, true, Instant::now());
+            entry.is_closing = false;
+            entry.has_declined = true;
+            entry.used = Instant::now();
         }
         self.released.notify_all();
         ledger
@@ -207,12 +222,15 @@ impl Budget {
             if (self.is_stopping)() {
                 return Err(Error::fatal(format!("cannot open the database: {lack}")));
             }
+
             let ledger = lock(&self.ledger);
-            drop(match ledger.oldest(None) {
+            let ledger = match ledger.oldest(None) {
                 Some((id, _)) => self.close(ledger, id),
-                // Each check takes the last descriptors of the process for a moment.
+                // The wait is long, because each check takes the last descriptors of the process
+                // for a moment.
                 None => wait(&self.released, ledger, 10 * POLL),
-            });
+            };
+            drop(ledger);
         }
         Ok(has_lacked)
     }
@@ -258,15 +276,20 @@ impl Account {
     /// Makes room for one more use of this database. It blocks, and fails only for a read that is
     /// interrupted.
     pub(super) fn lease(self: &Arc<Self>, read: Option<&Interrupt>) -> Result<Lease> {
-        let (budget, id) = (&self.budget, self.id);
+        let budget = &self.budget;
+        let id = self.id;
         let mut ledger = lock(&budget.ledger);
+
         let cost = loop {
             read.map_or(Ok(()), Interrupt::check)?;
             let own = ledger.open.get(&id);
             let (held, leases, reads) = own.map_or((0, 0, 0), |e| (e.cost, e.leases, e.reads));
             let cost = (self.descriptors)(leases + 1).max(ledger.least_cost).max(held);
-            // Busy groups leave a quarter for the first reads of others, and those one for writes.
-            let share = budget.descriptors / 4 * if reads == 0 { 3 } else { 2 };
+
+            // A further read waits while the reads of other databases hold half of the budget, and
+            // a first read while they hold three quarters. The last quarter is left for writes.
+            let quarters = if reads == 0 { 3 } else { 2 };
+            let share = budget.descriptors / 4 * quarters;
             let must_wait = own.is_some_and(|entry| entry.is_closing)
                 || (read.is_some() && ledger.cost(|of, e| of != id && e.reads > 0) > share);
             if !must_wait {
@@ -277,18 +300,26 @@ impl Account {
                     ledger = budget.close(ledger, oldest);
                     continue;
                 }
+                // Exceed the budget, unless enough databases are about to be free.
                 if ledger.briefly_busy() < MIN_WRITERS {
                     break cost;
                 }
             }
+
             ledger.waiters += 1;
             ledger = wait(&budget.released, ledger, 10 * POLL);
             ledger.waiters -= 1;
         };
+
         let used = Instant::now();
-        let entry = ledger.open.entry(id).or_insert_with(|| {
-            let (account, is_closing, has_declined) = (Arc::downgrade(self), false, false);
-            Entry { account, cost, leases: 0, reads: 0, used, is_closing, has_declined }
+        let entry = ledger.open.entry(id).or_insert_with(|| Entry {
+            account: Arc::downgrade(self),
+            cost,
+            leases: 0,
+            reads: 0,
+            used,
+            is_closing: false,
+            has_declined: false,
         });
         entry.cost = cost;
         if entry.leases == 0 {
@@ -296,6 +327,7 @@ impl Account {
         }
         entry.leases += 1;
         entry.reads += usize::from(read.is_some());
+
         if !ledger.has_sweeper {
             let budget = budget.clone();
             let sweep = move || budget.sweep();

@@ -80,6 +80,7 @@ impl OldState {
         if let Some(failure) = self.snapshot.failure() {
             return Err(failure.into());
         }
+
         for key in &mut self.keys {
             key.outcome.take_if(|outcome| outcome.is_ok() && !self.keeps_replies);
         }
@@ -109,14 +110,17 @@ pub(crate) fn convert<T: Backend>(
         let (backup, mut snapshot) = begin(from, to)?;
         let (keys, horizon) = exported::read(&mut snapshot)?;
         let mut old = OldState { snapshot, keys, keeps_replies: false };
+
         let Position { index, term } = backup.position;
         let now = backup.label.time.max(wall_clock().as_millis() as u64);
         let context = Context::at(index, term, now).with_program_version(backup.label.program);
         let mut writer = fill(&backup.scratch, &mut old, &context)?;
+
         let mut tx = writer.begin()?;
         Keys::adopt(&mut tx, old.finish()?, horizon)?;
         // Any mark will do, because no snapshot holds it.
         tx.commit(Marks::new(None).through(0), false)?;
+
         let view = writer.freeze()?;
         backup.write(|out| view.write_snapshot(out), T::check_snapshot)
     };
@@ -128,6 +132,7 @@ fn begin(from: &Path, to: &Path) -> Result<(NewBackup, Snapshot), BoxError> {
     let mut backup = NewBackup::begin(to)?;
     let reader = BackupReader::open(from)?;
     let old = reader.meta().clone();
+
     // With an id of its own, the old cluster does not mistake it for one of its backups.
     let Membership { cluster_id, protocol, .. } = backup.membership;
     backup.membership = Membership { cluster_id, protocol, ..old.membership };

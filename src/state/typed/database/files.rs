@@ -30,8 +30,9 @@ pub(super) struct Files<T: Backend> {
     /// Locked before `writer`. Reads need only this lock, so they do not wait for an apply.
     state: Mutex<State>,
     writer: Mutex<Option<T::Writer>>,
-    /// Whether [`quiet`] has it, and whether the writer was used since its last round.
+    /// Whether the thread of [`quiet`] watches this database.
     is_watched: AtomicBool,
+    /// Whether the writer was used since the last round of that thread.
     was_used: AtomicBool,
 }
 
@@ -45,13 +46,14 @@ impl<T: Backend> Files<T> {
             is_watched: false.into(),
             was_used: true.into(),
         });
-        // A crash leaves the WAL behind.
+        // A crash leaves SQLite's WAL behind, so there may be something to trim already.
         if let Some(writer) = &*lock(&files.writer) {
             files.on_used(writer);
         }
         files
     }
 
+    /// Notes a use of the writer, and has [`quiet`] watch the database if it may need a trim.
     fn on_used(&self, writer: &T::Writer) {
         self.was_used.store(true, Relaxed);
         if !self.is_watched.load(Relaxed) && writer.can_trim() {
@@ -84,13 +86,19 @@ impl<T: Backend> Files<T> {
         drop(writer);
     }
 
+    /// Checks that a reopened database can be written, and has the mark with which it was closed.
     fn verify(&self, writer: &mut T::Writer) -> Result<()> {
         // If SQLite cannot open a file for writing, it silently opens it for reading.
         writer.begin()?.record(&[])?;
-        let (found, closed) = (self.pool.readers.view()?.mark()?, *lock(&self.mark));
+
+        let view = self.pool.readers.view()?;
+        let found = view.mark()?;
+        let closed = *lock(&self.mark);
+        drop(view);
         if found == closed {
             return Ok(());
         }
+
         let [found, closed] = [found, closed].map(|mark| mark.map_or(0, Mark::index));
         Err(Error::fatal(format!(
             "the database was closed at index {closed}, and now holds another state, at index \
@@ -107,6 +115,7 @@ impl<T: Backend> Closable for Files<T> {
             State::Dropped => return Err(Error::ShuttingDown),
             State::Closed => {}
         }
+
         let mut writer =
             T::reopen(&self.pool.readers).map_err(|why| match OutOfSpace::find(&*why) {
                 Some(lack) => OutOfSpace::needing(lack.needed).into(),
@@ -116,14 +125,16 @@ impl<T: Backend> Closable for Files<T> {
             self.release(Some(writer));
             return Err(error);
         }
+
         *state = State::Open;
-        // A close on a full disk leaves the WAL behind.
+        // A close on a full disk leaves SQLite's WAL behind, so there may be something to trim.
         self.on_used(lock(&self.writer).insert(writer));
         Ok(())
     }
 
     fn close(&self) -> bool {
-        let (mut state, mut writer) = (lock(&self.state), lock(&self.writer));
+        let mut state = lock(&self.state);
+        let mut writer = lock(&self.writer);
         if let Some(writer) = writer.take_if(|writer| writer.prepare_close()) {
             *state = State::Closed;
             self.release(Some(writer));
@@ -136,9 +147,11 @@ impl<T: Backend> Closable for Files<T> {
             return true;
         }
         let Ok(mut writer) = self.writer.try_lock() else { return true };
-        let has_more = writer
-            .as_mut()
-            .is_some_and(|writer| writer.can_trim() && writer.trim().is_ok() && writer.can_trim());
+
+        let has_more = match writer.as_mut() {
+            Some(writer) => writer.can_trim() && writer.trim().is_ok() && writer.can_trim(),
+            None => false,
+        };
         self.is_watched.store(has_more, Relaxed);
         has_more
     }

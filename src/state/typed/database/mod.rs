@@ -1,5 +1,10 @@
 //! Typed state machines in a database: one layer over [`DurableStore`] for every [`Backend`].
 //!
+//! [`Database`] is what the node calls. `batch` applies commands, `keys` stores their idempotency
+//! keys, and `reads` runs reads beside the writes. With many groups, `budget` closes idle databases,
+//! so each use holds a *lease*, which keeps the database open. The *mark* is the position in the
+//! log that a database has reached. A *refusal* is an error of a command that every replica gets.
+//!
 //! Invariants:
 //! - The commands of a batch, the replies for their keys and the mark are committed together.
 //! - Only a refusal becomes a reply. Any other error, and a command that does not decode, stops the
@@ -64,6 +69,7 @@ pub(crate) const RESERVED: &[u8] = b"\xc1\x00raftline.database:";
 /// The reply to a command, or the text of its refusal.
 pub(crate) type Outcome = Result<Vec<u8>, String>;
 
+/// Decodes a query, answers it in a view, and encodes the answer.
 type AnswerBytes<T> = fn(&<T as Backend>::Readers, &ViewOf<T>, &[u8]) -> Result<Vec<u8>>;
 
 /// Adapts a typed state machine in a database to [`DurableStore`]. The modules `redb` and `sqlite`
@@ -98,11 +104,12 @@ pub(crate) fn store<T: Backend, C: Codec>(
 ) -> Result<Durable<Database<T, C>>> {
     let mark = readers.view()?.mark()?;
     let progress = Progress::at::<T>(mark, &mut writer)?;
-    let (files, directory) = (Files::new(readers, writer, mark), directory.to_owned());
+    let files = Files::new(readers, writer, mark);
     files.pool.report_wake(progress.refused_wake.as_deref());
+
     Durable::new(Database {
         files,
-        directory,
+        directory: directory.to_owned(),
         progress,
         reserve: OnceLock::new(),
         answer: None,
@@ -142,6 +149,7 @@ pub(crate) fn node<T: Backend>(
     let Some(directory) = &config.data_dir else {
         return Err(invalid("data_dir", "set it, because the database is opened inside it"));
     };
+
     let path = directory.join(name);
     // The program may change its working directory later.
     let store = open(&std::path::absolute(&path).unwrap_or(path))?;
@@ -176,13 +184,14 @@ impl<T: Backend> Frozen<T> {
         Ok(Self { view, _lease })
     }
 
-    /// A closure that names the field would not capture the lease.
+    /// Use this in a closure. One that names the field would capture only the view, not the lease.
     fn view(&self) -> &ViewOf<T> {
         &self.view
     }
 }
 
-/// Makes a change that leaves `free` bytes on the disk. The caller holds a lease.
+/// Makes a change that leaves `free` bytes on the disk. After an `OutOfSpace`, it gives back the
+/// space of the attempt (R58). The caller must hold a lease.
 fn write<T: Backend>(
     files: &Files<T>,
     free: u64,
@@ -198,8 +207,8 @@ fn write<T: Backend>(
     })
 }
 
-/// What a write must leave of the reserve. A leader refuses commands before that, unless they write
-/// far more than their own size.
+/// What a write must leave of the reserve: three quarters, or one if it may use the reserve. A
+/// leader refuses commands before that, unless they write far more than their own size.
 fn kept_free(reserve: &OnceLock<u64>, room: Room) -> u64 {
     let quarter = reserve.get().map_or(0, |bytes| bytes / 4);
     if room == Room::Reserve { quarter } else { 3 * quarter }
@@ -212,31 +221,36 @@ impl<T: Backend, C: Codec> DurableStore for Database<T, C> {
 
     fn apply(&mut self, batch: &[Command<'_>], mark: Mark) -> Result<Vec<Outcome>, BoxError> {
         let is_unchanged = *lock(&self.files.mark) == Some(mark) || mark.index() == 0;
-        let Some(entry) = batch
-            .first()
-            .map(|first| first.context.index)
-            .or((!is_unchanged).then(|| mark.index()))
-        else {
-            // An entry of which all is refused must need no space.
-            self.progress.begin(None);
-            return Ok(Vec::new());
+        let entry = match batch.first() {
+            Some(first) => first.context.index,
+            None if !is_unchanged => mark.index(),
+            None => {
+                // An entry whose commands are all refused must need no space.
+                self.progress.begin(None);
+                return Ok(Vec::new());
+            }
         };
         self.progress.begin(Some(entry));
+
         let _lease = self.files.pool.lease(None)?;
         let _applying = self.files.pool.begin_apply();
-        let was_refused = self.progress.refused_wake.is_some();
-        let free =
-            kept_free(&self.reserve, batch.first().map_or(Room::Reserve, |first| first.room));
+        let had_refused_wake = self.progress.refused_wake.is_some();
+        let room = batch.first().map_or(Room::Reserve, |first| first.room);
+        let free = kept_free(&self.reserve, room);
         let mut reached = Reached::default();
         let applied = write(&self.files, free, |writer| {
             Ok(self.progress.apply::<T, C>(writer, batch, mark, &mut reached)?)
         });
+
+        // Even a batch that has failed may have committed its first commands.
         if reached.mark.is_some() {
             *lock(&self.files.mark) = reached.mark;
         }
-        if was_refused || self.progress.refused_wake.is_some() {
+        if had_refused_wake || self.progress.refused_wake.is_some() {
             self.files.pool.report_wake(self.progress.refused_wake.as_deref());
         }
+
+        // After a lack of space, the node needs the command at fault and the committed outcomes.
         let Err(error) = applied else { return Ok(reached.outcomes) };
         let Some(&OutOfSpace { needed, .. }) = OutOfSpace::find(&*error) else { return Err(error) };
         Err(OutOfSpace { needed, position: reached.position, committed: reached.outcomes }.into())
@@ -264,10 +278,14 @@ impl<T: Backend, C: Codec> DurableStore for Database<T, C> {
     fn restore(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
         let _lease = self.files.pool.lease(None)?;
         // A restore may open further files, and cannot be repeated.
-        self.files.pool.budget().map(|budget| budget.await_descriptors(None)).transpose()?;
+        if let Some(budget) = self.files.pool.budget() {
+            budget.await_descriptors(None)?;
+        }
+
         let free = kept_free(&self.reserve, Room::Reserve);
         write(&self.files, free, |writer| writer.restore(snapshot, mark))?;
         *lock(&self.files.mark) = Some(mark);
+
         self.progress = self.files.with_writer(|writer| Progress::at::<T>(Some(mark), writer))?;
         self.files.pool.report_wake(self.progress.refused_wake.as_deref());
         Ok(())

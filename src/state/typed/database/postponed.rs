@@ -18,7 +18,8 @@ use crate::store::wake::fingerprint;
 const RECORD: &[u8] = b"w";
 const REASON: &str = "it fits on the disk of no replica: free some space";
 
-/// Call it if a wake is due before this command. Returns why it must wait, if it must.
+/// Call it if a wake is due before `first`, the first command of an entry. Returns why the wake
+/// must wait, if it must. It also writes or removes the record.
 pub(super) fn reason(
     records: &mut impl Records,
     first: &Command<'_>,
@@ -29,11 +30,17 @@ pub(super) fn reason(
     };
     let wake = fingerprint(deadline, first.context.program).to_be_bytes();
     if first.waking == Handling::Refused {
-        return records.set_record(RECORD, &wake).map(|()| Some(REASON));
+        records.set_record(RECORD, &wake)?;
+        return Ok(Some(REASON));
     }
+
     match records.record(RECORD)? {
         Some(refused) if refused == wake && !first.is_no_op => Ok(Some(REASON)),
-        Some(_) => records.remove_record(RECORD).map(|()| None),
+        // This is a no-op or another wake, so the wait is over.
+        Some(_) => {
+            records.remove_record(RECORD)?;
+            Ok(None)
+        }
         None => Ok(None),
     }
 }

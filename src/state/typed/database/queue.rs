@@ -47,10 +47,11 @@ trait Read<S: Source>: Send {
     /// Returns whether it has succeeded.
     fn run(&mut self, source: &S, view: &(S::View, Index)) -> bool;
 
-    /// Sends the result to the caller, or else this error.
+    /// Sends `error` to the caller, or without one the result of [`Read::run`].
     fn finish(self: Box<Self>, error: Option<Error>);
 }
 
+/// A read with the type of its result.
 struct Typed<F, R> {
     read: Option<F>,
     result: Result<(R, Index)>,
@@ -65,19 +66,21 @@ impl<S: Source, F: FnOnce(&S, &S::View) -> Result<R> + Send, R: Send> Read<S> fo
     }
 
     fn finish(self: Box<Self>, error: Option<Error>) {
+        let result = error.map_or(self.result, Err);
         // The caller may have gone.
-        drop(self.caller.send(error.map_or(self.result, Err)));
+        drop(self.caller.send(result));
     }
 }
 
+/// A read in the queue, shared by its caller and the thread that takes it.
 struct Job<S> {
-    /// Counts the reads of the queue.
+    /// The reads of a queue are numbered in the order of their arrival.
     number: u64,
     /// None once a thread has taken it, or its caller has gone.
     read: Mutex<Option<Box<dyn Read<S>>>>,
     interrupt: Interrupt,
     has_begun: AtomicBool,
-    /// That of its caller. The thread may belong to another one, or to none.
+    /// The runtime of its caller. The thread may belong to another runtime, or to none.
     runtime: Option<Handle>,
 }
 
@@ -133,13 +136,17 @@ impl<S: Source> Queue<S> {
     ) -> Result<(R, Index)> {
         let (caller, mut result) = oneshot::channel();
         let read = Typed { read: Some(read), result: Err(Error::ShuttingDown), caller };
-        let (caller, is_served) = self.push(Box::new(read));
-        if is_served && limit > PATIENCE * 2 {
+        let (caller, is_likely_served) = self.push(Box::new(read));
+
+        // Give the threads that are at work a moment to take the read.
+        if is_likely_served && limit > PATIENCE * 2 {
             if let Some(result) = clock::timeout(PATIENCE, &mut result).await {
                 return result.unwrap_or(Err(Error::ShuttingDown));
             }
             limit -= PATIENCE;
         }
+
+        // Start a thread once there is a turn, unless another thread answers first.
         let waited = async {
             tokio::select! {
                 biased;
@@ -147,18 +154,22 @@ impl<S: Source> Queue<S> {
                 Err(error) = Box::pin(self.start_thread(&caller.0)) => Ok(Err(error)),
             }
         };
-        match clock::timeout(limit, waited).await {
+        let received = match clock::timeout(limit, waited).await {
             Some(result) => result,
             None if caller.0.has_begun.load(Ordering::Relaxed) => result.await,
             None => return Err(Error::Timeout),
-        }
-        .unwrap_or(Err(Error::ShuttingDown))
+        };
+        received.unwrap_or(Err(Error::ShuttingDown))
     }
 
-    /// Also returns whether a thread is likely to take the read in a moment.
+    /// Queues a read. Also returns whether a thread is likely to take it in a moment.
     fn push(&self, read: Box<dyn Read<S>>) -> (Caller<S>, bool) {
-        let (now, read, interrupt) = (Instant::now(), Mutex::new(Some(read)), Interrupt::default());
-        let (runtime, has_begun) = (Handle::try_current().ok(), false.into());
+        let now = Instant::now();
+        let read = Mutex::new(Some(read));
+        let interrupt = Interrupt::default();
+        let runtime = Handle::try_current().ok();
+        let has_begun = AtomicBool::new(false);
+
         let mut state = lock(&self.state);
         if state.jobs.len() == state.jobs.capacity() {
             // While all threads hang, nothing else removes the reads that were abandoned.
@@ -166,11 +177,14 @@ impl<S: Source> Queue<S> {
             let room = state.jobs.len();
             state.jobs.reserve(room);
         }
+
         state.last_number += 1;
         let job = Job { number: state.last_number, read, interrupt, has_begun, runtime };
         let job = Arc::new(job);
         state.jobs.push_back(job.clone());
-        (Caller(job), state.threads >= *EAGER_THREADS && now < state.progressed + PATIENCE)
+
+        let is_likely_served = state.threads >= *EAGER_THREADS && now < state.progressed + PATIENCE;
+        (Caller(job), is_likely_served)
     }
 
     /// Runs a read on a thread that may block, also for a caller outside of tokio.
@@ -180,10 +194,12 @@ impl<S: Source> Queue<S> {
         }
         let turn = self.turns.take().await;
         let Some(first) = job.clone().take() else { return Ok(()) };
+
         let thread = Thread::new(self.clone());
         let work = move || {
             let (last, error) = thread.serve(first);
-            // Before the result, after which the caller may open the database again.
+            // The turn ends before the result is sent, because the caller may then open the
+            // database again.
             drop(turn);
             last.finish(error);
         };
@@ -204,19 +220,27 @@ struct Thread<S> {
 
 impl<S: Source> Thread<S> {
     fn new(queue: Arc<Queue<S>>) -> Self {
-        let (now, mut state) = (Instant::now(), lock(&queue.state));
-        (state.threads, state.progressed) = (state.threads + 1, now);
+        let now = Instant::now();
+        let mut state = lock(&queue.state);
+        state.threads += 1;
+        state.progressed = now;
         drop(state);
+
         Self { queue, end: Some(now + MAX_STAY) }
     }
 
-    /// Runs reads until none waits. Returns the last one unfinished, with the database released.
+    /// Runs reads until none waits, and releases the database. Returns the last read, whose result
+    /// is not sent yet: the caller must call [`Read::finish`].
     fn serve(mut self, (mut read, mut job): Taken<S>) -> (Box<dyn Read<S>>, Option<Error>) {
         let Some(source) = self.queue.source.upgrade() else { return (read, None) };
-        // The view, and the number of the last read that was queued before it was opened.
-        let (mut kept, mut newest) = (None::<(S::View, Index)>, 0);
+        // The view of the last read, if that has succeeded.
+        let mut kept: Option<(S::View, Index)> = None;
+        // The number of the last read that was queued before that view was opened.
+        let mut newest = 0;
+
         loop {
             let ran = catch_unwind(AssertUnwindSafe(|| {
+                // A view that is older than the read may lack a write that the read must see.
                 kept.take_if(|(view, _)| job.number > newest || !S::reuse(view, &job.interrupt));
                 let view = match kept.take() {
                     Some(view) => view,
@@ -225,6 +249,7 @@ impl<S: Source> Thread<S> {
                         source.open(&job.interrupt)?
                     }
                 };
+
                 job.has_begun.store(true, Ordering::Relaxed);
                 let _inside = job.runtime.as_ref().map(Handle::enter);
                 kept = read.run(&source, &view).then_some(view);
@@ -232,6 +257,7 @@ impl<S: Source> Thread<S> {
             }));
             let panicked = |text| Some(Error::Invalid(format!("the read panicked: {text}")));
             let error = ran.map_or_else(|panic| panicked(panic_text(&*panic)), Result::err);
+
             let Some(next) = self.next() else { return (read, error) };
             read.finish(error);
             (read, job) = next;
@@ -240,8 +266,9 @@ impl<S: Source> Thread<S> {
 
     /// Takes the oldest read, or leaves.
     fn next(&mut self) -> Option<Taken<S>> {
-        let (now, mut state) = (Instant::now(), lock(&self.queue.state));
-        while Some(now) < self.end
+        let now = Instant::now();
+        let mut state = lock(&self.queue.state);
+        while self.end.is_some_and(|end| now < end)
             && let Some(job) = state.jobs.pop_front()
         {
             if let Some(taken) = job.take() {
@@ -249,7 +276,9 @@ impl<S: Source> Thread<S> {
                 return Some(taken);
             }
         }
-        (state.threads, self.end) = (state.threads - 1, None);
+
+        state.threads -= 1;
+        self.end = None;
         None
     }
 }

@@ -14,7 +14,7 @@ use crate::base::tasks;
 /// A database is quiet if it was not written during a whole round.
 const ROUND: Duration = Duration::from_secs(1);
 
-/// None while there is no thread.
+/// The databases that may have something to give back. None while there is no thread.
 static WATCHED: Mutex<Option<Vec<Weak<dyn Closable>>>> = Mutex::new(None);
 
 /// Calls [`Closable::trim`] in each round, until it is done. False if no thread can be started.
@@ -27,14 +27,18 @@ pub(super) fn watch(files: Weak<dyn Closable>) -> bool {
     true
 }
 
+/// The thread, which ends once no database is left.
 fn run() {
     loop {
         std::thread::park_timeout(ROUND);
+
+        // The list is taken out, so that its lock is not held during the trims.
         let mut round = lock(&WATCHED).replace(Vec::new()).unwrap_or_default();
         round.retain(|files| {
             let has_more = || files.upgrade().is_some_and(|files| files.trim());
             catch_unwind(AssertUnwindSafe(has_more)).unwrap_or(false)
         });
+
         let mut watched = lock(&WATCHED);
         watched.get_or_insert_default().append(&mut round);
         if watched.take_if(|all| all.is_empty()).is_some() {

@@ -70,8 +70,16 @@ impl<R> Drop for Applying<'_, R> {
 
 impl<R: Readers> Pool<R> {
     pub(super) fn new(readers: R, files: Weak<impl Closable + 'static>) -> Self {
-        let (account, queue, applies, changed, mailbox, refused_wake) = Default::default();
-        Self { readers, files, account, queue, applies, changed, mailbox, refused_wake }
+        Self {
+            readers,
+            files,
+            account: OnceLock::new(),
+            queue: OnceLock::new(),
+            applies: Mutex::default(),
+            changed: Condvar::new(),
+            mailbox: OnceLock::new(),
+            refused_wake: Mutex::default(),
+        }
     }
 
     /// Puts the database under a budget, before its first read.
@@ -96,16 +104,19 @@ impl<R: Readers> Pool<R> {
         self.files.upgrade().ok_or(Error::ShuttingDown)
     }
 
-    /// Opens the database if it is closed, and keeps it open. It blocks.
+    /// Opens the database if it is closed, and keeps it open until the lease is dropped. It blocks.
+    /// `read` is None for the node's own uses. Without a budget, no lease is needed.
     pub(super) fn lease(&self, read: Option<&Interrupt>) -> Result<Option<Lease>> {
         let Some(account) = self.account.get() else { return Ok(None) };
         let lease = account.lease(read)?;
         let opened = self.retry(read, || self.files()?.open());
+
         if read.is_some() && opened.as_ref().is_err_and(|error| OutOfSpace::find(error).is_some()) {
             let reason = "the disk has no space to open the database: free some".to_owned();
             return Err(Error::NotReady { reason });
         }
-        // Otherwise a group that is only read would stay healthy.
+        // The error of a read reaches only its caller. Without this report, a group that is only
+        // read would stay healthy.
         if let (Err(Error::Fatal(why)), Some(mailbox)) = (&opened, read.and(self.mailbox.get())) {
             mailbox.replica.fatal.report(Error::fatal(why.to_string()));
         }
@@ -131,6 +142,8 @@ impl<R: Readers> Pool<R> {
         }
     }
 
+    /// Waits until the reads that have met a part of an entry have their views. Hold the result
+    /// for the whole apply.
     pub(super) fn begin_apply(&self) -> Applying<'_, R> {
         let mut applies = lock(&self.applies);
         while applies.waiting > 0 {
@@ -147,33 +160,41 @@ impl<R: Readers> Pool<R> {
         while applies.is_running && !read.is_raised() {
             applies = wait(&self.changed, applies, POLL);
         }
+
         applies.waiting -= 1;
         self.changed.notify_all();
         read.check()?;
         self.readers.view_for(read)
     }
 
-    /// Waits for a view of whole entries, and returns it with its index.
+    /// Waits for a view of whole entries, and returns it with its index. If the first view holds a
+    /// part of an entry, it takes another after the running apply, and fails if that one does too.
     fn whole_view(&self, read: &Interrupt) -> Result<(R::View, Index)> {
         let mut was_partial = false;
         loop {
             read.check()?;
-            let view = self.retry(Some(read), || match was_partial {
-                true => self.view_between_applies(read),
-                false => self.readers.view_for(read),
+            let view = self.retry(Some(read), || {
+                if was_partial {
+                    self.view_between_applies(read)
+                } else {
+                    self.readers.view_for(read)
+                }
             })?;
             let Some(view) = view else {
+                // The backend holds reads back until it has done some work.
                 self.files()?.admit_reads()?;
                 std::thread::sleep(POLL);
                 continue;
             };
+
             let mark = view.mark()?;
             if !mark.is_some_and(Mark::is_partial) {
                 return Ok((view, mark.map_or(0, Mark::index)));
             }
-            if std::mem::replace(&mut was_partial, true) {
+            if was_partial {
                 return Err(partly_applied());
             }
+            was_partial = true;
         }
     }
 
@@ -291,12 +312,13 @@ impl<T, C: Codec> Handle<T, C> {
         T: Backend,
     {
         let began = Time::now();
-        let least = self.mailbox.read_index().await?;
+        let read_index = self.mailbox.read_index().await?;
         T::migrate(self).await?;
+
         let left = self.mailbox.timeout().saturating_sub(began.elapsed());
         let (result, index) = self.view_within(left, read).await?;
         // An entry without commands does not move the mark.
-        Ok((result, index.max(least)))
+        Ok((result, index.max(read_index)))
     }
 
     /// Runs `read` on this node's state as it is. Also returns the index of that state.
@@ -321,6 +343,7 @@ impl<T, C: Codec> Handle<T, C> {
     {
         self.mailbox.replica.check_not_isolated_as_diverged()?;
         let queue = self.pool()?.queue(|| Turns::new(MAX_READS, None)).clone();
+
         let halfway = Halfway::of(limit);
         let result = queue.run(limit, move |pool, (view, _)| {
             pool.admit(halfway)?;

@@ -1,4 +1,5 @@
-//! Proposes the commands of a backend, which [`Transaction::apply_reserved`] applies.
+//! Proposes the commands that a backend needs for itself, such as the migrations of SQLite. They
+//! begin with [`RESERVED`], and [`Transaction::apply_reserved`] applies them.
 //!
 //! [`Transaction::apply_reserved`]: super::Transaction::apply_reserved
 
@@ -27,9 +28,11 @@ pub(crate) async fn propose_reserved(mailbox: &Mailbox, payload: &[u8]) -> Resul
 /// this command has a key, and does not wait.
 pub(crate) async fn propose_first(mailbox: &Mailbox, payload: &[u8], index: Index) -> Result<()> {
     let left = mailbox.await_versions(V2, 0).await?;
+
     let key = [RESERVED, &index.to_be_bytes()].concat();
     let data =
         envelope::with_key(&key, 0, &[RESERVED, payload].concat()).map_err(Error::Invalid)?;
+
     let (reply, waiter) = mailbox.replica.admit_command(&data)?;
     let proposal =
         Proposal { data, keyed: true, reply, again: Again::Allowed, deadline: Deadline::UNKNOWN };

@@ -1,5 +1,8 @@
 //! Which reads may run, and how one is ended early.
 //!
+//! A *turn* is the permission to take a thread for reads. The *first* read of a database is the one
+//! that runs while it has no other. Any *further* read needs a permit from a smaller share.
+//!
 //! Invariant: half of a node's threads for reads are kept for the first read of each database, so
 //! busy groups do not starve a quiet one.
 
@@ -17,6 +20,7 @@ const MAX_READS_OF_A_NODE: usize = 128;
 
 /// The permits of a node.
 pub(super) struct Threads {
+    /// Every read takes one of these.
     all: Arc<Semaphore>,
     further: Arc<Semaphore>,
 }
@@ -35,6 +39,7 @@ fn permits(count: usize) -> Arc<Semaphore> {
 pub(super) struct Turns {
     first: Arc<Semaphore>,
     further: Arc<Semaphore>,
+    /// Set if the database belongs to a group.
     node: Option<Threads>,
 }
 
@@ -44,7 +49,8 @@ impl Turns {
         Arc::new(Self { first: permits(1), further: permits(reads - 1), node })
     }
 
-    /// Waits until a read may take a thread. It is cancel safe.
+    /// Waits until a read may take a thread. Hold the permits for as long as the thread works. It
+    /// is cancel safe.
     pub(super) async fn take(&self) -> [Option<OwnedSemaphorePermit>; 3] {
         let node = self.node.as_ref();
         let further =
@@ -58,6 +64,7 @@ impl Turns {
     }
 }
 
+/// Waits for a permit, if there is such a limit.
 async fn take(permits: Option<&Arc<Semaphore>>) -> Option<OwnedSemaphorePermit> {
     permits?.clone().acquire_owned().await.ok()
 }

@@ -4,6 +4,10 @@
 //! decodes from a buffer of its own, so those fields are not seen. The crate serde_ignored works in
 //! the same way, but allocates for every key, and cannot tell a field from the key of a map.
 //!
+//! Every value of the default codec is decoded through the wrapper [`Noting`], which has two more
+//! tasks. It restores the `Some`s around each nil in format 4, and it detects a type that reads a
+//! packed list of bytes differently from an array.
+//!
 //! Invariants:
 //! - The decoded value and any error are the same as without the notes, and a packed value
 //!   decodes to the same as its arrays, or not at all.
@@ -95,6 +99,7 @@ pub(super) fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
         text: Cell::new(""),
         needs_arrays: false.into(),
     };
+
     match T::deserialize(Place { decoding, owner: None, is_list: false }.wrap(deserializer)) {
         Ok(_) if decoding.nils.get() != counts.len() => {
             Err(de::Error::custom("the type reads another number of nils than was written"))
@@ -127,10 +132,13 @@ impl Decoding<'_> {
 
     #[cold]
     fn next_count(&self) -> u8 {
-        self.counts.get(self.nils.replace(self.nils.get() + 1)).copied().unwrap_or(0)
+        let position = self.nils.get();
+        self.nils.set(position + 1);
+        self.counts.get(position).copied().unwrap_or(0)
     }
 
-    /// Notes that something of this length was not read as a list.
+    /// Notes that something of this length was not read as a list. It may be a packed list, so the
+    /// value must then be unpacked and decoded again.
     #[inline]
     fn suspect(&self, length: usize) {
         if self.style.has(Style::PACKED) && length >= MIN_PACKED {
@@ -145,6 +153,7 @@ struct Owner<'a> {
     fields: Names,
 }
 
+/// Where in the value the decoding is.
 #[derive(Clone, Copy)]
 struct Place<'a, 'de> {
     decoding: &'a Decoding<'de>,
@@ -156,7 +165,7 @@ struct Place<'a, 'de> {
 
 impl<'a, 'de> Place<'a, 'de> {
     fn wrap<T>(self, wrapped: T) -> Noting<'a, 'de, T> {
-        Noting(wrapped, self)
+        Noting { wrapped, place: self }
     }
 
     #[inline]
@@ -182,12 +191,15 @@ impl<'a, 'de> Place<'a, 'de> {
 ///
 /// `ANY` marks the visitor of `deserialize_any`, for which a unit may stand for a `Some`. It is a
 /// constant, so that a program does not compile that case for its other visitors.
-struct Noting<'a, 'de, T, const ANY: bool = false>(T, Place<'a, 'de>);
+struct Noting<'a, 'de, T, const ANY: bool = false> {
+    wrapped: T,
+    place: Place<'a, 'de>,
+}
 
 macro_rules! requests {
     ($($name:ident $(($($arg:ident: $type:ty),*))?)*) => {$(
         fn $name<V: Visitor<'de>>(self, $($($arg: $type,)*)? visitor: V) -> Result<V::Value, D::Error> {
-            self.0.$name($($($arg,)*)? self.1.within(None).wrap(visitor))
+            self.wrapped.$name($($($arg,)*)? self.place.within(None).wrap(visitor))
         }
     )*};
 }
@@ -207,12 +219,14 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Noting<'_, 'de, D> {
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-        let visitor: Noting<'_, 'de, V, true> = Noting(visitor, self.1.within(None));
-        self.0.deserialize_any(visitor)
+        let place = self.place.within(None);
+        let visitor: Noting<'_, 'de, V, true> = Noting { wrapped: visitor, place };
+        self.wrapped.deserialize_any(visitor)
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-        self.0.deserialize_seq(Place { owner: None, is_list: true, ..self.1 }.wrap(visitor))
+        self.wrapped
+            .deserialize_seq(Place { owner: None, is_list: true, ..self.place }.wrap(visitor))
     }
 
     fn deserialize_struct<V: Visitor<'de>>(
@@ -222,33 +236,35 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Noting<'_, 'de, D> {
         visitor: V,
     ) -> Result<V::Value, D::Error> {
         let owner = Owner { name, fields };
-        self.0.deserialize_struct(name, fields, self.1.within(Some(&owner)).wrap(visitor))
+        self.wrapped.deserialize_struct(name, fields, self.place.within(Some(&owner)).wrap(visitor))
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-        self.1.note_skipped();
-        if self.1.decoding.counts.is_empty() {
-            return self.0.deserialize_ignored_any(visitor);
+        self.place.note_skipped();
+        if self.place.decoding.counts.is_empty() {
+            return self.wrapped.deserialize_ignored_any(visitor);
         }
         // The nils in a skipped value have counts too.
-        self.0.deserialize_ignored_any(self.1.within(None).wrap(visitor))
+        self.wrapped.deserialize_ignored_any(self.place.within(None).wrap(visitor))
     }
 
     fn is_human_readable(&self) -> bool {
-        self.1.decoding.style.has(Style::READABLE) || self.0.is_human_readable()
+        self.place.decoding.style.has(Style::READABLE) || self.wrapped.is_human_readable()
     }
 }
 
 macro_rules! scalars {
     ($($name:ident($($value:ident: $type:ty)?))*) => {$(
-        fn $name<E: de::Error>(self, $($value: $type)?) -> Result<V::Value, E> { self.0.$name($($value)?) }
+        fn $name<E: de::Error>(self, $($value: $type)?) -> Result<V::Value, E> {
+            self.wrapped.$name($($value)?)
+        }
     )*};
 }
 
 macro_rules! compounds {
     ($($name:ident($kind:path))*) => {$(
         fn $name<A: $kind>(self, access: A) -> Result<V::Value, A::Error> {
-            self.0.$name(self.1.within(None).wrap(access))
+            self.wrapped.$name(self.place.within(None).wrap(access))
         }
     )*};
 }
@@ -257,7 +273,7 @@ impl<'de, V: Visitor<'de>, const ANY: bool> Visitor<'de> for Noting<'_, 'de, V, 
     type Value = V::Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.expecting(f)
+        self.wrapped.expecting(f)
     }
 
     scalars! {
@@ -274,42 +290,43 @@ impl<'de, V: Visitor<'de>, const ANY: bool> Visitor<'de> for Noting<'_, 'de, V, 
     }
 
     fn visit_none<E: de::Error>(self) -> Result<V::Value, E> {
-        match self.1.decoding.next_nil() {
-            0 => self.0.visit_none(),
-            somes => self.0.visit_some(Nil::<E>::inside(somes - 1)),
+        match self.place.decoding.next_nil() {
+            0 => self.wrapped.visit_none(),
+            somes => self.wrapped.visit_some(Nil::<E>::inside(somes - 1)),
         }
     }
 
     fn visit_unit<E: de::Error>(self) -> Result<V::Value, E> {
-        let somes = self.1.decoding.next_nil();
+        let somes = self.place.decoding.next_nil();
         if ANY && somes > 0 {
-            return self.0.visit_some(Nil::<E>::inside(somes - 1));
+            return self.wrapped.visit_some(Nil::<E>::inside(somes - 1));
         }
-        self.0.visit_unit()
+        self.wrapped.visit_unit()
     }
 
     fn visit_borrowed_str<E: de::Error>(self, text: &'de str) -> Result<V::Value, E> {
-        self.1.decoding.text.set(text);
-        self.0.visit_borrowed_str(text)
+        self.place.decoding.text.set(text);
+        self.wrapped.visit_borrowed_str(text)
     }
 
     fn visit_borrowed_bytes<E: de::Error>(self, bytes: &'de [u8]) -> Result<V::Value, E> {
-        self.1.decoding.suspect(bytes.len());
-        self.0.visit_borrowed_bytes(bytes)
+        self.place.decoding.suspect(bytes.len());
+        self.wrapped.visit_borrowed_bytes(bytes)
     }
 
     fn visit_seq<A: de::SeqAccess<'de>>(self, items: A) -> Result<V::Value, A::Error> {
         let length = items.size_hint().unwrap_or(0);
-        let value = self.0.visit_seq(self.1.within(None).wrap(items));
+        let value = self.wrapped.visit_seq(self.place.within(None).wrap(items));
         // rmp-serde lets a tuple leave the rest of a `bin`, and a type may discard an error.
-        if !matches!((self.1.is_list, &value), (true, Ok(_))) {
-            self.1.decoding.suspect(length);
+        let was_read_as_list = self.place.is_list && value.is_ok();
+        if !was_read_as_list {
+            self.place.decoding.suspect(length);
         }
         value
     }
 
     fn visit_map<A: de::MapAccess<'de>>(self, map: A) -> Result<V::Value, A::Error> {
-        self.0.visit_map(self.1.wrap(map))
+        self.wrapped.visit_map(self.place.wrap(map))
     }
 }
 
@@ -318,7 +335,7 @@ impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Noting<'_, 'de, S> {
 
     #[inline]
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<S::Value, D::Error> {
-        self.0.deserialize(self.1.wrap(deserializer))
+        self.wrapped.deserialize(self.place.wrap(deserializer))
     }
 }
 
@@ -330,11 +347,11 @@ impl<'de, A: de::SeqAccess<'de>> de::SeqAccess<'de> for Noting<'_, 'de, A> {
         &mut self,
         seed: S,
     ) -> Result<Option<S::Value>, A::Error> {
-        self.0.next_element_seed(self.1.wrap(seed))
+        self.wrapped.next_element_seed(self.place.wrap(seed))
     }
 
     fn size_hint(&self) -> Option<usize> {
-        self.0.size_hint()
+        self.wrapped.size_hint()
     }
 }
 
@@ -346,16 +363,16 @@ impl<'de, A: de::MapAccess<'de>> de::MapAccess<'de> for Noting<'_, 'de, A> {
         seed: S,
     ) -> Result<Option<S::Value>, A::Error> {
         // If the key is not a string, the previous value must not be taken for it.
-        self.1.decoding.text.set("?");
-        self.0.next_key_seed(self.1.within(None).wrap(seed))
+        self.place.decoding.text.set("?");
+        self.wrapped.next_key_seed(self.place.within(None).wrap(seed))
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
-        self.0.next_value_seed(self.1.wrap(seed))
+        self.wrapped.next_value_seed(self.place.wrap(seed))
     }
 
     fn size_hint(&self) -> Option<usize> {
-        self.0.size_hint()
+        self.wrapped.size_hint()
     }
 }
 
@@ -367,9 +384,9 @@ impl<'a, 'de, A: de::EnumAccess<'de>> de::EnumAccess<'de> for Noting<'a, 'de, A>
         self,
         seed: S,
     ) -> Result<(S::Value, Self::Variant), A::Error> {
-        self.1.decoding.text.set("?");
-        let (value, variant) = self.0.variant_seed(self.1.wrap(seed))?;
-        Ok((value, self.1.wrap(variant)))
+        self.place.decoding.text.set("?");
+        let (value, variant) = self.wrapped.variant_seed(self.place.wrap(seed))?;
+        Ok((value, self.place.wrap(variant)))
     }
 }
 
@@ -377,15 +394,15 @@ impl<'de, A: de::VariantAccess<'de>> de::VariantAccess<'de> for Noting<'_, 'de, 
     type Error = A::Error;
 
     fn unit_variant(self) -> Result<(), A::Error> {
-        self.0.unit_variant()
+        self.wrapped.unit_variant()
     }
 
     fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, A::Error> {
-        self.0.newtype_variant_seed(self.1.wrap(seed))
+        self.wrapped.newtype_variant_seed(self.place.wrap(seed))
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, A::Error> {
-        self.0.tuple_variant(len, self.1.wrap(visitor))
+        self.wrapped.tuple_variant(len, self.place.wrap(visitor))
     }
 
     fn struct_variant<V: Visitor<'de>>(
@@ -393,8 +410,8 @@ impl<'de, A: de::VariantAccess<'de>> de::VariantAccess<'de> for Noting<'_, 'de, 
         fields: Names,
         visitor: V,
     ) -> Result<V::Value, A::Error> {
-        let owner = Owner { name: self.1.decoding.text.get(), fields };
-        self.0.struct_variant(fields, self.1.within(Some(&owner)).wrap(visitor))
+        let owner = Owner { name: self.place.decoding.text.get(), fields };
+        self.wrapped.struct_variant(fields, self.place.within(Some(&owner)).wrap(visitor))
     }
 }
 

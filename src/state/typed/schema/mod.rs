@@ -1,4 +1,5 @@
-//! A hash of a type and of all types in it, found through `Deserialize`.
+//! A hash of a type and of all types in it, found through `Deserialize`. It shows whether two
+//! programs have the same types, so that their digests can be compared.
 //!
 //! Each run of `T::deserialize` follows one path of fields and variants, describes the type at its
 //! end, and fails there. So it needs no value, and the program's validation and conversion code
@@ -41,7 +42,8 @@ type Names = &'static [Name];
 pub(super) fn of<T: DeserializeOwned>() -> u64 {
     traced::<T>().unwrap_or_else(|| {
         // The layout of the code also identifies a program that is loaded as a library.
-        let (name, code) = (type_name::<T>(), traced::<T> as fn() -> Option<u64>);
+        let name = type_name::<T>();
+        let code = traced::<T> as fn() -> Option<u64>;
         let layout = (code as usize).wrapping_sub(name.as_ptr().addr());
         mix(mix_bytes(executable::identity(), name.as_bytes()), layout as u64)
     })
@@ -53,17 +55,27 @@ fn traced<T: DeserializeOwned>() -> Option<u64> {
     if cfg!(panic = "abort") {
         return None;
     }
-    let (mut hash, mut seen, mut paths) = (0, HashSet::new(), vec![Vec::new()]);
+
+    let mut hash = 0;
+    let mut seen = HashSet::new();
+    // The parts that are yet to be traced, depth first. A path has the index of a child for each
+    // level, so the empty path is `T` itself.
+    let mut paths = vec![Vec::new()];
     for _ in 0..MAX_PARTS {
         let Some(path) = paths.pop() else { return Some(hash) };
         let found = Cell::new(None);
         let tracer = Tracer { path: &path, declared: "", found: &found };
         let run = || drop(tracer.trace(PhantomData::<T>));
         with_stack(path.len(), || catch_unwind(AssertUnwindSafe(run))).ok()?;
+
         let part = found.get().filter(|_| path.len() <= MAX_LEVELS)?;
         hash = mix(mix(hash, path.len() as u64), part.hash);
         // Each type is entered once, which also ends a recursion.
-        if part.visitor.is_none_or(|visitor| seen.insert((visitor, part.hash))) {
+        let is_new = match part.visitor {
+            Some(visitor) => seen.insert((visitor, part.hash)),
+            None => true,
+        };
+        if is_new {
             paths.extend((0..part.children).map(|child| [&path[..], &[child]].concat()));
         }
     }
@@ -97,6 +109,7 @@ struct Tracer<'a> {
 }
 
 impl<'a> Tracer<'a> {
+    /// Continues in the type that `seed` deserializes.
     fn trace<'de, S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, Error> {
         seed.deserialize(Self { declared: type_name::<S::Value>(), ..self })
     }
@@ -116,30 +129,36 @@ impl<'a> Tracer<'a> {
                 is_traced: false,
             });
         }
+
         let names = names.iter().copied().flatten().map(|name| name.as_bytes());
         let hash = names.fold(mix_type(children as u64, self.declared), mix_bytes);
         self.found.set(Some(Part { hash, children, visitor }));
         Err(refusal())
     }
 
+    /// [`Tracer::step`] for a type whose visitor is `V`.
     fn enter<V>(self, names: &[Name], children: usize) -> Result<Child<'a>, Error> {
         self.step(&[names], children, Some(type_name::<V>()))
     }
 
+    /// Describes a part without children.
     fn leaf<T>(self, kind: Name) -> Result<T, Error> {
         self.step(&[&[kind]], 0, None).and(Err(refusal()))
     }
 
-    /// Text from any other type may be the encoding of a struct.
+    /// A leaf, but only for a known type of text. That of any other type may encode a struct.
     fn text<T>(self, kind: Name) -> Result<T, Error> {
         if is_text(self.declared) { self.leaf(kind) } else { Err(refusal()) }
     }
 
+    /// [`Tracer::step`] for a struct or an enum, whose fields or variants are `all`.
     fn named(self, names: &[Name], all: Names, visitor: Option<Name>) -> Result<Child<'a>, Error> {
         let child = self.step(&[names, all], all.len(), visitor)?;
         Ok(Child { name: all.get(child.index).copied(), ..child })
     }
 
+    /// Enters an element of a tuple. The elements before it must be invented, so the visitor of a
+    /// tuple with several elements must not be the program's own.
     fn tuple<'de, V: Visitor<'de>>(
         self,
         names: &[Name],
@@ -183,6 +202,7 @@ impl<'de> Deserializer<'de> for Tracer<'_> {
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         let tracer = self.enter::<V>(&["option"], 1)?.tracer;
+        // The declared type inside is the `T` in the name `Option<T>`.
         let argument = type_name::<V::Value>().split_once('<');
         let declared = argument.and_then(|(_, rest)| rest.strip_suffix('>')).unwrap_or("");
         visitor.visit_some(Self { declared, ..tracer })
@@ -305,6 +325,8 @@ impl<'de> de::SeqAccess<'de> for Child<'_> {
             // A visitor that skips bad elements must reach an end.
             return if self.is_traced { Ok(None) } else { self.trace(seed).map(Some) };
         };
+
+        // This element comes before the one on the path.
         self.index = index;
         sample(seed).map(Some)
     }
@@ -332,6 +354,7 @@ impl<'de> de::MapAccess<'de> for Child<'_> {
         key: K,
         value: V,
     ) -> Result<Option<(K::Value, V::Value)>, Error> {
+        // The children of a map are its key type and its value type.
         match self.index {
             _ if self.is_traced => Ok(None),
             0 => self.trace(key).and(Err(refusal())),

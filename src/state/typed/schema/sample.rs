@@ -28,7 +28,9 @@ pub(super) fn sample<'de, S: DeserializeSeed<'de>>(seed: S) -> Result<S::Value, 
     seed.deserialize(Sample { declared: type_name::<S::Value>() })
 }
 
+/// A deserializer that invents one value.
 struct Sample {
+    /// The name of the type that was asked for.
     declared: Name,
 }
 

@@ -32,7 +32,9 @@ macro_rules! structs {
             type Ok = u64;
             type Error = Error;
             fn serialize_field<T: Serialize + ?Sized>(&mut self, name: Name, field: &T) -> Result<(), Error> {
-                let (name, blanks) = (named(0, &[name]), &self.walk.found.blanks);
+                let name = named(0, &[name]);
+                let blanks = &self.walk.found.blanks;
+                // A blank field stays out of the digest: see `Shape::digest`.
                 match self.walk.field(field)? {
                     blank @ ..KINDS => blanks.set(blanks.get().wrapping_add(mix(name, blank))),
                     digest => self.add(name, digest),

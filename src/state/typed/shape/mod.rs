@@ -1,5 +1,10 @@
 //! Walks a value through serde: computes its depth and digest, and finds the format that it needs.
 //!
+//! [`Walk`] is a `Serializer` that writes nothing. Each of its methods returns the digest of its
+//! value, and notes in [`Found`] whatever else it learns. A *blank* value is `None`, zero, false or
+//! an empty collection. `stored` decides which values of a state are *stored*, so that their order
+//! counts.
+//!
 //! Invariants:
 //! - Replicas compare digests, so these depend on neither the architecture nor the compiler. A
 //!   change of how they are computed needs a new format in `crate::store::digest`.
@@ -55,14 +60,11 @@ impl Shape {
     pub(super) fn of<T: Serialize + ?Sized>(value: &T, limit: usize) -> Result<Self, String> {
         let found = Found { limit, ..Found::default() };
         let digest = value.serialize(found.walk()).map_err(|e| e.to_string())?;
-        let (depth, has_two_forms) = (found.depth.get(), found.has_two_forms.get());
-        let can_pack = found.has_byte_list.get() && !found.has_long_bin.get();
-        let has_nil_in_some = found.somes.get() > 0;
         Ok(Self {
-            depth,
-            has_two_forms,
-            can_pack,
-            has_nil_in_some,
+            depth: found.depth.get(),
+            has_two_forms: found.has_two_forms.get(),
+            can_pack: found.has_byte_list.get() && !found.has_long_bin.get(),
+            has_nil_in_some: found.somes.get() > 0,
             digest,
             blanks: found.blanks.get(),
         })
@@ -109,6 +111,7 @@ pub(super) fn byte_of<T: Serialize>(item: &T) -> u8 {
 #[cold]
 pub(super) fn somes_around_nil<T: Serialize + ?Sized>(value: &T) -> u8 {
     let found = Found { limit: MAX_STORED_DEPTH, stops_at_compound: true, ..Found::default() };
+    // The walk begins at its depth limit, so it ends at the first compound value, which is no nil.
     _ = value.serialize(Walk { depth: found.limit, somes: 1, ..found.walk() });
     found.somes.get()
 }
@@ -120,6 +123,7 @@ pub(super) fn is_too_deep<T: Serialize + ?Sized>(value: &T, limit: usize) -> boo
     found.depth.get() > limit
 }
 
+/// The options of one walk, and what it has found besides the digest.
 #[derive(Default)]
 struct Found<'a> {
     limit: usize,
@@ -154,10 +158,12 @@ impl Found<'_> {
     }
 }
 
+/// The serializer for one value within a walk.
 #[derive(Clone, Copy)]
 struct Walk<'a> {
     found: &'a Found<'a>,
     depth: usize,
+    /// How many serializer calls are around the value, which is what takes stack.
     calls: usize,
     /// How many `Some`s are directly around the value.
     somes: u8,
@@ -176,6 +182,7 @@ impl<'a> Walk<'a> {
         Ok(Parts { walk, digest, key: 0, entries: Entries::Unknown, first_in_doubt: None })
     }
 
+    /// Walks a value inside this one, and returns its digest.
     fn part<T: Serialize + ?Sized>(self, part: &T, origin: Origin) -> Result<u64, Error> {
         let walk = Self { calls: self.calls + 1, origin, ..self };
         if let Some(state) = self.found.state {
@@ -226,15 +233,18 @@ impl<'a> Walk<'a> {
         self.found.state.is_some() && !is_unordered(type_name::<I>())
     }
 
+    /// The digest of a string or of bytes.
     fn text(self, kind: u64, bytes: &[u8]) -> Result<u64, Error> {
         if bytes.is_empty() {
             return Ok(kind);
         }
+
         let Some(state) = self.found.state else { return Ok(mix_bytes(kind, bytes)) };
         state.account(bytes.len()).map_err(Error::custom)?;
         if state.is_ordered_text(self.origin, bytes) {
             return Ok(mix_bytes(kind, bytes));
         }
+
         // The text may list the items of a `HashSet`, so only its bytes count, not their order.
         if bytes.iter().any(|byte| Some(byte) != bytes.first()) {
             state.is_partial.set(true);
@@ -242,6 +252,7 @@ impl<'a> Walk<'a> {
         Ok(unordered_bytes(kind, bytes))
     }
 
+    /// Notes the `Some`s around a `None` or `()`, and returns `digest`.
     #[inline]
     fn nil(self, digest: u64) -> u64 {
         if self.somes > 0 {
@@ -281,7 +292,8 @@ impl Parts<'_> {
         self.digest = self.digest.wrapping_add(mix(key, item));
     }
 
-    /// Adds an item whose position may matter, but cannot be judged.
+    /// Adds an item whose position may matter, but cannot be judged. Once two such items differ,
+    /// the digest of a state is partial.
     fn add_in_doubt(&mut self, key: u64, item: u64) {
         self.add(key, item);
         let Some(state) = self.walk.found.state else { return };
@@ -432,7 +444,10 @@ impl<'a> Serializer for Walk<'a> {
         let is_ordered = is_stored && is_list(type_name::<I>());
         let is_in_doubt = !is_ordered && self.may_be_ordered::<I>();
         let origin = Origin::stored_if(is_stored && is_reference::<I::Item>());
-        let (mut parts, items) = (self.serialize_seq(None)?, items.into_iter());
+        let mut parts = self.serialize_seq(None)?;
+        let items = items.into_iter();
+
+        // A long list of bytes takes a faster path to the same digest.
         let is_packed = packed_length(type_name::<I::Item>(), items.size_hint()).is_some();
         if is_packed && self.found.state.is_none() {
             self.found.has_byte_list.set(true);
@@ -442,11 +457,15 @@ impl<'a> Serializer for Walk<'a> {
             }
             return Ok(digest);
         }
+
         for item in items {
-            match parts.walk.part(&item, origin)? {
-                item if is_ordered => parts.digest = mix(parts.digest, item),
-                item if is_in_doubt => parts.add_in_doubt(0, item),
-                item => parts.add(0, item),
+            let digest = parts.walk.part(&item, origin)?;
+            if is_ordered {
+                parts.digest = mix(parts.digest, digest);
+            } else if is_in_doubt {
+                parts.add_in_doubt(0, digest);
+            } else {
+                parts.add(0, digest);
             }
         }
         Ok(parts.digest)
@@ -457,17 +476,23 @@ impl<'a> Serializer for Walk<'a> {
         entries: I,
     ) -> Result<u64, Error> {
         let is_stored = self.is_collection::<I>() && is_reference::<K>() && is_reference::<V>();
-        let (origin, is_in_doubt) = (Origin::stored_if(is_stored), self.may_be_ordered::<I>());
+        let origin = Origin::stored_if(is_stored);
+        let is_in_doubt = self.may_be_ordered::<I>();
+
         let mut parts = self.serialize_map(None)?;
         for (key, value) in entries {
-            match (parts.walk.part(&key, origin)?, parts.walk.part(&value, origin)?) {
-                (key, value) if is_in_doubt => parts.add_in_doubt(key, value),
-                (key, value) => parts.add(key, value),
+            let key_digest = parts.walk.part(&key, origin)?;
+            let value_digest = parts.walk.part(&value, origin)?;
+            if is_in_doubt {
+                parts.add_in_doubt(key_digest, value_digest);
+            } else {
+                parts.add(key_digest, value_digest);
             }
         }
         Ok(parts.digest)
     }
 
+    /// A type that asks this has a compact and a readable form.
     fn is_human_readable(&self) -> bool {
         self.found.has_two_forms.set(true);
         false

@@ -42,6 +42,7 @@ impl Comparison {
         if command.context.protocol < COMMAND_DIGESTS || command.handling == Handling::Skipped {
             return None;
         }
+
         let data = command.data;
         // The Store decodes a new command again, and reports a panic with its entry.
         let digest = catch_unwind(move || hash(data)).ok()??;

@@ -1,7 +1,12 @@
 //! Idempotency keys and their replies, in the records of a database. The limits are those of a
 //! state in memory.
 //!
-//! The keys of each queue (R65) are numbered in the order of their first use. The records are:
+//! There are three queues (R65): for the program's own keys, for those that clients generate, and
+//! for short-lived ones. The *horizon* is the highest log index of a client's key that is forgotten.
+//! A call that began below the horizon is refused if its key is unknown, because an earlier attempt
+//! may have been applied (R39).
+//!
+//! The keys of each queue are numbered in the order of their first use. The records are:
 //! - [`HEAD`]: a [`Head`];
 //! - [`BY_KEY`] and a key: its number, and the fingerprint of its command;
 //! - [`BY_NUMBER`] and a number: the agreed time, the [`key_index`] and the key;
@@ -55,6 +60,8 @@ pub(crate) fn hash_record(
     }
 }
 
+/// The record that describes all queues.
+///
 /// Stored in this order: the queue of the program's keys, the long horizon, the queue of generated
 /// keys, that of short-lived keys, and their horizon. Unused queues at the end are left out, so that
 /// the record stays that of an earlier release until the protocol version rises.
@@ -81,6 +88,7 @@ impl Head {
         let (long, mut rest) = split_number(rest)?;
         let mut head = Self::new(Horizon { long, short: 0 });
         head.queues[PROGRAM] = program;
+
         if !rest.is_empty() {
             (head.queues[GENERATED], rest) = Queue::split(rest)?;
         }
@@ -94,6 +102,7 @@ impl Head {
     fn encode(mut self) -> Vec<u8> {
         let mut numbers = self.queues[PROGRAM].fields().map(|field| *field).to_vec();
         numbers.push(self.horizon.long);
+
         let has_short = self.queues[SHORT].next > FIRST[SHORT];
         if has_short || self.queues[GENERATED].next > FIRST[GENERATED] {
             numbers.extend(self.queues[GENERATED].fields().map(|field| *field));
@@ -111,6 +120,7 @@ impl Head {
 struct Queue {
     /// The number of the oldest key.
     first: u64,
+    /// The number that the next new key gets.
     next: u64,
     /// The time of the newest key in any queue.
     newest: u64,
@@ -127,11 +137,13 @@ struct Queue {
 }
 
 impl Queue {
+    /// The stored fields, in their order in the record.
     fn fields(&mut self) -> [&mut u64; 7] {
         let Self { first, next, newest, reset_before, reset_time, large_bytes, evicted, .. } = self;
         [first, next, newest, reset_before, reset_time, large_bytes, evicted]
     }
 
+    /// Decodes a queue from the front of `bytes`, and returns the rest.
     fn split(mut bytes: &[u8]) -> Result<(Self, &[u8])> {
         let mut queue = Self::default();
         for field in queue.fields() {
@@ -173,11 +185,14 @@ impl Queue {
     ) -> Result<u64> {
         let number = self.next;
         self.set_time(time);
-        let first = [number, fingerprint].map(u64::to_be_bytes);
-        records.set_record(&by_key(key), first.as_flattened())?;
-        let applied = [time, index].map(u64::to_be_bytes);
-        records
-            .set_record(&numbered(BY_NUMBER, number), &[applied.as_flattened(), key].concat())?;
+
+        let number_and_fingerprint = [number, fingerprint].map(u64::to_be_bytes);
+        records.set_record(&by_key(key), number_and_fingerprint.as_flattened())?;
+
+        let time_and_index = [time, index].map(u64::to_be_bytes);
+        let record = [time_and_index.as_flattened(), key].concat();
+        records.set_record(&numbered(BY_NUMBER, number), &record)?;
+
         self.next += 1;
         Ok(number)
     }
@@ -207,6 +222,7 @@ impl Queue {
         if self.valid_at == Some(now) && self.next - self.first <= MAX_KEYS as u64 {
             return Ok(());
         }
+
         self.valid_at = None;
         self.set_time(now);
         for number in (self.first..self.next).take(EXPIRE_STEP) {
@@ -215,6 +231,7 @@ impl Queue {
                 self.valid_at = Some(now);
                 break;
             }
+
             // A key that came again after it had expired has a newer number.
             if find(records, &key)?.is_some_and(|(newest, _)| newest == number) {
                 records.remove_record(&by_key(&key))?;
@@ -227,7 +244,8 @@ impl Queue {
         Ok(())
     }
 
-    /// Removes an outcome, if it has at least `least` bytes.
+    /// Removes an outcome, if it counts at least `least` bytes as a [`large`] one. So 0 removes any
+    /// outcome, and 1 only a large one.
     fn remove_outcome(
         &mut self,
         records: &mut impl Records,
@@ -279,16 +297,19 @@ impl Keys {
         if let Some(outcome) = records.recall_elsewhere(command)? {
             return Ok(Some(outcome));
         }
-        let Some((number, first)) = find(records, &key)? else {
+
+        let Some((number, first_fingerprint)) = find(records, &key)? else {
             return self.refusal(records, command, None);
         };
         let queue = &self.head(records)?.queues[queue_of(number)];
-        if let (_, index, true) = queue.key(records, number, millis(command))? {
+        let (_, index, is_expired) = queue.key(records, number, millis(command))?;
+        if is_expired {
             return self.refusal(records, command, Some((queue_of(number), index)));
         }
-        if records.repeats_are_equal() && first != fingerprint(command.data) {
+        if records.repeats_are_equal() && first_fingerprint != fingerprint(command.data) {
             return Ok(Some(Err(KEY_REUSED.to_owned())));
         }
+
         let Some(mut outcome) = records.record(&numbered(OUTCOME, number))? else {
             return Ok(Some(Err(ANSWER_DROPPED.to_owned())));
         };
@@ -326,13 +347,15 @@ impl Keys {
         if records.remember_elsewhere(command, outcome)? {
             return Ok(());
         }
+
         let head = self.head(records)?;
         let own = queue_for(&key, command);
         let queue = &mut head.queues[own];
         let check = fingerprint(command.data);
         let number = queue.push(records, &key, millis(command), check, key_index(command))?;
         queue.set_outcome(records, number, outcome)?;
-        // The other queues may never get a new key again.
+
+        // Every queue expires keys now, because the others may never get a new key again.
         for queue in head.queues.iter_mut().filter(|queue| queue.first < queue.next) {
             queue.expire(records, command, &mut head.horizon)?;
         }
@@ -349,25 +372,29 @@ impl Keys {
         let queue = &mut head.queues[PROGRAM];
         for Exported { key, time, fingerprint, index, outcome } in keys {
             let number = queue.push(records, &key, time, fingerprint, index)?;
-            outcome.map_or(Ok(()), |outcome| queue.set_outcome(records, number, &outcome))?;
+            if let Some(outcome) = outcome {
+                queue.set_outcome(records, number, &outcome)?;
+            }
         }
         Self { head: Some(head) }.save(records)
     }
 
-    /// Call it before the commit.
+    /// Writes the head, if this transaction has loaded it. Call it before the commit.
     pub(super) fn save(self, records: &mut impl Records) -> Result<()> {
         let Some(head) = self.head else { return Ok(()) };
         records.set_record(&[HEAD], &head.encode())
     }
 }
 
-/// Whether a command has come without the one before it in its chain.
+/// Whether a command has come without the one before it in its chain. A client chains the keys of
+/// commands that must be applied in order (R65).
 fn is_early(records: &mut impl Records, command: &Command<'_>) -> Result<bool> {
     let Some(key) = required_key(command) else { return Ok(false) };
     let previous = Command { key: Some(&key[..]), ..*command };
     Ok(find(records, &key)?.is_none() && records.recall_elsewhere(&previous)?.is_none())
 }
 
+/// The key of a command as the records hold it. A long key is replaced by its hash.
 fn stored_key<'a>(command: &Command<'a>) -> Option<Cow<'a, [u8]>> {
     command
         .key
