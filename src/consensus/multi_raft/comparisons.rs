@@ -33,7 +33,8 @@ impl Comparisons {
         let is_known = match (slot.compare_at, at) {
             // One that is overdue keeps its place in the queue.
             (Some(old), Some(new)) => {
-                old.max(now).abs_diff(new) <= if is_asleep { 0 } else { slack }
+                let tolerance = if is_asleep { 0 } else { slack };
+                old.max(now).abs_diff(new) <= tolerance
             }
             (old, new) => old == new,
         };

@@ -52,10 +52,14 @@ pub(super) struct Return {
 impl Return {
     /// The node of the preferred leader has failed, or declines to lead.
     pub(super) fn renew(&mut self) {
-        (self.is_done, self.attempts, self.not_before, self.until) = (false, 0, 0, None);
+        self.is_done = false;
+        self.attempts = 0;
+        self.not_before = 0;
+        self.until = None;
         self.must_pause = false;
     }
 
+    /// Notes what an incoming message shows about a transfer, or about a return that is owed.
     pub(super) fn on_message(&mut self, message: &Message) {
         let is_current = is_order(message) && message.term() >= self.term;
         self.is_owed |= is_current && message.aside.health == RETURN_OWED;
@@ -123,12 +127,15 @@ impl Return {
         if node.has_missed_its_leader() {
             self.transferee = 0;
         }
-        let (leader, term) = (node.leader_raft_id(), node.position().term);
+        let leader = node.leader_raft_id();
+        let term = node.position().term;
         if leader == 0 || term == self.term {
             return false;
         }
+
         let was_transferred = term == self.term + 1 && leader == self.transferee;
-        (self.term, self.transferee) = (term, 0);
+        self.term = term;
+        self.transferee = 0;
         if std::mem::take(&mut self.is_owed) || !was_transferred {
             self.renew();
         }
@@ -144,14 +151,17 @@ impl Return {
             self.until = None;
             return;
         }
+
         let until = *self.until.get_or_insert(pulses.tick + timeout * pulses.common_pace());
         if ticks && (node.offer_leadership(node.preferred()) || pulses.tick >= until) {
             self.not_before = pulses.tick + (PAUSE_TIMEOUTS << self.attempts) * timeout;
-            (self.attempts, self.until) = (MAX_DOUBLINGS.min(self.attempts + 1), None);
+            self.attempts = MAX_DOUBLINGS.min(self.attempts + 1);
+            self.until = None;
         }
     }
 }
 
+/// Whether this message orders its receiver to take over the leadership.
 fn is_order(message: &Message) -> bool {
     message.inner.get_msg_type() == MessageType::MsgTimeoutNow
 }

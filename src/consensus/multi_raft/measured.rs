@@ -37,15 +37,18 @@ pub(super) struct Measured {
 
 impl Measured {
     pub(super) fn set_space(&mut self, space: FreeSpace) {
-        (self.space, self.version) = (Some(space), self.version + 1);
+        self.space = Some(space);
+        self.version += 1;
     }
 
     pub(super) fn set_resources(&mut self, resources: Resources) {
-        (self.resources, self.version) = (Some(resources), self.version + 1);
+        self.resources = Some(resources);
+        self.version += 1;
     }
 
     pub(super) fn set_volumes(&mut self, volumes: BTreeMap<Volume, FreeSpace>) {
-        (self.volumes, self.version) = (volumes, self.version + 1);
+        self.volumes = volumes;
+        self.version += 1;
     }
 
     /// The resources of a replica whose Store writes to this disk.

@@ -5,6 +5,10 @@
 //! has no clock, task, file or socket. Group 0 is not in here: it holds the [`catalogue`], never
 //! sleeps, and the event loop steps it first.
 //!
+//! A *turn* is one call of [`MultiRaft::step`]. A [`slot`] holds one replica and its waiting input.
+//! An idle replica *sleeps*: it gets no ticks and sends nothing (`sleep`, `wake`). The nodes watch
+//! each other instead, by [`pulses`].
+//!
 //! Invariants:
 //! - Nothing that runs on each tick visits a sleeping replica. Only a node that goes silent or
 //!   comes back makes it look at all of them.
@@ -99,14 +103,14 @@ pub(crate) struct MultiRaft {
     slots: BTreeMap<GroupId, Box<Slot>>,
     common: Common,
     awake: BTreeSet<GroupId>,
-    /// Those of them that knew no leader after their last step.
+    /// The awake replicas that knew no leader after their last step.
     leaderless: BTreeSet<GroupId>,
     replays: replays::Replays,
     queue: Queue,
     /// The replicas that have not had the current tick yet. The next one waits for them, so an
     /// overloaded node ticks less often.
     ticking: Vec<GroupId>,
-    /// The tick of this node at which the replicas have last begun one.
+    /// The tick of this node at which all awake replicas have last begun a tick of their own.
     ticked: u64,
     wakes: wake::Wakes,
     comparisons: comparisons::Comparisons,
@@ -157,6 +161,7 @@ impl MultiRaft {
             self.common.bundles.push(node_of(other), id.group, Item::Signal(Signal::Started));
         }
         slot.contact_peers();
+
         self.common.pulses.recent_starts += 1;
         self.wakes.forget_absence(id.group);
         self.queue.push(&mut slot);
@@ -168,6 +173,7 @@ impl MultiRaft {
     /// Stops a replica, if it runs. It writes nothing after the current turn.
     pub(crate) fn remove(&mut self, group: GroupId) {
         let Some(mut slot) = self.slots.remove(&group) else { return };
+
         self.awake.remove(&group);
         self.leaderless.remove(&group);
         self.replays.set(group, None);
@@ -228,7 +234,9 @@ impl MultiRaft {
 
     /// Something was posted to the port of this replica.
     pub(crate) fn notify(&mut self, group: GroupId) {
-        self.slots.get_mut(&group).into_iter().for_each(|slot| self.queue.push_called(slot));
+        if let Some(slot) = self.slots.get_mut(&group) {
+            self.queue.push_called(slot);
+        }
     }
 
     /// Sends a request or a response to another node with the next turn.
@@ -243,6 +251,7 @@ impl MultiRaft {
                 let Some(slot) = self.slots.get_mut(&id.group).filter(|slot| slot.id == id) else {
                     continue;
                 };
+
                 let pulses = &self.common.pulses;
                 let is_recent = pulses.clock.abs_diff(clock) <= pulses.tick_millis;
                 for mut message in acknowledgements {
@@ -250,6 +259,7 @@ impl MultiRaft {
                     message.vitals.take_if(|_| !is_recent);
                     self.common.bundles.push_raft(id.group, message);
                 }
+
                 slot.durable = Some(number);
                 if !slot.deferrable.persisted {
                     self.queue.push(slot);
@@ -275,7 +285,9 @@ impl MultiRaft {
 
     /// Sets the disk that the Store of a replica writes to, before its first step.
     pub(crate) fn set_volume(&mut self, group: GroupId, volume: Option<StoreVolume>) {
-        self.slots.get_mut(&group).into_iter().for_each(|slot| slot.volume = volume);
+        if let Some(slot) = self.slots.get_mut(&group) {
+            slot.volume = volume;
+        }
     }
 
     /// The process of another node has exited. This may be false.
@@ -309,9 +321,14 @@ impl MultiRaft {
     fn on_message(&mut self, node: RaftId, group: GroupId, message: Message) {
         let is_for = |slot: &&mut Box<Slot>| slot.id.raft_id == message.to();
         let Some(slot) = self.slots.get_mut(&group).filter(is_for) else { return };
-        let (is_genuine, is_urgent) =
-            (node_of(message.from()) == node, !slot.deferrable.includes(&message));
-        if is_genuine && self.common.waiting.push(&mut slot.messages, message) && is_urgent {
+
+        let is_genuine = node_of(message.from()) == node;
+        if !is_genuine {
+            return;
+        }
+        let is_urgent = !slot.deferrable.includes(&message);
+        let is_kept = self.common.waiting.push(&mut slot.messages, message);
+        if is_kept && is_urgent {
             self.queue.push(slot);
         }
     }
@@ -333,26 +350,34 @@ impl MultiRaft {
         }
     }
 
-    /// Runs one turn.
+    /// Runs one turn. The caller must call [`MultiRaft::set_clock`] first, carry out `out`, and pass
+    /// the number of the write to [`MultiRaft::on_persisted`] once that is durable.
     pub(crate) fn step(&mut self, now: Now, out: &mut Output) {
         if now.uptime >= self.next_tick {
             self.tick(now, out);
         }
         self.spread_news(out);
+
         let steps = self.queue.ready().min(STEPS_PER_TURN) + self.ticking.len().min(STEPS_PER_TURN);
         self.common.is_overloaded = self.queue.admit(steps, &mut self.slots);
         for _ in 0..self.queue.ready().min(STEPS_PER_TURN) {
-            self.queue.pop().into_iter().for_each(|group| self.run(group, Cause::Input));
+            if let Some(group) = self.queue.pop() {
+                self.run(group, Cause::Input);
+            }
         }
         for _ in 0..self.ticking.len().min(STEPS_PER_TURN) {
-            self.ticking.pop().into_iter().for_each(|group| self.run(group, Cause::Tick));
+            if let Some(group) = self.ticking.pop() {
+                self.run(group, Cause::Tick);
+            }
         }
         self.grant_trims();
+
         let common = &mut self.common;
         common.measured.end_turn();
         common.bundles.take(&mut out.bundles);
         if common.protocol > self.announced {
-            (self.announced, out.protocol) = (common.protocol, Some(common.protocol));
+            self.announced = common.protocol;
+            out.protocol = Some(common.protocol);
         }
         out.write = common.writes.take(common.pulses.tick);
     }
@@ -394,14 +419,17 @@ impl MultiRaft {
         let mut busiest = Vec::new();
         for group in &self.awake {
             let Some(slot) = self.slots.get_mut(group) else { continue };
-            let now =
-                Some(slot.replica.node()).filter(|n| n.is_leader()).map(|n| n.position().index);
-            let entries = now.zip(std::mem::replace(&mut slot.counted, now));
-            let entries =
-                entries.map(|(now, before)| now.saturating_sub(before)).filter(|n| *n > 0);
-            busiest
-                .extend(entries.map(|entries| (*group, (entries * 1000).div_ceil(millis.max(1)))));
+            let node = slot.replica.node();
+            let last_index = node.is_leader().then(|| node.position().index);
+            let counted = std::mem::replace(&mut slot.counted, last_index);
+            let Some((now, before)) = last_index.zip(counted) else { continue };
+
+            let entries = now.saturating_sub(before);
+            if entries > 0 {
+                busiest.push((*group, (entries * 1000).div_ceil(millis.max(1))));
+            }
         }
+
         busiest.sort_by_key(|(_, rate)| std::cmp::Reverse(*rate));
         busiest.truncate(BUSIEST);
         busiest
@@ -412,6 +440,7 @@ impl MultiRaft {
         self.next_tick = (self.next_tick + self.period).max(now.uptime + self.period / 4);
         self.common.pulses.tick(self.awake.len());
         self.common.pulses.name_next_silent(&self.nodes);
+
         let (is_full, has_filled) = self.common.measured.check_disks();
         let readiness = if is_full { Readiness::Full } else { Readiness::Ready };
         if ![readiness, Readiness::Stopping].contains(&self.common.pulses.readiness) {
@@ -422,16 +451,19 @@ impl MultiRaft {
         if has_filled {
             self.wake_leaders();
         }
+
         self.pulse_all();
         if self.common.pulses.tick.is_multiple_of(self.common.election_tick) {
             out.busiest = Some(self.count_busiest());
         }
+
         let common = &mut self.common;
         common.waiting.shrink(self.awake.len());
         let share = common.log_bytes / (2 * self.awake.len().max(1) as u64);
         common.share_of_log =
             (common.log_bytes > self.max_log_bytes).then(|| share.max(TRIM_BYTES));
         common.straggler_bytes = self.max_log_bytes / self.awake.len().max(1) as u64;
+
         self.wake_due(now);
         match self.common.pulses.tick_targets(self.ticked, self.leaderless.len()) {
             TickTargets::All if self.ticking.is_empty() => {
@@ -445,38 +477,53 @@ impl MultiRaft {
         }
     }
 
+    /// Steps one replica, and updates the sets that list it.
     fn run(&mut self, group: GroupId, cause: Cause) {
         let Some(slot) = self.slots.get_mut(&group) else { return };
         let ticks = cause == Cause::Tick;
-        let (was_awake, alarm) = (slot.sleep.since.is_none(), slot.alarm);
+        let was_awake = slot.sleep.since.is_none();
+        let alarm = slot.alarm;
         let due = slot.take_ticks(ticks && was_awake);
         if ticks && !due.any() {
             return;
         }
+
         slot.queued.is_ready &= cause != Cause::Input;
         let runs = slot.step(&mut self.common, due);
         self.wakes.move_alarm(group, alarm, slot.alarm);
         if !runs {
             return self.remove(group);
         }
+
         self.wakes.on_stepped(slot);
         self.replays.set(group, slot.replica.node().replay_hold());
         if due.any() || slot.sleep.since.is_some() {
             self.comparisons.schedule(slot, self.common.pulses.tick, self.common.election_tick);
         }
+
         if was_awake != slot.sleep.since.is_none() {
-            _ = if was_awake { self.awake.remove(&group) } else { self.awake.insert(group) };
+            if was_awake {
+                self.awake.remove(&group);
+            } else {
+                self.awake.insert(group);
+            }
             slot.port.set_awake(!was_awake);
         }
-        let lacks = slot.sleep.since.is_none() && slot.replica.node().leader_raft_id() == 0;
-        if std::mem::replace(&mut slot.is_leaderless, lacks) != lacks {
-            _ = if lacks { self.leaderless.insert(group) } else { self.leaderless.remove(&group) };
+        let is_leaderless = slot.sleep.since.is_none() && slot.replica.node().leader_raft_id() == 0;
+        if std::mem::replace(&mut slot.is_leaderless, is_leaderless) != is_leaderless {
+            if is_leaderless {
+                self.leaderless.insert(group);
+            } else {
+                self.leaderless.remove(&group);
+            }
         }
+
         if slot.replica.has_backlog() {
             self.queue.push(slot);
         }
     }
 
+    /// Lets waiting replicas trim their logs, up to [`MAX_TRIMMING`] at a time.
     fn grant_trims(&mut self) {
         let common = &mut self.common;
         while common.trimming < MAX_TRIMMING

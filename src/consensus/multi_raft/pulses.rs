@@ -98,8 +98,10 @@ struct Peer {
 #[derive(Clone, Copy, Debug)]
 struct Pulse {
     beat: Beat,
-    /// This node's clock and tick at the arrival.
-    arrived: (u64, u64),
+    /// This node's clock at the arrival, in milliseconds since 1970.
+    arrived_millis: u64,
+    /// This node's tick at the arrival.
+    arrived_tick: u64,
 }
 
 /// The other nodes, by their raft ids in group 0.
@@ -114,9 +116,9 @@ pub(super) struct Pulses {
     pace: u64,
     /// Counts the replicas that start on this node, and loses an eighth on each tick.
     pub(super) recent_starts: u64,
-    /// This node's own.
+    /// The readiness of this node.
     pub(super) readiness: Readiness,
-    /// What its pulses have as [`Beat::silent`].
+    /// The silent node that this node's pulses name, as [`Beat::silent`].
     silent: RaftId,
     /// The election timeout in ticks, and a tick in milliseconds.
     timeout: u64,
@@ -163,10 +165,12 @@ impl Pulses {
         if boot > known && !zoo::has(Bug::RestartUnnoticed) {
             self.silence(node);
         }
+
         let peer = self.peers.entry(node).or_default();
         peer.boot = boot;
         let Some(beat) = beat else { return true };
-        let before = peer.pulse.replace(Pulse { beat, arrived: (self.clock, self.tick) });
+        let pulse = Pulse { beat, arrived_millis: self.clock, arrived_tick: self.tick };
+        let before = peer.pulse.replace(pulse);
         if before.is_none_or(|before| before.beat.readiness != beat.readiness) {
             peer.ready_ticks = 0;
             let is_back = before.is_none() || beat.readiness == Readiness::Ready;
@@ -175,6 +179,8 @@ impl Pulses {
                 self.news.push((node, News::Filled));
             }
         }
+
+        // If this node hears a node that the sender does not, the link between those two is broken.
         if self.hears(beat.silent) {
             [node, beat.silent].into_iter().for_each(|end| self.suspect_link_of(end));
         }
@@ -189,7 +195,8 @@ impl Pulses {
         // The nodes notice the exit of another one up to an election timeout apart, and leaders
         // leave a broken link after two.
         if self.tick - first > self.timeout * 3 / 2 {
-            (peer.ready_ticks, peer.was_cut_off) = (0, true);
+            peer.ready_ticks = 0;
+            peer.was_cut_off = true;
         }
     }
 
@@ -209,10 +216,12 @@ impl Pulses {
             self.pace *= STARTUP_FACTOR;
         }
         self.recent_starts = self.recent_starts * 7 / 8;
+
         for (node, peer) in &mut self.peers {
-            if peer.pulse.take_if(|pulse| self.tick - pulse.arrived.1 > self.timeout).is_some() {
+            if peer.pulse.take_if(|pulse| self.tick - pulse.arrived_tick > self.timeout).is_some() {
                 self.news.push((*node, News::Gone));
             }
+
             let is_ready = peer.pulse.is_some_and(|pulse| pulse.beat.readiness == Readiness::Ready);
             peer.ready_ticks = if is_ready { peer.ready_ticks + 1 } else { 0 };
             if peer.ready_ticks == u64::from(STEADY_TIMEOUTS) * self.timeout {
@@ -238,10 +247,12 @@ impl Pulses {
         let pace = self.common_pace();
         // During a startup, elections still get a tick in each election timeout.
         let elections_are_due = pace > self.timeout && self.tick.is_multiple_of(self.timeout);
-        match self.tick >= last + pace {
-            true => TickTargets::All,
-            false if leaderless < PACE_STEPS[0] || elections_are_due => TickTargets::Leaderless,
-            false => TickTargets::Nobody,
+        if self.tick >= last + pace {
+            TickTargets::All
+        } else if leaderless < PACE_STEPS[0] || elections_are_due {
+            TickTargets::Leaderless
+        } else {
+            TickTargets::Nobody
         }
     }
 
@@ -277,10 +288,10 @@ impl Pulses {
     /// An estimate of the clock on the node of this replica, which a jump of the own clock does not
     /// affect (R29). None if that node is silent.
     pub(super) fn clock_of(&self, replica: RaftId) -> Option<u64> {
-        let Pulse { beat: Beat { clock, .. }, arrived } =
-            self.peers.get(&node_of(replica))?.pulse?;
-        let by_ticks = (self.tick - arrived.1 + 1).saturating_mul(self.tick_millis);
-        Some(clock.saturating_add(self.clock.saturating_sub(arrived.0).min(by_ticks)))
+        let pulse = self.peers.get(&node_of(replica))?.pulse?;
+        let by_clock = self.clock.saturating_sub(pulse.arrived_millis);
+        let by_ticks = (self.tick - pulse.arrived_tick + 1).saturating_mul(self.tick_millis);
+        Some(pulse.beat.clock.saturating_add(by_clock.min(by_ticks)))
     }
 }
 

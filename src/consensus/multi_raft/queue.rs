@@ -49,13 +49,16 @@ impl Queue {
     pub(super) fn admit(&mut self, steps: usize, slots: &mut BTreeMap<GroupId, Box<Slot>>) -> bool {
         for _ in 0..self.called.len().min(self.calls_per_turn.max(steps / STEPS_PER_CALL)) {
             if let Some(slot) = self.called.pop_front().and_then(|group| slots.get_mut(&group)) {
-                (slot.queued.is_called, slot.queued.takes_calls) = (false, true);
+                slot.queued.is_called = false;
+                slot.queued.takes_calls = true;
                 self.push(slot);
             }
         }
         !self.called.is_empty()
     }
 
+    /// Takes the next ready replica. The caller must clear its `Queued::is_ready`, or the replica is
+    /// never queued again.
     pub(super) fn pop(&mut self) -> Option<GroupId> {
         self.ready.pop_front()
     }

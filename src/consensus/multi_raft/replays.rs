@@ -31,10 +31,13 @@ impl MultiRaft {
     /// replicas are about to start.
     pub(crate) fn report_replays(&mut self, root: &mut Node, is_loading: bool) {
         let Replays { checking, opposed } = &self.replays;
-        root.set_replay_hold(match opposed.is_empty() {
-            true => (is_loading || !checking.is_empty()).then_some(ReplayHold::Checking),
-            false => Some(ReplayHold::Opposed),
-        });
+        let hold = if opposed.is_empty() {
+            (is_loading || !checking.is_empty()).then_some(ReplayHold::Checking)
+        } else {
+            Some(ReplayHold::Opposed)
+        };
+        root.set_replay_hold(hold);
+
         let are_many = root.has_many_opposed_nodes();
         if std::mem::replace(&mut self.common.has_many_opposed_nodes, are_many) == are_many {
             return;

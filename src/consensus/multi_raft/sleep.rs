@@ -80,10 +80,12 @@ impl Sleep {
     /// Decides whether the replica sleeps after this step. Calls `send` with a raft id and a signal
     /// for its node.
     pub(super) fn decide(&mut self, facts: &Facts<'_>, send: impl FnMut(RaftId, Signal)) -> bool {
-        let (is_roused, offer) = (std::mem::take(&mut self.is_roused), self.offer.take());
+        let is_roused = std::mem::take(&mut self.is_roused);
+        let offer = self.offer.take();
         if facts.node.is_leader() {
             return self.lead(facts, is_roused, send);
         }
+
         self.quiet_ticks = 0;
         self.answers.clear();
         let stays = self.since.is_some() && !is_roused;
@@ -93,6 +95,7 @@ impl Sleep {
         }
     }
 
+    /// Decides for a leader, and offers sleep to the followers on each tick once that is due.
     fn lead(
         &mut self,
         facts: &Facts<'_>,
@@ -110,6 +113,7 @@ impl Sleep {
         if self.since.is_some() {
             return true;
         }
+
         self.quiet_ticks += u64::from(facts.ticked);
         // The replies of a member that runs another program may never be compared.
         let is_compared = node.has_compared_replies() || self.quiet_ticks >= facts.election_tick;
@@ -117,6 +121,7 @@ impl Sleep {
         if facts.has_work || !is_due || !is_compared {
             return false;
         }
+
         let at = node.position();
         let answered = |id, answer| self.answers.contains(&(node_of(id), answer));
         let accepts = |id| pulses.hears(id) && answered(id, Some(at));
@@ -128,6 +133,7 @@ impl Sleep {
         if node.is_quorum_with(accepts) && node.others().all(is_settled) {
             return true;
         }
+
         if facts.ticked {
             node.others().for_each(|id| send(id, Signal::Offer(at)));
         }
@@ -135,7 +141,7 @@ impl Sleep {
     }
 }
 
-/// `stays`: the follower was asleep, and nothing has roused it.
+/// Decides for a follower. `stays`: the follower was asleep, and nothing has roused it.
 fn follow(
     facts: &Facts<'_>,
     leader: RaftId,
@@ -157,6 +163,7 @@ fn follow(
     false
 }
 
+/// Decides for a replica that knows no leader.
 fn await_leader(facts: &Facts<'_>, mut send: impl FnMut(RaftId, Signal)) -> bool {
     let &Facts { node, pulses, .. } = facts;
     if node.is_voter() {

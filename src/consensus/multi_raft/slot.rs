@@ -85,6 +85,7 @@ pub(super) struct Slot {
     pub(super) replica: Replica,
     pub(super) port: Box<dyn Port>,
     pub(super) sleep: Sleep,
+    /// This replica's part in returning the leadership to the preferred leader.
     pub(super) back: Return,
     /// The last index of this leader at the last count of the busiest groups.
     pub(super) counted: Option<u64>,
@@ -100,6 +101,7 @@ pub(super) struct Slot {
     pub(super) events: Vec<Event>,
     /// The newest batch that has become durable since the last step.
     pub(super) durable: Option<u64>,
+    /// The input that has no effect by itself, and so waits for the next step (R42).
     pub(super) deferrable: Deferrable,
     /// The version of the node's measurements that the replica has seen.
     measured: Option<u64>,
@@ -203,7 +205,8 @@ impl Slot {
     pub(super) fn step(&mut self, common: &mut Common, due: StepTicks) -> bool {
         let stepped = catch_unwind(AssertUnwindSafe(|| self.try_step(common, due)));
         stepped.unwrap_or_else(|panic| {
-            (common.input, common.effects) = Default::default();
+            common.input = Input::default();
+            common.effects = Vec::new();
             let error = Error::Internal { part: "node", reason: panic_text(&*panic) };
             self.port.carry_out(Effect::Fatal(error));
             false
@@ -211,7 +214,9 @@ impl Slot {
     }
 
     fn try_step(&mut self, common: &mut Common, due: StepTicks) -> bool {
-        let (node, ticks) = (self.replica.node_mut(), due.any());
+        // The node learns the state that all replicas share, and how long it has slept.
+        let node = self.replica.node_mut();
+        let ticks = due.any();
         node.set_clock(common.pulses.uptime, common.pulses.clock);
         node.set_agreed_program(common.program);
         node.set_lag_of_all(common.lag);
@@ -223,12 +228,14 @@ impl Slot {
             let slept = common.pulses.tick - std::mem::replace(since, common.pulses.tick);
             node.pass_time(slept, |id| common.pulses.clock_of(id));
         }
+
         self.back.step(node, &common.pulses, common.election_tick, ticks);
         if common.handing.contains(&self.id.group)
             && !node.hand_over(|id| common.pulses.may_lead(id))
         {
             common.handing.remove(&self.id.group);
         }
+
         self.gather(common);
         let batches = common.is_overloaded && common.may_defer() && !ticks;
         let applies = if batches { Applies::Batched } else { Applies::Now };
@@ -238,6 +245,7 @@ impl Slot {
             return false;
         }
         self.port.stepped(self.replica.node(), ticks);
+
         if common.pulses.readiness == Readiness::Stopping {
             self.log_progress(common);
         }
@@ -248,18 +256,22 @@ impl Slot {
             self.replica.node_mut().unload();
         }
         self.track_trim(common, ticks);
+
         self.back.observe(self.replica.node(), &common.pulses);
         if self.back.is_running() {
             self.sleep.rouse();
         }
+
         // A heartbeat and an offer in one step wake a follower and put it to sleep again.
         let is_roused = self.sleep.is_roused() && !zoo::has(Bug::BriefWakeIgnored);
         let is_awake = self.sleep.since.is_none() || is_roused;
-        match (is_awake, self.decide_sleep(common, ticks)) {
+        let will_sleep = self.decide_sleep(common, ticks);
+        match (is_awake, will_sleep) {
             (true, true) => return self.fall_asleep(common),
             (false, true) => self.shrink(),
             (_, false) => {
-                (self.sleep.since, self.alarm) = (None, None);
+                self.sleep.since = None;
+                self.alarm = None;
                 self.replica.node_mut().set_silent(Vec::new());
             }
         }
@@ -269,27 +281,30 @@ impl Slot {
     /// Fills `common.input` with everything that waits for this replica.
     fn gather(&mut self, common: &mut Common) {
         let input = &mut common.input;
-        match std::mem::take(&mut self.queued.takes_calls) {
-            true => self.port.collect(input),
-            false => self.port.collect_completions(input),
+        if std::mem::take(&mut self.queued.takes_calls) {
+            self.port.collect(input);
+        } else {
+            self.port.collect_completions(input);
         }
         for event in input.requests.extract_if(.., |e| matches!(e, Event::Change { .. })) {
             if let Event::Change { reply, .. } = event {
                 reply.send(Err(Error::membership(FIXED_MEMBERS)));
             }
         }
+
         input.completions.extend(self.durable.take().map(|number| Event::Persisted { number }));
-        if self.measured.replace(common.measured.version) != self.measured {
-            input.completions.extend(
-                common.measured.resources(self.volume).map(DiskEvent::Resources).map(Event::Disk),
-            );
-            input
-                .completions
-                .extend(common.measured.space().map(DiskEvent::FreeSpace).map(Event::Disk));
+        if self.measured != Some(common.measured.version) {
+            self.measured = Some(common.measured.version);
+            let resources = common.measured.resources(self.volume).map(DiskEvent::Resources);
+            input.completions.extend(resources.map(Event::Disk));
+            let space = common.measured.space().map(DiskEvent::FreeSpace);
+            input.completions.extend(space.map(Event::Disk));
         }
+
         common.waiting.drain(&mut self.messages, |m| input.messages.push((m.from(), m)));
         input.messages.iter().for_each(|(_, message)| self.back.on_message(message));
         input.requests.splice(..0, self.events.drain(..));
+
         // The last heartbeat before a sleep may be answered after it has begun.
         let is_called = input
             .messages
@@ -300,9 +315,11 @@ impl Slot {
         }
     }
 
-    /// Returns false if the replica has failed.
+    /// Adds messages to the bundles and batches to the write of this turn, and passes the other
+    /// effects to the port. Returns false if the replica has failed.
     fn carry_out(&mut self, common: &mut Common) -> bool {
-        let (replica, mut runs) = (self.id, true);
+        let replica = self.id;
+        let mut runs = true;
         for effect in common.effects.drain(..) {
             match effect {
                 Effect::Send(mut messages) => {
@@ -334,7 +351,8 @@ impl Slot {
 
     /// Leaves the acknowledgements to the write of this turn, and decides which input can wait.
     fn defer(&mut self, common: &mut Common) {
-        let (node, group) = (self.replica.node_mut(), self.id.group);
+        let node = self.replica.node_mut();
+        let group = self.id.group;
         if let Some(batch) = common.writes.last_of(self.id) {
             batch.acknowledgements = node.take_acknowledgements(batch.number);
             batch.clock = common.pulses.clock;
@@ -350,6 +368,7 @@ impl Slot {
         let node = self.replica.node();
         let before = std::mem::replace(&mut self.log_bytes, node.log_bytes());
         common.log_bytes = common.log_bytes - before + self.log_bytes;
+
         match self.trim {
             Trim::No => {
                 let for_sleep =
@@ -378,7 +397,8 @@ impl Slot {
             heartbeat_tick: common.heartbeat_tick,
             election_tick: common.election_tick,
         };
-        let (bundles, group) = (&mut common.bundles, self.id.group);
+        let bundles = &mut common.bundles;
+        let group = self.id.group;
         self.sleep
             .decide(&facts, |to, signal| bundles.push(node_of(to), group, Item::Signal(signal)))
     }
@@ -390,9 +410,14 @@ impl Slot {
         }
     }
 
+    /// Puts the replica to sleep, and sets its alarm. Returns false if the replica has failed.
     fn fall_asleep(&mut self, common: &mut Common) -> bool {
-        (self.sleep.since, self.owes_tick) = (Some(common.pulses.tick), false);
-        let (node, pulses) = (self.replica.node_mut(), &common.pulses);
+        self.sleep.since = Some(common.pulses.tick);
+        self.owes_tick = false;
+
+        // A replica without a leader names the silent members, but only after the grace period.
+        let node = self.replica.node_mut();
+        let pulses = &common.pulses;
         let (silent, wake_in) = match (node.leader_raft_id(), pulses.grace_ticks()) {
             (0, 0) => (node.others().filter(|id| !pulses.hears(*id)).collect(), None),
             (0, grace) => (Vec::new(), Some(grace)),
@@ -403,6 +428,7 @@ impl Slot {
         self.alarm = node.fall_asleep().into_iter().chain(wake_at).min();
         self.counted = node.is_leader().then(|| node.position().index);
         self.log_progress(common);
+
         // One more step publishes the status that stays until the replica wakes.
         let Common { input, buffers, effects, .. } = common;
         self.replica.step_hosted(input, StepTicks::default(), Applies::Now, buffers, effects);

@@ -51,7 +51,9 @@ pub(super) struct Wakes {
 impl Wakes {
     pub(super) fn move_alarm(&mut self, group: GroupId, before: Option<u64>, now: Option<u64>) {
         if before != now {
-            before.into_iter().for_each(|at| _ = self.alarms.remove(&(at, group)));
+            if let Some(at) = before {
+                self.alarms.remove(&(at, group));
+            }
             self.alarms.extend(now.filter(|_| !zoo::has(Bug::AlarmLost)).map(|at| (at, group)));
         }
     }
@@ -95,6 +97,7 @@ impl Wakes {
         let expected = Duration::from_millis(wall) + now.uptime.saturating_sub(uptime);
         let has_jumped = expected.abs_diff(Duration::from_millis(now.wall_millis)) > JUMP;
         self.clocks.take_if(|_| has_jumped);
+
         let mut due = Vec::new();
         while self.alarms.first().is_some_and(|(at, _)| has_jumped || *at <= now.wall_millis) {
             due.extend(self.alarms.pop_first().map(|(_, group)| group));
@@ -157,13 +160,16 @@ impl MultiRaft {
         self.common.pulses.readiness = Readiness::Stopping;
         // The others must know that first, or they would return the leaderships at once.
         self.pulse_all();
+
         // The successor is chosen by the acknowledgements, of which some may wait for a step. So
         // may the digests of the last replies.
         let waiting =
             self.slots.values().filter(|s| !s.messages.is_empty() || s.sleep.since.is_none());
-        Vec::from_iter(waiting.map(|slot| slot.id.group))
-            .into_iter()
-            .for_each(|g| self.run(g, Cause::HandOver));
+        let groups = Vec::from_iter(waiting.map(|slot| slot.id.group));
+        for group in groups {
+            self.run(group, Cause::HandOver);
+        }
+
         let leaders = self.slots.values_mut().filter(|slot| slot.replica.node().leads_others());
         for slot in leaders.filter(|_| !zoo::has(Bug::StopWithoutHandover)) {
             self.common.handing.insert(slot.id.group);
@@ -177,10 +183,12 @@ impl MultiRaft {
         self.common.handing.is_empty()
     }
 
+    /// Another node has become silent, or has restarted.
     fn on_gone(&mut self, node: RaftId) {
         let hears = |id| self.common.pulses.hears(id) || zoo::has(Bug::MinorityLeads);
         for slot in self.slots.values_mut() {
-            let (own, peer) = (slot.replica.node(), slot.member_on(node));
+            let own = slot.replica.node();
+            let peer = slot.member_on(node);
             let is_asleep = slot.sleep.since.is_some();
             let has_input = match peer.filter(|_| own.is_leader()) {
                 // The silence has lasted as long as check-quorum would wait.
@@ -211,6 +219,7 @@ impl MultiRaft {
         }
     }
 
+    /// A node that was silent is heard again.
     fn on_back(&mut self, node: RaftId) {
         // A node that comes back needs a pulse before it can elect or call anything.
         if !self.common.is_disk_stalled() {
@@ -226,7 +235,8 @@ impl MultiRaft {
         }
     }
 
-    /// Called on each tick.
+    /// Wakes the replicas that are due, and repeats the notices of absent leaders. Call it on each
+    /// tick.
     pub(super) fn wake_due(&mut self, now: Now) {
         let mut due = self.wakes.take_alarms(now);
         due.extend((0..WAKES_PER_TICK).map_while(|_| self.wakes.leaders.pop_first()));
@@ -238,6 +248,7 @@ impl MultiRaft {
                 self.queue.push(slot);
             }
         }
+
         let common = &mut self.common;
         self.wakes.absences.retain(|group, (age, nodes)| {
             // A silent node may still hear this one, so it is told, too, but less often.

@@ -72,8 +72,10 @@ impl Writes {
         if self.pending.is_empty() {
             self.waits_since = tick;
         }
+
         self.last_number += 1;
-        let (batches, queued) = (mem::take(&mut self.batches), (tick, self.completions));
+        let batches = mem::take(&mut self.batches);
+        let queued = (tick, self.completions);
         self.pending.push_back(Pending { number: self.last_number, batches, queued });
         let next = Vec::with_capacity(self.records.len().min(super::STEPS_PER_TURN));
         Some(Write { number: self.last_number, records: mem::replace(&mut self.records, next) })
@@ -90,7 +92,8 @@ impl Writes {
     /// the oldest has waited for more than `limit` while every write took that long.
     pub(super) fn is_stalled(&self, tick: u64, limit: u64, each: u64) -> bool {
         self.pending.front().is_some_and(|Pending { queued: (at, completions), .. }| {
-            let (age, done) = (tick - at, self.completions - completions);
+            let age = tick - at;
+            let done = self.completions - completions;
             tick - self.waits_since > each || (age > limit && (done + 1) * each < age)
         })
     }

@@ -3,8 +3,8 @@
 //!
 //! An entry of kind `ConfChangeV2` has two parts. Its data is the engine's configuration change,
 //! and its context is the matching change of the address book. Both are decoded here within limits.
-//! The data is then re-encoded in canonical form (rule 8): by message validation when an entry
-//! arrives, and by the loader when an entry is read from disk.
+//! The data is then re-encoded in canonical form: by `validate` when an entry arrives (its rule 8),
+//! and by the loader when an entry is read from disk.
 //!
 //! - Empty data means: leave the joint configuration.
 //! - This crate never writes the old single-step form (`ConfChange`) and refuses it.
@@ -45,6 +45,7 @@ pub(crate) fn decode(data: &Bytes) -> Result<eraftpb::ConfChangeV2, String> {
     if steps > MAX_CHANGES {
         return Err(format!("membership change with {steps} steps, above {MAX_CHANGES}"));
     }
+
     let transition = match change.transition {
         0 => ConfChangeTransition::Auto,
         1 => ConfChangeTransition::Implicit,
@@ -57,6 +58,7 @@ pub(crate) fn decode(data: &Bytes) -> Result<eraftpb::ConfChangeV2, String> {
             "membership change that enters a joint configuration and changes nothing".into()
         );
     }
+
     let changes = change.changes.iter().map(decode_step).collect::<Result<_, _>>()?;
     Ok(eraftpb::ConfChangeV2 { transition, changes, context: change.context, ..Default::default() })
 }
@@ -67,7 +69,8 @@ pub(crate) fn encode(change: &eraftpb::ConfChangeV2) -> Bytes {
         change_type: c.change_type as u32,
         node_id: c.node_id,
     };
-    let (transition, context) = (change.transition as u32, change.context.clone());
+    let transition = change.transition as u32;
+    let context = change.context.clone();
     let changes = change.changes.iter().map(step).collect();
     pb::ConfChangeV2 { transition, changes, context }.encode_to_vec().into()
 }
@@ -113,6 +116,7 @@ pub(crate) fn decode_context(context: &Bytes) -> Result<pb::MembershipChange, St
             context.len()
         ));
     }
+
     // The members are counted before anything is allocated: two bytes here can become a hundred
     // when decoded.
     let members = count_members(context).ok_or("the encoded address change ends early")?;
@@ -121,6 +125,7 @@ pub(crate) fn decode_context(context: &Bytes) -> Result<pb::MembershipChange, St
             "address change with {members} members, above the limit {MAX_MEMBERS}"
         ));
     }
+
     let change = pb::MembershipChange::decode(context.clone())
         .map_err(|e| format!("address change: {e}"))?;
     if change.next_raft_id > MAX_RAFT_ID {
@@ -162,14 +167,17 @@ fn count_members(context: &Bytes) -> Option<usize> {
     let mut rest = context.clone();
     let mut members = 0;
     while rest.has_remaining() {
+        // The low three bits of a protobuf key are the wire type, and the others the field number.
         let key = prost::decode_length_delimiter(&mut rest).ok()?;
         let skip = match key & 7 {
+            // A varint, which has no bytes left to skip once it is decoded.
             0 => prost::decode_length_delimiter(&mut rest).ok().map(|_| 0)?,
             1 => 8,
             2 => prost::decode_length_delimiter(&mut rest).ok()?,
             5 => 4,
             _ => return None,
         };
+
         if skip > rest.remaining() {
             return None;
         }

@@ -2,6 +2,8 @@
 //! peers, and the queues to the disk and to the Store.
 //!
 //! The core calls no component. Components read it, and emit their effects through it.
+//!
+//! An entry is *emitted* once it is queued for the Store, and *applied* once the Store reports it.
 
 use std::time::Duration;
 
@@ -37,6 +39,7 @@ const BOOTSTRAP_TERM: Term = 1;
 
 /// The shared state of a node.
 pub(super) struct Core {
+    /// The engine.
     pub(super) raw: RawNode<LogCache>,
     pub(super) logger: slog::Logger,
     pub(super) config: Config,
@@ -55,6 +58,7 @@ pub(super) struct Core {
     pub(super) replacements: Replacements,
     pub(super) election: Election,
     pub(super) peers: Peers,
+    /// Which replicas are known to differ from the others (R49).
     pub(super) soundness: Soundness,
     pub(super) pipeline: Pipeline,
     /// The hard state that was last queued for the log.
@@ -68,10 +72,11 @@ pub(super) struct Core {
     /// The effects to return from the next poll, except those for the Store.
     pub(super) out: Vec<Effect>,
     pub(super) spares: Spares,
-    /// For the next entries that are proposed to the engine.
+    /// An empty list for the next entries that are proposed to the engine.
     pub(super) spare_proposed: Spare<eraftpb::Entry>,
-    /// For the `pb::Notes` of the next entry that is applied.
+    /// An empty list for the `pb::Notes` of the next entry that is applied.
     pub(super) spare_runs: Spare<pb::Run>,
+    /// Whether the next poll must publish the status.
     pub(super) status_changed: bool,
     pub(super) stopping: bool,
     pub(super) failed: bool,
@@ -104,6 +109,7 @@ pub(super) struct StoreQueue {
     /// The number of the log batch that must be durable before the effects in `held` go to the
     /// Store (R7).
     pub(super) apply_barrier: u64,
+    /// The effects that wait for that batch.
     pub(super) held: Vec<Effect>,
     /// The effects that the next poll returns.
     pub(super) released: Vec<Effect>,
@@ -300,11 +306,12 @@ impl Core {
         if zoo::has(Bug::CandidateWaits) && campaigns {
             return false;
         }
-        let hold = self.is_disk_stalled()
+
+        let must_wait = self.is_disk_stalled()
             || (self.is_sole_voter() && self.pipeline.holds_writes())
             || self.pipeline.holds_install()
             || self.awaits_members().is_some();
-        self.is_leader() || !hold || zoo::has(Bug::TickAlways)
+        self.is_leader() || !must_wait || zoo::has(Bug::TickAlways)
     }
 
     /// Whether the disk is stalled (R12). Either a write is pending and none has completed for more
@@ -315,14 +322,18 @@ impl Core {
         if self.hosting.disk_stalled || self.hosting.is_hosted() {
             return self.hosting.disk_stalled;
         }
-        let Limits { heartbeat_tick: each, election_tick, .. } = self.limits;
-        self.pipeline.stalled_for(self.tick) > each
-            || (self.pipeline.crawls(self.tick, 4 * election_tick, each) && !self.is_sole_voter())
+
+        let Limits { heartbeat_tick, election_tick, .. } = self.limits;
+        self.pipeline.stalled_for(self.tick) > heartbeat_tick
+            || (self.pipeline.crawls(self.tick, 4 * election_tick, heartbeat_tick)
+                && !self.is_sole_voter())
     }
 
-    /// How many bytes the Store or the disk may lag (R19). One of many replicas may hold no more
-    /// than is still free, so a hanging one takes half at most. Up to twice the bound, each may
-    /// hold a little, or a few hanging ones would stop the others.
+    /// How many bytes the Store or the disk may lag (R19).
+    ///
+    /// The replicas of many groups share `Config::max_apply_lag`. Each may use only as much as is
+    /// still free, so a replica that hangs takes half at most. Until all together use twice the
+    /// bound, each may still lag a little. Otherwise a few replicas that hang would stop the others.
     pub(super) fn max_lag(&self) -> u64 {
         let bound = self.config.max_apply_lag;
         let least = if self.hosting.lag_of_all / 2 < bound { bound / 256 } else { 0 };
@@ -347,7 +358,8 @@ impl Core {
 impl Core {
     /// Proposes these entries to the engine in one message.
     pub(super) fn propose(&mut self, entries: Vec<eraftpb::Entry>) -> Result<(), Error> {
-        let (msg_type, from) = (eraftpb::MessageType::MsgPropose, self.raft_id());
+        let msg_type = eraftpb::MessageType::MsgPropose;
+        let from = self.raft_id();
         let m = eraftpb::Message { msg_type, from, entries: entries.into(), ..Default::default() };
         self.raw.step(m).map_err(|_| Error::NotLeader { leader: None })
     }
@@ -368,12 +380,13 @@ impl Core {
     /// a new commit index only along with something else (R4). Returns whether the term or the vote
     /// has changed.
     pub(super) fn log_hard_state(&mut self, batch: &mut LogBatch) -> bool {
-        let (now, vote) = (self.hard_state(), self.vote_changed());
-        if vote || (!batch.is_empty() && now != self.logged) {
-            batch.hard_state = Some(now);
-            self.logged = now;
+        let current = self.hard_state();
+        let vote_changed = self.vote_changed();
+        if vote_changed || (!batch.is_empty() && current != self.logged) {
+            batch.hard_state = Some(current);
+            self.logged = current;
         }
-        vote
+        vote_changed
     }
 
     /// Writes a non-empty batch that does not come from a Ready, and returns its number. `built` is

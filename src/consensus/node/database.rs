@@ -12,7 +12,8 @@ use crate::status::alarm::{Alarm, Kind};
 use crate::types::Member;
 
 pub(super) fn on_changed(core: &mut Core, database: Database) {
-    (core.database, core.status_changed) = (database, true);
+    core.database = database;
+    core.status_changed = true;
 }
 
 /// The version to which this leader may raise the program, if all members run `common`.
@@ -29,13 +30,15 @@ pub(super) fn limit_program(core: &Core, common: u32) -> u32 {
 /// On a leader, the members that report an older SQLite than another one.
 pub(super) fn compare(core: &Core) -> Vec<OlderSqlite> {
     let version = |member: &Member| {
-        let version = match member.raft_id == core.raft_id() {
-            true => core.database.sqlite,
-            false => core.peers[member.raft_id].report.as_ref()?.report.sqlite,
+        let version = if member.raft_id == core.raft_id() {
+            core.database.sqlite
+        } else {
+            core.peers[member.raft_id].report.as_ref()?.report.sqlite
         };
         (version > 0).then_some((version, member.node_id))
     };
     let versions = || core.members().iter().filter_map(version);
+
     let (newest, reference) = versions().max().unwrap_or_default();
     let older = versions().filter(|(version, _)| *version < newest).take(MAX_LISTED);
     older.map(|(version, node)| OlderSqlite { node, version, reference, newest }).collect()

@@ -21,12 +21,13 @@ pub(crate) struct Resources {
     pub(crate) out_of_files: bool,
 }
 
-/// How a Store waits for disk space (R58). The default: it does not.
+/// How a Store waits for disk space (R58). The default means that the Store does not wait.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct StoreWait {
-    /// It needs a decision from further on in the log.
+    /// The member has reported that an entry does not fit. Its Store now needs the decision about
+    /// that entry, which comes further on in the log.
     pub(crate) has_reported: bool,
-    /// It has waited for longer than a refusal takes.
+    /// The Store has waited for longer than a refusal takes.
     pub(crate) is_overdue: bool,
 }
 
@@ -38,6 +39,7 @@ pub(crate) type FreesSpace = fn(&[u8]) -> bool;
 pub(super) struct DiskSpace {
     /// The free space of the log or of the Store, whichever is less.
     pub(super) space: FreeSpace,
+    /// The free space on the disk of the log. None before the first measurement.
     pub(super) log: Option<FreeSpace>,
     pub(super) resources: Resources,
     /// The index that the Store had applied when its disk was measured.

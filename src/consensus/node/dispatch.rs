@@ -95,8 +95,11 @@ impl Node {
     fn reset_time(&mut self, reply: Reply<Applied>) {
         let index = self.core.store.emitted;
         match clocks::reset_time(&self.core) {
-            Ok(Some(entry)) => _ = self.proposals.append_control(&mut self.core, entry, reply),
-            done => reply.send(done.map(|_| Applied { index, data: Vec::new() })),
+            Ok(Some(entry)) => {
+                self.proposals.append_control(&mut self.core, entry, reply);
+            }
+            Ok(None) => reply.send(Ok(Applied { index, data: Vec::new() })),
+            Err(error) => reply.send(Err(error)),
         }
     }
 }

@@ -1,4 +1,6 @@
 //! The effects that a node returns. The driver carries out the effects of one poll in their order.
+//!
+//! "Report `X`" means that the driver passes the event `X` to the node once the work is done.
 
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -31,7 +33,7 @@ pub(crate) enum Effect {
     ReadLog { from: Index },
     /// Work for the Store. It is done in order.
     Store(Job),
-    /// Stream this `MsgSnapshot` and the file that it names, then report `SnapshotSent`.
+    /// Stream this `MsgSnapshot` and the file that it names, then report `SnapshotEvent::Sent`.
     SendSnapshot { to: RaftId, message: Box<Message> },
     /// Drop the log up to `through`, and all snapshots older than `keep_snapshot`.
     Compact { through: Position, keep_snapshot: Index },
@@ -74,7 +76,8 @@ impl Batch {
 impl From<LogBatch> for Batch {
     #[inline]
     fn from(mut batch: LogBatch) -> Self {
-        let (entries, hard_state) = (std::mem::take(&mut batch.entries), batch.hard_state.take());
+        let entries = std::mem::take(&mut batch.entries);
+        let hard_state = batch.hard_state.take();
         Self { entries, hard_state, rest: (!batch.is_empty()).then(|| Box::new(batch)) }
     }
 }
@@ -102,13 +105,13 @@ pub(crate) enum Job {
     /// Answer these reads from the Store, after all earlier `Apply` jobs.
     Query(Vec<Read>),
     /// Take a snapshot of the Store after all earlier `Apply` jobs: it is exactly at this
-    /// position and has this membership. Then report `SnapshotBuilt` or `SnapshotFailed`. If
+    /// position and has this membership. Then report `SnapshotEvent::Built` or `Failed`. If
     /// `may_decline` is set and applies would wait long, report `CaptureDeclined` instead (R41).
     Capture { position: Position, membership: Box<Membership>, may_decline: bool },
     /// Restore the Store from this snapshot, whose file is durable here. Then report `Installed`.
     Install { meta: Box<SnapshotMeta> },
-    /// Let the Store make its state durable at this position. Then report `Synced`, `SyncDeclined`
-    /// or `SnapshotFailed`.
+    /// Let the Store make its state durable at this position. Then report `SnapshotEvent::Synced`,
+    /// `SyncDeclined` or `Failed`.
     Sync { position: Position },
     /// Restore the Store from this backup, as the entry at this index. Then report `Applied`.
     Replace { index: Index, backup: BackupId },

@@ -41,16 +41,17 @@ impl Election {
         }
     }
 
-    /// Sets the election timeout to at least `base` ticks, after a call of the engine. If term,
-    /// role or leader have changed, returns the previous role and leader.
+    /// Must follow every call of the engine. Sets the election timeout to a random value from `base`
+    /// ticks up to twice that. If term, role or leader have changed, returns the previous role and
+    /// leader.
     pub(super) fn observe(
         &mut self,
         raft: &mut Raft<LogCache>,
         tick: u64,
         base: u64,
     ) -> Option<(StateRole, RaftId)> {
-        let now @ (_, role, leader) = (raft.term, raft.state, raft.leader_id);
-        let before @ (_, old_role, old_leader) = std::mem::replace(&mut self.seen, now);
+        let now = (raft.term, raft.state, raft.leader_id);
+        let before = std::mem::replace(&mut self.seen, now);
         if now != before || raft.election_elapsed == 0 || self.timeout == 0 {
             self.timeout = (base + self.rng.below(base)) as usize;
         }
@@ -58,6 +59,9 @@ impl Election {
         if now == before {
             return None;
         }
+
+        let (_, role, leader) = now;
+        let (_, old_role, old_leader) = before;
         if leader != old_leader {
             if old_leader != 0 && old_leader != raft.id {
                 self.followed = (old_leader, tick);
@@ -66,6 +70,7 @@ impl Election {
         }
         if role == StateRole::Leader {
             self.led_since = tick;
+            // The engine has already appended the empty entry of the new term.
             self.inherited = raft.raft_log.last_index().saturating_sub(1);
         }
         Some((old_role, old_leader))

@@ -1,4 +1,7 @@
-//! The settings of a replica among many groups, which its node and the catalogue change while it runs.
+//! The settings of a replica among many groups, which change while the replica runs.
+//!
+//! The *catalogue* is the state of group 0. It lists all other groups, the *hosted* ones, and the
+//! nodes of their replicas. The node passes on to each replica what the catalogue wants (R42).
 
 use super::peers::Versions;
 use crate::status::comparison::ReplayHold;
@@ -9,8 +12,8 @@ use crate::types::{Index, Member, Membership, RaftId};
 pub(super) struct Hosting {
     /// The voter that campaigns first, and the number that orders the others.
     pub(super) order: Option<(RaftId, u64)>,
-    /// Whether the writes of the hosted groups are stalled. The own batches cannot show that: they
-    /// wait behind others, and group 0 seldom has any.
+    /// Whether the writes of the hosted groups are stalled. The batches of this replica cannot show
+    /// that: they wait behind those of others, and group 0 seldom has any.
     pub(super) disk_stalled: bool,
     /// The part of `Config::max_apply_lag` that all replicas use together, in bytes.
     pub(super) lag_of_all: u64,
@@ -24,17 +27,20 @@ pub(super) struct Hosting {
     pub(super) keep_above: Option<Index>,
     /// The most bytes of log that are kept for those members.
     pub(super) straggler_bytes: u64,
-    /// What the catalogue wants, as far as this node has applied it. Empty for the founders.
+    /// What the catalogue wants, as far as this node has applied it. Empty for the founders, the
+    /// replicas with which the group was created.
     pub(super) placement: Placement,
     /// The versions that all nodes have reached (R51). They are 0 until this node knows them.
     pub(super) agreed: Versions,
-    /// The tick at which the last sleep has ended. Up to it, a member counts as heard if its node was.
+    /// The tick at which the last sleep has ended. Up to that tick, a member counts as heard if its
+    /// node was heard.
     pub(super) slept_until: u64,
     /// This is the group 0 of a node with many groups.
     pub(super) is_catalogue: bool,
     /// Of group 0: the gravest hold among the other replicas of this node (R57).
     pub(super) replays: Option<ReplayHold>,
-    /// Too many nodes have a replica with an opposed replay, so none of those stops a rollout.
+    /// Too many nodes have a replica whose replay a quorum opposes, so none of those replicas stops
+    /// a rollout (R57).
     pub(super) has_many_opposed_nodes: bool,
 }
 
@@ -55,7 +61,8 @@ pub(crate) struct Placement {
     /// The replica that a move removes, and the one that it adds; 0: none.
     pub(crate) from: RaftId,
     pub(crate) to: RaftId,
-    /// `to` is removed again, unless it votes already. Without `to`, `from` stays, unless it has left.
+    /// The move is cancelled: `to` is removed again, unless it votes already. In a removal, which
+    /// has no `to`, `from` stays unless it has already left (R44).
     pub(crate) is_cancelled: bool,
     /// The node of `from` was removed by force, so that replica is lost in any case.
     pub(crate) is_from_lost: bool,
@@ -68,7 +75,8 @@ impl Placement {
         (self.is_cancelled && self.to == 0).then(|| self.next_raft_id.saturating_sub(1 << 32) + 1)
     }
 
-    /// Whether the move is done or undone in this membership. None while it runs.
+    /// How the move has ended in this membership: true if it is done, false if it is undone. None
+    /// while the move runs.
     pub(crate) fn outcome(&self, m: &Membership) -> Option<bool> {
         let has_come = self.to == 0 || m.conf_state.voters.contains(&self.to);
         let has_left = self.from == 0 || m.was_removed(self.from);

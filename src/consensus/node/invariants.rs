@@ -33,8 +33,11 @@ impl Watermarks {
             last: core.last_index(),
         };
         let before = std::mem::replace(self, now);
+
         // A turn that has failed was cut short, and has already reported its own error.
-        if let Some(broken) = now.follows(&before).err().filter(|_| !core.failed) {
+        if let Err(broken) = now.follows(&before)
+            && !core.failed
+        {
             core.out.clear();
             core.store.released.clear();
             core.fail_internal(format!("invariant {broken}: was {before:?}, is {now:?}"));
@@ -45,6 +48,7 @@ impl Watermarks {
     fn follows(&self, before: &Self) -> Result<(), &'static str> {
         let keeps_vote = self.term != before.term || before.vote == 0 || self.vote == before.vote;
         let check = |holds: bool, broken| if holds { Ok(()) } else { Err(broken) };
+
         check(self.term >= before.term, "I7 is broken, the term decreased")?;
         check(keeps_vote, "I2 is broken, the vote changed within a term")?;
         check(self.commit >= before.commit, "I7 is broken, the commit index decreased")?;

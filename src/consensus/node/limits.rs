@@ -17,6 +17,7 @@ pub(super) struct Limits {
     pub(super) message_size: u64,
     /// A batch for the disk takes no more entries once it holds this many bytes.
     pub(super) max_batch: u64,
+    /// `Config::remove_dead_after`, in ticks.
     pub(super) remove_dead_after: Option<u64>,
     /// How many bytes of applied entries stay in memory. None if the log cannot read entries back.
     pub(super) eviction_window: Option<u64>,

@@ -328,10 +328,12 @@ impl Node {
                 }
                 // A follower of a hosted group may sleep, and the cluster's health level would go
                 // stale there. So such a follower gets only its own level.
-                let level = match self.core.hosting.is_hosted() {
-                    true if self.core.keeps_up(message.to()) => Level::Healthy,
-                    true => Level::AtRisk,
-                    false => self.cluster_health(),
+                let level = if !self.core.hosting.is_hosted() {
+                    self.cluster_health()
+                } else if self.core.keeps_up(message.to()) {
+                    Level::Healthy
+                } else {
+                    Level::AtRisk
                 };
                 message.aside.health = vitals::encode_level(level);
                 self.core.hosting.keep_above = stragglers::keep_above(&self.core);

@@ -43,7 +43,7 @@ pub(super) struct Peer {
     pub(super) versions: Option<Versions>,
     /// The last index that the peer has acknowledged, and the tick at which that index last grew.
     pub(super) acknowledged: Option<(Index, u64)>,
-    /// Among many groups: the tick of the last heartbeat that it was sent.
+    /// Among many groups: the tick at which the last heartbeat was sent to the peer.
     pub(super) last_heartbeat: u64,
     /// The tick at which the peer's data directory was admitted to the cluster.
     pub(super) admitted: Option<u64>,
@@ -96,8 +96,8 @@ pub(super) struct Round {
     pub(super) caught_up: Option<u64>,
 }
 
-/// A round in which the Store of a member applies what was committed at its beginning. It may take
-/// any time, so that a Store that lags under load is still promoted.
+/// A round in which the Store of a member applies what was committed when the round began. The round
+/// may take any time, so that a learner whose Store lags under load is still promoted.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ApplyRound {
     pub(super) target: Index,
@@ -213,9 +213,14 @@ impl Peers {
     /// Resets the peer fields that a change of the term, the role or the leader invalidates.
     pub(super) fn on_role_change(&mut self, leader_changed: bool) {
         for (_, peer) in self.iter_mut() {
-            (peer.admitted, peer.versions, peer.round, peer.apply_round) = (None, None, None, None);
+            peer.admitted = None;
+            peer.versions = None;
+            peer.round = None;
+            peer.apply_round = None;
             if leader_changed {
-                (peer.applied, peer.disk_low, peer.acknowledged) = (None, false, None);
+                peer.applied = None;
+                peer.disk_low = false;
+                peer.acknowledged = None;
             }
         }
     }

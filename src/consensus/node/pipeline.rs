@@ -126,10 +126,12 @@ impl Pipeline {
         let Some(last) = earlier.next_back().filter(|last| last.number == number) else {
             return Vec::new();
         };
+
         let is_plain = !last.vote && last.messages.iter().all(Message::acknowledges);
-        match is_plain && earlier.all(|p| p.is_unawaited()) {
-            true => std::mem::take(&mut last.messages),
-            false => Vec::new(),
+        if is_plain && earlier.all(|p| p.is_unawaited()) {
+            std::mem::take(&mut last.messages)
+        } else {
+            Vec::new()
         }
     }
 
@@ -188,11 +190,13 @@ impl Pipeline {
             let Pending { ready, messages, .. } = pending;
             return Released { ready, messages, ..Released::default() };
         }
+
         let behind_vote = pending.vote || self.holds_vote();
         let mut overtaking = Vec::new();
         if pending.messages.iter().any(|m| may_overtake(m, behind_vote)) {
             overtaking.extend(pending.messages.extract_if(.., |m| may_overtake(m, behind_vote)));
         }
+
         pending.behind = self.finished;
         self.bytes += pending.bytes;
         self.taken += pending.bytes;
@@ -216,13 +220,15 @@ impl Pipeline {
             // The engine takes the number of a Ready as a report of all earlier Readys, too.
             out.ready = out.ready.max(p.ready);
             // Usually one batch completes, and moving its list saves an allocation.
-            match out.messages.is_empty() {
-                true => out.messages = p.messages,
-                false => out.messages.extend(p.messages),
+            if out.messages.is_empty() {
+                out.messages = p.messages;
+            } else {
+                out.messages.extend(p.messages);
             }
             out.install = p.install.or(out.install);
             out.built = p.built.or(out.built);
         }
+
         // Only a real write shows that the disk makes progress (R12).
         if wrote {
             self.finished = self.finished + 1 + bytes / AT_ONCE;

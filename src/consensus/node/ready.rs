@@ -103,6 +103,7 @@ impl Node {
             Box::new(meta)
         });
         self.apply_committed(committed, number, &mut batch);
+
         // The engine has counted a quorum of heartbeat responses for each of these ReadIndex
         // rounds.
         for state in read_states {
@@ -194,11 +195,13 @@ impl Node {
         for entry in committed.iter().map(Entry::from) {
             let index = entry.index;
             let term = entry.term;
+
             // For a comparison, all members must hash their states at the same index (R33).
             if comparer.is_due(index - 1) {
                 queue_commands(core, &mut items);
                 comparer.digest_at(core, index - 1);
             }
+
             // If this node has appended the entry, its proposals hold the reply handles of the
             // callers. The handles travel with the entry to the applier, which sends the replies.
             let appended = proposals.decide(term, index);
@@ -220,11 +223,13 @@ impl Node {
             if entry.kind == EntryKind::ConfChangeV2 {
                 proposals.own.detect_newer_start(&core.sessions.current);
             }
+
             // Earlier commands are queued first, because they need not wait for the record.
             if membership_changed {
                 queue_commands(core, &mut items);
                 record_membership(core, number, batch, backup.is_none().then_some(index));
             }
+
             // The caller of a configuration change waits up to an election timeout for a quorum to
             // learn of it. An address change (a normal entry) does not affect votes: no waiting.
             let deadline = core.after_timeouts(u64::from(entry.kind != EntryKind::Normal));
@@ -233,6 +238,7 @@ impl Node {
             if is_control && let Some(reply) = replies.pop() {
                 reply.send(Ok(Applied { index, data: Vec::new() }));
             }
+
             // After a restart the engine returns the whole committed log, from which the code above
             // rebuilds the sessions. The Store must not get an entry that it already holds (R8).
             if index <= core.store.floor && !zoo::has(Bug::ApplyAgain) {
@@ -255,6 +261,7 @@ impl Node {
                 items.push(for_store(core, &entry, data, replies, estimate));
             }
         }
+
         let counted = if zoo::has(Bug::CountUncommitted) { core.last_index() } else { last };
         core.store.emitted = core.store.emitted.max(counted);
         queue_commands(core, &mut items);
@@ -272,10 +279,12 @@ impl Node {
         if let Err(error) = versions::check_program(core, sessions.program()) {
             return core.fail(error);
         }
+
         let index = meta.position.index;
         core.store.apply_barrier = if zoo::has(Bug::RestoreUnrecorded) { 0 } else { number };
         core.queue_for_store(Effect::Store(Job::Install { meta: Box::new(meta.clone()) }));
         slog::info!(core.logger, "installing snapshot"; "index" => index, "bytes" => meta.size);
+
         core.store.installing = Some(index);
         core.store.floor = index;
         if !zoo::has(Bug::InstallUncounted) {
@@ -286,6 +295,7 @@ impl Node {
         if core.differs_from(core.raw.raft.leader_id) {
             core.sessions.discarded_at = index;
         }
+
         // This node will never apply the entries that the snapshot covers, so their callers must
         // stop waiting for that (R14).
         self.proposals.on_snapshot(meta.position, &core.sessions.current);
@@ -339,6 +349,7 @@ fn apply_entry(
     if entry.kind != EntryKind::Normal {
         return Ok(membership(is_new && apply::conf_change(core, entry)));
     }
+
     let remedy = "Nothing is lost: the data directory is unchanged";
     let envelope = envelope::read_with(&entry.data, core.limits.speaks, &mut core.spare_runs)
         .map_err(|reason| Error::StoreFailed { index, reason, remedy })?;
@@ -385,7 +396,10 @@ fn apply_entry(
 /// `logged` is the index of a change that the node's own log output reports.
 fn record_membership(core: &mut Core, number: u64, batch: &mut LogBatch, logged: Option<Index>) {
     let Some(membership) = core.membership.clone().map(Box::new) else { return };
-    logged.into_iter().for_each(|index| apply::log_members(core, index));
+    if let Some(index) = logged {
+        apply::log_members(core, index);
+    }
+
     if !zoo::has(Bug::TellStoreFirst) {
         core.store.apply_barrier = number;
     }
@@ -421,9 +435,10 @@ fn for_store(
         term: entry.term,
         time: core.sessions.current.time(),
         protocol: if data.is_empty() { OLDEST } else { of_entry(&entry.data) },
-        program: match zoo::has(Bug::OwnVersionApplied) {
-            true => core.limits.program,
-            false => core.sessions.current.program(),
+        program: if zoo::has(Bug::OwnVersionApplied) {
+            core.limits.program
+        } else {
+            core.sessions.current.program()
         },
         is_suspect: core.store.suspects.contains(&entry.index),
         estimate,

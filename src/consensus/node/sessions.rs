@@ -24,8 +24,9 @@ pub(super) struct SessionLog {
     pub(super) current: Sessions,
     /// Copies of the sessions, by log index. Before the first copy, the sessions held no data.
     saved: LiteMap<Index, Sessions>,
-    /// The distance between two copies, in entries and in bytes.
-    interval: (u64, u64),
+    /// The distance between two copies: the next one is due after this many entries, or bytes.
+    interval_entries: u64,
+    interval_bytes: u64,
     /// The size of the entries since the last copy, in bytes.
     bytes: u64,
     /// The index of the newest snapshot, where a copy is saved as well.
@@ -39,11 +40,11 @@ impl SessionLog {
     /// `sessions` are those at the index `compacted`, above which the log starts.
     pub(super) fn new(sessions: Sessions, compacted: Index, snapshot: Index, c: &Config) -> Self {
         let kept = c.snapshot_entries.saturating_add(c.snapshot_trailing_entries);
-        let interval = ((kept / COPIES).max(1), c.snapshot_trailing_bytes / 4);
         let mut log = Self {
             current: sessions,
             saved: LiteMap::new(),
-            interval,
+            interval_entries: (kept / COPIES).max(1),
+            interval_bytes: c.snapshot_trailing_bytes / 4,
             bytes: 0,
             snapshot,
             discarded_at: 0,
@@ -145,16 +146,22 @@ impl SessionLog {
             self.current.record_command(entry.index);
         }
         self.current.record_notes(notes);
+
         if entry.kind == EntryKind::ConfChangeV2
             && let Ok(change) = conf_change::decode(&entry.data)
         {
-            let steps = change.get_changes().iter();
-            let removed = steps.filter(|c| c.get_change_type() == ConfChangeType::RemoveNode);
-            removed.for_each(|c| self.current.remove(c.node_id));
+            for step in change.get_changes() {
+                if step.get_change_type() == ConfChangeType::RemoveNode {
+                    self.current.remove(step.node_id);
+                }
+            }
         }
+
         self.bytes += entry.size() as u64;
-        let next = self.saved.last().map_or(0, |(last, _)| last.saturating_add(self.interval.0));
-        if entry.index >= next || self.bytes > self.interval.1 || entry.index == self.snapshot {
+        let next_copy =
+            self.saved.last().map_or(0, |(last, _)| last.saturating_add(self.interval_entries));
+        let is_due = entry.index >= next_copy || self.bytes > self.interval_bytes;
+        if is_due || entry.index == self.snapshot {
             self.save(entry.index);
         }
         affects_status

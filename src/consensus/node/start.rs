@@ -43,12 +43,13 @@ pub(crate) struct Boot {
     pub(crate) snapshot_lost: bool,
     /// The result of `Store::applied`.
     pub(crate) store_applied: Option<Index>,
+    /// Describes the torn end of the log that was dropped at startup, if any.
     pub(crate) dropped_tail: Option<String>,
     /// The deduplication sessions as of `compacted`, the last entry dropped from the log.
     pub(crate) sessions: Sessions,
     /// What the membership record holds about differences between the replicas.
     pub(crate) soundness: RecordExtension,
-    /// The newest protocol version that this program reads. It differs only in tests from
+    /// The newest protocol version that this program reads. Only in tests does it differ from
     /// [`protocol::NEWEST`].
     pub(crate) speaks: u32,
     /// A random number for this run. Only this reliably distinguishes two runs: a directory that
@@ -119,12 +120,13 @@ impl Boot {
         logger: &slog::Logger,
     ) -> Result<RawNode<LogCache>, Error> {
         let conf_state = self.membership.as_ref().map(|m| m.conf_state.clone()).unwrap_or_default();
-        let (entries, meta) =
-            (std::mem::take(&mut self.entries), self.snapshot.take().map(|(_, meta)| meta));
+        let entries = std::mem::take(&mut self.entries);
+        let meta = self.snapshot.take().map(|(_, meta)| meta);
         let mut cache = LogCache::new(self.compacted, entries, hs, &conf_state, meta);
         if self.snapshot_lost {
             cache.lose_snapshot();
         }
+
         let settings = engine_config(config, self.raft_id()?, self.compacted.index);
         RawNode::new(&settings, cache, &crate::base::logger::for_engine(logger))
             .map_err(|e| Error::Internal { part: "engine", reason: e.to_string() })
@@ -152,7 +154,8 @@ impl Boot {
 
 /// The hard state to start with. What the membership or the Store holds is committed.
 fn checked_hard_state(boot: &Boot, store_floor: Index) -> Result<HardState, Error> {
-    let hs = boot.loaded(boot.membership.as_ref().map_or(0, |m| m.index).max(store_floor));
+    let membership_index = boot.membership.as_ref().map_or(0, |m| m.index);
+    let hs = boot.loaded(membership_index.max(store_floor));
     check_loaded(&hs, boot.last())?;
     Ok(hs)
 }
@@ -165,8 +168,8 @@ fn nonce(identity: &Identity, token: u64) -> u64 {
 }
 
 impl Node {
-    /// Starts a node from the state on disk. The engine returns the committed entries above
-    /// `applied` again; those that the membership or the Store already holds are skipped.
+    /// Starts a node from the state on disk. The engine returns all committed entries of the log
+    /// again. Those that the membership or the Store already holds are skipped.
     ///
     /// # Errors
     /// If that state is inconsistent. The error includes the remedy.
@@ -176,18 +179,25 @@ impl Node {
         seed: u64,
         logger: &slog::Logger,
     ) -> Result<Self, Error> {
-        let (raft_id, limits) = (boot.raft_id()?, Limits::new(config, boot.speaks));
+        let raft_id = boot.raft_id()?;
+        let limits = Limits::new(config, boot.speaks);
         boot.check_versions(config)?;
-        let (install, has_restarted) = (boot.install(), boot.has_restarted());
+
+        let install = boot.install();
+        let has_restarted = boot.has_restarted();
         let store_floor = boot.store_floor(install.as_ref())?;
         let hs = checked_hard_state(&boot, store_floor)?;
+
         // The engine replays the whole log, because the sessions are rebuilt from it (R23).
         let applied = boot.compacted.index;
         let installing = boot.snapshot.as_ref().is_some_and(|(record, _)| record.installing);
         let snapshots = Snapshots::new(boot.snapshot.as_ref().map(|(_, meta)| meta));
         let raw = boot.take_engine(config, hs, logger)?;
+
         let token = if zoo::has(Bug::TokenFromSeed) { seed } else { boot.token };
-        let (start, nonce) = (boot.identity.boot, nonce(&boot.identity, token));
+        let start = boot.identity.boot;
+        let nonce = nonce(&boot.identity, token);
+
         let node = Self {
             inbound: Default::default(),
             proposals: Proposals::new(SessionId { origin: raft_id, start, token }),
@@ -267,26 +277,34 @@ impl Node {
         self
     }
 
-    /// `unfinished`: the log records `install` as being installed.
+    /// Queues the work that precedes the first event: connecting to the peers, restoring `install`,
+    /// and applying the committed log. `unfinished`: the log records `install` as being installed.
     fn first_steps(mut self, install: Option<SnapshotMeta>, unfinished: bool) -> Self {
         let core = &mut self.core;
         self.proposals.own.detect_newer_start(&core.sessions.current);
         self.proposals.replyless.skips =
             core.config.skip_apply.iter().any(|i| *i > core.compacted());
-        core.out.extend(core.membership.clone().map(Box::new).map(Effect::SetPeers));
+
+        if let Some(membership) = &core.membership {
+            core.out.push(Effect::SetPeers(Box::new(membership.clone())));
+        }
         if let Some(meta) = install {
-            (core.store.installing, core.store.applied) = (Some(meta.position.index), 0);
+            core.store.installing = Some(meta.position.index);
+            core.store.applied = 0;
             core.queue_for_store(Effect::Store(Job::Install { meta: Box::new(meta) }));
         }
+
         // Committed entries are applied before the first tick, because a campaign would load them
         // all. If one cannot be applied, the node stops: the Store would miss that entry.
         while !self.core.failed && self.core.raw.has_ready() {
             self.take_ready();
         }
+
         let core = &mut self.core;
         if let Some(index) = core.store.installing.filter(|_| unfinished) {
             super::integrity::resync::finish_compaction(core, index);
         }
+
         // No other node can lead, so waiting for the election timeout would only delay startup.
         if core.is_sole_voter()
             && core.raw.raft.promotable()
@@ -330,9 +348,10 @@ fn engine_config(c: &Config, id: u64, applied: Index) -> raft_rs::Config {
         max_inflight_msgs: c.max_inflight_msgs,
         check_quorum: true,
         pre_vote: true,
-        read_only_option: match zoo::has(Bug::ReadByLease) {
-            true => ReadOnlyOption::LeaseBased,
-            false => ReadOnlyOption::Safe,
+        read_only_option: if zoo::has(Bug::ReadByLease) {
+            ReadOnlyOption::LeaseBased
+        } else {
+            ReadOnlyOption::Safe
         },
         // Followers learn the commit index from the next append or heartbeat, unless they ask (R64).
         skip_bcast_commit: true,

@@ -33,8 +33,9 @@ pub(super) fn best_voter(core: &Core, voters: &[RaftId]) -> Result<RaftId, Error
     others.max_by_key(rank).ok_or_else(|| Error::membership(reason))
 }
 
-/// The leader weight of a voter, or 0 unless it is a good choice that has just been heard. A voter
-/// that has frozen stays active for an election timeout, and must not beat one with a longer log.
+/// The leader weight of a voter, or 0 unless the voter is a good choice and has just been heard. A
+/// voter that has frozen stays active for an election timeout, and must not beat a voter with a
+/// longer log.
 fn effective_weight(core: &Core, id: RaftId) -> u32 {
     let max_silence = HEARD_WITHIN_HEARTBEATS * core.limits.heartbeat_tick;
     let is_heard = core.silent_ticks(id).is_some_and(|ticks| ticks <= max_silence);
@@ -50,7 +51,7 @@ pub(super) fn is_good_choice(core: &Core, id: RaftId) -> bool {
     core.incoming_voters().contains(&id) && unfit(core, id).is_none() && is_linked
 }
 
-/// Whether a voter can reach every active member. Otherwise one would be left without a leader.
+/// Whether a voter can reach every active member. Otherwise a member would be left without a leader.
 fn reaches_all(core: &Core, id: RaftId) -> bool {
     let mut members = core.members().iter().map(|m| m.raft_id);
     members.all(|other| other == id || !core.is_active(other) || are_linked(core, id, other))
@@ -67,6 +68,7 @@ pub(super) fn unfit(core: &Core, id: RaftId) -> Option<Unfit> {
     if id == core.raft_id() {
         return None;
     }
+
     let node = core.node_of(id);
     let mut transient = true;
     let reason = if !core.is_active(id) {

@@ -47,6 +47,8 @@ pub(crate) struct Batch<'a> {
 }
 
 impl<'a> Batch<'a> {
+    /// Takes entries from the front of `entries`, up to the limits of a batch. `applied` is the last
+    /// index that the Store has applied. The entries in `skip` add no proposals.
     pub(crate) fn new(
         entries: &'a [Committed],
         skip: &BTreeSet<Index>,
@@ -58,6 +60,7 @@ impl<'a> Batch<'a> {
         let proposals = SmallVec::with_capacity(commands.min(MAX_BATCH));
         let counts = SmallVec::with_capacity(first().len());
         let mut batch = Self { proposals, counts, last: applied, bytes: 0 };
+
         for entry in entries {
             if batch.proposals.len() >= MAX_BATCH || batch.bytes >= MAX_BATCH_BYTES {
                 break;
@@ -67,6 +70,7 @@ impl<'a> Batch<'a> {
                 let reason = format!("entry {index} cannot be applied after entry {}", batch.last);
                 return Err(Error::Internal { part: "applier", reason });
             }
+
             let before = batch.proposals.len();
             if !skip.contains(&index) {
                 let context = Context::at(index, entry.term, entry.time)
@@ -95,21 +99,25 @@ impl<'a> Batch<'a> {
         if skipped.is_empty() && !split {
             return;
         }
-        for command in
-            self.proposals.iter_mut().filter(|c| split && c.context.protocol >= SKIPS_BY_COMMAND)
-        {
-            command.handling = Handling::Alone;
+
+        if split {
+            for command in &mut self.proposals {
+                if command.context.protocol >= SKIPS_BY_COMMAND {
+                    command.handling = Handling::Alone;
+                }
+            }
         }
         self.withhold(skipped, Handling::Skipped);
     }
 
-    /// Marks those that fitted on no replica. Call it after [`Batch::mark`].
+    /// Marks the commands that fitted on no replica (R58). Call it after [`Batch::mark`].
     pub(crate) fn refuse(&mut self, refused: &Positions) {
         if !refused.is_empty() {
             self.withhold(refused, Handling::Refused);
         }
     }
 
+    /// Keeps the commands at these positions, which count from 1, away from the Store.
     fn withhold(&mut self, positions: &Positions, handling: Handling) {
         for (position, command) in (1..).zip(&mut self.proposals) {
             command.position = position;
@@ -151,6 +159,7 @@ impl Failed {
             other => (other, false),
         };
         let cause = cause_of(&error);
+
         let (before, rest) = batch.split_at(at);
         let index = rest.first().map_or(0, |failed| failed.context.index);
         let begin = batch.partition_point(|c| c.context.index < index);
@@ -158,12 +167,14 @@ impl Failed {
         if let Some(wake) = error.source().and_then(|source| source.downcast_ref()) {
             return Self::in_wake(&batch[begin..], wake);
         }
+
         // A database returns the error of a later entry in place of the first result.
         let is_later = matches!(error, Error::StoreFailed { index: at, .. } if at > index);
         let (reason, remedy) = match error {
             Error::StoreFailed { reason, remedy, .. } => (reason, Some(remedy)),
             other => (reason_of(other), None),
         };
+
         // A transactional Store returns one error for the whole batch, so the failing command is
         // known only if results precede the error. Results of commands with an idempotency key do
         // not count, because they may come from the library's cache and not from the Store.
@@ -187,6 +198,7 @@ impl Failed {
         if first < wake.index {
             return Self::among(entries, Cause::Bug, reason);
         }
+
         let failure =
             Failure { first, last: first, cause: Cause::Bug, culprit: Culprit::Command(WAKE) };
         Self { failure, reason, remedy: Some(WAKE_REMEDY) }
@@ -228,12 +240,12 @@ impl Failed {
             }
             _ => {
                 let count = entries.len();
-                (
-                    Culprit::Entry,
-                    format!("the entry cannot be split, so a skip drops all its {count} commands"),
-                )
+                let place =
+                    format!("the entry cannot be split, so a skip drops all its {count} commands");
+                (Culprit::Entry, place)
             }
         };
+
         let reason = format!("{reason} ({place})");
         Self { failure: Failure { first, last, cause, culprit }, reason, remedy: None }
     }
@@ -256,6 +268,7 @@ pub(crate) fn examine(
         Ok(answers) => answers,
         Err(panic) => return broken(panicked("apply_batch", &*panic)),
     };
+
     let fatal = answers.iter().position(|a| !matches!(a, Ok(_) | Err(Error::Rejected(_))));
     let fatal = fatal.filter(|_| !zoo::has(Bug::StoreErrorIgnored));
     let given = answers.len();
@@ -321,6 +334,7 @@ pub(crate) fn answer(
         if failed.is_some_and(|failed| index >= failed) {
             return;
         }
+
         let mut replies = mem::take(&mut entry.replies);
         if skip.contains(&index) {
             for reply in replies {
@@ -329,6 +343,7 @@ pub(crate) fn answer(
             }
             continue;
         }
+
         debug_assert!(
             replies.is_empty() || replies.len() == count,
             "an entry has a reply for each of its proposals, or none"

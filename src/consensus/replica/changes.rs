@@ -33,8 +33,14 @@ pub(crate) fn to_request(change: &Change) -> request::Kind {
             return request::Kind::Join(join);
         }
         Change::Announce { node_id, incarnation, addr } => {
-            let (metadata, learner_only) = (Bytes::new(), false);
-            let member = Member { node_id, raft_id: 0, incarnation, addr, metadata, learner_only };
+            let member = Member {
+                node_id,
+                raft_id: 0,
+                incarnation,
+                addr,
+                metadata: Bytes::new(),
+                learner_only: false,
+            };
             Kind::Update(member.to_pb())
         }
         Change::AddLearner { node_id, addr } => {
@@ -59,6 +65,7 @@ pub(crate) fn to_request(change: &Change) -> request::Kind {
             Kind::Describe(pb::Description { node_id, addr: None, metadata: Some(merged) })
         }
     };
+
     let boot = if matches!(change, Change::SetWeight { .. }) { ONLY_WEIGHT } else { 0 };
     request::Kind::Change(pb::Change { kind: Some(kind), boot })
 }
@@ -100,7 +107,8 @@ pub(crate) fn from_pb(change: pb::Change) -> Result<Change> {
 /// # Errors
 /// As [`from_pb`].
 pub(crate) fn from_join(join: pb::Join) -> Result<Change> {
-    let (node_id, incarnation) = (join.node_id, decode_incarnation(&join.incarnation)?);
+    let node_id = join.node_id;
+    let incarnation = decode_incarnation(&join.incarnation)?;
     let change = Change::Join { node_id, incarnation, addr: join.addr, voter: !join.learner_only };
     check(&change)?;
     Ok(change)

@@ -29,18 +29,18 @@ pub(super) struct HeldJobs {
     deadline: Option<Uptime>,
     /// Whether the restore of the local snapshot at startup may still be delayed, in case the
     /// leader sends a newer one. Once false, it stays false.
-    is_first: bool,
+    may_delay_restore: bool,
 }
 
 impl HeldJobs {
     pub(super) fn new() -> Self {
-        Self { jobs: Vec::new(), weight: 0, deadline: None, is_first: true }
+        Self { jobs: Vec::new(), weight: 0, deadline: None, may_delay_restore: true }
     }
 
     /// For a replica that has begun its restore at startup, or needs none.
     #[cfg(feature = "groups")]
     pub(super) fn without_restore() -> Self {
-        Self { is_first: false, ..Self::new() }
+        Self { may_delay_restore: false, ..Self::new() }
     }
 
     /// Joins small applies, and gives the emptied list to `spare`.
@@ -70,17 +70,21 @@ impl HeldJobs {
         if self.jobs.is_empty() || self.awaits_snapshot(node) {
             return false;
         }
-        !self.may_wait(node) || now >= *self.deadline.get_or_insert(now + MAX_DELAY)
+        if !self.may_wait(node) {
+            return true;
+        }
+        let deadline = *self.deadline.get_or_insert(now + MAX_DELAY);
+        now >= deadline
     }
 
     /// Whether the restore of the local snapshot at startup is delayed because the leader may send
     /// a newer one. A query ends the delay.
     pub(super) fn awaits_snapshot(&mut self, node: &Node) -> bool {
-        self.is_first = self.is_first
+        self.may_delay_restore = self.may_delay_restore
             && self.jobs.iter().filter(|job| matches!(job, Job::Install { .. })).count() == 1
             && !self.jobs.iter().any(|job| matches!(job, Job::Query(_)))
             && node.may_get_snapshot();
-        self.is_first
+        self.may_delay_restore
     }
 
     /// Whether no caller or watcher waits for the jobs, and they are small.
@@ -89,7 +93,8 @@ impl HeldJobs {
     }
 
     pub(super) fn release(&mut self) -> Drain<'_, Job> {
-        (self.weight, self.deadline) = (0, None);
+        self.weight = 0;
+        self.deadline = None;
         self.jobs.drain(..)
     }
 

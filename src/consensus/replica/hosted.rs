@@ -31,7 +31,8 @@ pub(crate) enum Applies {
 }
 
 impl Replica {
-    /// As [`Replica::step`], with the ticks that are `due`. The caller sets the clock.
+    /// As [`Replica::step`], with the ticks that are `due`. The caller must set the node's clock
+    /// first. The node borrows `buffers` for this step.
     pub(crate) fn step_hosted(
         &mut self,
         input: &mut Input,
@@ -42,6 +43,7 @@ impl Replica {
     ) {
         self.node.exchange_buffers(buffers);
         self.retries.append(&mut input.retries);
+
         input.completions.drain(..).for_each(|event| self.node.handle(event));
         if due.overdue {
             self.poll(out);
@@ -50,12 +52,15 @@ impl Replica {
         for (from, message) in input.take_messages() {
             self.node.receive(from, message);
         }
+
         self.retry_early();
         self.handle_requests(&mut input.requests);
         self.poll(out);
+
         if due.now {
             self.tick(out);
         }
+
         let holds = applies == Applies::Batched
             && self.node.has_replayed()
             && self.held.may_wait(&self.node);

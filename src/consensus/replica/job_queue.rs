@@ -33,7 +33,7 @@ pub(crate) struct JobQueue {
     covered: Index,
     /// Whether the last job was one of stale queries.
     has_served_stale: bool,
-    /// That of the newest entry. Its times also hold for older entries.
+    /// The estimate of the newest entry. Its times also hold for older entries.
     estimate: Estimate,
 }
 
@@ -48,7 +48,8 @@ pub(crate) struct Superseded {
 
 impl JobQueue {
     /// Adds all jobs in one call, so that the Store does not start a job that a snapshot later in
-    /// `jobs` makes unnecessary. Returns the superseded jobs.
+    /// `jobs` makes unnecessary. The caller must call [`Superseded::finish`] on the result, after
+    /// it has released its locks.
     pub(crate) fn push(&mut self, jobs: impl IntoIterator<Item = Job>) -> Superseded {
         let mut superseded = Vec::new();
         for job in jobs {
@@ -57,6 +58,7 @@ impl JobQueue {
             {
                 self.estimate = last.estimate;
             }
+
             let Job::Install { meta } = &job else {
                 match job {
                     Job::Query(reads) if are_stale(&reads) => self.push_stale(reads),
@@ -64,6 +66,8 @@ impl JobQueue {
                 }
                 continue;
             };
+
+            // The snapshot replaces the queued jobs. Queries stay, and run after it.
             self.covered = meta.position.index;
             let stays = |job: &Job| matches!(job, Job::Query(_) | Job::DropBackups { .. });
             let (kept, dropped): (VecDeque<_>, VecDeque<_>) =
@@ -93,6 +97,7 @@ impl JobQueue {
         if self.has_served_stale && self.jobs.len() > 1 && is_stale(&self.jobs[0]) {
             self.jobs.swap(0, 1);
         }
+
         let mut job = self.jobs.pop_front()?;
         self.has_served_stale = is_stale(&job);
         if let Job::Apply(entries) = &mut job
@@ -149,9 +154,9 @@ impl JobQueue {
 
     /// Takes the queries out of the queue.
     pub(crate) fn take_queries(&mut self) -> VecDeque<Job> {
-        let queries;
-        (queries, self.jobs) =
-            mem::take(&mut self.jobs).into_iter().partition(|job| matches!(job, Job::Query(_)));
+        let is_query = |job: &Job| matches!(job, Job::Query(_));
+        let (queries, others) = mem::take(&mut self.jobs).into_iter().partition(is_query);
+        self.jobs = others;
         queries
     }
 

@@ -55,6 +55,7 @@ impl ChangeCall {
             (Err(e), Some(_)) if e.is_retryable() => self.refused = Some(e),
             (Err(e), Some(node)) => return Some(Err(self.final_error(node, e))),
         }
+
         if let Change::AddVoter { added, .. } = &mut self.change {
             // Keep waiting for the promotion, but do not add the node again.
             *added |= self.progress.is_some() || self.lost.is_some();
@@ -67,12 +68,14 @@ impl ChangeCall {
         if m.is_joint() {
             return false;
         }
+
         let role = |node: &NodeId| m.by_node(*node).and_then(|known| m.role(known.raft_id));
         let votes = |node: &NodeId| role(node) == Some(MemberRole::Voter);
         let stays_learner = |node: &NodeId| {
             role(node) == Some(MemberRole::Learner)
                 && m.by_node(*node).is_some_and(|k| k.learner_only)
         };
+
         match &self.change {
             Change::AddLearner { node_id, .. } | Change::Demote { node_id } => {
                 stays_learner(node_id)

@@ -117,9 +117,10 @@ impl Replica {
             input.completions.drain(..).for_each(|event| self.node.handle(event));
         }
         // Ticks that were due before the messages arrived must not count as silence after them.
-        let overdue = match input.messages.is_empty() {
-            true => 0,
-            false => self.ticks.overdue(now.uptime, self.node.is_leader()),
+        let overdue = if input.messages.is_empty() {
+            0
+        } else {
+            self.ticks.overdue(now.uptime, self.node.is_leader())
         };
         for _ in 0..overdue {
             self.poll(out);
@@ -188,10 +189,10 @@ impl Replica {
 
     /// The jobs that the Store still gets when the replica stops.
     pub(crate) fn last_jobs(&mut self) -> Vec<Job> {
-        match self.held.awaits_snapshot(&self.node) {
-            true => Vec::new(),
-            false => self.held.release().collect(),
+        if self.held.awaits_snapshot(&self.node) {
+            return Vec::new();
         }
+        self.held.release().collect()
     }
 
     /// The jobs that were not returned by a step yet.

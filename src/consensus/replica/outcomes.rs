@@ -48,6 +48,7 @@ pub(crate) fn refuse(error: &Error, leader: Option<Leader>) -> pb::Refused {
         | Error::StoreFailed { .. }
         | Error::Internal { .. } => Code::UnknownOutcome,
     };
+
     let message = match error {
         Error::Membership(m) | Error::WrongCluster(m) | Error::Unknown { reason: m } => m.clone(),
         other => other.to_string(),
@@ -61,6 +62,7 @@ pub(crate) fn refuse(error: &Error, leader: Option<Leader>) -> pb::Refused {
         Error::Overloaded { bound, .. } => error.encode_bound(*bound),
         _ => 0,
     };
+
     let leader = error.leader().cloned().or(leader);
     let (leader_id, leader_addr) = leader.map_or((0, String::new()), |l| (l.id, l.addr));
     pb::Refused { code: code.into(), message, leader_id, leader_addr, disk, limit }
@@ -81,6 +83,7 @@ pub(crate) fn error(refused: &pb::Refused, size: u64, limit: u64) -> Error {
     if zoo::has(Bug::UnknownMeansNever) && refused.code == i32::from(Code::UnknownOutcome) {
         return Error::Dropped;
     }
+
     // The leader's own limit counts; older peers do not send it.
     let limit = if refused.limit == 0 { limit } else { refused.limit };
     match Code::try_from(refused.code) {
@@ -118,8 +121,10 @@ pub(crate) fn proposed(mut outcomes: Vec<pb::Outcome>, most: u64) -> pb::respons
     if outcomes.iter().map(cost).sum::<usize>() <= most {
         return pb::response::Kind::Proposed(pb::Proposed { outcomes });
     }
+
     let left_out = outcome(Err(Error::unknown("applied, but its reply is too large")), None);
     let least = cost(&left_out);
+    // Each outcome may take the size of that error. The remaining room goes to the first replies.
     let mut left = most.saturating_sub(outcomes.iter().map(|o| cost(o).min(least)).sum());
     for outcome in &mut outcomes {
         let more = cost(outcome).saturating_sub(least);
@@ -179,6 +184,7 @@ pub(crate) fn applied(outcome: pb::Outcome, size: u64, limit: u64) -> Result<App
 pub(crate) fn resolve(proposal: Proposal, answer: Result<Applied>) -> Option<Proposal> {
     let reply = &proposal.reply;
     let is_numbered = matches!(proposal.again, Again::Of(..));
+    // Unless an arm returns, the proposal is sent again. A numbered one is safe to repeat (R23).
     match &answer {
         Err(e) if may_forward_again(e) => reply.retract(),
         Err(Error::Dropped) if is_numbered => reply.retract(),

@@ -3,12 +3,12 @@
 //!
 //! It does no IO: the apply task writes the notes. A Store that has failed is not called again in
 //! that run, so the entries of a failed batch are applied one at a time after the next start,
-//! and the commands of a failed entry after the start that follows. A process
-//! abort cannot write a note, so a replay records each call beforehand, and applies the end
-//! of the log one entry at a time.
+//! and the commands of a failed entry after the start that follows. A process abort cannot write a
+//! note, so a replay records each call beforehand, and applies the end of the log one entry at a
+//! time.
 //!
-//! Invariant: `Config::skip_apply` is advised only if it cannot be narrowed further, for an entry that this
-//! node has never applied, and whose failure shows no sign of an exhausted resource.
+//! Invariant: `Config::skip_apply` is advised only if the failure cannot be narrowed further, for
+//! an entry that this node has never applied, and if nothing points to an exhausted resource.
 
 use std::ops::RangeInclusive;
 
@@ -181,9 +181,13 @@ impl Suspects {
     /// The last index that may be in one batch with the entry at `first`.
     fn batch_end(&self, first: Index) -> Index {
         let tail = self.replay_end.saturating_sub(TAIL - 1)..=self.replay_end;
-        let end = |single: &RangeInclusive<Index>| match first > *single.end() {
-            true => Index::MAX,
-            false => first.max(single.start().saturating_sub(1)),
+        // The entries in `single` are applied one at a time, and an earlier batch ends before them.
+        let end = |single: &RangeInclusive<Index>| {
+            if first > *single.end() {
+                Index::MAX
+            } else {
+                first.max(single.start().saturating_sub(1))
+            }
         };
         self.earlier.as_ref().map_or(Index::MAX, end).min(end(&tail))
     }
@@ -223,11 +227,16 @@ impl Suspects {
         if culprit == Culprit::Unknown && failure.own_remedy().is_none() && !may_be_disk {
             culprit = Culprit::Sought;
         }
-        let remedy = failure.own_remedy().or(match () {
-            () if culprit == Culprit::Sought => Some(ENTRY_REMEDY),
-            () if first < self.unapplied => Some(REPLAY_REMEDY),
-            () => may_be_disk.then_some(DATABASE_REMEDY),
-        });
+
+        let advice = if culprit == Culprit::Sought {
+            Some(ENTRY_REMEDY)
+        } else if first < self.unapplied {
+            Some(REPLAY_REMEDY)
+        } else {
+            may_be_disk.then_some(DATABASE_REMEDY)
+        };
+        let remedy = failure.own_remedy().or(advice);
+
         // After a disk error, a database may fail at the next start with an error that hides this
         // cause. Record 0 (unknown), so that the next run does not advise skipping the entry.
         let unapplied = if cause == Cause::Resource { 0 } else { self.unapplied.max(first) };

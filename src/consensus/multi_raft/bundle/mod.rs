@@ -1,5 +1,7 @@
 //! The wire form of the traffic of many groups: one message of group 0 for each node and lane.
 //!
+//! A *lane* is one of the two queues of a transport: one for votes and heartbeats, one for entries.
+//!
 //! A bundle is an ordinary [`Message`] of a type that Raft never sends, so every transport carries
 //! it over the connections that it has. Its term is the sender's boot counter. Its index is the
 //! sender's clock if the bundle is a pulse, and otherwise 0. The commit index of a pulse is the
@@ -33,6 +35,8 @@ const CONTROL_BUNDLE: MessageType = MessageType::MsgBeat;
 const FULL: usize = 1 << 20;
 /// A message with more entries is encoded in the slower form, whose decoder has no limit on them.
 const MANY_ENTRIES: usize = 8 << 10;
+/// The bytes of an item between its group and its body: the kind and the length.
+const KIND_AND_LENGTH: usize = 5;
 
 // The kinds of items.
 const RAFT: u8 = 0;
@@ -100,7 +104,8 @@ pub(super) fn header(bundle: &Message) -> (u64, Option<Beat>) {
 pub(super) fn items(bundle: &Message) -> impl Iterator<Item = (GroupId, Item)> {
     let mut rest = &bundle.inner.context[..];
     let next = move || {
-        let (group, kind) = (decode_varint(&mut rest).ok()?, rest.try_get_u8().ok()?);
+        let group = decode_varint(&mut rest).ok()?;
+        let kind = rest.try_get_u8().ok()?;
         let length = usize::try_from(rest.try_get_u32_le().ok()?).ok()?;
         Some(decode(kind, rest.split_off(..length)?).map(|item| (group, item)))
     };
@@ -185,15 +190,17 @@ impl Bundles {
         if !open.items.is_empty() && open.items.len() + size > FULL {
             self.full.push(close(self.sender, (to, is_bulk), std::mem::take(open)));
         }
+
         let out = &mut open.items;
         encode_varint(group, out);
         let head = out.len();
-        out.put_bytes(0, 5);
+        out.put_bytes(0, KIND_AND_LENGTH);
         let kind = encode(item, out);
+
         // No message or call comes near 4 GiB: `Config::validate` limits them.
-        let length = u32::try_from(out.len() - head - 5).unwrap_or(u32::MAX);
+        let length = u32::try_from(out.len() - head - KIND_AND_LENGTH).unwrap_or(u32::MAX);
         out[head] = kind;
-        out[head + 1..head + 5].copy_from_slice(&length.to_le_bytes());
+        out[head + 1..head + KIND_AND_LENGTH].copy_from_slice(&length.to_le_bytes());
     }
 
     /// Pushes a message for the node of its receiver.
@@ -216,13 +223,19 @@ impl Bundles {
     }
 }
 
+/// Turns the items and the pulse for one node and lane into a message, as the module describes.
 fn close((from, boot): (RaftId, u64), (to, is_bulk): (RaftId, bool), open: Open) -> Message {
     let mut bundle = Message::new(Default::default());
     let inner = &mut bundle.inner;
     inner.msg_type = if is_bulk { BULK_BUNDLE } else { CONTROL_BUNDLE };
-    (inner.from, inner.to, inner.term, inner.index) = (from, to, boot, open.beat.clock);
-    (inner.commit, inner.log_term) = (open.beat.pace, open.beat.readiness as u64);
-    (inner.reject_hint, inner.context) = (open.beat.silent, open.items.into());
+    inner.from = from;
+    inner.to = to;
+    inner.term = boot;
+    inner.index = open.beat.clock;
+    inner.commit = open.beat.pace;
+    inner.log_term = open.beat.readiness as u64;
+    inner.reject_hint = open.beat.silent;
+    inner.context = open.items.into();
     bundle
 }
 

@@ -1,4 +1,7 @@
-//! What follows from the record of one group.
+//! What follows from the record of one group in the catalogue.
+//!
+//! The *founders* are the replicas with which the group was created. A *move* adds a replica,
+//! removes one, or does both. A *draft* is a group that is being filled from a backup.
 
 use super::records::{Draft, Entry, Move};
 use crate::consensus::multi_raft::node_of;
@@ -76,9 +79,14 @@ impl Entry {
 
     /// Makes a new group a draft. Every replica but the founder's starts empty, and gets a snapshot.
     pub(super) fn begin_as(&mut self, Draft { founder, call, source, .. }: Draft) {
-        (self.source, self.draft, self.founders) = (source, Some(call), vec![founder]);
+        self.source = source;
+        self.draft = Some(call);
+        self.founders = vec![founder];
+
         let nodes = std::mem::replace(&mut self.replicas, vec![founder]);
-        nodes.into_iter().filter(|node| *node != founder).for_each(|n| _ = self.add_replica(n));
+        for node in nodes.into_iter().filter(|node| *node != founder) {
+            self.add_replica(node);
+        }
         self.leader = founder;
     }
 }

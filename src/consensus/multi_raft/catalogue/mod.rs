@@ -53,12 +53,15 @@ pub(crate) struct Catalogue {
     shards: BTreeMap<String, u32>,
     /// The number of replicas of each kind for which the operator has set one.
     replicas: BTreeMap<String, u32>,
-    /// These three are as in [`State`].
+    /// The floor: the least term of a new group (`terms`).
     term: Term,
+    /// The last term of a deleted group is unknown, so the next group takes one from the clock.
     is_term_unsure: bool,
+    /// The kinds that all nodes have had at one time, each with its last migration (`programs`).
     agreed: BTreeMap<String, u32>,
+    /// The last restore of many groups (`restoring`).
     restoring: Option<Restoring>,
-    /// By kind, then by name.
+    /// The ids by kind, then by name. This field and the following ones are derived from `groups`.
     names: BTreeMap<String, BTreeMap<String, GroupId>>,
     loads: Loads,
     drafts: BTreeSet<GroupId>,
@@ -214,6 +217,7 @@ impl Catalogue {
             Command::Voting(_) | Command::Moved(_) | Command::Purged(_) | Command::Restore(_)
         );
         self.era += u64::from(!is_report && !matches!(command, Command::Plan(_)));
+
         match command {
             Command::Nodes(nodes) => self.set_nodes(nodes, changed),
             Command::Create(create) => changed.extend(self.create(create)?),
@@ -264,16 +268,22 @@ impl Catalogue {
         Ok(())
     }
 
+    /// Returns the id of the new group. None if a group has this name already.
     fn create(&mut self, create: Create) -> Result<Option<GroupId>, Refusal> {
         if let Some(entry) = self.find(&create.kind, &create.name) {
             return if entry.is_deleting { Err(Refusal::BeingDeleted) } else { Ok(None) };
         }
+
         let silent = Vec::from_iter(self.nodes.keys().copied().filter(|id| create.is_silent(*id)));
         let Create { kind, name, replicas, max_replicas, shards, protocol, draft, .. } = create;
         if shards > 0 && ![0, shards].contains(&self.shard_count(&kind)) {
             return Err(Refusal::OtherShardCount);
         }
-        let (id, wanted) = (self.last_group + 1, *self.replicas.get(&kind).unwrap_or(&replicas));
+
+        let id = self.last_group + 1;
+        let wanted = *self.replicas.get(&kind).unwrap_or(&replicas);
+
+        // Nodes that the proposer did not hear are chosen last.
         let mut founders = Vec::from_iter(draft.as_ref().map(|draft| draft.founder));
         for _ in founders.len()..wanted as usize {
             let among = |is_silent: bool| {
@@ -292,22 +302,30 @@ impl Catalogue {
         if founders.iter().any(|node| self.loads.of(None, *node).replicas >= max_replicas) {
             return Err(Refusal::Full);
         }
+
+        // The first founder becomes the preferred leader.
         let leaders = |node| [Some(&*kind), None].map(|kind| self.loads.of(kind, node).leaders);
         founders.order_by_key(|node| (silent.contains(node), leaders(*node)));
+
         if shards > 0 {
             self.shards.insert(kind.clone(), shards);
         }
         self.last_group = id;
-        let (replicas, leader) = (founders.clone(), founders[0]);
+        let replicas = founders.clone();
+        let leader = founders[0];
         let named = Entry { id, kind, name, protocol, ..Entry::default() };
         let mut entry = Entry { founders, replicas, leader, wanted, ..named };
+
         let mut least = draft.as_ref().map_or(0, |draft| draft.term);
         if create.begins_at_clock && !zoo::has(Bug::GroupIgnoresClock) {
             least = least.max(create.clock_term);
         }
         let floor = self.floor_at(create.clock_term, create.begins_at_clock);
         self.found(&mut entry, least, floor);
-        draft.into_iter().for_each(|draft| entry.begin_as(draft));
+
+        if let Some(draft) = draft {
+            entry.begin_as(draft);
+        }
         self.insert(entry);
         Ok(Some(id))
     }

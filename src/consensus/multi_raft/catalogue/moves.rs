@@ -22,7 +22,9 @@ impl Catalogue {
         if new.membership <= self.membership {
             return;
         }
-        (self.membership, self.epoch) = (new.membership, self.epoch + 1);
+        self.membership = new.membership;
+        self.epoch += 1;
+
         let inherit = |node: NodeRecord| match self.node(node.node_id) {
             Some(old) => {
                 let program = old.program.clone().filter(|_| old.raft_id == node.raft_id);
@@ -33,6 +35,7 @@ impl Catalogue {
         let members: Vec<NodeRecord> = new.nodes.into_iter().map(inherit).collect();
         self.nodes.values_mut().for_each(|node| node.is_removed = true);
         self.nodes.extend(members.into_iter().map(|node| (node.raft_id, node)));
+
         let has_lost = |entry: &&Entry| entry.replicas.iter().any(|id| !self.is_member(*id));
         for id in self.groups.values().filter(has_lost).map(|e| e.id).collect::<Vec<_>>() {
             self.change(id, changed, Self::replace_lost);
@@ -47,17 +50,21 @@ impl Catalogue {
         if let Some(moving) = &mut entry.moving {
             moving.is_cancelled |= moving.to != 0 && !self.is_member(moving.to);
         }
+
         let is_lost = |id: &RaftId| !self.is_member(*id) && !entry.moves(*id);
         for lost in entry.replicas.iter().copied().filter(is_lost).collect::<Vec<_>>() {
             let heir = self.nodes.get(&node_of(lost)).and_then(|old| self.node(old.node_id));
             let heir = heir.filter(|n| n.is_active() && entry.replica_on(n.raft_id).is_none());
             let heir = heir.filter(|node| !self.lacks(node.raft_id, &entry.kind));
             let successor = heir.map_or(0, |node| entry.add_replica(node.raft_id));
-            entry.lost.extend((successor == 0 && !entry.awaits(lost)).then_some(lost));
+            if successor == 0 && !entry.awaits(lost) {
+                entry.lost.push(lost);
+            }
             entry.unlist(lost, successor);
         }
     }
 
+    /// Sets what the operator wants of a node. A drain is refused if too few nodes would be left.
     pub(super) fn set_duty(&mut self, order: SetDuty) -> Result<(), Refusal> {
         let others = self.active().filter(|node| *node != order.node).count();
         let needs_it = |entry: &Entry| {
@@ -70,6 +77,7 @@ impl Catalogue {
         self.edit_node(order.node, |node| node.duty = order.duty)
     }
 
+    /// Changes the record of a member. Any change makes the pending plans outdated.
     pub(super) fn edit_node(
         &mut self,
         node: RaftId,
@@ -91,14 +99,19 @@ impl Catalogue {
         self.epoch += 1;
     }
 
+    /// Carries out a plan, unless the catalogue has changed since it was made (R45).
     pub(super) fn follow(&mut self, plan: Plan, changed: &mut Vec<GroupId>) -> Result<(), Refusal> {
         if plan.epoch != self.epoch && !zoo::has(Bug::StalePlan) {
             return Err(Refusal::Outdated);
         }
+
         self.epoch += 1;
         self.era += u64::from(!plan.repairs.is_empty());
+
         // An order can still fail, because its group may have been deleted meanwhile.
-        plan.repairs.into_iter().for_each(|order| _ = self.begin(order, changed));
+        for order in plan.repairs {
+            _ = self.begin(order, changed);
+        }
         for order in plan.moves {
             // Balance may return to a node that has only given up a surplus replica: the choice can
             // have been forced by a silence, and a group may have no other node to go to.
@@ -111,7 +124,11 @@ impl Catalogue {
                 entry.left_in = self.era;
             }
         }
-        plan.leaders.into_iter().for_each(|choice| _ = self.prefer(choice, changed));
+
+        for choice in plan.leaders {
+            _ = self.prefer(choice, changed);
+        }
+
         for Choice { group, replica } in plan.cancels {
             self.change(group, changed, |_, entry| {
                 if let Some(moving) = entry.moving.as_mut().filter(|moving| moving.to == replica) {
@@ -129,6 +146,7 @@ impl Catalogue {
         entry.left_in == self.era && entry.left.contains(&node) && !zoo::has(Bug::MovedBack)
     }
 
+    /// Places a group by hand. A pin without a move or a leader returns the group to the planner.
     pub(super) fn pin(&mut self, pin: Pin, changed: &mut Vec<GroupId>) -> Result<(), Refusal> {
         let Pin { order: order @ Order { group, from, to }, leader } = pin;
         if from != 0 || to != 0 {
@@ -141,6 +159,7 @@ impl Catalogue {
         Ok(())
     }
 
+    /// Begins a move: `from` is the replica that leaves, and `to` the node that gets one; 0: none.
     fn begin(&mut self, order: Order, changed: &mut Vec<GroupId>) -> Result<(), Refusal> {
         let Order { group, from, to } = order;
         let is_valid = |entry: &&Entry| {
@@ -152,6 +171,7 @@ impl Catalogue {
             is_free && is_whole && (from == 0 || entry.replicas.contains(&from))
         };
         self.group(group).filter(is_valid).ok_or(Refusal::Outdated)?;
+
         self.change(group, changed, |_, entry| {
             let to = if to == 0 { 0 } else { entry.add_replica(to) };
             entry.moving = Some(Box::new(Move { from, to, ..Move::default() }));
@@ -159,6 +179,7 @@ impl Catalogue {
         Ok(())
     }
 
+    /// Makes a replica the preferred leader of its group.
     fn prefer(&mut self, choice: Choice, changed: &mut Vec<GroupId>) -> Result<(), Refusal> {
         let is_listed = |entry: &&Entry| entry.staying().any(|id| id == choice.replica);
         self.group(choice.group).filter(is_listed).ok_or(Refusal::Outdated)?;
@@ -166,8 +187,9 @@ impl Catalogue {
         Ok(())
     }
 
-    /// Counts a witness, and ends the move once they are a majority. The replicas of a group that is
-    /// being deleted no longer change, because the deletion counts them.
+    /// Counts a *witness*, which is a voter that has durably recorded the end of the move. The move
+    /// ends once the witnesses are a majority. The replicas of a group that is being deleted no
+    /// longer change, because the deletion counts them.
     pub(super) fn witness(&self, entry: &mut Entry, report: Moved) {
         let Moved { witness, from, to, is_done, next_raft_id, .. } = report;
         // A late report may be about an earlier removal of the same replica.
@@ -175,17 +197,20 @@ impl Catalogue {
         if to == 0 && !is_done && !is_cancelled {
             return;
         }
+
         let (gone, successor) = if is_done { (from, to) } else { (to, from) };
         let is_current = |m: &&mut Move| (m.from, m.to) == (from, to) && !entry.is_deleting;
         let Some(moving) = entry.moving.as_deref_mut().filter(is_current) else { return };
         if !moving.witnesses.contains(&witness) {
             moving.witnesses.push(witness);
         }
+
         let remaining = || entry.replicas.iter().filter(|replica| **replica != gone);
         let witnesses = remaining().filter(|replica| moving.witnesses.contains(replica)).count();
         if 2 * witnesses <= remaining().count() && !zoo::has(Bug::UnlistEarly) {
             return;
         }
+
         entry.moving = None;
         if is_done && entry.awaits(to) {
             entry.promoted.push(to);
@@ -205,11 +230,17 @@ impl Catalogue {
         }
         let is_current = |e: &&Entry| e.is_visible() && e.next_raft_id() == order.next_raft_id;
         self.group(order.group).filter(is_current).ok_or(Refusal::Outdated)?;
+
         self.epoch += 1;
         self.change(order.group, changed, |_, entry| {
-            (entry.replicas, entry.promoted, entry.lost) = Default::default();
-            (entry.moving, entry.recovery, entry.refill) = (None, None, Some(order.call));
-            (entry.term, entry.protocol) = (order.term, entry.protocol.max(GROUP_IDENTITY));
+            entry.replicas = Vec::new();
+            entry.promoted = Vec::new();
+            entry.lost = Vec::new();
+            entry.moving = None;
+            entry.recovery = None;
+            entry.refill = Some(order.call);
+            entry.term = order.term;
+            entry.protocol = entry.protocol.max(GROUP_IDENTITY);
             entry.leader = entry.add_replica(order.founder);
         });
         Ok(())
@@ -227,10 +258,15 @@ impl Catalogue {
             is_listed && e.next_raft_id() == recovery.next_raft_id
         };
         self.group(group).filter(is_current).ok_or(Refusal::Outdated)?;
+
         self.epoch += 1;
         self.change(group, changed, |_, entry| {
-            (entry.replicas, entry.promoted, entry.lost) = (vec![survivor], vec![survivor], vec![]);
-            (entry.leader, entry.moving, entry.recovery) = (survivor, None, Some(recovery));
+            entry.replicas = vec![survivor];
+            entry.promoted = vec![survivor];
+            entry.lost = Vec::new();
+            entry.leader = survivor;
+            entry.moving = None;
+            entry.recovery = Some(recovery);
         });
         Ok(())
     }

@@ -41,7 +41,9 @@ impl Catalogue {
     pub(crate) fn agreement(&self) -> BTreeMap<String, u32> {
         let programs = || self.nodes().filter_map(|node| node.program.as_ref());
         let version = |kind: &String| {
+            // None sorts first, so this is None if any program lacks the kind.
             let common = programs().map(|program| program.kinds.get(kind)).min().flatten();
+            // A kind with groups keeps its agreed version, unless every program has an older one.
             let binding = self.agreed.get(kind).filter(|_| self.names.contains_key(kind));
             let newest = programs().filter_map(|program| program.kinds.get(kind)).max();
             let binding = binding.min(newest.or(binding));

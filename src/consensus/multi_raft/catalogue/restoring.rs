@@ -45,11 +45,14 @@ impl Catalogue {
         }
     }
 
+    /// Records a new restore, if its proposer has seen the unfinished one (`follows`) or there is
+    /// none. With `resumes`, the groups that the unfinished restore has done stay done.
     fn begin_restore(&mut self, id: u64, RestoreBegin { record, follows, resumes }: RestoreBegin) {
         let is_repeated = self.last_restore().is_some_and(|old| old.id == id);
         if is_repeated || self.unfinished_restore().map_or(0, |old| old.id) != follows {
             return;
         }
+
         let record = record.unwrap_or_default();
         let new = Restoring { id, total: record.left, last_group: self.last_group, ..record };
         self.restoring = Some(match self.restoring.take().filter(|old| old.left > 0) {

@@ -59,11 +59,12 @@ impl Catalogue {
         self.term = floor;
         self.is_term_unsure = false;
         if self.is_upgraded() {
-            (entry.term, entry.protocol) =
-                (self.term.max(least), entry.protocol.max(GROUP_IDENTITY));
+            entry.term = self.term.max(least);
+            entry.protocol = entry.protocol.max(GROUP_IDENTITY);
         }
     }
 
+    /// A recovery or a restore has raised the term of a group. Group 0 stands for the floor (R61).
     pub(super) fn note_leap(&mut self, Leap { group, term }: Leap) {
         if group == 0 {
             self.term = self.term.max(term);
@@ -71,6 +72,7 @@ impl Catalogue {
         self.groups.entry(group).and_modify(|entry| entry.term = entry.term.max(term));
     }
 
+    /// A replica of a deleted group has stopped, and reports its last term if it knows that.
     pub(super) fn note_stop(&mut self, report: &Stopped) {
         if self.is_upgraded()
             && self.group(report.group).is_some()

@@ -40,8 +40,10 @@ impl<'a> Planner<'a> {
         if self.running >= max_moves {
             return;
         }
+
         let calm: Vec<&Entry> = self.catalogue.entries().filter(is_calm).collect();
         self.spread_over_zones(&calm, max_moves);
+
         let mut kinds: BTreeMap<Option<&str>, Vec<&Entry>> = BTreeMap::new();
         calm.iter().for_each(|entry| kinds.entry(Some(&entry.kind)).or_default().push(entry));
         let all = (self.catalogue.kinds().count() > 1).then_some((None, calm));
@@ -50,8 +52,12 @@ impl<'a> Planner<'a> {
             let most = max_moves.saturating_sub(self.running);
             self.level(*kind, entries, Reason::Replicas, most);
         }
+
         // A move may take the preferred leader along, so leaders are counted after the moves.
-        for (kind, entries) in parts.iter().take(if self.running == 0 { usize::MAX } else { 0 }) {
+        if self.running > 0 {
+            return;
+        }
+        for (kind, entries) in &parts {
             let most = max_moves.saturating_mul(LEADERS_PER_MOVE);
             self.level(*kind, entries, Reason::Leaders, most.saturating_sub(self.out.steps.len()));
         }
@@ -59,10 +65,15 @@ impl<'a> Planner<'a> {
 
     /// Moves a replica out of the fullest zone of a group, if another zone has two fewer.
     fn spread_over_zones(&mut self, calm: &[&'a Entry], max_moves: usize) {
-        let (catalogue, targets) = (self.catalogue, self.targets());
+        let catalogue = self.catalogue;
+        let targets = self.targets();
         let zones: BTreeMap<&str, RaftId> =
             targets.iter().map(|node| (catalogue.zone_of(*node), *node)).collect();
-        for entry in calm.iter().take(if zones.len() > 1 { usize::MAX } else { 0 }) {
+        if zones.len() < 2 {
+            return;
+        }
+
+        for entry in calm {
             if self.running >= max_moves {
                 return;
             }
@@ -72,6 +83,7 @@ impl<'a> Planner<'a> {
             if most < 2 || self.touched.contains(&entry.id) || !zones.values().any(has_room) {
                 continue;
             }
+
             let from = self.surplus(entry);
             let to = self.replacement(entry, from, &targets).filter(has_room);
             if let Some(to) = to.filter(|to| !self.is_doubted(entry, *to)) {
@@ -89,10 +101,12 @@ impl<'a> Planner<'a> {
         let tolerance = if what == Reason::Leaders { LEADER_TOLERANCE } else { REPLICA_TOLERANCE };
         let least = u64::from(!zoo::has(Bug::BalanceUndone));
         let mut offers = None;
+
         for _ in 0..most {
             nodes.sort_by_cached_key(|node| {
                 ([kind, None].map(|of| self.count(of, what, *node)), *node)
             });
+
             let is_uneven = |from: &RaftId, to: &RaftId| {
                 let [from, to] = [from, to].map(|node| self.count(kind, what, *node));
                 from.saturating_sub(to) > least.max(to / tolerance)
@@ -100,6 +114,7 @@ impl<'a> Planner<'a> {
             let may_take = |to: &&RaftId| {
                 takers.contains(to) && (what == Reason::Leaders || self.has_room(**to))
             };
+
             let found = nodes.iter().filter(may_take).find_map(|to| {
                 nodes.iter().rev().take_while(|from| is_uneven(from, to)).find_map(|from| {
                     let offers = offers.get_or_insert_with(|| Offers::of(entries, what));
@@ -107,6 +122,7 @@ impl<'a> Planner<'a> {
                 })
             });
             let Some((entry, from, to)) = found else { return };
+
             let on = |node| entry.replica_on(node).unwrap_or(node);
             self.order(entry, on(from), on(to), what);
         }
@@ -125,18 +141,21 @@ impl<'a> Planner<'a> {
         from: RaftId,
         to: RaftId,
     ) -> Option<&'a Entry> {
-        let (catalogue, Offers { held, by_zone, searched }) = (self.catalogue, offers);
+        let catalogue = self.catalogue;
+        let Offers { held, by_zone, searched } = offers;
         let keeps_zones = |entry: &&Entry| {
             let mates = |node| catalogue.zone_mates(node, &entry.replicas);
             catalogue.zone_of(from) == catalogue.zone_of(to) || mates(to) < mates(from).max(1)
         };
         let held = held.get(&from)?;
-        let offered = match what == Reason::Leaders {
-            true => held,
-            false => by_zone
+        let offered = if what == Reason::Leaders {
+            held
+        } else {
+            by_zone
                 .entry((from, catalogue.zone_of(to)))
-                .or_insert_with(|| held.iter().copied().filter(keeps_zones).collect()),
+                .or_insert_with(|| held.iter().copied().filter(keeps_zones).collect())
         };
+
         let fits = |entry: &&Entry| {
             let of_kind = |node| self.count(Some(&entry.kind), what, node);
             entry.replica_on(to).is_some() == (what == Reason::Leaders)

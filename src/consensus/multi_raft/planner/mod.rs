@@ -179,11 +179,18 @@ impl Steps {
 
 /// The next steps, such that at most `max_moves` moves run.
 pub(crate) fn plan(catalogue: &Catalogue, situation: &Situation, max_moves: usize) -> Steps {
-    let (loads, touched, out) = (catalogue.loads().clone(), BTreeSet::new(), Steps::default());
     let of_kind = |(group, node): &(_, RaftId)| Some((&*catalogue.group(*group)?.kind, *node));
-    let (doubted, clogged) = (situation.shunned.iter().filter_map(of_kind).collect(), Vec::new());
-    let mut planner =
-        Planner { catalogue, situation, loads, touched, running: 0, clogged, doubted, out };
+    let mut planner = Planner {
+        catalogue,
+        situation,
+        loads: catalogue.loads().clone(),
+        touched: BTreeSet::new(),
+        running: 0,
+        clogged: Vec::new(),
+        doubted: situation.shunned.iter().filter_map(of_kind).collect(),
+        out: Steps::default(),
+    };
+
     // A drained node may be switched off.
     let matters = |node: &RaftId| {
         catalogue.active().any(|active| active == *node)
@@ -193,11 +200,13 @@ pub(crate) fn plan(catalogue: &Catalogue, situation: &Situation, max_moves: usiz
     let nodes: Vec<Condition> = nodes.map(|node| planner.condition(node)).collect();
     let silent = nodes.iter().filter(|node| **node >= Condition::Silent).count();
     let is_outage = 3 * silent > nodes.len() && !zoo::has(Bug::RashRepair);
+
     planner.review_moves(is_outage);
     if nodes.contains(&Condition::Full) {
         planner.out.waiting.insert(Obstacle::Full, Vec::new());
     }
     planner.mend(is_outage, max_moves);
+
     let is_unsteady = |node: &Condition| matches!(node, Condition::Fresh | Condition::Silent);
     if is_outage || (nodes.iter().any(is_unsteady) && !zoo::has(Bug::RashBalance)) {
         planner.out.waiting.insert(Obstacle::Unsteady, Vec::new());
@@ -245,8 +254,8 @@ impl<'a> Planner<'a> {
     /// Counts the moves that run, and cancels those that would not end, or would be moved again. A
     /// move that is stuck must not keep other groups from being repaired, nor its own.
     fn review_moves(&mut self, is_outage: bool) {
-        let (situation, active): (_, BTreeSet<_>) =
-            (self.situation, self.catalogue.active().collect());
+        let situation = self.situation;
+        let active: BTreeSet<_> = self.catalogue.active().collect();
         let mut overdue: BTreeMap<RaftId, usize> = BTreeMap::new();
         for entry in self.catalogue.moving() {
             let is_open = |to: &RaftId| entry.awaits(*to) && entry.leaving() != *to;
@@ -261,6 +270,7 @@ impl<'a> Planner<'a> {
             } else if new.is_none_or(|to| situation.hears(to)) {
                 self.running += 1;
             }
+
             let is_lost = |id: RaftId| situation.of(id) == Condition::Lost;
             let is_overdue = is_overdue && !is_outage;
             let delays_repair =
@@ -272,26 +282,26 @@ impl<'a> Planner<'a> {
                 let is_unwell = is_lost(*to) || situation.of(*to) == Condition::Full;
                 let is_broken =
                     situation.flaws.is_broken(entry.id, *to) && !zoo::has(Bug::FailedMoveStays);
-                (is_unwell
-                    || is_broken
-                    || is_blocked
-                    || delays_repair
-                    || !active.contains(&node_of(*to)))
+                let is_inactive = !active.contains(&node_of(*to));
+                (is_unwell || is_broken || is_blocked || delays_repair || is_inactive)
                     && !zoo::has(Bug::MoveForEver)
             };
+
             let cancel = |from| Step { group: entry.id, from, to: 0, reason: Reason::Cancel };
             self.out.steps.extend(new.filter(is_unfit).map(cancel));
             if situation.cancels_removals && situation.blocks_removal(entry) {
                 self.out.steps.push(cancel(0));
             }
         }
+
         overdue.retain(|_, count| *count >= MAX_OVERDUE);
         self.clogged = overdue.into_keys().collect();
     }
 
     /// Repairs groups, drains nodes, and gives each group its number of replicas.
     fn mend(&mut self, is_outage: bool, max_moves: usize) {
-        let (active, targets) = (self.catalogue.active().collect(), self.targets());
+        let active = self.catalogue.active().collect();
+        let targets = self.targets();
         let mut needs = Vec::new();
         for entry in self.catalogue.entries().filter(|e| e.is_visible() && e.moving.is_none()) {
             match self.need(entry, &active, is_outage) {
@@ -299,6 +309,7 @@ impl<'a> Planner<'a> {
                 Err(obstacle) => self.wait(obstacle, entry),
             }
         }
+
         // The groups with the fewest replicas that are heard come first.
         let heard = |entry: &Entry| entry.staying().filter(|id| self.situation.hears(*id)).count();
         needs.sort_by_cached_key(|(reason, entry, _)| (heard(entry), *reason));
@@ -306,12 +317,14 @@ impl<'a> Planner<'a> {
             if self.running >= max_moves && !zoo::has(Bug::MovesUnbounded) {
                 return;
             }
+
             let is_surplus = entry.replicas.len() > entry.wanted as usize;
             // If a drained replica and one that is not sound can both go, the latter goes first.
             let yields = self.situation.outlasts_another(entry, from)
                 && self.situation.count_sound(entry) > entry.wanted as usize;
             let from = if is_surplus && (from == 0 || yields) { self.surplus(entry) } else { from };
             let to = if is_surplus { Some(0) } else { self.replacement(entry, from, &targets) };
+
             match (self.objection(entry, from, is_surplus), to) {
                 (Some(obstacle), _) => self.wait(obstacle, entry),
                 (None, Some(to)) => self.order(entry, from, to, reason),
@@ -322,17 +335,22 @@ impl<'a> Planner<'a> {
 
     /// Why the replica `from` must not leave now. `is_surplus`: it gets no successor.
     fn objection(&self, entry: &Entry, from: RaftId, is_surplus: bool) -> Option<Obstacle> {
-        let (situation, flaws) = (self.situation, &self.situation.flaws);
+        let situation = self.situation;
+        let flaws = &situation.flaws;
         let sound = situation.count_sound(entry);
         let is_needed = situation.is_sound(entry, from) && sound <= entry.wanted as usize;
-        match is_surplus {
-            true if flaws.has_difference(entry.id) => Some(Obstacle::Differs),
-            true if !situation.has_quorum(entry, from) => Some(Obstacle::NoQuorum),
-            true => is_needed.then_some(Obstacle::Unsound),
-            false => {
-                (from != 0 && flaws.is_irreplaceable(entry.id, from)).then_some(Obstacle::Differs)
-            }
+
+        if !is_surplus {
+            let is_irreplaceable = from != 0 && flaws.is_irreplaceable(entry.id, from);
+            return is_irreplaceable.then_some(Obstacle::Differs);
         }
+        if flaws.has_difference(entry.id) {
+            return Some(Obstacle::Differs);
+        }
+        if !situation.has_quorum(entry, from) {
+            return Some(Obstacle::NoQuorum);
+        }
+        is_needed.then_some(Obstacle::Unsound)
     }
 
     /// Why a group needs a move, and which replica must leave, or 0.
@@ -348,10 +366,13 @@ impl<'a> Planner<'a> {
         let lost = find(&|id| self.situation.of(id) == Condition::Lost);
         let lost = lost.or_else(|| find(&cannot_start));
         let drained = find(&|id| !active.contains(&node_of(id)));
-        let (count, wanted) = (entry.replicas.len(), entry.wanted as usize);
+
+        let count = entry.replicas.len();
+        let wanted = entry.wanted as usize;
         // Which replica is spare shows only once all vote.
         let is_filling = find(&|id| entry.awaits(id) && self.situation.hears(id)).is_some();
         let is_miscounted = (count > wanted && !is_filling) || count < wanted.min(active.len());
+
         let need = match (lost, drained) {
             (Some(lost), _) if !is_outage => (Reason::Repair, lost),
             (_, Some(drained)) => (Reason::Drain, drained),
@@ -359,17 +380,21 @@ impl<'a> Planner<'a> {
             (None, None) if is_miscounted => (Reason::Count, 0),
             (None, None) => return Ok(None),
         };
-        self.situation.has_quorum(entry, 0).then_some(Some(need)).ok_or(Obstacle::NoQuorum)
+        if !self.situation.has_quorum(entry, 0) {
+            return Err(Obstacle::NoQuorum);
+        }
+        Ok(Some(need))
     }
 
     /// The replica that a group with too many can spare best.
     fn surplus(&self, entry: &Entry) -> RaftId {
         let cost = |id: &RaftId| {
-            let is_useless = !self.situation.is_sound(entry, *id);
-            let is_useless = (is_useless, self.situation.flaws.is_broken(entry.id, *id));
-            let replicas = [Some(&*entry.kind), None].map(|k| self.loads.of(k, node_of(*id)));
+            let is_unsound = !self.situation.is_sound(entry, *id);
+            let is_broken = self.situation.flaws.is_broken(entry.id, *id);
+            let loads = [Some(&*entry.kind), None].map(|k| self.loads.of(k, node_of(*id)));
+            let replicas = loads.map(|load| load.replicas);
             let mates = self.catalogue.zone_mates(*id, &entry.replicas);
-            (is_useless, mates, replicas.map(|load| load.replicas), Reverse(*id == entry.leader))
+            (is_unsound, is_broken, mates, replicas, Reverse(*id == entry.leader))
         };
         entry.staying().max_by_key(cost).unwrap_or(0)
     }
@@ -390,6 +415,7 @@ impl<'a> Planner<'a> {
         self.doubted.contains(&(&*entry.kind, node)) || self.catalogue.lacks(node, &entry.kind)
     }
 
+    /// Adds a step to the plan, and counts it in the loads that later steps see.
     fn order(&mut self, entry: &'a Entry, from: RaftId, to: RaftId, reason: Reason) {
         for (node, change) in [(node_of(from), -1), (node_of(to), 1)] {
             if node != 0 {

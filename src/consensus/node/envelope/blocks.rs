@@ -17,8 +17,9 @@ const MAX_BLOCK: usize = 8 << 10;
 pub(in crate::consensus::node) struct Blocks {
     /// The empty buffer in which the next entry is packed.
     buffer: Vec<u8>,
-    /// The unused rest of the current block, and the size that it had.
+    /// The unused rest of the current block.
     rest: BytesMut,
+    /// The size with which the current block was allocated, in bytes.
     size: usize,
 }
 
@@ -38,6 +39,7 @@ impl Blocks {
         if data.capacity() > SMALL {
             return data.into();
         }
+
         if self.rest.capacity() < data.len() {
             self.size = (2 * self.size).clamp(data.len(), MAX_BLOCK);
             self.rest = BytesMut::with_capacity(self.size);

@@ -79,8 +79,8 @@ pub(crate) enum Envelope {
     Decision(Decision),
 }
 
-/// What becomes of an earlier entry for which Stores have no space (R58). Only the first decision
-/// for a round of an entry counts.
+/// What becomes of an earlier entry for which Stores have no space (R58). The members attempt such
+/// an entry in rounds, and only the first decision for a round counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Decision {
     pub(crate) index: Index,
@@ -169,7 +169,9 @@ pub(crate) fn with_key(key: &[u8], since: Index, command: &[u8]) -> Result<Bytes
     let length = u16::try_from(key.len()).ok().filter(|_| (1..=MAX_KEY).contains(&key.len()));
     let length = length
         .ok_or_else(|| format!("a key has 1 to {MAX_KEY} bytes, and this one has {}", key.len()))?;
-    let (flag, since) = if since > 0 { (SINCE, &since.to_le_bytes()[..]) } else { (0, &[][..]) };
+    let since_bytes = since.to_le_bytes();
+    let flag = if since > 0 { SINCE } else { 0 };
+    let since: &[u8] = if since > 0 { &since_bytes } else { &[] };
     Ok([&(length | flag).to_le_bytes(), key, since, command].concat().into())
 }
 
@@ -276,7 +278,7 @@ pub(crate) fn read(data: &Bytes, speaks: u32) -> Result<Envelope, String> {
     read_with(data, speaks, &mut Spare::default())
 }
 
-/// As [`read`], with a list for the runs of the notes.
+/// As [`read`]. `runs` lends an empty list for the ranges of sequence numbers in the notes.
 pub(super) fn read_with(
     data: &Bytes,
     speaks: u32,
@@ -288,7 +290,9 @@ pub(super) fn read_with(
     let Some(&[version, kind]) = data.get(..HEADER) else {
         return Err("the entry has only one byte, too short for its header".to_owned());
     };
-    let (version, body) = (u32::from(version), &data[HEADER..]);
+
+    let version = u32::from(version);
+    let body = &data[HEADER..];
     match (version, kind) {
         _ if version > speaks => {
             let release = body.first_chunk().filter(|_| kind == RAISE);
@@ -333,6 +337,7 @@ fn read_with_notes(
     let (commands, notes) = split(body).ok_or("the entry's commands end early")?;
     let notes = notes::decode(notes, runs)
         .map_err(|e| format!("cannot decode the entry's metadata (notes): {e}"))?;
+
     let count = count_commands(commands, version)?;
     let counts = notes.runs.iter().map(|r| u64::from(r.count));
     let possible = notes.runs.iter().all(sessions::is_possible);
@@ -344,9 +349,15 @@ fn read_with_notes(
 
 /// Validates and counts packed commands of this protocol version.
 fn count_commands(body: &[u8], version: u32) -> Result<u64, String> {
-    let (mut rest, mut count, keys) = (body, 0, version >= V2);
+    let may_have_keys = version >= V2;
+    let mut rest = body;
+    let mut count = 0;
     while !rest.is_empty() {
-        let next = if keys { split_command(rest) } else { split(rest).map(|(c, t)| (c, false, t)) };
+        let next = if may_have_keys {
+            split_command(rest)
+        } else {
+            split(rest).map(|(command, tail)| (command, false, tail))
+        };
         let (command, keyed, tail) = next.ok_or("the entry's commands end early")?;
         if keyed && (split_key(command).is_none() || is_too_new(command, version)) {
             return Err("the key of a command is damaged".to_owned());
@@ -357,6 +368,7 @@ fn count_commands(body: &[u8], version: u32) -> Result<u64, String> {
     Ok(count)
 }
 
+/// Splits off the bytes that a leading u32 length announces, and returns them and the rest.
 fn split(rest: &[u8]) -> Option<(&[u8], &[u8])> {
     let (len, rest) = rest.split_first_chunk::<4>()?;
     rest.split_at_checked(u32::from_le_bytes(*len) as usize)

@@ -1,7 +1,8 @@
 //! Writes and reads `pb::Notes` without the generated code, because every replica reads them for
 //! every entry. Invariants:
 //! - The bytes are those that the generated encoder writes.
-//! - Whatever is not plain notes is left to the generated decoder, so the result is always its.
+//! - Input that this code does not expect is left to the generated decoder, so the result is always
+//!   the one that the generated decoder would return.
 
 use prost::{DecodeError, Message as _};
 
@@ -39,11 +40,13 @@ pub(super) fn decode(bytes: &[u8], runs: Vec<Run>) -> Result<Notes, DecodeError>
     plain(Fields(bytes), runs).map_or_else(|| Notes::decode(bytes), Ok)
 }
 
+/// Decodes notes whose fields come in the order of their numbers. None for any other input.
 fn plain(mut rest: Fields<'_>, mut runs: Vec<Run>) -> Option<Notes> {
     while let Some(bytes) = rest.bytes(1)? {
         runs.push(run(Fields(bytes))?);
     }
-    let (time, program) = (rest.number(2)?, rest.number(3)?.try_into().ok()?);
+    let time = rest.number(2)?;
+    let program = rest.number(3)?.try_into().ok()?;
     let keyed = rest.number(4)? != 0;
     rest.end().map(|()| Notes { runs, time, program, keyed })
 }

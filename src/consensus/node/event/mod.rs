@@ -1,4 +1,5 @@
-//! The events that a node takes.
+//! The events that a node takes: ticks, messages, the requests of callers, and the results of the
+//! node's earlier effects. `Node::handle` passes each event to its component.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,7 +53,7 @@ pub(crate) enum Event {
     HandOver { reply: Reply<()> },
     /// Every batch up to this number is durable.
     Persisted { number: u64 },
-    /// The Store has applied everything up to this index. `batch` is what has brought it there.
+    /// The Store has applied everything up to this index. `batch` describes its last batch.
     Applied { index: Index, batch: Work },
     /// The Store has restored the snapshot at this index.
     Installed { index: Index },
@@ -308,7 +309,7 @@ pub(crate) struct Proposal {
     pub(crate) keyed: bool,
     pub(crate) reply: Reply<Applied>,
     pub(crate) again: Again,
-    /// The commands of a list have the same one, by which the leader recognises the list (R69).
+    /// The commands of a list have the same deadline, by which the leader recognises the list (R69).
     pub(crate) deadline: Deadline,
 }
 

@@ -20,7 +20,9 @@ pub(in crate::consensus::node) fn on_log_measured(core: &mut Core, space: FreeSp
 
 pub(in crate::consensus::node) fn on_resources_measured(core: &mut Core, resources: Resources) {
     let disk = &mut core.disk;
-    (disk.resources, disk.applied, disk.compacted) = (resources, core.store.applied, 0);
+    disk.resources = resources;
+    disk.applied = core.store.applied;
+    disk.compacted = 0;
     update(core);
 }
 
@@ -66,17 +68,21 @@ pub(in crate::consensus::node) fn refuses(core: &Core, size: u64) -> bool {
 /// A voter and its free bytes, if there is no quorum without the databases that are short of space.
 /// A leader with more space would fill their reserves, and then could not commit a delete.
 pub(in crate::consensus::node) fn short_voter(core: &Core) -> Option<(NodeId, u64)> {
+    // Only a Store in a database has a disk of its own to measure.
     core.disk.resources.store?;
-    let free = |id| {
+
+    // A member reports its free bytes only while it is short of space.
+    let shortage = |id| {
         let received = core.peers[id].report.as_ref()?;
-        // A sleeping group does not tick.
+        // A sleeping group does not tick, so the age is measured on the clock.
         let age = core.clock.abs_diff(received.clock);
         received.report.store_free.filter(|_| age < core.limits.millis(core.limits.election_tick))
     };
-    let short = core.incoming_voters().iter().find_map(|id| Some((free(*id)?, core.node_of(*id))));
-    short
-        .filter(|_| !core.is_quorum(|id| core.is_active(id) && free(id).is_none()))
-        .map(|(free, node)| (node, free))
+    let (free, node) =
+        core.incoming_voters().iter().find_map(|id| Some((shortage(*id)?, core.node_of(*id))))?;
+
+    let others_suffice = core.is_quorum(|id| core.is_active(id) && shortage(id).is_none());
+    (!others_suffice).then_some((node, free))
 }
 
 /// Whether this command frees space, and fits into the part of the reserve that followers use too.
@@ -106,8 +112,10 @@ pub(in crate::consensus::node) fn remaining_after(core: &Core, more: u64) -> Fre
 /// The free space that remains once the log has written `logged` bytes, and the Store has applied
 /// `more` bytes on top of the entries that its last measurement does not include.
 fn remaining(core: &Core, logged: u64, more: u64) -> FreeSpace {
-    let (disk, cache) = (&core.disk, core.cache());
+    let disk = &core.disk;
+    let cache = core.cache();
     let applied = cache.bytes_between(disk.applied, cache.last()) + disk.compacted + more;
+
     let less =
         |space: FreeSpace, bytes| FreeSpace { free: space.free.saturating_sub(bytes), ..space };
     let log = disk.log.map(|space| less(space, logged));
@@ -115,18 +123,22 @@ fn remaining(core: &Core, logged: u64, more: u64) -> FreeSpace {
     log.into_iter().chain(store).min_by_key(|space| space.free).unwrap_or_default()
 }
 
+/// Derives `DiskSpace::space` from the latest measurements, and logs when a shortage begins or ends.
 fn update(core: &mut Core) {
     let known = core.disk.log.into_iter().chain(core.disk.resources.store);
     let Some(space) = known.min_by_key(|space| space.free) else { return };
+
     let was_low = core.disk.is_low();
     let before = std::mem::replace(&mut core.disk.space, space);
     if !remaining(core, core.disk.refused_size, core.disk.refused_size).is_low() {
         core.disk.refused_size = 0;
     }
     core.status_changed |= was_low || core.disk.is_low();
+
     let FreeSpace { free, reserve } = space;
     let since = core.disk.scarce_since.unwrap_or(core.tick);
     core.disk.scarce_since = (free < reserve / 4 * 3).then_some(since);
+
     if space.is_low() && !before.is_low() {
         slog::warn!(core.logger, "the disk is nearly full: free some space. As the leader, this \
             node refuses proposals until then"; "free" => free, "reserve" => reserve);

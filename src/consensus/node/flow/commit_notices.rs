@@ -16,7 +16,7 @@ use crate::types::{Index, Message, MessageType, RaftId, eraftpb};
 /// `HeartbeatExtra::health` in an acknowledgement: its sender asks for notices.
 pub(in crate::consensus::node) const AWAITS_COMMITS: u32 = 8;
 
-/// Who waits for commits.
+/// The subscribers on this replica, and the followers, that wait for commits.
 #[derive(Debug, Default)]
 pub(in crate::consensus::node) struct CommitNotices {
     /// Whether the changes of this replica have a subscriber.
@@ -36,7 +36,9 @@ impl CommitNotices {
         let is_marked = message.aside.health == AWAITS_COMMITS;
         match self.followers.iter().position(|(id, _)| *id == from) {
             None if is_marked => self.followers.push((from, message.inner.commit)),
-            Some(at) if !is_marked => _ = self.followers.remove(at),
+            Some(at) if !is_marked => {
+                self.followers.remove(at);
+            }
             None | Some(_) => {}
         }
     }
@@ -55,6 +57,7 @@ impl CommitNotices {
         }
     }
 
+    /// On a leader, sends a notice to each follower that has asked and lacks the commit index.
     #[cold]
     fn notify(&mut self, core: &mut Core) {
         self.followers.retain(|(id, _)| core.is_leader() && core.progress(*id).is_some());
@@ -81,7 +84,8 @@ impl Node {
     }
 }
 
-/// Any other follower gets the commit index with its entries, under their flow control.
+/// Whether a follower was sent every entry. Any other follower gets the commit index with its
+/// entries, under their flow control.
 fn was_sent_whole_log(core: &Core, id: RaftId) -> bool {
     core.progress(id).is_some_and(|p| {
         p.state == ProgressState::Replicate && !p.is_paused() && p.next_idx > core.last_index()

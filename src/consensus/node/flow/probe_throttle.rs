@@ -27,7 +27,10 @@ pub(in crate::consensus::node) fn throttle(core: &mut Core, append: &mut Message
     if bytes <= core.config.max_size_per_msg / SMALL {
         return;
     }
-    let (term, index, sent) = (append.term, append.index, core.tick);
+
+    let term = append.term;
+    let index = append.index;
+    let sent = core.tick;
     let peer = core.peers.entry(append.to);
     let pause = match peer.probe.filter(|last| (last.term, last.index) == (term, index)) {
         None => core.limits.heartbeat_tick,

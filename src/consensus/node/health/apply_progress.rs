@@ -18,8 +18,10 @@ pub(in crate::consensus::node) struct ApplyProgress {
     /// The index that ends the replay after startup. None until a leader is known.
     replay_target: Option<Index>,
     replayed: bool,
-    /// The last tick at which the Store made progress or had no work, and its applied index then.
-    moved: (u64, Index),
+    /// The last tick at which the Store made progress or had no work.
+    moved_at: u64,
+    /// The applied index of the Store at the last tick.
+    last_applied: Index,
     state: StoreState,
     /// The tick at which the Store entered `state`.
     since: u64,
@@ -51,32 +53,40 @@ impl ApplyProgress {
     /// A leader whose Store waits for a query is behind, but keeps leading: the followers answer
     /// their callers themselves, and the wait ends at the client's deadline (R39).
     pub(in crate::consensus::node) fn on_lent(&mut self, core: &Core) {
-        if core.is_leader() && core.tick - self.moved.0 >= core.limits.election_tick / 2 {
-            (self.moved.0, self.since) = (core.tick, core.tick);
+        if core.is_leader() && core.tick - self.moved_at >= core.limits.election_tick / 2 {
+            self.moved_at = core.tick;
+            self.since = core.tick;
         }
     }
 
     /// Progress within a batch. The Store still counts as behind.
     pub(in crate::consensus::node) fn on_busy(&mut self, core: &Core) {
-        self.moved.0 = core.tick;
+        self.moved_at = core.tick;
     }
 
     pub(in crate::consensus::node) fn tick(&mut self, core: &mut Core) {
-        let (tick, commit, applied) = (core.tick, core.commit(), core.store.applied);
+        let tick = core.tick;
+        let commit = core.commit();
+        let applied = core.store.applied;
         if tick.is_multiple_of(core.limits.election_tick) {
             core.store.expected = std::mem::replace(&mut self.sampled_commit, commit);
         }
+
         // Time that effects spend waiting for the disk does not count against the Store.
-        if applied != self.moved.1 || applied >= core.store.emitted || !core.store.held.is_empty() {
-            self.moved = (tick, applied);
+        let has_no_work = applied >= core.store.emitted;
+        if applied != self.last_applied || has_no_work || !core.store.held.is_empty() {
+            self.moved_at = tick;
+            self.last_applied = applied;
         }
+
         if core.raw.raft.leader_id != 0 {
             self.replay_target.get_or_insert(commit);
         }
         self.replayed |= self.replay_target.is_some_and(|target| applied >= target);
+
         let state = self.classify(core);
         if state != self.state {
-            self.since = if state == StoreState::Hanging { self.moved.0 } else { tick };
+            self.since = if state == StoreState::Hanging { self.moved_at } else { tick };
             self.state = state;
             core.status_changed = true;
         }
@@ -87,7 +97,7 @@ impl ApplyProgress {
         let late = store.applied < store.expected.min(store.emitted);
         if is_restoring(core) {
             StoreState::Restoring
-        } else if late && core.tick - self.moved.0 > core.limits.election_tick {
+        } else if late && core.tick - self.moved_at > core.limits.election_tick {
             StoreState::Hanging
         } else if !self.replayed && (late || self.replay_target.is_some()) {
             StoreState::Replaying

@@ -18,6 +18,7 @@ pub(in crate::consensus::node) fn expire(core: &mut Core) {
     for (_, peer) in core.peers.iter_mut() {
         peer.report.take_if(|report| report.tick < oldest);
     }
+
     let Some(membership) = &core.membership else { return };
     core.peers.retain(|id, peer| {
         let in_use = peer.heard >= Some(oldest) || peer.transfer.is_some() || peer.pin.is_some();
@@ -31,9 +32,11 @@ pub(in crate::consensus::node) fn track_acknowledgements(core: &mut Core) {
         return;
     }
     for (id, progress) in core.raw.raft.prs().iter() {
-        let known = core.peers.entry(*id).acknowledged.get_or_insert((progress.matched, 0));
-        if progress.matched > known.0 {
-            *known = (progress.matched, core.tick);
+        let (acknowledged, grew_at) =
+            core.peers.entry(*id).acknowledged.get_or_insert((progress.matched, 0));
+        if progress.matched > *acknowledged {
+            *acknowledged = progress.matched;
+            *grew_at = core.tick;
         }
     }
 }
@@ -77,6 +80,7 @@ impl Core {
         let meaningful = id == leader
             || self.peers[id].heard >= Some(until)
             || self.is_reachable(id) != Some(false);
+
         // The first contact of a new node is its request to join.
         let joined =
             self.peers[id].admitted.filter(|_| self.is_leader() && !self.hosting.is_hosted());
@@ -90,7 +94,9 @@ impl Core {
         if id == self.raft_id() {
             return Some(true);
         }
-        let (timeout, leader) = (self.limits.election_tick, self.raw.raft.leader_id);
+
+        let timeout = self.limits.election_tick;
+        let leader = self.raw.raft.leader_id;
         let silent = self.silent_ticks_under_leader(id);
         if leader == self.raft_id() || leader == id {
             return Some(silent <= timeout);
@@ -102,11 +108,12 @@ impl Core {
         if self.hosting.silent.contains(&id) {
             return Some(false);
         }
-        let campaigns = UNREACHABLE_TIMEOUTS * timeout;
-        if self.silent_ticks(id).is_some_and(|ticks| ticks <= campaigns) {
+
+        let max_silence = UNREACHABLE_TIMEOUTS * timeout;
+        if self.silent_ticks(id).is_some_and(|ticks| ticks <= max_silence) {
             return Some(true);
         }
-        (silent > campaigns).then_some(false)
+        (silent > max_silence).then_some(false)
     }
 
     /// Whether a member has caught up with the log: within the last election timeout, it finished a

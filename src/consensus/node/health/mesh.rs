@@ -12,6 +12,7 @@ use crate::types::{MemberRole, RaftId};
 /// A link is broken once more probes than this are unanswered, although the leader hears both ends.
 const MAX_UNANSWERED: u32 = 4;
 
+/// A link between two voters, and the results of its probes.
 #[derive(Clone, Copy, Debug, Default)]
 struct Probed {
     /// The lower raft id comes first.
@@ -20,6 +21,7 @@ struct Probed {
     unanswered: u32,
 }
 
+/// The links between the followers of a leader.
 #[derive(Debug, Default)]
 pub(in crate::consensus::node) struct Mesh {
     /// The links between the active voters.
@@ -32,6 +34,7 @@ impl Mesh {
     /// Returns whether the voters must probe now.
     pub(in crate::consensus::node) fn tick(&mut self, core: &mut Core) -> bool {
         self.links = self.current(core);
+
         let is_new = self.links.iter().any(|link| !link.has_answered && link.unanswered == 0);
         let is_open = self.links.iter().any(|link| link.unanswered > 0);
         let pause = core.limits.election_tick / if is_open { 3 } else { 1 };
@@ -39,10 +42,12 @@ impl Mesh {
         if !is_due || self.links.is_empty() || core.protocol() < LINK_PROBES {
             return false;
         }
-        let before = std::mem::replace(&mut self.asked, core.tick);
+
+        let last_asked = std::mem::replace(&mut self.asked, core.tick);
         for link in &mut self.links {
+            // Further probes count against a link only while the leader hears both of its ends.
             let heard = core.peers[link.ends.0].heard.min(core.peers[link.ends.1].heard);
-            if link.unanswered == 0 || heard >= Some(before) {
+            if link.unanswered == 0 || heard >= Some(last_asked) {
                 core.status_changed |= link.unanswered == MAX_UNANSWERED;
                 link.unanswered = link.unanswered.saturating_add(1);
             }
@@ -87,10 +92,12 @@ impl Mesh {
         links.map(|link| (core.node_of(link.ends.0), core.node_of(link.ends.1))).collect()
     }
 
+    /// The links between the voters that take part now, with what is known about each link.
     fn current(&self, core: &Core) -> Vec<Probed> {
         if !core.is_leader() || core.hosting.is_hosted() {
             return Vec::new();
         }
+
         let voters = core.members().iter().map(|m| m.raft_id).filter(|id| takes_part(core, *id));
         let pairs = voters.clone().flat_map(|a| voters.clone().map(move |b| (a, b)));
         let probed = |ends: Link| {

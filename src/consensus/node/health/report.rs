@@ -58,21 +58,26 @@ impl Node {
     /// last one, and always publishes.
     pub(in crate::consensus::node) fn publish(&mut self) {
         self.core.status_changed = false;
+
         let replicas = self.replicas();
-        // The health text depends on them, too.
+        // The health text depends on the replicas, too.
         let has_news = replicas != self.published.replicas;
         if has_news {
             self.published.replicas.clone_from(&replicas);
             self.core.out.push(Effect::PublishReplicas(Box::new(replicas)));
         }
+
         let mut now = self.condition();
-        let (status, last) = (&mut now.facts, &self.published.condition.facts);
+        let status = &mut now.facts;
+        let last = &self.published.condition.facts;
         if zoo::has(Bug::StaleHint) && last.leader_id != 0 {
-            (status.leader_id, status.leader_addr) = (last.leader_id, last.leader_addr.clone());
+            status.leader_id = last.leader_id;
+            status.leader_addr = last.leader_addr.clone();
         }
         if zoo::has(Bug::RoleUntold) && status.role == Role::Leader {
             status.role = last.role;
         }
+
         if self.core.hosting.is_hosted() {
             self.core.out.push(Effect::Publish(Box::new(now)));
         } else if has_news || now != self.published.condition {
@@ -95,10 +100,11 @@ impl Node {
             uncompared: self.comparer.why_uncompared(core, &compared),
             is_only_in_replay: core.differs_only_in_replay(),
             replay_hold: core.replay_hold(),
-            // A member of an earlier release may have passed on an outdated one.
-            restored_at: match core.protocol() >= RESTORE_RECORDS {
-                true => core.sessions.current.restored_at,
-                false => 0,
+            // A member of an earlier release may have passed on an outdated index.
+            restored_at: if core.protocol() >= RESTORE_RECORDS {
+                core.sessions.current.restored_at
+            } else {
+                0
             },
             unproven_links: mesh.map(|mesh| mesh.unproven(core)).unwrap_or_default(),
             is_catching_up: !(self.vitals.has_caught_up
@@ -140,6 +146,7 @@ impl Node {
             alarms.extend(self.proposals.overload_alarm(&self.core));
             alarms
         };
+
         let compute = || self.facts().health_for(Audience::Program, &alarms()).level;
         let level = cached.unwrap_or_else(compute);
         self.published.health = Some((tick, level));
@@ -149,10 +156,12 @@ impl Node {
     /// The status without the health text. The driver fills in the fields that are not set here.
     fn facts(&self) -> Status {
         let core = &self.core;
+        // A leader reports its role only once its term is durable (H6).
         let hides_role = core.is_leader() && !core.is_durable_leader();
         let leader = core.leader().filter(|_| !hides_role);
         let (store, store_ticks) = self.apply_progress.state(core);
         let members = |m: &Membership| m.members.iter().map(|one| self.member(m, one)).collect();
+
         Status {
             id: core.identity.node_id,
             cluster_id: core.identity.cluster.map(|(c, _)| c.to_string()).unwrap_or_default(),
@@ -188,14 +197,17 @@ impl Node {
     }
 
     fn member(&self, m: &Membership, member: &Member) -> MemberStatus {
-        let (core, id) = (&self.core, member.raft_id);
-        let (leads, peer) = (core.is_leader(), &core.peers[id]);
+        let core = &self.core;
+        let id = member.raft_id;
+        let leads = core.is_leader();
+        let peer = &core.peers[id];
         let progress = core.progress(id).filter(|_| leads);
         let replication = progress.map(|p| match p.state {
             ProgressState::Probe => Replication::Probe,
             ProgressState::Replicate => Replication::Replicate,
             ProgressState::Snapshot => Replication::Snapshot,
         });
+
         // A new leader does not know the log of a silent member, only that it lacks the entries
         // since the election.
         let is_known = |matched: &_| *matched > 0 || core.is_active(id) || !member.has_joined();
@@ -207,17 +219,20 @@ impl Node {
             Some(0) => core.compacted(),
             Some(matched) => matched,
         };
+
         let lags =
             if id == core.raft_id() { self.apply_progress.lags() } else { core.store_lags(id) };
         let acknowledges = core.keeps_up(id);
         let sent = peer.transfer.and_then(|transfer| transfer.percent);
         let versions = versions::of(core, id);
+
         MemberStatus {
             id: member.node_id,
             addr: member.addr.clone(),
-            incarnation: match member.has_joined() {
-                true => member.incarnation.to_string(),
-                false => String::new(),
+            incarnation: if member.has_joined() {
+                member.incarnation.to_string()
+            } else {
+                String::new()
             },
             role: voting_role(m, id),
             voter: m.role(id) == Some(MemberRole::Voter),
@@ -241,8 +256,8 @@ impl Node {
     }
 }
 
-/// How many members have left. Raft ids count from 1, and every data directory gets a new one. Those
-/// of a hosted group are chosen by the catalogue, and count nothing.
+/// How many members have left. Raft ids count from 1, and every data directory gets a new one. The
+/// catalogue chooses the raft ids of a hosted group, so the result is 0 there.
 fn departed(core: &Core) -> u64 {
     let counted = core.membership.as_ref().filter(|_| !core.hosting.is_hosted());
     counted.map_or(0, |m| m.next_raft_id.saturating_sub(1 + m.members.len() as u64))

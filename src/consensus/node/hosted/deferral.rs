@@ -9,10 +9,11 @@ use crate::consensus::node::Node;
 use crate::consensus::node::flow::commit_notices::AWAITS_COMMITS;
 use crate::types::{Message, RaftId, Term};
 
-/// What needs no step of its own. It is valid until the next step. The default defers nothing.
+/// The input that needs no step of its own. It is valid until the next step. The default defers
+/// nothing.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Deferrable {
-    /// That the pending writes are durable has no effect until a message of a peer arrives.
+    /// Whether the end of the pending writes has no effect until a message of a peer arrives.
     pub(crate) persisted: bool,
     /// The term of this leader, if it has sent and committed its whole log.
     settled: Option<Term>,
@@ -45,6 +46,7 @@ impl Node {
         Deferrable { persisted: self.awaits_only_a_peer(), settled }
     }
 
+    /// Whether the end of the pending writes would commit and apply nothing (R42).
     fn awaits_only_a_peer(&self) -> bool {
         let core = &self.core;
         let Some(first) = core.pipeline.first_unawaited() else { return false };
@@ -53,11 +55,16 @@ impl Node {
             || self.snapshots.is_capturing()
             || self.changes.answers.awaits_disk();
         let commits = || core.is_quorum(|id| id == core.raft_id() || core.matched(id) >= first);
-        !awaits_disk && if core.is_leader() { !commits() } else { core.raw.raft.leader_id != 0 }
+        if awaits_disk {
+            return false;
+        }
+        if core.is_leader() { !commits() } else { core.raw.raft.leader_id != 0 }
     }
 
+    /// Whether this node leads, has sent and committed its whole log, and has no change under way.
     fn is_settled(&self) -> bool {
-        let (core, last) = (&self.core, self.core.last_index());
+        let core = &self.core;
+        let last = core.last_index();
         let has_all = |(id, p): (&RaftId, &Progress)| {
             *id == core.raft_id() || (p.state == ProgressState::Replicate && p.next_idx > last)
         };

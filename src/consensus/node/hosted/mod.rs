@@ -1,8 +1,9 @@
 //! What a node with many groups asks of each replica: whether it may sleep, and to give up memory
 //! and log (R42). `crate::consensus::multi_raft` makes the decisions.
 //!
-//! A sleeping replica gets no ticks. When it runs again, [`Node::pass_time`] adds them at once, and
-//! takes from the pulses of the nodes what the heartbeats would have brought meanwhile.
+//! An idle replica *sleeps*: it gets no ticks, and sends no heartbeats. When it runs again,
+//! [`Node::pass_time`] adds the ticks at once. What the heartbeats would have brought meanwhile comes
+//! from the *pulses*, which the nodes exchange once for all their groups.
 
 pub(crate) mod buffers;
 pub(crate) mod deferral;
@@ -34,7 +35,9 @@ impl Node {
 
     /// Sets what the catalogue wants of the group.
     pub(crate) fn set_placement(&mut self, placement: Placement) {
-        self.core.hosting.order.iter_mut().for_each(|(first, _)| *first = placement.leader);
+        if let Some((first, _)) = &mut self.core.hosting.order {
+            *first = placement.leader;
+        }
         self.core.soundness.on_placement(placement.from);
         self.core.hosting.placement = placement;
     }
@@ -42,8 +45,8 @@ impl Node {
     /// All nodes have reached these versions. Returns whether this leader must raise its own.
     pub(crate) fn set_agreed(&mut self, protocol: u32, program: u32) -> bool {
         let agreed = &mut self.core.hosting.agreed;
-        (agreed.protocol, agreed.program) =
-            (agreed.protocol.max(protocol), agreed.program.max(program));
+        agreed.protocol = agreed.protocol.max(protocol);
+        agreed.program = agreed.program.max(program);
         self.leads_below_agreed() || (self.is_leader() && versions::is_behind(&self.core))
     }
 
@@ -61,7 +64,8 @@ impl Node {
     /// Whether this leader has not reached the agreed versions. It ignores the disks, because a
     /// replica that sleeps has no current measurements.
     pub(crate) fn leads_below_agreed(&self) -> bool {
-        let (core, agreed) = (&self.core, self.core.hosting.agreed);
+        let core = &self.core;
+        let agreed = core.hosting.agreed;
         core.is_leader()
             && (core.protocol() < agreed.protocol
                 || core.sessions.current.program() < agreed.program)
@@ -79,7 +83,8 @@ impl Node {
 
     /// Sets on group 0 the gravest hold among the other replicas of the node.
     pub(crate) fn set_replay_hold(&mut self, hold: Option<ReplayHold>) {
-        self.core.status_changed |= std::mem::replace(&mut self.core.hosting.replays, hold) != hold;
+        let before = std::mem::replace(&mut self.core.hosting.replays, hold);
+        self.core.status_changed |= before != hold;
     }
 
     /// On group 0, whether the nodes that have a replica with an opposed replay are no minority.
@@ -87,7 +92,7 @@ impl Node {
         self.core.has_many_opposed_nodes()
     }
 
-    /// Passes that on to another replica.
+    /// Gives a hosted replica the result of [`Node::has_many_opposed_nodes`] on group 0.
     pub(crate) fn set_many_opposed_nodes(&mut self, are_many: bool) {
         let before = std::mem::replace(&mut self.core.hosting.has_many_opposed_nodes, are_many);
         self.core.status_changed |= before != are_many;
@@ -130,12 +135,13 @@ impl Node {
         if !self.core.is_leader() || self.leadership.is_transferring() {
             return self.leadership.is_transferring();
         }
+
         self.append_held();
         let core = &mut self.core;
         let seed = core.hosting.order.map_or(0, |(_, seed)| seed);
         let mut voters = core.incoming_voters().to_vec();
         voters.retain(|id| may_lead(*id));
-        // Of equal voters the last one is chosen. Each group has another, so the leaders spread.
+        // Of equal voters the last one is chosen. Each group has its own order, so leaders spread.
         voters.order_by_key(|id| mix(seed, *id));
         self.leadership.force_transfer(core, &voters).is_ok()
     }
@@ -155,19 +161,22 @@ impl Node {
     /// replica writes them, so that it still applies all its writes after a restart without a quorum
     /// (R46), and checks them (R57).
     pub(crate) fn unlogged_commit(&mut self) -> Option<LogBatch> {
-        let (now, core) = (self.core.hard_state(), &mut self.core);
+        let core = &mut self.core;
+        let now = core.hard_state();
         let may_write = (now.term, now.vote) == (core.logged.term, core.logged.vote)
             && now.commit <= core.raw.raft.raft_log.persisted
             && !zoo::has(Bug::CommitUnlogged);
         if !may_write {
             return None;
         }
+
         let has_replies = core.soundness.flush_replies(self.snapshots.newest());
         let membership = if has_replies { core.record(&[core.compacted()]) } else { None };
-        (has_replies || now.commit > core.logged.commit).then(|| {
-            core.logged = now;
-            LogBatch { hard_state: Some(now), membership, ..LogBatch::default() }
-        })
+        if !has_replies && now.commit <= core.logged.commit {
+            return None;
+        }
+        core.logged = now;
+        Some(LogBatch { hard_state: Some(now), membership, ..LogBatch::default() })
     }
 
     pub(crate) fn set_disk_stalled(&mut self, is_stalled: bool) {
@@ -269,7 +278,8 @@ impl Node {
 
     /// Whether nothing waits for a tick: no call, write, Store job, transfer, repair or comparison.
     pub(crate) fn is_idle(&self) -> bool {
-        let (core, store) = (&self.core, &self.core.store);
+        let core = &self.core;
+        let store = &core.store;
         self.proposals.is_idle()
             && self.reads.is_idle()
             && !core.pipeline.holds_writes()
@@ -291,19 +301,23 @@ impl Node {
         if core.store.applied < core.last_index() || !self.has_replayed() || !self.is_idle() {
             return false;
         }
+        if !core.is_leader() {
+            return true;
+        }
+
         let catches_up = |m: &Member| core.is_learner(m.raft_id) && core.is_active(m.raft_id);
         let own = core.raft_id();
-        let may_follow = |id: &RaftId| *id != own && unfit(core, *id).is_none();
+        let may_succeed = |id: &RaftId| *id != own && unfit(core, *id).is_none();
         let must_go = || core.is_avoided(own) || core.disk.refuses_commands();
-        !core.is_leader()
-            || (core.is_established_leader()
-                && !(must_go() && core.incoming_voters().iter().any(may_follow))
-                && core.raw.raft.pending_read_count() == 0
-                && !core.is_joint()
-                && placement::is_reached(core)
-                && !versions::is_behind(core)
-                && !core.members().iter().any(catches_up)
-                && self.timers.remaining(core) != Some(0))
+        let will_hand_over = || must_go() && core.incoming_voters().iter().any(may_succeed);
+        core.is_established_leader()
+            && !will_hand_over()
+            && core.raw.raft.pending_read_count() == 0
+            && !core.is_joint()
+            && placement::is_reached(core)
+            && !versions::is_behind(core)
+            && !core.members().iter().any(catches_up)
+            && self.timers.remaining(core) != Some(0)
     }
 
     /// Whether this leader has compared all of its replies with those of the active members (R33).
@@ -317,7 +331,7 @@ impl Node {
         self.comparer.due_in(&self.core).filter(|_| !self.is_comparing())
     }
 
-    /// Lets that comparison begin on the next tick.
+    /// Lets the comparison of [`Node::comparison_due_in`] begin on the next tick.
     pub(crate) fn grant_comparison(&mut self) {
         self.comparer.grant();
     }
@@ -345,7 +359,8 @@ impl Node {
 
     /// Evicts the applied entries from memory, except those that a member is about to get (R28).
     pub(crate) fn unload(&mut self) {
-        let (core, log) = (&self.core, &self.core.raw.raft.raft_log);
+        let core = &self.core;
+        let log = &core.raw.raft.raft_log;
         let followers = self.others().filter(|id| core.is_leader() && core.keeps_up(*id));
         let through =
             followers.map(|id| core.matched(id)).fold(log.persisted.min(log.applied), u64::min);
@@ -366,9 +381,11 @@ impl Node {
         core.pipeline.shrink();
         self.proposals.shrink();
         self.comparer.shrink();
+
         self.apply_progress.tick(core);
         core.status_changed = true;
         self.vitals.assume_current(core);
+
         let is_unwell = core.disk.refuses_commands()
             || core.is_disk_stalled()
             || !self.vitals.alarms(core).is_empty();
@@ -385,36 +402,49 @@ impl Node {
         self.core.hosting.silent = members;
     }
 
-    /// Frees the buffers that it has filled outside of a step, which were not lent to it.
+    /// Frees the buffers that this replica has filled outside of a step, when none were lent to it.
     pub(crate) fn shrink(&mut self) {
         self.exchange_buffers(&mut Buffers::default());
     }
 
     /// This replica has slept for these ticks. `clock_of` estimates the clock of a member's node,
-    /// or returns None if that node is silent. Only then does the sleep count as its silence.
+    /// or returns None if that node is silent. Only then does the sleep count as the member's silence.
     pub(crate) fn pass_time(&mut self, ticks: u64, clock_of: impl Fn(RaftId) -> Option<u64>) {
         let core = &mut self.core;
         core.tick += ticks;
         core.hosting.slept_until = core.tick;
+
         // The answers from before the sleep would pass one check of the quorum, so that a leader
         // whose followers no longer hear it would lead for a second election timeout.
         if core.is_leader() && !zoo::has(Bug::QuorumOutlivesSleep) {
             let raft = &mut core.raw.raft;
             let own = raft.id;
             raft.election_elapsed = 0;
-            raft.mut_prs().iter_mut().for_each(|(id, member)| member.recent_active = *id == own);
+            for (id, member) in raft.mut_prs().iter_mut() {
+                member.recent_active = *id == own;
+            }
         }
+
         for (id, peer) in core.peers.iter_mut() {
             let Some(clock) = clock_of(id) else {
                 peer.report = None;
                 continue;
             };
-            let round =
-                peer.round.iter_mut().flat_map(|r| r.caught_up.iter_mut().chain([&mut r.started]));
-            let acknowledged = peer.acknowledged.iter_mut().map(|(_, at)| at);
-            peer.heard.iter_mut().chain(round).chain(acknowledged).for_each(|at| *at += ticks);
+
+            // The recorded ticks move forward, so that the sleep does not add to their age.
+            if let Some(heard) = &mut peer.heard {
+                *heard += ticks;
+            }
+            if let Some(round) = &mut peer.round {
+                round.started += ticks;
+                round.caught_up = round.caught_up.map(|at| at + ticks);
+            }
+            if let Some((_, at)) = &mut peer.acknowledged {
+                *at += ticks;
+            }
             if let Some(received) = &mut peer.report {
-                (received.report.clock, received.clock) = (clock, core.clock);
+                received.report.clock = clock;
+                received.clock = core.clock;
                 received.tick = core.tick;
             }
         }

@@ -52,8 +52,10 @@ struct Pause {
     jobs: Vec<Effect>,
     /// The snapshot, once its file is durable here, and its source.
     received: Option<(SnapshotMeta, Sessions, NodeId)>,
-    /// The last tick at which the resync or the log made progress, and the emitted index then.
-    moved: (u64, Index),
+    /// The last tick at which the resync or the log made progress.
+    progress_tick: u64,
+    /// The emitted index when the log last made progress.
+    progress_index: Index,
 }
 
 impl Resync {
@@ -66,8 +68,15 @@ impl Resync {
             }
             Step::Pause { ticket, outcome, reply } => {
                 let index = core.store.emitted.max(core.store.floor);
-                let (jobs, moved) = (Vec::new(), (core.tick, index));
-                self.0 = Some(Pause { ticket, index, outcome, jobs, received: None, moved });
+                self.0 = Some(Pause {
+                    ticket,
+                    index,
+                    outcome,
+                    jobs: Vec::new(),
+                    received: None,
+                    progress_tick: core.tick,
+                    progress_index: index,
+                });
                 reply.send(Ok(index));
             }
             Step::Confirm { ticket, reply } => {
@@ -79,7 +88,8 @@ impl Resync {
             Step::Release { replica } => core.soundness.released = replica,
             Step::Install { ticket, meta, sessions, source } => {
                 let Some(pause) = self.with_ticket(ticket) else { return };
-                (pause.received, pause.moved.0) = (Some((*meta, *sessions, source)), core.tick);
+                pause.received = Some((*meta, *sessions, source));
+                pause.progress_tick = core.tick;
             }
         }
     }
@@ -94,9 +104,11 @@ impl Resync {
         let Some(mut pause) = self.0.take() else { return };
         let is_job = |effect: &mut Effect| matches!(effect, Effect::Store(_));
         pause.jobs.extend(core.store.released.extract_if(.., is_job));
-        if core.store.emitted > pause.moved.1 {
-            pause.moved = (core.tick, core.store.emitted);
+        if core.store.emitted > pause.progress_index {
+            pause.progress_tick = core.tick;
+            pause.progress_index = core.store.emitted;
         }
+
         if let Err(error) = pause.check(core, snapshots) {
             slog::info!(core.logger, "a resync is abandoned, and the Store continues";
                 "reason" => %error);
@@ -139,16 +151,20 @@ impl Pause {
             let what = "the log that was written during the transfer (Config::max_apply_lag)";
             return Err(Error::Overloaded { what, bound });
         }
+
         let Some((meta, sessions, _)) = &self.received else { return Ok(()) };
         let index = meta.position.index;
         if index <= self.index {
             return Err(not_ready("the snapshot of the source is too old"));
         }
         if index > core.store.emitted {
-            let deadline = self.moved.0 + STALL_TIMEOUTS * core.limits.election_tick;
-            let stalled = || not_ready("the log of that node does not reach the snapshot");
-            return if core.tick > deadline { Err(stalled()) } else { Ok(()) };
+            let deadline = self.progress_tick + STALL_TIMEOUTS * core.limits.election_tick;
+            if core.tick > deadline {
+                return Err(not_ready("the log of that node does not reach the snapshot"));
+            }
+            return Ok(());
         }
+
         let cluster = core.identity.cluster.map(|(cluster, _)| cluster);
         // Sessions that hold data never become blank again (R23).
         let lacks_sessions =
@@ -203,6 +219,7 @@ fn advance(core: &mut Core, above: Index) -> Result<Index> {
     Ok(core.last_index())
 }
 
+/// On the source, the sessions that belong to its snapshot at `index` (R23).
 fn sessions_at(core: &Core, index: Index) -> Result<Sessions> {
     match core.sessions.at_snapshot(index) {
         Ok(sessions) if index >= core.compacted() => Ok(*sessions.unwrap_or_default()),
@@ -219,18 +236,22 @@ fn install(
     sessions: Sessions,
     mut jobs: Vec<Effect>,
 ) {
-    let (position, index) = (meta.position, meta.position.index);
+    let position = meta.position;
+    let index = position.index;
     slog::info!(core.logger, "installing the snapshot of a resync"; "index" => index,
         "bytes" => meta.size);
+
     core.sessions.insert(index, sessions);
     let snapshot = Some(SnapshotRecord { position, installing: true });
     core.store.apply_barrier = compact(core, index, LogBatch { snapshot, ..LogBatch::default() });
     snapshots.set_newest(&meta);
     core.raw.mut_store().set_snapshot(meta.clone());
+
     jobs.append(&mut core.store.held);
     let at = if zoo::has(Bug::ResyncCoversLater) { jobs.len() } else { split(&mut jobs, index) };
     jobs.insert(at, Effect::Store(Job::Install { meta: Box::new(meta) }));
-    (core.store.held, core.store.installing) = (jobs, Some(index));
+    core.store.held = jobs;
+    core.store.installing = Some(index);
     core.status_changed = true;
 }
 
@@ -242,6 +263,7 @@ fn split(jobs: &mut Vec<Effect>, index: Index) -> usize {
         _ => false,
     };
     let Some(last) = jobs.iter().rposition(is_covered) else { return 0 };
+
     if let Some(Effect::Store(Job::Apply(entries))) = jobs.get_mut(last) {
         let later = entries.split_off(entries.partition_point(|entry| entry.index <= index));
         if !later.is_empty() {
@@ -265,6 +287,7 @@ fn compact(core: &mut Core, index: Index, mut batch: LogBatch) -> u64 {
     let starts = [core.compacted(), index];
     batch.membership = core.record(&starts);
     let number = core.persist(batch, None);
+
     backpressure::count_compaction(core, index);
     let through = core.raw.mut_store().compact(index);
     core.sessions.forget_below(index);

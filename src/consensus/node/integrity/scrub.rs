@@ -36,6 +36,7 @@ const FIRST_ENTRY: Index = 2;
 
 const REPLACED: &str = "a damaged file was replaced";
 
+/// A damaged file, and how far its repair is.
 #[derive(Debug)]
 struct Finding {
     file: FileId,
@@ -144,9 +145,11 @@ impl Scrub {
                 if missing && !self.must_exist(core, snapshots, file) {
                     return;
                 }
+
                 slog::error!(core.logger, "a file is damaged; replacing it. Do not restart this \
                     node until it is replaced, and check the disk"; "damage" => &what);
-                let (generation, retry) = (snapshots.generation(), Some(core.tick));
+                let generation = snapshots.generation();
+                let retry = Some(core.tick);
                 self.findings.push(Finding { file, what, generation, state: None, retry });
                 self.found += 1;
                 self.withhold(core);
@@ -161,7 +164,8 @@ impl Scrub {
                 let Some(finding) = self.findings.iter_mut().find(|f| f.file == file) else {
                     return;
                 };
-                (finding.state, finding.retry) = (Some(state), Some(core.after_timeouts(1)));
+                finding.state = Some(state);
+                finding.retry = Some(core.after_timeouts(1));
                 core.status_changed = true;
             }
         }
@@ -193,12 +197,15 @@ impl Scrub {
         let repaired = self.findings.extract_if(.., |f| f.is_repaired(core, snapshots));
         for finding in repaired.collect::<Vec<_>>() {
             // The operator waits for this line, and a hosted group logs its info as debug.
-            match core.hosting.is_hosted() {
-                true => slog::warn!(core.logger, "{}", REPLACED; "damage" => &finding.what),
-                false => slog::info!(core.logger, "{}", REPLACED; "damage" => &finding.what),
+            if core.hosting.is_hosted() {
+                slog::warn!(core.logger, "{}", REPLACED; "damage" => &finding.what);
+            } else {
+                slog::info!(core.logger, "{}", REPLACED; "damage" => &finding.what);
             }
             core.status_changed = true;
         }
+
+        // The snapshot policy treats a snapshot through `damaged_through` as urgent.
         let has_snapshot = snapshots.newest() > 0;
         let is_initial = |f: &Finding| matches!(f.file, FileId::Snapshot(_)) && !has_snapshot;
         let coverable = snapshots.newest() + 1..=core.store.emitted;
@@ -208,9 +215,11 @@ impl Scrub {
             _ => f.needs(),
         };
         core.disk.damaged_through = self.findings.iter().map(needs).max().unwrap_or(0);
+
         let is_old =
             |f: &Finding| matches!(f.file, FileId::Snapshot(p) if p.index < snapshots.newest());
         snapshots.drop_spare(self.findings.iter().any(is_old));
+
         for finding in self.findings.iter_mut().filter(|f| !is_initial(f)) {
             finding.advance(core, snapshots);
         }
@@ -235,6 +244,7 @@ impl Finding {
         }
     }
 
+    /// Takes the next step of this repair, if one is due.
     fn advance(&mut self, core: &mut Core, snapshots: &mut Snapshots) {
         let is_compacted = (1..=core.compacted()).contains(&self.needs());
         let is_due = self.retry.is_some_and(|tick| tick <= core.tick || is_compacted);

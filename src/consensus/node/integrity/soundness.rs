@@ -1,5 +1,7 @@
 //! What a node knows about differences between the replicas, and what it has done about them (R49).
-//! `comparison` finds them, and draws the consequences.
+//!
+//! `comparison` finds the differences, defines the *verdict*, and draws the consequences. This
+//! module holds that state, and writes it behind the membership record of the log.
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -33,7 +35,8 @@ pub(super) struct Misses {
     pub(super) retry_at: u64,
 }
 
-/// The backup of this state, which has applied the log up to an index.
+/// The backup of this replica's state before a snapshot of another side replaces it. The index is
+/// the last one that the state includes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Backup {
     #[default]
@@ -124,9 +127,12 @@ impl Soundness {
 
     /// This leader sends a snapshot to a member.
     pub(in crate::consensus::node) fn on_copied(&mut self, to: RaftId) {
-        self.copied.extend(self.has_difference().then_some(to));
+        if self.has_difference() {
+            self.copied.push(to);
+        }
     }
 
+    /// The Store has finished the backup of `Job::Keep`, or has failed at it.
     pub(super) fn on_kept(&mut self, is_kept: bool) {
         self.backup = match self.backup {
             Backup::Writing(index) if is_kept => Backup::Durable(index),

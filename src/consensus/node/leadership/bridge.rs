@@ -26,7 +26,7 @@ use crate::consensus::node::successor::is_good_choice;
 use crate::types::{Message, MessageType, RaftId};
 
 /// For how many election timeouts a voter must reach more members before it takes over. A member
-/// that starts may connect to it first.
+/// that starts may connect to that voter before it connects to the leader.
 const WAIT_TIMEOUTS: u64 = 2;
 /// The wait doubles with each attempt, this many times, because a member may answer pings and still
 /// follow no leader.
@@ -38,16 +38,26 @@ const RESET_TIMEOUTS: u64 = 20;
 /// A leader's search for a voter that reaches more members.
 #[derive(Debug, Default)]
 pub(in crate::consensus::node) struct Bridge {
-    /// The pings that were answered within the last election timeout: voter, member and tick.
-    reached: Vec<(RaftId, RaftId, u64)>,
+    /// The pings that were answered within the last election timeout.
+    reached: Vec<AnsweredPing>,
     /// The tick since which there has been such a voter.
     found: Option<u64>,
     /// No probe begins before this tick.
     next_probe: u64,
-    /// The number of recent transfers, and the tick of the last one.
-    attempts: (u32, u64),
+    /// The number of recent transfers.
+    attempts: u32,
+    /// The tick of the last transfer.
+    last_attempt: u64,
     /// None if this node does not watch the links between its followers.
     pub(in crate::consensus::node) mesh: Option<Box<Mesh>>,
+}
+
+/// A voter has reported at this tick that a member has answered its ping.
+#[derive(Debug)]
+struct AnsweredPing {
+    voter: RaftId,
+    member: RaftId,
+    tick: u64,
 }
 
 /// The probe in a message, if it is one. A real heartbeat response with an attachment always has an
@@ -70,8 +80,9 @@ impl Message {
 impl crate::consensus::node::Node {
     /// Whether a transfer that a broken link has caused may still be running.
     pub(crate) fn is_leaving_broken_link(&self) -> bool {
-        let (count, last) = self.leadership.bridge.attempts;
-        count > 0 && self.core.tick <= last + self.core.limits.election_tick
+        let bridge = &self.leadership.bridge;
+        bridge.attempts > 0
+            && self.core.tick <= bridge.last_attempt + self.core.limits.election_tick
     }
 }
 
@@ -101,9 +112,11 @@ impl Bridge {
                 send(core, Probe::Reached(from), |_, id| id == leader);
             }
             Probe::Reached(member) if core.is_leader() && is_member(from) && is_member(member) => {
-                self.reached.retain(|known| (known.0, known.1) != (from, member));
-                self.reached.push((from, member, core.tick));
-                self.mesh.iter_mut().for_each(|mesh| mesh.on_reached(core, from, member));
+                self.reached.retain(|ping| ping.voter != from || ping.member != member);
+                self.reached.push(AnsweredPing { voter: from, member, tick: core.tick });
+                if let Some(mesh) = &mut self.mesh {
+                    mesh.on_reached(core, from, member);
+                }
                 self.search(core);
             }
             Probe::Ask(_) | Probe::Ping(_) | Probe::Pong(_) | Probe::Reached(_) => {}
@@ -116,7 +129,9 @@ impl Bridge {
         core: &mut Core,
         is_transferring: bool,
     ) -> Option<RaftId> {
-        let (tick, timeout) = (core.tick, core.limits.election_tick);
+        let tick = core.tick;
+        let timeout = core.limits.election_tick;
+
         let asks = core.is_leader() && others(core).any(|id| is_missing(core, id));
         let pings = core.peers.iter().any(|(_, peer)| peer.is_cut_off);
         if (asks || pings) && tick >= self.next_probe && core.protocol() >= LINK_PROBES {
@@ -124,17 +139,22 @@ impl Bridge {
             send(core, Probe::Ask(true), |core, id| asks && is_good_choice(core, id));
             send(core, Probe::Ping(true), |core, id| core.peers[id].is_cut_off);
         }
-        if self.mesh.as_mut().is_some_and(|mesh| mesh.tick(core)) {
+        if let Some(mesh) = &mut self.mesh
+            && mesh.tick(core)
+        {
             send(core, Probe::Ask(true), mesh::takes_part);
         }
-        let (best, found) = (self.search(core)?, self.found?);
-        let (count, last) = self.attempts;
-        let count = if found < last + (RESET_TIMEOUTS << count) * timeout { count } else { 0 };
+
+        let best = self.search(core)?;
+        let found = self.found?;
+        let forgotten_at = self.last_attempt + (RESET_TIMEOUTS << self.attempts) * timeout;
+        let attempts = if found < forgotten_at { self.attempts } else { 0 };
         let is_busy = is_transferring || core.stopping || pins::must_keep_leading(core);
-        if is_busy || tick - found < (WAIT_TIMEOUTS << count) * timeout {
+        if is_busy || tick - found < (WAIT_TIMEOUTS << attempts) * timeout {
             return None;
         }
-        for (voter, member, _) in std::mem::take(&mut self.reached) {
+
+        for AnsweredPing { voter, member, .. } in std::mem::take(&mut self.reached) {
             if voter == best && is_missing(core, member) {
                 core.peers.entry(member).is_cut_off = true;
                 slog::warn!(core.logger, "transferring leadership: the link to a member is broken, \
@@ -142,22 +162,26 @@ impl Bridge {
                     "peer" => core.node_of(member), "to" => core.node_of(best));
             }
         }
-        (self.found, self.attempts) = (None, (MAX_DOUBLINGS.min(count + 1), tick));
+        self.found = None;
+        self.attempts = MAX_DOUBLINGS.min(attempts + 1);
+        self.last_attempt = tick;
         Some(best)
     }
 
     /// The fit voter that reaches the most members, if it would be a better leader.
     fn search(&mut self, core: &Core) -> Option<RaftId> {
         let is_recent = |at: u64| core.tick - at <= core.limits.election_tick;
-        self.reached.retain(|(.., at)| core.is_leader() && is_recent(*at));
-        let reached = |voter| self.reached.iter().filter(move |known| known.0 == voter);
-        let keeps = |voter, id| id == voter || reached(voter).any(|known| known.1 == id);
+        self.reached.retain(|ping| core.is_leader() && is_recent(ping.tick));
+
+        let reached = |voter: RaftId| self.reached.iter().filter(move |ping| ping.voter == voter);
+        let reaches = |voter, id| id == voter || reached(voter).any(|ping| ping.member == id);
         let is_better = |voter: &RaftId| {
-            reached(*voter).any(|known| is_missing(core, known.1))
-                && others(core).all(|id| keeps(*voter, id) || is_missing(core, id))
+            reached(*voter).any(|ping| is_missing(core, ping.member))
+                && others(core).all(|id| reaches(*voter, id) || is_missing(core, id))
                 && is_good_choice(core, *voter)
         };
         let best = others(core).filter(is_better).max_by_key(|voter| reached(*voter).count());
+
         self.found = best.map(|_| self.found.unwrap_or(core.tick));
         best
     }
@@ -190,8 +214,10 @@ fn send(core: &mut Core, probe: Probe, is_for: impl Fn(&Core, RaftId) -> bool) {
 fn message(core: &Core, to: RaftId, probe: Probe) -> Message {
     let mut message = Message::new(Default::default());
     let inner = &mut message.inner;
-    (inner.msg_type, inner.from, inner.to) =
-        (MessageType::MsgHeartbeatResponse, core.raft_id(), to);
+    inner.msg_type = MessageType::MsgHeartbeatResponse;
+    inner.from = core.raft_id();
+    inner.to = to;
+
     let attachment = Attachment { probe: Some(probe), ..Attachment::default() };
     message.vitals = Some(Box::new(attachment.encode_to_vec().into()));
     message

@@ -1,9 +1,9 @@
 //! Starts an election without waiting for the election timeout, when the transport has shown that
 //! there is no leader (R40): its process has ended, or a peer has started and no leader is known.
 //!
-//! The voters campaign in a fixed order, so that they do not split the vote. It never disables
-//! pre-vote: a voter that still hears the leader ignores the campaign, so a false report to a
-//! minority changes no term. Invariants:
+//! Such a term is a *vacancy*. The voters campaign in a fixed order, so that they do not split the
+//! vote. This module never disables pre-vote: a voter that still hears the leader ignores the
+//! campaign, so a false report to a minority changes no term. Invariants:
 //! - The election timeout keeps running.
 //! - A vacancy ends when the term changes, a leader is known, or an election timeout has passed.
 //! - Of two voters in a vacancy that may both campaign, only one grants the other's pre-vote.
@@ -24,8 +24,9 @@ const TICKS_PER_VOTER: u64 = 2;
 #[derive(Debug, Default)]
 pub(in crate::consensus::node) struct Failover {
     vacancy: Option<Vacancy>,
-    /// The last pre-vote request that arrived while this node had a leader, and its tick. The
-    /// engine has ignored it, but its sender may only have been first to see the leader's exit.
+    /// The last pre-vote request that arrived while this node had a leader, with its tick and sender.
+    /// The engine has ignored the request, but the sender may only have been first to see the
+    /// leader's exit.
     ignored: Option<(u64, RaftId, Box<Message>)>,
     /// The last term that this node has seen. 0 before the first.
     term: Term,
@@ -56,12 +57,14 @@ impl Failover {
         if raft.state != StateRole::Follower || raft.leader_id != peer || peer == 0 {
             return None;
         }
+
         // This ends the lease, in which the engine ignores requests for votes.
         if !zoo::has(Bug::LeaseOutlivesLeader) {
             raft.leader_id = 0;
         }
         slog::info!(core.logger, "the leader's process has exited"; "leader" => core.node_of(peer));
         self.vacancy = Some(Vacancy::new(core, peer));
+
         let (tick, from, request) = self.ignored.take()?;
         let is_recent = core.tick - tick <= TICKS_PER_VOTER;
         (is_recent && !zoo::has(Bug::EarlyPreVoteLost)).then_some((from, *request))
@@ -82,7 +85,8 @@ impl Failover {
         from: RaftId,
         message: &Message,
     ) -> bool {
-        let (m, raft) = (&message.inner, &core.raw.raft);
+        let m = &message.inner;
+        let raft = &core.raw.raft;
         if m.get_msg_type() != MessageType::MsgRequestPreVote {
             return true;
         }
@@ -90,6 +94,7 @@ impl Failover {
             self.ignored = Some((core.tick, from, Box::new(message.clone())));
             return true;
         }
+
         let Some(vacancy) = &mut self.vacancy else { return true };
         let log = &raft.raft_log;
         if m.term <= raft.term || !log.is_up_to_date(m.index, m.log_term) {
@@ -97,6 +102,7 @@ impl Failover {
             vacancy.advance(turn(core, &[vacancy.gone, from]));
             return true;
         }
+
         // The candidate would vote for this node, too. If both won a pre-vote, they could split the
         // vote, so the one that is ahead in the order campaigns instead of answering.
         let is_equal =
@@ -126,6 +132,7 @@ impl Failover {
         if core.tick < *due || !may_campaign(core) {
             return false;
         }
+
         // The requests may be lost or ignored, so the order repeats after the last voter.
         *due = core.tick + core.incoming_voters().len() as u64 * TICKS_PER_VOTER;
         core.raw.raft.pre_vote &= !zoo::has(Bug::FailoverWithoutPreVote);
@@ -152,7 +159,7 @@ fn may_campaign(core: &Core) -> bool {
     let is_idle = matches!(raft.state, StateRole::Follower | StateRole::PreCandidate);
     // A sole voter wins at once, and the engine then requires a durable log (H6b).
     let is_durable = !core.is_sole_voter() || raft.raft_log.persisted == raft.raft_log.last_index();
-    // Such a node would hand over again, so it leaves its turn to the others.
+    // An unfit node would hand over again, so it leaves its turn to the others.
     let is_unfit = core.stopping
         || core.store.slow_snapshot
         || core.disk.refuses_commands()
@@ -170,7 +177,8 @@ fn rank(core: &Core, raft_id: RaftId) -> impl Ord + use<> {
 
 /// The tick at which this node campaigns if the order begins now. None if it does not vote.
 fn turn(core: &Core, without: &[RaftId]) -> Option<u64> {
-    let (own, voters) = (core.raft_id(), core.incoming_voters());
+    let own = core.raft_id();
+    let voters = core.incoming_voters();
     let is_ahead =
         |voter: &&RaftId| !without.contains(voter) && rank(core, **voter) < rank(core, own);
     let ahead = voters.iter().filter(is_ahead).count() as u64;

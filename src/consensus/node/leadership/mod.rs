@@ -141,6 +141,7 @@ impl Leadership {
             // The engine dropped the transfer when this node stepped down.
             return transfer.fail(|| not_transferred("this node was elected again"));
         }
+
         transfer.answer_resigns();
         if leader == transfer.to {
             transfer.replies.into_iter().for_each(|reply| reply.send(Ok(())));
@@ -163,11 +164,13 @@ impl Leadership {
                 may still succeed";
             transfer.fail(|| Error::unknown(why));
         }
+
         for request in std::mem::take(&mut self.waiting) {
             if !request.reply.is_closed() {
                 self.try_request(core, request);
             }
         }
+
         if let Some(best) = self.bridge.tick(core, self.transfer.is_some()) {
             self.begin(core, best);
         }
@@ -211,6 +214,7 @@ impl Leadership {
         if !core.is_leader() || self.is_transferring() {
             return;
         }
+
         let (state, ticks) = store.state(core);
         let full = core.disk.refuses_commands();
         let calls_fail = |id| core.peers[id].calls_fail();
@@ -218,6 +222,8 @@ impl Leadership {
         let any_fail = core.incoming_voters().iter().any(|v| core.is_active(*v) && calls_fail(*v));
         let uncallable = any_fail && !core.is_quorum(can_call);
         let differs = core.is_avoided(core.raft_id());
+
+        // How long the problem has lasted, and for how many election timeouts it is tolerated.
         let (ticks, timeouts) = match state {
             _ if differs => (u64::MAX, 0),
             _ if full || uncallable => (u64::MAX, HANGING_TIMEOUTS),
@@ -231,6 +237,7 @@ impl Leadership {
         if ticks <= timeouts * core.limits.election_tick || core.tick < self.step_down_after {
             return;
         }
+
         // Skip voters that have recently stepped down because their followers could not call them.
         // Otherwise leadership would rotate forever if no node accepts forwarded calls.
         let mut voters = core.incoming_voters().to_vec();
@@ -239,7 +246,9 @@ impl Leadership {
         let Some(best) = best else { return };
         self.step_down_after = core.after_timeouts(LAGGING_TIMEOUTS);
         self.begin(core, best);
-        let (logger, space) = (&core.logger, core.disk.space);
+
+        let logger = &core.logger;
+        let space = core.disk.space;
         if differs {
             slog::warn!(logger, "transferring leadership: this replica differs from the quorum");
         } else if full && !core.disk.is_low() {
@@ -278,6 +287,7 @@ impl Leadership {
                 if done { Ok(()) } else { Err(Error::NotLeader { leader: core.leader() }) };
             return request.reply.send(result);
         }
+
         let target = match (request.to, &mut self.transfer) {
             (Target::Other, Some(running)) => return running.resigns.push(request.reply),
             (Target::Voter(id), _) => id,
@@ -286,6 +296,7 @@ impl Leadership {
                 Err(error) => return request.reply.send(Err(error)),
             },
         };
+
         match unfit(core, target) {
             Some(unfit) if unfit.transient && core.tick < request.deadline => {
                 return self.waiting.push(request);
@@ -293,6 +304,7 @@ impl Leadership {
             Some(unfit) => return request.reply.send(Err(not_transferred(&unfit.reason))),
             None => self.begin(core, target),
         }
+
         match &mut self.transfer {
             Some(running) if request.to == Target::Other => running.resigns.push(request.reply),
             Some(running) => running.replies.push(request.reply),
@@ -300,10 +312,13 @@ impl Leadership {
         }
     }
 
+    /// Begins a transfer to this voter. The caller must have decided that the voter may take over.
+    /// A running transfer to another voter ends with an unknown outcome.
     pub(super) fn begin(&mut self, core: &mut Core, to: RaftId) {
         if to == core.raft_id() || self.transfer.as_ref().is_some_and(|t| t.to == to) {
             return;
         }
+
         core.raw.transfer_leader(to);
         let mut resigns = Vec::new();
         if let Some(mut old) = self.transfer.take() {
@@ -311,6 +326,7 @@ impl Leadership {
             let why = "another leadership transfer was requested; this one may still succeed";
             old.fail(|| Error::unknown(why));
         }
+
         let deadline = core.after_timeouts(1);
         self.transfer = Some(Transfer { to, deadline, replies: Vec::new(), resigns });
     }

@@ -31,7 +31,9 @@ pub(super) struct Preference {
 impl Preference {
     /// The voter to transfer leadership to now, if any. Decides once per election timeout.
     pub(super) fn choose(&mut self, core: &mut Core, transferring: bool) -> Option<RaftId> {
-        let (tick, timeout) = (core.tick, core.limits.election_tick);
+        let tick = core.tick;
+        let timeout = core.limits.election_tick;
+
         // A voter that has stepped down for a slow snapshot has not failed as leader (R41).
         let took_over = core.is_new_leader() && core.election.followed.0 == self.target;
         if took_over && core.peers[self.target].has_slow_snapshot() {
@@ -40,18 +42,28 @@ impl Preference {
         if !tick.is_multiple_of(timeout) {
             return None;
         }
+
         let heavier = heavier_voters(core).filter(|_| !transferring).unwrap_or_default();
         for (id, peer) in core.peers.iter_mut() {
-            peer.preferred_since.take_if(|_| heavier.iter().all(|(_, voter)| *voter != id));
+            if heavier.iter().all(|(_, voter)| *voter != id) {
+                peer.preferred_since = None;
+            }
         }
+
         let is_recent = tick - self.tick < RESET_TIMEOUTS * timeout;
         let attempts = |id| if id == self.target && is_recent { self.attempts } else { 0 };
-        let has_waited = |&(_, id): &(u32, RaftId)| {
+        let mut best: Option<(u32, RaftId)> = None;
+        for (weight, id) in heavier {
             let since = *core.peers.entry(id).preferred_since.get_or_insert(tick);
-            tick - since >= (WAIT_TIMEOUTS << attempts(id)) * timeout
-        };
-        let (_, target) = heavier.into_iter().filter(has_waited).max()?;
-        core.peers.iter_mut().for_each(|(_, peer)| peer.preferred_since = None);
+            if tick - since >= (WAIT_TIMEOUTS << attempts(id)) * timeout {
+                best = best.max(Some((weight, id)));
+            }
+        }
+        let (_, target) = best?;
+
+        for (_, peer) in core.peers.iter_mut() {
+            peer.preferred_since = None;
+        }
         *self = Self { target, attempts: MAX_DOUBLINGS.min(attempts(target) + 1), tick };
         Some(target)
     }

@@ -105,7 +105,8 @@ impl Answers {
         // Before the leader's first commit, the engine would drop the request (H4).
         let may_start = || core.is_established_leader() && self.rounds.len() < MAX_ROUNDS;
         if !self.unconfirmed.is_empty() && may_start() {
-            let (context, answers) = (reads.fresh_context(), std::mem::take(&mut self.unconfirmed));
+            let context = reads.fresh_context();
+            let answers = std::mem::take(&mut self.unconfirmed);
             self.rounds.push(Round { context, started: core.tick, answers });
             core.raw.read_index(context.encode());
         }
@@ -135,9 +136,12 @@ impl Answers {
             return;
         }
         if core.is_leader() {
-            let done = self.applied.extract_if(.., |change| change.is_answerable(core));
-            return done.for_each(|change| change.reply.send(Ok(change.changed)));
+            for change in self.applied.extract_if(.., |change| change.is_answerable(core)) {
+                change.reply.send(Ok(change.changed));
+            }
+            return;
         }
+
         // The outcome is reported as unknown, because the caller may switch off removed nodes while
         // no quorum knows of the change. The next leader knows whether it is in effect.
         for change in self.applied.drain(..) {

@@ -15,7 +15,8 @@ use crate::types::{Entry, Index, Member, NodeId, RaftId};
 pub(in crate::consensus::node) fn conf_change(core: &mut Core, entry: &Entry) -> bool {
     let applied = decode(&entry.data).and_then(|steps| {
         let change = decode_context(&entry.context)?;
-        Ok((core.raw.apply_conf_change(&steps).map_err(|e| e.to_string())?, change))
+        let conf = core.raw.apply_conf_change(&steps).map_err(|e| e.to_string())?;
+        Ok((conf, change))
     });
     let (conf, change) = match applied {
         Ok(applied) => applied,
@@ -25,6 +26,7 @@ pub(in crate::consensus::node) fn conf_change(core: &mut Core, entry: &Entry) ->
             return false;
         }
     };
+
     if let Some(m) = &mut core.membership {
         for new in change.upsert.iter().filter(|new| m.by_raft(new.raft_id).is_none()) {
             // Among many groups, group 0 reports this once for all.
@@ -37,6 +39,7 @@ pub(in crate::consensus::node) fn conf_change(core: &mut Core, entry: &Entry) ->
         m.conf_state = (&conf).into();
     }
     update_address_book(core, change, entry.index);
+
     let votes = core.raw.raft.prs().conf().voters().contains(core.raft_id());
     if core.is_leader() && !votes && !zoo::has(Bug::LeadWithoutVote) {
         // A leader that is no longer a voter must not count itself towards a quorum (H1, H2).
@@ -70,6 +73,7 @@ fn update_address_book(core: &mut Core, change: pb::MembershipChange, index: Ind
     let Some(m) = &mut core.membership else { return };
     m.index = index;
     m.next_raft_id = m.next_raft_id.max(change.next_raft_id);
+
     for member in change.upsert.into_iter().filter_map(|p| Member::from_pb(p).ok()) {
         let before = m.by_raft(member.raft_id).map(|old| old.incarnation);
         if member.has_joined() && before != Some(member.incarnation) {
@@ -79,6 +83,7 @@ fn update_address_book(core: &mut Core, change: pb::MembershipChange, index: Ind
         m.members.retain(|old| old.raft_id != member.raft_id);
         m.members.push(member);
     }
+
     m.members.retain(|member| m.conf_state.contains(member.raft_id));
     m.members.order_by_key(|member| (member.node_id, member.raft_id));
 }

@@ -13,15 +13,19 @@ use crate::types::Member;
 /// Starts a new catch-up round for every member that has reached the target index of its last one.
 pub(super) fn advance_rounds(core: &mut Core) {
     let Some(membership) = &core.membership else { return };
-    let (own, last, tick) = (core.raft_id(), core.last_index(), core.tick);
+    let own = core.raft_id();
+    let last = core.last_index();
+    let tick = core.tick;
     let commit = core.commit();
+
     for id in membership.members.iter().map(|m| m.raft_id).filter(|id| *id != own) {
         let Some(progress) = core.raw.raft.prs().get(id) else { continue };
         // A voter gets a longer limit than a learner, so that one late heartbeat does not make it
         // count as lagging.
-        let max_silence = match core.is_learner(id) {
-            true => core.limits.heartbeat_tick * 2,
-            false => core.limits.election_tick,
+        let max_silence = if core.is_learner(id) {
+            core.limits.heartbeat_tick * 2
+        } else {
+            core.limits.election_tick
         };
         // A member that has the whole log stays in Probe until there is something to send.
         let replicates = progress.state == ProgressState::Replicate || progress.matched >= last;
@@ -31,12 +35,14 @@ pub(super) fn advance_rounds(core: &mut Core) {
             peer.round = None;
             continue;
         }
+
         let fresh = Round { target: last, started: tick, caught_up: None };
         let round = peer.round.get_or_insert(fresh);
         if progress.matched >= round.target {
             let fast = tick - round.started < core.limits.election_tick;
             *round = Round { caught_up: fast.then_some(tick), ..fresh };
         }
+
         let round = peer.apply_round.get_or_insert(ApplyRound { target: commit, reached: None });
         if peer.applied >= Some(round.target) {
             *round = ApplyRound { target: commit, reached: Some((round.target, tick)) };
@@ -52,11 +58,14 @@ pub(super) fn promote_learner(core: &mut Core) -> bool {
         !m.learner_only && may_promote(core, m) && membership.voter_blocking(m).is_none()
     });
     let Some(id) = ready.map(|m| m.raft_id) else { return false };
+
     let Some(plan) = plan_now(core, |target| target.make_voter(id)) else { return false };
     core.peers.entry(id).round = None;
-    propose(core, plan)
-        .inspect_err(|e| slog::warn!(core.logger, "cannot promote a learner yet"; "reason" => %e))
-        .is_ok()
+    let proposed = propose(core, plan);
+    if let Err(error) = &proposed {
+        slog::warn!(core.logger, "cannot promote a learner yet"; "reason" => %error);
+    }
+    proposed.is_ok()
 }
 
 /// Removes one voter that has been silent for longer than `Config::remove_dead_after`. Returns
@@ -70,6 +79,7 @@ pub(super) fn remove_dead_voter(core: &mut Core) -> bool {
             && core.may_give_up(m.raft_id)
     };
     let Some(dead) = core.members().iter().find(is_dead).cloned() else { return false };
+
     let Some(plan) = plan_now(core, |target| target.remove(dead.raft_id)) else { return false };
     let proposed = propose(core, plan);
     match &proposed {

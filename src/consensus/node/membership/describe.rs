@@ -6,7 +6,7 @@ use crate::consensus::node::conf_change::MAX_METADATA;
 use crate::error::{Error, Result};
 use crate::types::{Member, metadata};
 
-/// None leaves a value unchanged.
+/// The record `known` with this address and the metadata `new`. None leaves a value unchanged.
 pub(super) fn updated(
     known: &Member,
     addr: Option<&String>,

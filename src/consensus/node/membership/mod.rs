@@ -155,12 +155,15 @@ impl Changes {
         if let Some(reply) = self.joint.take_if(|_| !membership.is_joint()) {
             reply.send(Ok(Changed::done(membership)));
         }
+
         let Some(current) = self.current.take_if(|c| c.is_decided(at)) else { return };
         let Some(reply) = current.reply else { return };
-        reply.send(Err(match current.index <= at.index {
-            true => Error::unknown("a snapshot covers the membership change; check the members"),
-            false => Error::Dropped,
-        }));
+        let error = if current.index <= at.index {
+            Error::unknown("a snapshot covers the membership change; check the members")
+        } else {
+            Error::Dropped
+        };
+        reply.send(Err(error));
     }
 
     /// An entry was applied at this position. If that settles the outcome of the proposed change,
@@ -179,6 +182,7 @@ impl Changes {
         {
             self.answers.after_quorum_knows(reply, Changed::done(m), number, deadline);
         }
+
         let Some(current) = self.current.take_if(|c| c.is_decided(at)) else { return };
         let Some(reply) = current.reply else { return };
         let ours = (current.term, current.index) == (at.term, at.index);
@@ -212,6 +216,7 @@ impl Changes {
         if core.is_joint() {
             return self.leave_joint(core, leadership);
         }
+
         // How long a leader needs to find out which members are silent.
         let max_wait = 2 * core.limits.election_tick + 4 * core.limits.heartbeat_tick;
         let mut queue = std::mem::take(&mut self.queue);
@@ -255,6 +260,7 @@ impl Changes {
         if zoo::has(Bug::JointForEver) || (zoo::has(Bug::JointOrphaned) && self.joint.is_none()) {
             return;
         }
+
         let voters = core.incoming_voters().to_vec();
         if !voters.contains(&core.raft_id())
             && self.transfers < MAX_TRANSFERS
@@ -309,14 +315,16 @@ impl Changes {
         }
         catch_up::advance_rounds(core);
         versions::forget_silent(core);
-        if !self.may_change(core, leadership) {
+        if !self.may_change(core, leadership) || core.is_joint() {
             return;
         }
+
         let is_idle = self.queue.iter().all(|q| q.waits);
-        let proposed = !core.is_joint()
-            && (is_idle && (catch_up::promote_learner(core) || catch_up::remove_dead_voter(core))
-                || placement::follow(core, leadership)
-                || replayed && versions::raise_protocol(core));
+        // Each of these calls may propose a change. The first one that does so ends the chain.
+        let proposed = (is_idle
+            && (catch_up::promote_learner(core) || catch_up::remove_dead_voter(core)))
+            || placement::follow(core, leadership)
+            || (replayed && versions::raise_protocol(core));
         if proposed {
             self.current = Some(Current::last(core));
         }
@@ -354,11 +362,13 @@ impl Changes {
         if !self.may_change(core, leadership) || core.protocol() < envelope::V2 {
             return reply.send(Err(Error::NotLeader { leader: None }));
         }
+
         let same = core.membership.as_ref().is_some_and(|m| m.index == backup.membership);
         if (!same && !zoo::has(Bug::BackupForOthers)) || core.is_joint() {
             let reason = "the members changed while the backup was sent to them: restore it again";
             return reply.send(Err(Error::membership(reason)));
         }
+
         if let Err(error) = replacement::prepare(core) {
             return reply.send(Err(error));
         }
@@ -389,6 +399,7 @@ fn check_size(core: &Core, change: &pb::MembershipChange) -> Result<(), Error> {
         let same = |old: &&Member| old.raft_id == new.raft_id || old.node_id == new.node_id;
         m.members.iter().find(same).is_none_or(|old| new.metadata.len() > old.metadata.len())
     };
+
     let size = m.encode().len() + prost::Message::encoded_len(change);
     let most = core.limits.message_size as usize / 2;
     if size > most && change.upsert.iter().any(grows) {

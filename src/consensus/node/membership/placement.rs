@@ -4,8 +4,8 @@
 //! whose node has applied only an older catalogue undoes nothing. Invariants:
 //! - A raft id is admitted only if it is above every id that the group has ever had.
 //! - A member is removed only if the catalogue has unlisted it, or as the end of a move.
-//! - A move gives the vote of the old replica to the new one in one joint change, after that has
-//!   caught up. The group never has fewer voters in between, nor two in a zone that had one.
+//! - A move gives the vote of the old replica to the new one in one joint change, after the new one
+//!   has caught up. The group never has fewer voters in between, nor two in a zone that had one.
 //! - A move ends only after a comparison of the states, and removes no replica whose state may be
 //!   the only right one, unless the operator has given that up (R49).
 //! - A removal is undone only by an entry after which no leader follows the catalogue that ordered it.
@@ -26,10 +26,13 @@ pub(super) fn follow(core: &mut Core, leadership: &mut Leadership) -> bool {
     if is_reached(core) {
         return false;
     }
+
+    // The members are those that the catalogue lists, so only the end of a move can remain.
     let is_listed = missing(core).is_none() && unlisted(core).count() == 0;
     let placement = &core.hosting.placement;
-    if let Some(fence) =
-        placement.fence().filter(|_| is_listed && !core.is_released(placement.from))
+    if let Some(fence) = placement.fence()
+        && is_listed
+        && !core.is_released(placement.from)
     {
         // A later removal of the same replica needs a comparison of its own.
         core.soundness.forget_move_check();
@@ -39,15 +42,19 @@ pub(super) fn follow(core: &mut Core, leadership: &mut Leadership) -> bool {
     if is_listed && !may_end_move(core) {
         return false;
     }
+
     let change = |target: &mut Target| {
-        let (placement, new) = (&core.hosting.placement, missing(core));
         if is_listed {
             return end_move(core, target);
         }
-        unlisted(core).for_each(|id| target.remove(id));
-        // The new replica of a move is promoted only together with the removal of the old one.
-        let admitted = |m: &Member| Member { learner_only: m.raft_id == placement.to, ..m.clone() };
-        new.into_iter().for_each(|member| target.admit(admitted(member)));
+        for id in unlisted(core) {
+            target.remove(id);
+        }
+        if let Some(new) = missing(core) {
+            // The new replica of a move is promoted only together with the removal of the old one.
+            let learner_only = new.raft_id == core.hosting.placement.to;
+            target.admit(Member { learner_only, ..new.clone() });
+        }
     };
     let proposed = match Planner::new(core).and_then(|planner| planner.plan_with(change)) {
         Ok(Verdict::Append(plan)) => propose(core, plan).map(|()| true),
@@ -79,7 +86,8 @@ fn may_end_move(core: &mut Core) -> bool {
         Some(new) if !may_promote(core, new) => return zoo::has(Bug::RemoveBeforeAdd),
         Some(_) | None => {}
     }
-    // The successor of this leader decides.
+
+    // A leader that is to leave hands over first, and its successor then asks for the comparison.
     let hands_over = from == core.raft_id() && core.incoming_voters().len() > 1;
     let is_ordered = core.is_released(from);
     let is_spare = core.may_give_up(from) && (to != 0 || may_shrink(core, from));
@@ -87,9 +95,9 @@ fn may_end_move(core: &mut Core) -> bool {
     may_leave && (hands_over || core.is_checked((from, to)))
 }
 
-/// Whether a replica may leave without a successor. That would weaken one side of a difference. And
-/// another replica may have stopped working since the planner has chosen this one. The planner then
-/// cancels the removal.
+/// Whether a replica may leave without a successor. It may not while the replicas differ, because
+/// that would weaken one side. Nor may a working replica leave while another voter does not work,
+/// which may have begun after the planner chose it. The planner then cancels the removal (R49).
 fn may_shrink(core: &Core, from: RaftId) -> bool {
     let works = |id: &RaftId| core.is_active(*id) && !core.store_lags(*id);
     let is_needed = works(&from) && !core.incoming_voters().iter().all(works);
@@ -111,18 +119,20 @@ fn end_move(core: &Core, target: &mut Target) {
 /// Whether there is no member to admit, to promote or to remove.
 pub(in crate::consensus::node) fn is_reached(core: &Core) -> bool {
     let placement = &core.hosting.placement;
-    // The group has had a replica that this catalogue does not know yet.
+    // If the group has had a replica that this catalogue does not know yet, the catalogue is ignored.
     let is_current = |m: &&Membership| m.next_raft_id <= placement.next_raft_id;
     core.membership.as_ref().filter(is_current).is_none_or(|m| {
         placement.outcome(m).is_some() && missing(core).is_none() && unlisted(core).count() == 0
     })
 }
 
+/// The listed replica with the lowest raft id that the group has not admitted yet.
 fn missing(core: &Core) -> Option<&Member> {
     let next = core.membership.as_ref()?.next_raft_id;
     core.hosting.placement.members.iter().filter(|m| m.raft_id >= next).min_by_key(|m| m.raft_id)
 }
 
+/// The members that the catalogue does not list.
 fn unlisted(core: &Core) -> impl Iterator<Item = RaftId> {
     let is_unlisted = |id: &RaftId| core.hosting.placement.members.iter().all(|m| m.raft_id != *id);
     core.members().iter().map(|m| m.raft_id).filter(is_unlisted)

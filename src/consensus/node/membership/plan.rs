@@ -110,6 +110,7 @@ impl<'a> Planner<'a> {
         if let Some(known) = m.by_incarnation(joiner.node_id, joiner.incarnation) {
             return Ok(record(known, Member { addr: joiner.addr, ..known.clone() }));
         }
+
         check_new(&joiner)?;
         let others = m.members.iter().filter(|m| m.has_joined() && m.node_id != joiner.node_id);
         for holder in others.filter(|holder| holder.addr == joiner.addr) {
@@ -122,6 +123,7 @@ impl<'a> Planner<'a> {
                 return verdict;
             }
         }
+
         let Some(known) = m.by_node(joiner.node_id) else {
             return self.plan_with(|t| t.admit(Member { raft_id: next_raft_id(m), ..joiner }));
         };
@@ -129,6 +131,7 @@ impl<'a> Planner<'a> {
         if !known.has_joined() {
             return Ok(record(known, Member { incarnation, addr, ..known.clone() }));
         }
+
         let alive = Error::Membership(format!(
             "node {} is a member already, at {}, with another data directory that is still active. \
              If the id is a mistake, choose another. To restart that node with an empty directory, \
@@ -140,12 +143,14 @@ impl<'a> Planner<'a> {
         if let Some(verdict) = self.while_active(old, since, alive) {
             return verdict;
         }
+
         let learner_only = known.learner_only || joiner.learner_only;
         let new =
             Member { raft_id: next_raft_id(m), incarnation, addr, learner_only, ..known.clone() };
         if zoo::has(Bug::ReadmitUnderOldId) {
             return Ok(record(known, Member { raft_id: old, ..new }));
         }
+
         let mut target = Target::of(m);
         target.remove(old);
         target.admit(new);
@@ -159,12 +164,15 @@ impl<'a> Planner<'a> {
     /// The verdict on a join that needs the id or the address of a member, which may still run. None
     /// once that member has been silent for an election timeout.
     fn while_active(&self, id: RaftId, since: u64, error: Error) -> Option<Result<Verdict, Error>> {
-        let (core, peer, timeout) =
-            (self.core, &self.core.peers[id], self.core.limits.election_tick);
+        let core = self.core;
+        let peer = &core.peers[id];
+        let timeout = core.limits.election_tick;
+
         // Messages of the old process that were in flight may arrive shortly after the request.
         if id == core.raft_id() || peer.heard >= Some(since + 2 * core.limits.heartbeat_tick) {
             return Some(Err(error));
         }
+
         let starts = |at| peer.heard < Some(at) && core.tick - at <= STARTUP_TIMEOUTS * timeout;
         let may_run =
             core.silent_ticks_as_leader(id) <= timeout || peer.admitted.is_some_and(starts);
@@ -195,6 +203,7 @@ impl<'a> Planner<'a> {
             let raft_id = next_raft_id(self.membership);
             return self.plan_with(|target| target.admit(Member { raft_id, ..expected }));
         };
+
         if known.addr != addr && known.has_joined() {
             return refuse(format!(
                 "node {node_id} is a member already, at {}; update_member gives it another address",
@@ -207,6 +216,7 @@ impl<'a> Planner<'a> {
         if self.votes(known) {
             return Ok(DONE);
         }
+
         let wanted = Member { addr: addr.to_owned(), learner_only, ..known.clone() };
         if wanted != *known || learner_only {
             Ok(record(known, wanted))
@@ -248,6 +258,7 @@ impl<'a> Planner<'a> {
                  empty one, and it rejoins"
             ));
         }
+
         let new = member(self.membership, new)?;
         let Some(old) = self.membership.by_node(old) else {
             // `old` is gone already, so this is probably a retry of a replacement that has
@@ -260,6 +271,7 @@ impl<'a> Planner<'a> {
                 new.node_id
             ));
         };
+
         let mut target = Target::of(self.membership);
         target.remove(old.raft_id);
         if self.votes(old) && !self.votes(new) {
@@ -288,6 +300,7 @@ impl<'a> Planner<'a> {
             }
             target.set_voter(known);
         }
+
         target.upsert.order_by_key(|known| known.raft_id);
         target.upsert.dedup();
         self.plan_target(target)
@@ -302,7 +315,8 @@ impl<'a> Planner<'a> {
 
     /// Checks whether the members may become `target`, and returns the next step towards that.
     fn plan_target(&self, target: Target) -> Result<Verdict, Error> {
-        let (core, conf) = (self.core, &self.membership.conf_state);
+        let core = self.core;
+        let conf = &self.membership.conf_state;
         if target.voters.is_empty() {
             return refuse(match conf.voters[..] {
                 [last] => format!(
@@ -313,12 +327,14 @@ impl<'a> Planner<'a> {
                 _ => "no voters would be left; name at least one".to_owned(),
             });
         }
+
         let before: BTreeSet<RaftId> = conf.voters.iter().copied().collect();
         if target.voters != before
             && let Some(error) = self.lost_quorum(&target.voters)
         {
             return self.refuse_or_wait(error);
         }
+
         let stay: Vec<RaftId> = target.voters.intersection(&before).copied().collect();
         let loses_vote = before.contains(&core.raft_id()) && !stay.contains(&core.raft_id());
         if loses_vote && !stay.is_empty() {
@@ -329,7 +345,8 @@ impl<'a> Planner<'a> {
 
     /// Builds the entry, after a dry run of the change in the engine (H5).
     fn plan_entry(&self, target: &Target) -> Result<Verdict, Error> {
-        let (steps, context) = (target.steps(&self.membership.conf_state), target.context());
+        let steps = target.steps(&self.membership.conf_state);
+        let context = target.context();
         let count = steps.len().max(context.upsert.len());
         let most = conf_change::MAX_CHANGES.min(conf_change::MAX_MEMBERS);
         if count > most {
@@ -341,6 +358,7 @@ impl<'a> Planner<'a> {
         if steps.is_empty() {
             return Ok(if count == 0 { DONE } else { Verdict::Append(Plan::Record(context)) });
         }
+
         let mut changer = Changer::new(self.core.raw.raft.prs());
         let mut change = eraftpb::ConfChangeV2::default();
         let dry_run = if steps.len() == 1 {
@@ -400,7 +418,8 @@ impl<'a> Planner<'a> {
     }
 
     fn progress(&self, learner: &Member) -> Progress {
-        let (matched, last) = (self.core.matched(learner.raft_id), self.core.last_index());
+        let matched = self.core.matched(learner.raft_id);
+        let last = self.core.last_index();
         if learner.has_joined() {
             Progress::CatchingUp { matched, last }
         } else {

@@ -18,8 +18,9 @@ const MAX_WAIT_TIMEOUTS: u64 = 4;
 /// What this leader has done about the version in its term.
 #[derive(Debug, Default)]
 pub(super) struct Raise {
+    /// The highest version that this leader has proposed.
     proposed: u32,
-    /// The tick at which it could first have served, if the state had got no command by then.
+    /// The tick at which this leader could first have served, if the state had no command by then.
     new_since: Option<u64>,
 }
 
@@ -37,6 +38,7 @@ impl Raise {
         if is_new {
             self.new_since.get_or_insert(core.tick);
         }
+
         let next = versions::next_program(core).filter(|version| *version > self.proposed);
         let is_blocked = !is_settled && versions::follows_members(core);
         if let Some(program) = next.filter(|_| !is_blocked) {
@@ -45,6 +47,7 @@ impl Raise {
                 self.proposed = program;
             }
         }
+
         self.new_since.is_some_and(|since| {
             let timeouts = (core.tick - since) / core.limits.election_tick;
             timeouts < patience(core, is_blocked) && self.is_possible(core)

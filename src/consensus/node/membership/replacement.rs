@@ -15,8 +15,8 @@ use crate::consensus::node::envelope::Packer;
 use crate::error::Error;
 use crate::types::{BackupId, Index};
 
-/// A resume needs the index of a group's last restore (R60). The sessions hold it, and are not stored
-/// while they are blank, so this gives them the lowest agreed time first.
+/// A resume needs the index of a group's last restore (R60). The sessions hold that index, but are
+/// not stored while they are blank. So an entry first gives them the lowest agreed time.
 pub(super) fn prepare(core: &mut Core) -> Result<(), Error> {
     let is_needed = core.hosting.is_hosted() && core.protocol() >= RESTORE_RECORDS;
     if !is_needed || !core.sessions.current.is_blank() {
@@ -49,6 +49,7 @@ pub(in crate::consensus::node) fn delete_backups(core: &mut Core) {
         // that, so wait for a batch that it writes after the compaction.
         core.store.apply_barrier = core.persist_hard_state();
     }
+
     let known = &mut core.replacements;
     let below = known.entries.values().next().map_or(current, |backup| backup.membership);
     if below > known.deleted_below && core.store.emitted >= current {

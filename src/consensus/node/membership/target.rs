@@ -68,10 +68,12 @@ impl Target {
     pub(super) fn steps(&self, conf: &ConfState) -> Vec<ConfChangeSingle> {
         let step =
             |change_type, node_id| ConfChangeSingle { change_type, node_id, ..Default::default() };
+
         let voters = self.voters.iter().filter(|id| !conf.voters.contains(id));
         let learners = self.learners.iter().filter(|id| !conf.learners.contains(id));
         let stays = |id: &&RaftId| self.voters.contains(id) || self.learners.contains(id);
         let gone = conf.voters.iter().chain(&conf.learners).filter(|id| !stays(id));
+
         let voters = voters.map(|id| step(ConfChangeType::AddNode, *id));
         let learners = learners.map(|id| step(ConfChangeType::AddLearnerNode, *id));
         let gone = gone.map(|id| step(ConfChangeType::RemoveNode, *id));

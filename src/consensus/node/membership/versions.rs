@@ -31,11 +31,13 @@ pub(in crate::consensus::node) fn of(core: &Core, id: RaftId) -> Option<Versions
 /// The program version that this member reports. While its replay may stop the rollout, that is the
 /// version of the cluster, so that the old program can still start (R57).
 pub(in crate::consensus::node) fn offered_program(core: &Core) -> u32 {
-    // Below that version, each group raises its own, and would run ahead of the catalogue (R51).
+    // Below `GROUP_IDENTITY`, each group raises its own version, and would run ahead of the
+    // catalogue (R51).
     let waits_for_groups = core.hold_of_groups().is_some() && core.protocol() >= GROUP_IDENTITY;
-    match core.soundness.is_checking_replay() || core.keeps_history() || waits_for_groups {
-        true => core.limits.program.min(core.sessions.current.program()),
-        false => core.limits.program,
+    if core.soundness.is_checking_replay() || core.keeps_history() || waits_for_groups {
+        core.limits.program.min(core.sessions.current.program())
+    } else {
+        core.limits.program
     }
 }
 
@@ -53,8 +55,8 @@ pub(in crate::consensus::node) fn is_behind(core: &Core) -> bool {
     next_protocol(core).is_some() || next_program(core).is_some()
 }
 
-/// Whether a leader may lack a raise that changes the form of its tokens, which would then be lower
-/// than earlier ones: those of its predecessor (R50), or of a cluster that it replaces (R61).
+/// Whether a leader may lack a raise that changes the form of its fencing tokens. They would then be
+/// lower than those of its predecessor (R50), or of a cluster that it replaces (R61).
 ///
 /// Other versions need no such wait, because their rules allow an older entry after a newer one.
 pub(in crate::consensus::node) fn may_be_outdated(core: &Core) -> bool {
@@ -77,6 +79,7 @@ fn is_raise_near(core: &Core) -> bool {
     next_protocol(core).is_some() || (is_new && lowest(core, |v| v.protocol).is_none())
 }
 
+/// The protocol version to which this leader can raise the cluster now, if any.
 fn next_protocol(core: &Core) -> Option<u32> {
     // The entry makes every log start a new segment, which needs disk space.
     let is_full = |m: &Member| core.peers[m.raft_id].disk_low;
@@ -84,6 +87,7 @@ fn next_protocol(core: &Core) -> Option<u32> {
     if is_newest || core.disk.refuses_commands() || core.members().iter().any(is_full) {
         return None;
     }
+
     let common = if zoo::has(Bug::RaisedTooEarly) {
         core.members().iter().filter_map(|m| Some(of(core, m.raft_id)?.protocol)).max()
     } else if core.hosting.is_hosted() {
@@ -103,11 +107,14 @@ pub(super) fn follows_members(core: &Core) -> bool {
         || zoo::has(Bug::GroupRunsAhead)
 }
 
+/// The version to which this leader can raise the program now, if any.
 pub(super) fn next_program(core: &Core) -> Option<u32> {
-    let (known, agreed) = (core.sessions.current.program(), core.hosting.agreed);
+    let known = core.sessions.current.program();
+    let agreed = core.hosting.agreed;
     if core.limits.program <= known || core.protocol() < V2 || core.disk.refuses_commands() {
         return None;
     }
+
     let of_members = if follows_members(core) { lowest(core, |v| v.program) } else { None };
     let common = of_members.unwrap_or(0).max(agreed.program.min(core.limits.program));
     Some(database::limit_program(core, common)).filter(|v| *v > known)

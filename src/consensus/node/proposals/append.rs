@@ -27,18 +27,22 @@ impl Proposals {
         if !self.replay.is_done() && !is_numbered {
             return self.replay.held.push(proposal);
         }
+
         // The member that has forwarded the command, if the command names one.
         let origin = match &proposal.again {
             Again::Of(sender, _) => Some(sender.session.origin).filter(|id| *id != core.raft_id()),
             Again::Never | Again::Allowed | Again::Own(_) => None,
         };
         if origin.zip(core.membership.as_ref()).is_some_and(|(id, m)| m.was_removed(id)) {
-            return proposal.reply.send(Err(match core.hosting.is_hosted() {
+            let error = if core.hosting.is_hosted() {
                 // A move has removed that replica. The router of the sending node will retry.
-                true => Error::NotLeader { leader: None },
-                false => Error::membership("the proposing node was removed from the cluster"),
-            }));
+                Error::NotLeader { leader: None }
+            } else {
+                Error::membership("the proposing node was removed from the cluster")
+            };
+            return proposal.reply.send(Err(error));
         }
+
         // A command that needs protocol version 2 (sessions, keys) can arrive before this node has
         // applied the upgrade, and is refused. Commands of local callers wait in `parked` instead.
         let needs_v2 = origin.is_some() || (proposal.keyed && proposal.again == Again::Never);
@@ -95,6 +99,7 @@ impl Proposals {
                 self.pace.hold.get_or_insert_default();
                 break;
             }
+
             // A full disk must refuse a command now: once appended, a command cannot be taken back.
             // Except in the catalogue, only commands that free space may use the reserve (R19).
             let size = next.data.len() as u64;
@@ -103,6 +108,7 @@ impl Proposals {
                 self.refuse_for_space(core, size);
                 continue;
             }
+
             let protocol =
                 if zoo::has(Bug::SpokenTooEarly) { core.limits.speaks } else { core.protocol() };
             // The entry carries the time, so that all replicas apply it with the same clock (R29).
@@ -117,6 +123,7 @@ impl Proposals {
             if packed.is_empty() {
                 continue;
             }
+
             let entry = |data| eraftpb::Entry { data, ..eraftpb::Entry::default() };
             let mut entries = core.spare_proposed.take();
             entries.extend(packed.iter_mut().map(|next| entry(std::mem::take(&mut next.data))));
@@ -131,6 +138,7 @@ impl Proposals {
                 }
                 break;
             }
+
             // The callers now wait until `decide` sees which entry was committed at each index.
             for (index, proposals) in (first..).zip(proposals) {
                 self.register(core.term(), index, proposals, core.uptime);

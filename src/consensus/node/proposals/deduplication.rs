@@ -26,6 +26,7 @@ pub(in crate::consensus::node) fn deduplicate(
     appended: Vec<Proposal>,
     proposals: &mut Proposals,
 ) -> (Bytes, Replies) {
+    // A run is a range of consecutive sequence numbers of one session. Origin 0 means no session.
     let mut refused = Vec::new();
     let mut start = 0;
     for run in &notes.runs {
@@ -34,14 +35,18 @@ pub(in crate::consensus::node) fn deduplicate(
         }
         start += run.count as usize;
     }
+
     let has_own = notes.runs.iter().any(|run| run.origin == proposals.own.origin());
     if has_own {
         proposals.own.detect_newer_start(sessions);
     }
-    let replies = match has_own && appended.is_empty() {
-        true => forwarded_replies(proposals, &notes.runs, &refused),
-        false => appended_replies(proposals, index, appended, &refused),
+
+    let replies = if has_own && appended.is_empty() {
+        forwarded_replies(proposals, &notes.runs, &refused)
+    } else {
+        appended_replies(proposals, index, appended, &refused)
     };
+
     if refused.is_empty() {
         return (commands, replies);
     }
@@ -78,6 +83,7 @@ fn appended_replies(
         proposals.spare.put(appended);
         return replies;
     }
+
     for (offset, p) in appended.into_iter().enumerate() {
         match refusal(refused, offset) {
             None => replies.push(p.reply),

@@ -366,7 +366,9 @@ impl Proposals {
         self.decided = term;
         let lost: Vec<_> = self.waiting.keys().filter(|key| key.1 < term).copied().collect();
         for key in lost {
-            self.waiting.remove(&key).into_iter().for_each(|waiting| self.lose(waiting));
+            if let Some(waiting) = self.waiting.remove(&key) {
+                self.lose(waiting);
+            }
         }
     }
 

@@ -1,5 +1,5 @@
 //! A map for sequence numbers, which nearly always enter and leave in ascending order. That case
-//! takes no search and no allocation.
+//! takes no search and no allocation. `own` keeps the replies of its open commands here.
 
 use std::collections::VecDeque;
 
@@ -28,7 +28,9 @@ impl<T> Numbered<T> {
     /// Does nothing if the number has a value.
     pub(super) fn insert_with(&mut self, number: u64, value: impl FnOnce() -> T) {
         match self.find(number) {
-            Ok(place) => _ = self.0[place].1.get_or_insert_with(value),
+            Ok(place) => {
+                self.0[place].1.get_or_insert_with(value);
+            }
             Err(place) if place == self.0.len() => self.0.push_back((number, Some(value()))),
             Err(place) => self.0.insert(place, (number, Some(value()))),
         }
@@ -51,6 +53,7 @@ impl<T> Numbered<T> {
         }
     }
 
+    /// As `binary_search`: the place of the number, or else the place at which to insert it.
     fn find(&self, number: u64) -> Result<usize, usize> {
         if self.0.back().is_none_or(|(last, _)| *last < number) {
             Err(self.0.len())

@@ -23,6 +23,7 @@ use crate::types::sessions::{Sender, SessionId, Sessions};
 #[derive(Debug)]
 pub(in crate::consensus::node) struct Own {
     session: SessionId,
+    /// The next sequence number to assign.
     next: u64,
     /// The replies for commands that were forwarded or whose outcome is unknown, by number.
     open: Numbered<Reply<Applied>>,
@@ -93,6 +94,7 @@ impl Own {
         }
     }
 
+    /// Makes a command of this session *open*: keeps a second reply handle, the twin, for it.
     fn keep(&mut self, proposal: &mut Proposal) {
         if let Some(number) = self.number_of(proposal) {
             self.open.insert_with(number, || proposal.reply.twin());
@@ -152,7 +154,9 @@ impl Own {
         let held = |number: &u64| sessions.has(self.session, *number);
         let numbers: Vec<u64> = self.open.numbers().filter(held).collect();
         for number in numbers {
-            self.open.remove(number).into_iter().for_each(Reply::leave_to_twin);
+            if let Some(reply) = self.open.remove(number) {
+                reply.leave_to_twin();
+            }
         }
     }
 
@@ -182,7 +186,7 @@ impl Own {
         offset: usize,
     ) -> Reply<Applied> {
         let SessionId { origin, start, token } = self.session;
-        let own = (run.origin, run.start, run.token) == (origin, start, token);
+        let own = run.origin == origin && run.start == start && run.token == token;
         let number = run.first.saturating_add(offset as u64);
         let reply = if own { self.open.remove(number) } else { None };
         reply.filter(|reply| !reply.is_closed()).unwrap_or_else(Reply::to_nobody)
@@ -190,7 +194,9 @@ impl Own {
 
     /// Stops tracking a command, because it is being applied or the node is stopping.
     pub(super) fn close(&mut self, proposal: &Proposal) {
-        self.number_of(proposal).into_iter().for_each(|number| drop(self.open.remove(number)));
+        if let Some(number) = self.number_of(proposal) {
+            self.open.remove(number);
+        }
     }
 
     /// Stops tracking the commands of an entry that this node has appended, because they are being

@@ -71,7 +71,7 @@ impl Hold {
         earlier.min(last)
     }
 
-    /// The same for the time of a batch divided by its commands.
+    /// The shorter time per command of the last two batches.
     pub(super) fn least_per_command(&self) -> f64 {
         let per_command = |batch: Work| batch.took.as_secs_f64() / batch.commands.max(1) as f64;
         let [earlier, last] = self.recent.map(per_command);
@@ -198,10 +198,7 @@ impl Proposals {
             uncommitted: oldest.map_or(0, |oldest| self.pace.appended - oldest.appended_before),
             commit_delay: waited.as_secs_f64(),
             own,
-            fastest: match own {
-                0 => 0,
-                _ => self.pace.commands_above(applied_by_fastest(core)),
-            },
+            fastest: if own == 0 { 0 } else { self.pace.commands_above(applied_by_fastest(core)) },
         }
     }
 }

@@ -3,8 +3,8 @@
 //! A program that was started on the wrong data directory fails on the commands there. It must not
 //! append or forward a command before that, because the right program would then fail on that one.
 //!
-//! If a cluster begins with learners, they are also held until a majority of its members votes, so
-//! that no write is acknowledged from a single disk (R48).
+//! If a cluster begins with learners, proposals are also held until a majority of its members votes,
+//! so that no write is acknowledged from a single disk (R48).
 
 use crate::consensus::node::core::Core;
 use crate::consensus::node::event::Proposal;
@@ -32,7 +32,8 @@ impl Replay {
     }
 
     /// A member has started, and its replay waits for the commit index. Among many groups the next
-    /// tick may be seconds away, so a leader sends its heartbeats now, and a future one its commit.
+    /// tick may be seconds away. So a leader sends its heartbeats now, and a node that becomes leader
+    /// broadcasts its first commit.
     pub(in crate::consensus::node) fn on_started(&mut self, core: &mut Core) {
         if core.hosting.is_hosted() {
             self.broadcasts_commit = true;
@@ -55,15 +56,18 @@ impl Replay {
         if self.done {
             return Vec::new();
         }
+
         let raft = &core.raw.raft;
         // With a full disk, this node may never receive an entry of the current term.
         if raft.leader_id != 0 && (raft.commit_to_current_term() || core.disk.space.is_low()) {
             self.target.get_or_insert(core.commit());
         }
+
         if let Some(m) = core.membership.as_ref().filter(|m| self.awaits_voters || m.index == 1) {
             let members = m.members.iter().filter(|member| !member.learner_only).count();
             self.awaits_voters = 2 * m.conf_state.voters.len() <= members;
         }
+
         let has_replayed = self.target.is_some_and(|target| core.store.applied >= target);
         self.done = has_replayed && !self.awaits_voters;
         if self.done { std::mem::take(&mut self.held) } else { Vec::new() }

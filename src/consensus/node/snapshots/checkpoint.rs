@@ -55,7 +55,8 @@ impl Snapshots {
     /// starting with one in place of the declined checkpoint.
     pub(in crate::consensus::node) fn on_checkpoint_declined(&mut self, core: &mut Core) {
         core.store.syncs = false;
-        (self.capturing, self.schedule.pressure_after) = (false, 0);
+        self.capturing = false;
+        self.schedule.pressure_after = 0;
     }
 
     /// The Store has made everything up to this position durable.
@@ -68,8 +69,8 @@ impl Snapshots {
             // A newer snapshot has arrived from the leader, so this checkpoint is not recorded.
             self.capturing = false;
         } else {
-            self.checkpoint.recording =
-                Some((core.persist(record(position), None), position.index));
+            let number = core.persist(record(position), None);
+            self.checkpoint.recording = Some((number, position.index));
         }
     }
 
@@ -83,6 +84,7 @@ impl Snapshots {
         if index < self.newest || self.checkpoint.is_file_in_use(core) {
             return;
         }
+
         self.advance(index, 0);
         // If a snapshot has just failed, the status keeps reporting why.
         if core.tick >= self.schedule.retry_after {

@@ -22,8 +22,8 @@ use crate::types::{Entry, Index, RaftId};
 /// gets a snapshot instead.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The window is for the entries that a leader's peers lack. Of others, `1 / SPARE_SHARE` of it
-/// stays, so that a new leader rarely needs its disk.
+/// The eviction window is for the entries that a leader's peers lack. Of the other entries,
+/// `1 / SPARE_SHARE` of the window stays in memory, so that a new leader rarely needs its disk.
 const SPARE_SHARE: u64 = 4;
 
 /// Between ticks, entries are evicted whenever the log has grown by this many bytes. A fast disk
@@ -38,6 +38,7 @@ pub(in crate::consensus::node) struct LogEviction {
     reading: Option<Reading>,
 }
 
+/// A read of evicted entries for a peer, from this index on.
 #[derive(Debug)]
 struct Reading {
     peer: RaftId,
@@ -72,11 +73,13 @@ impl LogEviction {
     fn evict(&mut self, core: &mut Core) {
         self.evicted_at = core.cache().total_bytes();
         let Some(window) = core.limits.eviction_window else { return };
+
         let log = &core.raw.raft.raft_log;
         let mut through = log.persisted.min(log.applied);
         if zoo::has(Bug::UnloadUnapplied) {
             through = log.persisted;
         }
+
         let members = core.members().iter().filter(|_| core.is_leader());
         let replicated = members.map(|m| core.matched(m.raft_id)).fold(through, Index::min);
         core.raw.mut_store().unload(through, window);
@@ -93,6 +96,7 @@ impl LogEviction {
         {
             return;
         }
+
         for at in 0..core.members().len() {
             if let Some(peer) = core.members().get(at).map(|member| member.raft_id) {
                 self.read_back_for(core, peer);
@@ -102,10 +106,12 @@ impl LogEviction {
 
     fn read_back_for(&mut self, core: &mut Core, peer: RaftId) {
         let Some(p) = core.progress(peer) else { return };
-        let (from, probing) = (p.next_idx, p.state == ProgressState::Probe);
+        let from = p.next_idx;
+        let probing = p.state == ProgressState::Probe;
         if p.state == ProgressState::Snapshot || !core.cache().must_read(from) {
             return;
         }
+
         let in_flight = if probing { 0 } else { core.cache().bytes_between(p.matched, from - 1) };
         if Some(in_flight * 4) <= core.limits.eviction_window
             && self.reading.is_none()
@@ -124,14 +130,19 @@ impl LogEviction {
     /// Retries a failed read. The cause may be transient, such as a lack of file descriptors.
     fn retry_read(&mut self, core: &mut Core) {
         let Some(mut reading) = self.reading.take() else { return };
-        let (from, failure) = (reading.from, reading.failure.take());
+        let from = reading.from;
+        let failure = reading.failure.take();
         if !core.is_leader() || !core.cache().must_read(from) || !core.is_active(reading.peer) {
             return;
         }
+
         if core.time_since(reading.since) > READ_TIMEOUT {
             return reading.give_up(core, failure.as_deref().unwrap_or("the read hangs"));
         }
-        core.out.extend(failure.map(|_| Effect::ReadLog { from }));
+
+        if failure.is_some() {
+            core.out.push(Effect::ReadLog { from });
+        }
         self.reading = Some(reading);
     }
 
@@ -145,16 +156,23 @@ impl LogEviction {
         if !core.is_leader() || !core.cache().must_read(from) {
             return;
         }
-        let (peer, emitted) = (reading.peer, core.store.emitted);
-        match read.map(|entries| core.raw.mut_store().reload(peer, from, entries, emitted)) {
-            Ok(true) => {
-                let Some(progress) = core.raw.raft.mut_prs().get_mut(peer) else { return };
-                progress.resume();
-                core.raw.raft.send_append(peer);
+
+        let peer = reading.peer;
+        let emitted = core.store.emitted;
+        let reloaded = match read {
+            Ok(entries) => core.raw.mut_store().reload(peer, from, entries, emitted),
+            Err(reason) => {
+                self.reading = Some(Reading { failure: Some(reason), ..reading });
+                return;
             }
-            Ok(false) => reading.give_up(core, "the entry is damaged or missing"),
-            Err(reason) => self.reading = Some(Reading { failure: Some(reason), ..reading }),
+        };
+        if !reloaded {
+            return reading.give_up(core, "the entry is damaged or missing");
         }
+
+        let Some(progress) = core.raw.raft.mut_prs().get_mut(peer) else { return };
+        progress.resume();
+        core.raw.raft.send_append(peer);
     }
 }
 

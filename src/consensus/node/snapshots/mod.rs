@@ -9,6 +9,8 @@
 //! - `pins`: keeping a snapshot and the log above it for a peer.
 //! - `retention`: log compaction, and deleting old snapshots.
 //! - `unrecorded`: a file for a caller, while the old snapshot must stay.
+//! - `stragglers`: keeping the log for members that have fallen behind on full disks.
+//! - `log_eviction`: dropping applied entries from memory, and reading them back.
 //!
 //! Invariant: if the file of a snapshot is unreadable, it is not sent again, and another snapshot
 //! is taken, at the same index if necessary. Until that one is durable and recorded, the old file,
@@ -76,7 +78,9 @@ pub(super) struct Snapshots {
 impl Snapshots {
     pub(super) fn new(newest: Option<&SnapshotMeta>) -> Self {
         let mut snapshots = Self::default();
-        newest.into_iter().for_each(|meta| snapshots.set_newest(meta));
+        if let Some(meta) = newest {
+            snapshots.set_newest(meta);
+        }
         snapshots
     }
 
@@ -129,7 +133,8 @@ impl Snapshots {
     fn advance(&mut self, index: Index, size: u64) {
         self.generation += 1;
         self.is_own = false;
-        (self.newest, self.newest_size) = (index, size);
+        self.newest = index;
+        self.newest_size = size;
     }
 
     pub(super) fn tick(&mut self, core: &mut Core) {
@@ -200,6 +205,7 @@ impl Snapshots {
             // A snapshot arrived from the leader while the record was being written.
             return;
         }
+
         self.set_newest(&meta);
         self.is_own = true;
         core.raw.mut_store().set_snapshot(meta);
@@ -228,12 +234,14 @@ impl Snapshots {
     pub(super) fn on_receiving(&mut self, core: &mut Core, from: RaftId, percent: Option<u8>) {
         let other = self.receiving.filter(|(sender, _)| *sender != from);
         self.receiving = percent.map(|p| (from, p.min(100))).or(other);
-        core.disk.snapshot_dropped_after.take_if(|_| percent.is_some());
+        if percent.is_some() {
+            core.disk.snapshot_dropped_after = None;
+        }
         core.status_changed = true;
     }
 
-    /// Whether there is a newer snapshot, or the log starts above it. One at the same index has just
-    /// lost its file to this one.
+    /// Whether there is a newer snapshot than `meta`, or the log starts above `meta`. An earlier
+    /// snapshot at the same index does not count, because the file of `meta` has replaced its file.
     fn is_superseded(&self, core: &Core, meta: &SnapshotMeta) -> bool {
         meta.position.index < self.newest.max(core.compacted())
     }
@@ -245,6 +253,7 @@ pub(super) fn on_installed(core: &mut Core, index: Index) {
     if core.store.installing.take_if(|installing| *installing == index).is_none() {
         return;
     }
+
     let position = core.cache().snapshot_meta().map(|m| m.position);
     let Some(position) = position.filter(|p| p.index == index) else { return };
     core.persist(record(position), None);

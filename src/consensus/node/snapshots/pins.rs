@@ -51,9 +51,11 @@ impl Pin {
         let behind =
             progress.matched < self.goal || is_restoring(core, to) || withholds_entries(core, to);
         let in_use = core.peers[to].transfer.is_some() || ((recent || restores) && behind);
+
         let kept = core.bytes_emitted_after(self.index);
         let is_cheaper =
             kept <= self.max_log_bytes(core) && self.index >= core.cache().gone_through();
+
         // Leave room for the next snapshot: without one, the log could never be compacted.
         let next = if core.uses_checkpoints() { 0 } else { self.size };
         let needed = next.saturating_add(kept).saturating_add(core.disk.space.reserve);
@@ -112,14 +114,23 @@ pub(in crate::consensus::node) fn pin(core: &mut Core, to: RaftId, index: Index,
     let now = core.tick;
     // Only the newest snapshot can be pinned, because an older one may already be being deleted.
     let newest = core.cache().snapshot_meta().filter(|m| m.position.index == index).map(|m| m.size);
+
     let slot = &mut core.peers.entry(to).pin;
     if let Some(pin) = slot.as_mut().filter(|pin| pin.index == index && !pin.restored) {
         if percent != pin.percent {
-            (pin.percent, pin.progressed) = (percent, now);
+            pin.percent = percent;
+            pin.progressed = now;
         }
     } else if let Some(size) = newest {
-        let (goal, restored) = (index, false);
-        *slot = Some(Pin { index, size, goal, percent, progressed: now, created: now, restored });
+        *slot = Some(Pin {
+            index,
+            size,
+            goal: index,
+            percent,
+            progressed: now,
+            created: now,
+            restored: false,
+        });
         core.raw.mut_store().pin_snapshot(to);
     }
 }
@@ -127,7 +138,8 @@ pub(in crate::consensus::node) fn pin(core: &mut Core, to: RaftId, index: Index,
 /// The peer has the snapshot, and now needs the entries that were committed meanwhile.
 pub(super) fn on_arrived(core: &mut Core, to: RaftId) {
     if let Some(pin) = &mut core.peers.entry(to).pin {
-        (pin.goal, pin.progressed) = (core.store.emitted, core.tick);
+        pin.goal = core.store.emitted;
+        pin.progressed = core.tick;
     }
 }
 
@@ -135,18 +147,21 @@ pub(super) fn on_arrived(core: &mut Core, to: RaftId) {
 /// until the peer lags by no more than the trailing entries that compaction keeps anyway.
 fn follow_peer(core: &mut Core, to: RaftId) {
     let Some(progress) = database_window(core).and(core.progress(to)) else { return };
-    let (matched, emitted) = (progress.matched, core.store.emitted);
+    let matched = progress.matched;
+    let emitted = core.store.emitted;
     let is_far = emitted.saturating_sub(matched) > core.config.snapshot_trailing_entries
         || core.bytes_emitted_after(matched) > core.config.snapshot_trailing_bytes
         || withholds_entries(core, to);
     let applied = core.applied_by(to).filter(|_| core.peers[to].transfer.is_none());
     let applied = applied.unwrap_or(0).min(matched);
+
     let Some(pin) = &mut core.peers.entry(to).pin else { return };
     if is_far {
         pin.goal = emitted;
     }
     if applied >= pin.index {
-        (pin.index, pin.restored) = (applied, true);
+        pin.index = applied;
+        pin.restored = true;
         core.raw.mut_store().unpin_snapshot(to);
     }
 }

@@ -39,14 +39,17 @@ pub(super) struct Schedule {
 
 impl Snapshots {
     pub(in crate::consensus::node) fn on_capture_turn(&mut self) {
-        (self.capturing, self.schedule.has_turn) = (false, true);
+        self.capturing = false;
+        self.schedule.has_turn = true;
     }
 
     /// Asks the Store for a snapshot or a checkpoint if one is due.
     pub(in crate::consensus::node) fn maybe_capture(&mut self, core: &mut Core) {
         self.answer_requests(core);
         self.delete_unrecorded(core);
-        let (tick, emitted) = (core.tick, core.store.emitted);
+
+        let tick = core.tick;
+        let emitted = core.store.emitted;
         let has_turn = std::mem::take(&mut self.schedule.has_turn);
         let requested = !self.requests.is_empty();
         let paused = tick < self.schedule.retry_after && !requested;
@@ -55,6 +58,7 @@ impl Snapshots {
         if self.capturing || self.unrecorded.is_some() || (paused && !checkpoints_between) {
             return;
         }
+
         // Ask nothing of a Store whose disk is full: a database may write even to begin a snapshot.
         if core.disk.is_store_full() {
             return self.refuse_requests("the disk of the Store is full: free some space");
@@ -69,14 +73,18 @@ impl Snapshots {
                 return self.on_not_due(core);
             }
         }
+
         let newest = self.newest.max(core.compacted());
         let pressed = self.is_under_pressure(core);
         let due = self.is_periodic_due(core, newest) || (pressed && emitted > newest);
+
+        // Besides the periodic ones, a snapshot is needed to replace a lost file, or for a peer.
         let lost = core.cache().snapshot_is_lost();
         let replaces = lost && !paused && tick >= self.schedule.replace_after && emitted >= newest;
         // If the newest snapshot is up to date, take no other for a peer: at the same index, it
         // would be just as unusable for that peer (H13).
         let current = || core.cache().snapshot_meta().is_some_and(|m| m.position.index >= emitted);
+        // `take_wanted` clears the engine's request. A pause skips the call, so the request stays.
         let wanted =
             !paused && core.cache().take_wanted() && core.is_leader() && !lost && !current();
         let resumes = has_turn && emitted >= newest && (lost || !current());
@@ -87,6 +95,7 @@ impl Snapshots {
             let need = self.need_of_callers().or(wanted.then_some(Need::Peer));
             need.or(self.postponed.need)
         };
+
         // Index 1 is the bootstrap entry. It holds no commands, so it never needs a snapshot.
         if core.store.installing.is_some() || emitted < 2 || !(due || need.is_some()) {
             return self.on_not_due(core);
@@ -106,14 +115,15 @@ impl Snapshots {
         let Some(membership) = core.membership.as_ref().filter(|_| turn != Turn::Wait) else {
             return;
         };
+
         let may_decline = turn == Turn::Offer;
         self.checkpoint.was_last = core.uses_checkpoints() && need.is_none();
-        let job = match self.checkpoint.was_last {
-            true => Job::Sync { position },
-            false => {
-                Job::Capture { position, membership: Box::new(membership.clone()), may_decline }
-            }
+        let job = if self.checkpoint.was_last {
+            Job::Sync { position }
+        } else {
+            Job::Capture { position, membership: Box::new(membership.clone()), may_decline }
         };
+
         self.capturing = true;
         self.on_begun(core, may_decline, need);
         if pressed {
@@ -122,6 +132,7 @@ impl Snapshots {
         if core.cache().snapshot_is_lost() {
             self.schedule.replace_after = core.after_timeouts(RETRY_TIMEOUTS);
         }
+
         self.delete_old_snapshots(core);
         core.soundness.on_capture(position.index);
         core.sessions.save_for_snapshot(position.index);
@@ -131,9 +142,10 @@ impl Snapshots {
     /// Whether an early snapshot would help. On a nearly full disk it allows a log compaction, if
     /// it fits. After a failure it clears the health problem before the next periodic snapshot.
     fn is_under_pressure(&self, core: &Core) -> bool {
-        let helps = match core.disk.is_low() {
-            true => core.disk.space.free > self.newest_size || core.uses_checkpoints(),
-            false => !self.failure.is_empty() && !core.uses_checkpoints(),
+        let helps = if core.disk.is_low() {
+            core.disk.space.free > self.newest_size || core.uses_checkpoints()
+        } else {
+            !self.failure.is_empty() && !core.uses_checkpoints()
         };
         // A checkpoint is cheap, so it does not pause while the log takes the reserve.
         let has_grown = || {
@@ -161,7 +173,7 @@ impl Snapshots {
 
     /// Whether the log above the snapshot at `newest` has reached a threshold.
     fn has_grown_enough(&self, core: &Core, newest: Index) -> bool {
-        // No member's share is below a half, and that test is much cheaper.
+        // No member's threshold is below half of the limit, and that test is much cheaper.
         let reaches = |grown, limit| grown >= limit / 2 && grown >= staggered(core, limit);
         reaches(core.store.emitted.saturating_sub(newest), core.config.snapshot_entries)
             || reaches(core.bytes_emitted_after(newest), self.log_limit(core))
@@ -169,11 +181,12 @@ impl Snapshots {
 
     /// The bytes of log after which a periodic snapshot or checkpoint is due.
     pub(super) fn log_limit(&self, core: &Core) -> u64 {
-        match core.uses_checkpoints() {
+        if core.uses_checkpoints() {
             // A checkpoint costs less than a snapshot, so it is taken after a quarter of the bytes.
-            true => core.config.snapshot_bytes / 4,
+            core.config.snapshot_bytes / 4
+        } else {
             // A large state is captured again only after the log has grown by as much.
-            false => core.config.snapshot_bytes.max(self.newest_size),
+            core.config.snapshot_bytes.max(self.newest_size)
         }
     }
 }

@@ -24,19 +24,22 @@ impl Snapshots {
         if !std::mem::take(&mut self.compaction_due) {
             return;
         }
+
         self.review_pins(core);
         let is_checkpoint = core.cache().snapshot_meta().is_none();
         let keep_snapshot =
             pins::files(core).min().unwrap_or(self.newest + u64::from(is_checkpoint));
+
         // The log may start only at an index whose sessions are known and recorded (R23).
-        let (start, through) =
-            (core.compacted(), core.sessions.last_saved(compaction_point(core, self.newest)));
+        let start = core.compacted();
+        let through = core.sessions.last_saved(compaction_point(core, self.newest));
         if through > start && core.sessions.is_saved(through) && core.membership.is_some() {
             // Record the sessions at both the old and the new start of the log, because a crash may
             // leave either one.
             let membership = core.record(&[start, through]);
             core.persist(LogBatch { membership, ..LogBatch::default() }, None);
         }
+
         if through > start || is_checkpoint {
             backpressure::count_compaction(core, through);
             let through = core.raw.mut_store().compact(through);
@@ -50,7 +53,9 @@ impl Snapshots {
         let Some(newest) = readable(core).filter(|_| core.store.installing.is_none()) else {
             return;
         };
-        let (below, size) = (newest.position.index, newest.size);
+        let below = newest.position.index;
+        let size = newest.size;
+
         let in_use = transfer::indices(core).chain(pins::files(core));
         let kept: Vec<Index> = in_use.filter(|index| *index < below).collect();
         let expects_file =
@@ -60,6 +65,7 @@ impl Snapshots {
             && !self.spare_is_damaged
             && !core.uses_checkpoints()
             && core.disk.can_spare(size);
+
         let obsolete = Obsolete { below, kept, spare };
         if self.deleted.as_ref() != Some(&obsolete) {
             self.deleted = Some(obsolete.clone());
@@ -101,14 +107,20 @@ fn compaction_point(core: &Core, snapshot: Index) -> Index {
     if zoo::has(Bug::CompactToApplied) {
         return core.store.emitted;
     }
-    let (cache, config) = (core.cache(), &core.config);
+
+    let cache = core.cache();
+    let config = &core.config;
     let keep_above = stragglers::keep_above(core);
-    let trailing_bytes = match core.disk.is_low() && keep_above.is_none() {
-        false => config.snapshot_trailing_bytes,
+    let must_shrink = core.disk.is_low() && keep_above.is_none();
+    let trailing_bytes = if !must_shrink {
+        config.snapshot_trailing_bytes
+    } else if core.uses_checkpoints() {
         // A follower that is a little behind would need a snapshot, for which there is no space.
-        true if core.uses_checkpoints() => stragglers::fallback_bytes(core),
-        true => return snapshot,
+        stragglers::fallback_bytes(core)
+    } else {
+        return snapshot;
     };
+
     // The trailing window is limited in entries and in bytes.
     let by_count = snapshot.saturating_sub(config.snapshot_trailing_entries);
     let range = by_count.max(core.compacted())..snapshot;
@@ -116,11 +128,13 @@ fn compaction_point(core: &Core, snapshot: Index) -> Index {
     let end = if core.uses_checkpoints() { core.store.emitted } else { snapshot };
     let start = stragglers::window_start(core, range, end, trailing_bytes);
     let mut through = start.max(core.replacements.last(snapshot));
+
     // An entry in `Config::skip_apply` or in a damaged segment must leave the log. The log can only
     // start where the sessions were saved, and the snapshot is such an index (R23).
     if last_skipped(core, snapshot) > 0 || last_damaged(core, snapshot) > 0 {
         through = snapshot;
     }
+
     // Entries that no member lacks would take the space that this one needs to catch up.
     if last_trimmed(core, snapshot) > 0 || (core.disk.is_low() && keep_above.is_some()) {
         let peers = core.members().iter().map(|m| m.raft_id).filter(|id| *id != core.raft_id());
@@ -129,6 +143,7 @@ fn compaction_point(core: &Core, snapshot: Index) -> Index {
         let needed = heard.map(|id| core.matched(id)).chain(keep_above);
         through = through.max(needed.fold(snapshot, Index::min));
     }
+
     // Entries above a snapshot that is being sent are kept, up to a limit.
     let sending = transfer::indices(core).min().unwrap_or(through);
     if cache.bytes_between(sending, snapshot) <= config.snapshot_bytes {

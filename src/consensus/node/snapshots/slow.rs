@@ -22,7 +22,7 @@ use crate::types::{Index, Member, MemberRole, RaftId};
 
 /// After this many election timeouts, a declined snapshot is taken even on a leader.
 pub(crate) const WAIT_TIMEOUTS: u64 = 30;
-/// The same for a resync, whose target applies nothing meanwhile.
+/// As [`WAIT_TIMEOUTS`], for a resync. It is shorter because the target applies nothing meanwhile.
 const RESYNC_TIMEOUTS: u64 = 3;
 /// The time between two slow snapshots of a node, in election timeouts. Followers that took one
 /// after the other would never be free to take over.
@@ -45,12 +45,13 @@ pub(super) enum Slow {
 /// Why a snapshot file is needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Need {
-    /// It cannot wait for a transfer.
+    /// The snapshot cannot wait for a leadership transfer.
     FileNow,
+    /// A caller has asked for the snapshot.
     Caller,
-    /// The Store of the target is paused below this index.
+    /// A resync, whose target has paused its Store below this index.
     Resync(Index),
-    /// This leader must send one.
+    /// This leader must send a snapshot to a peer.
     Peer,
 }
 
@@ -59,7 +60,7 @@ pub(super) enum Need {
 pub(super) struct Postponed {
     /// The need for the snapshot that the Store was last offered.
     offered: Option<Need>,
-    /// The need for the one that it has declined.
+    /// The need for the snapshot that the Store has declined.
     pub(super) need: Option<Need>,
     /// The `least_for_peer` for which this node has last given up the leadership. It does so once
     /// for each, or the leadership could circle for ever.
@@ -69,9 +70,10 @@ pub(super) struct Postponed {
 /// What to do with a snapshot that is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Turn {
-    /// Ask the Store for it. The Store may decline.
+    /// Ask the Store for the snapshot. The Store may decline.
     Offer,
     Wait,
+    /// Take the snapshot, even if that blocks applies.
     Take,
 }
 
@@ -100,6 +102,7 @@ impl Snapshots {
         if !can_avoid_leading || is_log_full || !self.failure.is_empty() {
             return Turn::Take;
         }
+
         let is_for_resync = matches!(self.postponed.need, Some(Need::Resync(_)));
         let timeouts = if is_for_resync { RESYNC_TIMEOUTS } else { WAIT_TIMEOUTS };
         let longest = timeouts * core.limits.election_tick;
@@ -119,10 +122,12 @@ impl Snapshots {
         let is_declined = matches!(self.slow, Slow::Due { .. });
         let is_repeated =
             need == Some(Need::Peer) && self.postponed.for_peer == least_for_peer(core);
-        let may_wait = match core.is_leader() {
-            true => may_take_turns(core) && (is_declined || !is_repeated),
-            false => is_declined,
+        let may_wait = if core.is_leader() {
+            may_take_turns(core) && (is_declined || !is_repeated)
+        } else {
+            is_declined
         };
+
         // If evicted entries are unreadable, the peer may be a voter that the quorum needs. No
         // entry is then committed, so no successor may ever be fit (R28).
         let is_log_unreadable = core.cache().gone_through() > core.compacted();
@@ -130,6 +135,7 @@ impl Snapshots {
         if !may_wait || is_pressing || need == Some(Need::FileNow) {
             return Turn::Take;
         }
+
         if is_declined {
             self.postponed.need = need;
         }
@@ -165,7 +171,12 @@ impl Snapshots {
 
     /// The voter to which this leader must now transfer leadership, if any.
     pub(in crate::consensus::node) fn choose_successor(&mut self, core: &Core) -> Option<RaftId> {
-        let Slow::Due { has_transferred: tried @ false, .. } = &mut self.slow else { return None };
+        let Slow::Due { has_transferred, .. } = &mut self.slow else { return None };
+        if *has_transferred {
+            return None;
+        }
+
+        // The lowest index that the successor's own snapshot may have.
         let mut least = 0;
         let is_for_peer = self.postponed.need == Some(Need::Peer);
         if is_for_peer && core.incoming_voters().iter().any(|id| will_serve_peer(core, *id)) {
@@ -179,10 +190,13 @@ impl Snapshots {
             }
         };
         let best = successor(core, accepts)?;
-        *tried = true;
+
+        *has_transferred = true;
         if is_for_peer {
             self.postponed.for_peer = least_for_peer(core);
-            self.postponed.need.take_if(|_| least > 0);
+            if least > 0 {
+                self.postponed.need = None;
+            }
         }
         Some(best)
     }

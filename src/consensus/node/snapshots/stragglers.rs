@@ -1,8 +1,9 @@
 //! The entries that a replica in a database keeps for members that have fallen behind (R19).
 //!
-//! Equal disks fill at about the same time, and the member that is first drops a few appends. On such
-//! disks a snapshot fits at neither end, so it can only catch up from the log. The leader tells its
-//! followers which entries to keep, because leadership moves while the disks fill.
+//! Equal disks fill at about the same time, and the member whose disk fills first drops a few
+//! appends. On such disks a snapshot fits at neither end, so that member can only catch up from the
+//! log. The leader's heartbeats name the entries to keep, because leadership moves while the disks
+//! fill.
 
 use std::ops::Range;
 
@@ -21,11 +22,12 @@ const SCARCE_TIMEOUTS: u64 = 10;
 const MAX_REASON_CHARS: usize = 400;
 
 /// The index above which the log is kept for other members. None if the Store is not in a
-/// database, or if the leader is of a release that does not tell.
+/// database, or if the leader is of a release that does not send this index.
 pub(in crate::consensus::node) fn keep_above(core: &Core) -> Option<Index> {
     if !core.uses_checkpoints() {
         return None;
     }
+
     let share = if core.hosting.is_hosted() { core.hosting.straggler_bytes } else { u64::MAX };
     let patience = SCARCE_TIMEOUTS * core.limits.election_tick;
     let is_scarce = core.disk.scarce_since.is_some_and(|since| core.tick - since > patience);
@@ -33,11 +35,13 @@ pub(in crate::consensus::node) fn keep_above(core: &Core) -> Option<Index> {
     let limit = share.min(window);
     let is_within_reach =
         |index: &Index| *index >= core.compacted() && core.bytes_emitted_after(*index) <= limit;
+
     let emitted = core.store.emitted;
     if !core.is_leader() {
         let told = core.hosting.keep_above?.min(emitted);
         return Some(if is_within_reach(&told) { told } else { emitted });
     }
+
     let others = core.members().iter().filter(|member| member.raft_id != core.raft_id());
     let ends = others.filter_map(|member| kept_for(core, member.raft_id));
     Some(ends.map(|end| end.min(emitted)).filter(is_within_reach).min().unwrap_or(emitted))
@@ -49,7 +53,8 @@ pub(super) fn fallback_bytes(core: &Core) -> u64 {
     core.config.snapshot_trailing_bytes.min(core.config.disk_reserve / 2)
 }
 
-/// The first index in `range` from which the log has at most `bytes` up to `end`, or else its end.
+/// The first index in `range` from which the log has at most `bytes` up to `end`. If there is no such
+/// index, the end of `range`.
 pub(super) fn window_start(core: &Core, range: Range<Index>, end: Index, bytes: u64) -> Index {
     let Range { start: mut low, end: mut high } = range;
     while low < high {
@@ -70,12 +75,14 @@ fn kept_for(core: &Core, id: RaftId) -> Option<Index> {
     let is_tight = peer.disk_low || free < reserve.saturating_mul(TIGHT_RESERVES);
     let timeouts = if is_tight { ABSENCE_TIMEOUTS } else { 1 };
     let is_absent = core.silent_ticks_as_leader(id) > timeouts * core.limits.election_tick;
+
     // A member that restarts or drops appends has acknowledged nothing to a new leader, and its
     // Store may be far behind its log.
     let matched = core.matched(id);
     let is_unknown = matched == 0 && (is_tight || peer.applied.is_none());
     let assumed = core.hosting.keep_above.filter(|_| is_unknown);
     let end = assumed.max(peer.applied).unwrap_or(0).max(matched);
+
     // The fallback windows of many groups together would take the whole reserve.
     if core.hosting.is_hosted() {
         return (!is_absent).then_some(end);
@@ -83,6 +90,7 @@ fn kept_for(core: &Core, id: RaftId) -> Option<Index> {
     if !is_absent && end > 0 {
         return Some(end);
     }
+
     let emitted = core.store.emitted;
     Some(window_start(core, end.max(core.compacted())..emitted, emitted, fallback_bytes(core)))
 }

@@ -16,7 +16,8 @@ use crate::types::{Index, Message, RaftId};
 impl Snapshots {
     /// Sends a `MsgSnapshot` together with the file of its snapshot, on a stream of its own.
     pub(in crate::consensus::node) fn send(&mut self, core: &mut Core, mut message: Message) {
-        let (to, index) = (message.to(), message.inner.get_snapshot().get_metadata().index);
+        let to = message.to();
+        let index = message.inner.get_snapshot().get_metadata().index;
         let meta = core.cache().snapshots_for(to).find(|m| m.position.index == index).cloned();
         let meta = meta.filter(|_| core.is_source(core.raft_id(), to));
         let Some(meta) = meta else { return core.raw.report_snapshot(to, SnapshotStatus::Failure) };
@@ -24,6 +25,7 @@ impl Snapshots {
             Ok(sessions) => message.sessions = sessions,
             Err(reason) => return core.fail_internal(reason),
         }
+
         let peer = core.peers.entry(to);
         if peer.transfer.is_some() {
             // A transfer to this peer is already running, and its outcome is reported for this
@@ -33,6 +35,7 @@ impl Snapshots {
         if core.tick < peer.backoff.until {
             return core.raw.report_snapshot(to, SnapshotStatus::Failure);
         }
+
         peer.transfer = Some(Transfer { index, generation: self.generation, percent: None });
         peer.apply_round = None;
         core.soundness.on_copied(to);
@@ -52,6 +55,7 @@ impl Snapshots {
         if zoo::has(Bug::TransferUnreported) {
             return;
         }
+
         // A member that differs refuses the snapshot until it has kept its own state (R49).
         let may_refuse = core.differs_from(to);
         let peer = core.peers.entry(to);
@@ -61,6 +65,7 @@ impl Snapshots {
             let delay = (1 << failures.min(16)).min(RETRY_TIMEOUTS * core.limits.election_tick);
             peer.backoff = Backoff { failures: failures + 1, until: core.tick + delay };
         }
+
         let mut status = SnapshotStatus::Failure;
         match how {
             Transferred::Arrived => {
@@ -76,6 +81,7 @@ impl Snapshots {
                 }
             }
         }
+
         // A checkpoint could not delete the file during the transfer.
         self.compaction_due |= core.cache().snapshot_meta().is_none();
         core.raw.report_snapshot(to, status);
@@ -99,12 +105,14 @@ pub(super) fn indices(core: &Core) -> impl Iterator<Item = Index> {
 /// Reports a failure for every peer that waits for a snapshot which is not being sent (H7), and
 /// resets the backoffs that no longer apply. Called on each tick.
 pub(super) fn fail_abandoned(core: &mut Core) {
-    let (is_leader, members) = (core.is_leader(), core.raw.raft.prs());
-    for (_, peer) in
-        core.peers.iter_mut().filter(|(id, _)| !is_leader || members.get(*id).is_none())
-    {
-        peer.backoff = Backoff::default();
+    let is_leader = core.is_leader();
+    let members = core.raw.raft.prs();
+    for (id, peer) in core.peers.iter_mut() {
+        if !is_leader || members.get(id).is_none() {
+            peer.backoff = Backoff::default();
+        }
     }
+
     let waiting = members.iter().filter(|(_, p)| is_leader && p.state == ProgressState::Snapshot);
     let abandoned = waiting.map(|(id, _)| *id).filter(|id| core.peers[*id].transfer.is_none());
     for id in abandoned.collect::<Vec<_>>() {

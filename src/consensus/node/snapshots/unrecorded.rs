@@ -1,7 +1,7 @@
 //! Serves backups and resyncs from a replica that keeps its old snapshot and log (R57).
 //!
 //! Invariant: the file gets no record, so it never becomes the newest snapshot, and frees no log.
-//! It is deleted once its callers have had time to open it. One that is too late asks again.
+//! It is deleted once its callers have had time to open it. A caller that is too late asks again.
 
 use super::{Snapshots, pins, transfer};
 use crate::consensus::node::core::Core;
@@ -35,7 +35,9 @@ impl Snapshots {
         let index = meta.position.index;
         self.capturing = false;
         self.unrecorded = Some(Unrecorded { index, until: core.after_timeouts(1) });
-        core.status_changed |= !std::mem::take(&mut self.failure).is_empty();
+        let last_failure = std::mem::take(&mut self.failure);
+        core.status_changed |= !last_failure.is_empty();
+
         self.refuse_lasting();
         for (.., reply) in self.requests.extract_if(.., |(least, ..)| *least <= index) {
             reply.send(Ok(meta.clone()));
@@ -47,7 +49,7 @@ impl Snapshots {
     #[inline]
     pub(super) fn delete_unrecorded(&mut self, core: &mut Core) {
         let expired = self.unrecorded.take_if(|file| core.tick >= file.until || core.stopping);
-        // Below the newest snapshot, it goes like any older file.
+        // A file below the newest snapshot is deleted like any older one.
         let Some(file) = expired.filter(|file| file.index > self.newest) else { return };
         let kept = transfer::indices(core).chain(pins::files(core)).chain([self.newest]).collect();
         let obsolete = Obsolete { below: file.index + 1, kept, spare: false };

@@ -99,12 +99,14 @@ impl Timers {
         let Some(deadline) = self.deadline.filter(|_| core.is_leader() && !core.stopping) else {
             return self.track(core, None);
         };
+
         let timestamp = clocks::timestamp(core);
         let now = timestamp.unwrap_or(core.clock).max(core.sessions.current.time());
         if now < deadline && !zoo::has(Bug::WakeEarly) {
             self.due = None;
             return self.track(core, None);
         }
+
         let is_unmoved = deadline <= self.last_no_op;
         let delay = self.serve(core, timestamp.filter(|_| !is_held));
         let is_late = now.saturating_sub(deadline) > core.limits.millis(core.limits.election_tick);
@@ -119,6 +121,7 @@ impl Timers {
         if backpressure::refuses(core, 0) || core.disk.out_of_files() {
             return Delay::NoSpace;
         }
+
         let barrier = core.last_index();
         let due = self.due.get_or_insert(Due { barrier, attempts: 0, not_before: 0 });
         let is_current = core.is_established_leader() && core.store.applied >= due.barrier;
@@ -133,7 +136,8 @@ impl Timers {
             self.last_no_op = timestamp;
             let pause = 2_u64.saturating_pow(due.attempts);
             due.not_before = core.tick + pause.min(MAX_PAUSE_TIMEOUTS * core.limits.election_tick);
-            (due.barrier, due.attempts) = (core.last_index(), due.attempts.saturating_add(1));
+            due.barrier = core.last_index();
+            due.attempts = due.attempts.saturating_add(1);
         }
         Delay::Unmoved
     }
@@ -150,6 +154,7 @@ impl Timers {
         {
             return;
         }
+
         match (self.problem, problem) {
             (None, Some(delay)) => slog::warn!(core.logger, "a timer of the state machine is \
                 overdue: check the health of this node"; "reason" => delay.text()),
@@ -158,7 +163,8 @@ impl Timers {
             }
             _ => {}
         }
-        (self.problem, core.status_changed) = (problem, true);
+        self.problem = problem;
+        core.status_changed = true;
     }
 
     pub(in crate::consensus::node) fn alarm(&self) -> Option<Alarm> {

@@ -10,22 +10,30 @@ use raft_rs::eraftpb::Message;
 /// not too large.
 pub(super) fn append_well_formed(m: &Message, view: &GateView<'_>) -> Result<(), Reject> {
     position(m.index, m.log_term)?;
-    let (limit, count_limit) = (view.max_bytes, view.max_bytes / MIN_ENTRY);
+    let limit = view.max_bytes;
+    let count_limit = limit / MIN_ENTRY;
     let count = m.entries.len();
     let too_large = |what, size, limit| Reject::TooLarge { what, size, limit };
     ensure(count <= count_limit, || too_large("number of entries", count, count_limit))?;
     ensure(m.log_term <= m.term, || Reject::FutureTerm { log_term: m.log_term, term: m.term })?;
-    let (mut index, mut low, mut bytes) = (m.index, m.log_term.max(1), 0usize);
+
+    let mut index = m.index;
+    // Each entry's term lies between that of the entry before it and the term of the message.
+    let mut low = m.log_term.max(1);
+    let high = m.term;
+    let mut bytes = 0usize;
     for e in m.entries.iter() {
         index += 1;
         ensure(e.index == index, || Reject::Gap { found: e.index, expected: index })?;
-        let (term, high) = (e.term, m.term);
+        let term = e.term;
         ensure((low..=high).contains(&term), || Reject::EntryTerm { index, term, low, high })?;
         low = term;
+
         let size = e.data.len().saturating_add(e.context.len());
         ensure(size <= limit, || too_large("bytes of an entry", size, limit))?;
         bytes = bytes.saturating_add(size);
     }
+
     ensure(index <= MAX_INDEX, || Reject::OutOfRange { field: "entry index", value: index })?;
     ensure(bytes <= limit, || too_large("bytes of entries", bytes, limit))
 }
@@ -89,7 +97,9 @@ pub(super) fn one_leader_per_term(m: &Message, view: &GateView<'_>) -> Result<()
 /// A new member has acknowledged nothing and gets commit 0. Its raft id was never used before, so
 /// no `matched` from an earlier disk counts for it.
 pub(super) fn heartbeat_within_log(m: &Message, view: &GateView<'_>) -> Result<(), Reject> {
-    let (from, commit, last_index) = (m.from, m.commit, view.last_index);
+    let from = m.from;
+    let commit = m.commit;
+    let last_index = view.last_index;
     ensure(!view.is_current(m) || commit <= last_index, || Reject::LostLog {
         from,
         commit,
@@ -123,11 +133,14 @@ pub(super) fn snapshot_well_formed(m: &Message, view: &GateView<'_>) -> Result<(
     let snapshot = m.get_snapshot();
     let size = snapshot.data.len();
     ensure(size == 0, || Reject::SnapshotData { size })?;
-    let (index, term) = (snapshot.get_metadata().index, snapshot.get_metadata().term);
+
+    let index = snapshot.get_metadata().index;
+    let term = snapshot.get_metadata().term;
     let real = index > 0 && (1..=m.term).contains(&term);
     ensure(real, || Reject::SnapshotPosition { index, term, leader_term: m.term })?;
     check_conf_state(&ConfState::from(snapshot.get_metadata().get_conf_state()), view.id)
         .map_err(|reason| Reject::ConfState { reason })?;
+
     let conflict = view.terms.term_at(index).filter(|ours| *ours != term && view.is_current(m));
     conflict.map_or(Ok(()), |ours| may_replace(m, view, index, term, ours))
 }
@@ -165,6 +178,7 @@ pub(super) fn check_conf_state(conf: &ConfState, id: RaftId) -> Result<(), Strin
     if total > MAX_CONF_STATE {
         return Err(format!("{total} members, above the limit of {MAX_CONF_STATE}"));
     }
+
     for (name, list) in lists {
         let mut sorted = list.clone();
         sorted.sort_unstable();
@@ -175,12 +189,14 @@ pub(super) fn check_conf_state(conf: &ConfState, id: RaftId) -> Result<(), Strin
             return Err(format!("{name} names a member twice"));
         }
     }
+
     if voters.is_empty() {
         return Err("no voters".into());
     }
     if *auto_leave {
         return Err("auto_leave is set, which no release of raftline does".into());
     }
+
     let both = |a: &[RaftId], b: &[RaftId]| a.iter().find(|id| b.contains(id)).copied();
     if let Some(id) = both(learners, voters).or(both(learners, voters_outgoing)) {
         return Err(format!("raft id {id} is both a voter and a learner"));

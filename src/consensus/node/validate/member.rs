@@ -11,9 +11,9 @@ use crate::consensus::node::context::ReadContext;
 pub(super) fn vote_well_formed(m: &Message) -> Result<(), Reject> {
     position(m.index, m.log_term)?;
     commit_position(m)?;
-    let (log_term, term) = (m.log_term, m.term);
-    ensure(log_term < term, || Reject::FutureTerm { log_term, term })?;
+    ensure(m.log_term < m.term, || Reject::FutureTerm { log_term: m.log_term, term: m.term })?;
     at_most("commit", m.commit, m.index)?;
+
     // Only the target of a leadership transfer may disrupt the current leader. A pre-vote never
     // may, and has no context (rule 7).
     let kind = m.get_msg_type();
@@ -27,8 +27,7 @@ fn at_most(field: &'static str, value: u64, limit: u64) -> Result<(), Reject> {
 /// Rule 6: a commit index comes with its term, which is not later than the term of the message.
 fn commit_position(m: &Message) -> Result<(), Reject> {
     position(m.commit, m.commit_term)?;
-    let (log_term, term) = (m.commit_term, m.term);
-    ensure(log_term <= term, || Reject::FutureTerm { log_term, term })
+    ensure(m.commit_term <= m.term, || Reject::FutureTerm { log_term: m.commit_term, term: m.term })
 }
 
 /// Rule 6: a candidate asks for votes only when its log is durable (R2), so no response can arrive
@@ -50,17 +49,19 @@ pub(super) fn append_answer_plausible(m: &Message, view: &GateView<'_>) -> Resul
     answer_within_log(m, view)?;
     if m.reject {
         at_most("reject_hint", m.reject_hint, m.index)?;
-        let (log_term, term) = (m.log_term, m.term);
-        ensure(log_term <= term, || Reject::FutureTerm { log_term, term })?;
+        ensure(m.log_term <= m.term, || Reject::FutureTerm { log_term: m.log_term, term: m.term })?;
     }
+
     if !view.led_by_us(m) {
         return Ok(());
     }
     at_most("index", m.index, view.last_index)?;
+
     // An acknowledged index stays acknowledged within a term, so a rejection at or below it is out
     // of date. The engine would go back to older entries, which may be compacted, and send a
     // needless snapshot.
-    let (index, matched) = (m.index, view.matched.unwrap_or(0));
+    let index = m.index;
+    let matched = view.matched.unwrap_or(0);
     let stale = m.reject && (index <= matched || m.reject_hint < matched);
     ensure(!stale, || Reject::StaleRejection { index, matched })
 }

@@ -1,5 +1,5 @@
-//! Message validation, "the gate" in docs/internals/rules.md: checks every message of a peer before
-//! `RawNode::step` gets it.
+//! Message validation: checks every message of a peer before `RawNode::step` gets it. This is "the
+//! gate" of docs/internals/rules/engine.md, which lists rules 1 to 9.
 //!
 //! The engine (raft-rs 0.7.0) trusts its messages. A dozen kinds of malformed messages make it
 //! panic, and others corrupt its state (H9-H11). The gate checks a message against the state of the
@@ -195,6 +195,7 @@ fn known_type(m: &Message) -> Result<(), Reject> {
 fn own_fields_only(m: &Message) -> Result<(), Reject> {
     ensure(m.request_snapshot == 0, || Reject::RequestsSnapshot)?;
     ensure(m.priority == 0 && m.deprecated_priority == 0, || Reject::Priority)?;
+
     let kind = m.get_msg_type();
     let vote = matches!(kind, T::MsgRequestVote | T::MsgRequestPreVote);
     let vote_answer = matches!(kind, T::MsgRequestVoteResponse | T::MsgRequestPreVoteResponse);
@@ -202,6 +203,7 @@ fn own_fields_only(m: &Message) -> Result<(), Reject> {
     let append = matches!(kind, T::MsgAppend | T::MsgAppendResponse);
     let entries = matches!(kind, T::MsgAppend | T::MsgReadIndex | T::MsgReadIndexResp);
     let answer = kind == T::MsgAppendResponse;
+
     let only = |field, set: bool, allowed: bool| {
         ensure(!set || allowed, || Reject::ForeignField { kind, field })
     };
@@ -236,6 +238,7 @@ fn numbers_in_range(m: &Message, view: &GateView<'_>) -> Result<(), Reject> {
         _ => (1..=highest).contains(&m.term),
     };
     ensure(possible, || Reject::Term { term: m.term, current: view.term })?;
+
     let in_range =
         |field, value| ensure(value <= MAX_INDEX, || Reject::OutOfRange { field, value });
     in_range("log_term", m.log_term)?;
@@ -243,6 +246,7 @@ fn numbers_in_range(m: &Message, view: &GateView<'_>) -> Result<(), Reject> {
     in_range("commit", m.commit)?;
     in_range("commit_term", m.commit_term)?;
     in_range("reject_hint", m.reject_hint)?;
+
     let Some(snapshot) = m.snapshot.as_ref() else { return Ok(()) };
     in_range("snapshot index", snapshot.get_metadata().index)?;
     in_range("snapshot term", snapshot.get_metadata().term)

@@ -54,7 +54,8 @@ impl Batches {
         self.open == 1 && self.waiting.len() >= self.open_commands
     }
 
-    /// Takes the next batch, which is open until [`Batches::close`].
+    /// Takes the next batch, which is *open* until its response. The caller must then call
+    /// [`Batches::close`] with the size of the batch, also after a failure.
     ///
     /// # Errors
     /// The time at which it is due, unless it fills or another one ends before.

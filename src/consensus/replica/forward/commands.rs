@@ -30,6 +30,7 @@ pub(super) fn split(proposals: Vec<Proposal>, message_size: u64) -> Vec<Vec<Prop
     if total > 0 && REQUEST_OVERHEAD + total <= message_size {
         return vec![proposals];
     }
+
     let mut chunks: Vec<Vec<Proposal>> = Vec::new();
     let mut bytes = 0;
     for proposal in proposals {
@@ -46,12 +47,15 @@ pub(super) fn split(proposals: Vec<Proposal>, message_size: u64) -> Vec<Vec<Prop
     chunks
 }
 
+/// Encodes one request. The numbered proposals must all be of one session, because the request
+/// names only that of the first.
 pub(crate) fn pack(proposals: &[Proposal]) -> pb::Propose {
     let session = proposals.iter().find_map(|p| {
         let Again::Of(sender, _) = &p.again else { return None };
         let SessionId { origin, start, token } = sender.session;
         Some(pb::Session { origin, start, token, settled: sender.settled, applied: Vec::new() })
     });
+
     let number = |p: &Proposal| if let Again::Of(_, number) = p.again { number } else { 0 };
     let numbers =
         if session.is_some() { proposals.iter().map(number).collect() } else { Vec::new() };
@@ -75,8 +79,8 @@ fn shared_data(proposals: &[Proposal]) -> Vec<Bytes> {
 }
 
 /// Validates the commands of a request, and passes each one with whether it has a key to `admit`.
-/// Returns the admitted proposals, and the waiter for the outcomes of all commands. `deadlines` must
-/// not end before the commands.
+/// Returns the admitted proposals, and the waiter for the outcomes of all commands. `deadlines`
+/// must not end before the commands.
 pub(crate) fn unpack(
     request: pb::Propose,
     deadlines: impl Iterator<Item = Deadline>,
@@ -88,16 +92,18 @@ pub(crate) fn unpack(
             let run = |first| pb::Run { origin, start, token, settled, first, count: 1 };
             numbers.iter().all(|number| *number == 0 || sessions::is_possible(&run(*number)))
         });
+
     let sender = session.map(|pb::Session { origin, start, token, settled, .. }| {
         Arc::new(Sender { session: SessionId { origin, start, token }, settled })
     });
     let keyed: BTreeSet<u64> = keyed.into_iter().map(u64::from).collect();
+
     let mut proposals = Vec::with_capacity(commands.len());
     let numbers = numbers.into_iter().chain(iter::repeat(0));
     let (replies, waiter) = batch::replies(commands.len(), outcomes::outcome_in);
-    let terms = numbers.zip(deadlines);
-    for (((place, data), (number, deadline)), reply) in (0..).zip(commands).zip(terms).zip(replies)
-    {
+    let numbers_and_deadlines = numbers.zip(deadlines);
+    let commands = (0..).zip(commands).zip(numbers_and_deadlines).zip(replies);
+    for (((place, data), (number, deadline)), reply) in commands {
         let keyed = keyed.contains(&place);
         let admitted = if !is_possible || keyed && envelope::split_key(&data).is_none() {
             Err(Error::Invalid("malformed sequence number or idempotency key".to_owned()))
@@ -108,6 +114,7 @@ pub(crate) fn unpack(
             reply.send(Err(error));
             continue;
         }
+
         let again = match &sender {
             Some(sender) if number > 0 => Again::Of(sender.clone(), number),
             _ => Again::Never,
@@ -117,7 +124,8 @@ pub(crate) fn unpack(
     (proposals, waiter)
 }
 
-/// Whether the leader has shed the last command of a request.
+/// Whether the leader has *shed* the last command of a request: it has refused the command because
+/// the reply would come too late (R69).
 pub(super) fn ends_shed(response: &Answer) -> bool {
     let Answer::Proposed(proposed) = response else { return false };
     let last = proposed.outcomes.last().and_then(|outcome| outcome.kind.as_ref());

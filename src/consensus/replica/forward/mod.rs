@@ -1,7 +1,8 @@
 //! Forwards requests to the leader: what is sent, and what its response means for each caller.
 //!
 //! A [`Forwarding`] is a state machine for one connection attempt and one request at a time. The
-//! host connects, sends [`Forwarding::request`], and passes the result to [`Forwarding::finish`].
+//! host, which is the driver or the simulator, connects, sends [`Forwarding::request`], and passes
+//! the result to [`Forwarding::finish`].
 //!
 //! Invariants:
 //! - a request takes effect at most once. It is retried only if it certainly had no effect (R14),
@@ -67,10 +68,13 @@ impl Forwarding {
     pub(crate) fn plan(leader: &Leader, work: Forward, message_size: u64) -> Vec<Self> {
         let new = |work, later| Self { leader: leader.clone(), work, later };
         let Forward::Propose(mut numbered) = work else { return vec![new(work, None)] };
+
         let split = |proposals| commands::split(proposals, message_size);
         let (ordered, others): (Vec<_>, Vec<_>) = numbered
             .extract_if(.., |p| !is_numbered(p))
             .partition(|p| p.again == Again::Never && !zoo::has(Bug::OrderIgnored));
+
+        // Ordered commands go one request after the other. All other requests run concurrently.
         let mut ordered = VecDeque::from(split(ordered));
         let ordered = ordered.pop_front().map(|first| new(Forward::Propose(first), Some(ordered)));
         let free = split(numbered).into_iter().chain(split(others));
@@ -150,6 +154,7 @@ impl Forwarding {
                         rest.for_each(|proposal| proposal.reply.send(Err(Error::shed())));
                     }
                 }
+
                 let (mut again, in_doubt) = finish_ordered(current, response, max_entry_size);
                 if again.is_empty()
                     && !in_doubt
@@ -158,6 +163,7 @@ impl Forwarding {
                     let work = Forward::Propose(next);
                     return Next::Send(Self { leader, work, later: Some(later) });
                 }
+
                 again.extend(later.into_iter().flatten());
                 if in_doubt {
                     again.drain(..).for_each(|p| p.reply.send(Err(Error::Dropped)));
@@ -166,9 +172,8 @@ impl Forwarding {
             }
             (Forward::Change { change, reply }, _) => {
                 let answer = response.and_then(|answer| changed(answer, membership));
-                Vec::from_iter(
-                    retried(reply, answer).map(|reply| Event::Change { change: *change, reply }),
-                )
+                let again = retried(reply, answer);
+                Vec::from_iter(again.map(|reply| Event::Change { change: *change, reply }))
             }
             (Forward::Transfer { to, reply }, _) => {
                 let answer = response.and_then(|answer| match answer {
@@ -178,6 +183,7 @@ impl Forwarding {
                 Vec::from_iter(retried(reply, answer).map(|reply| Event::Transfer { to, reply }))
             }
         };
+
         if events.is_empty() { Next::Done } else { Next::Retry(Retry { tried: leader.id, events }) }
     }
 }
@@ -244,11 +250,13 @@ pub(crate) fn finish_ordered(
     let had_no_effect = |error: &Error| error.outcome() == Outcome::NotApplied;
     let last = answered.iter().rposition(|(_, answer)| !answer.as_ref().is_err_and(had_no_effect));
     let refused = answered.split_off(last.map_or(0, |last| last + 1));
+
     let mut in_doubt = false;
     for (proposal, answer) in answered {
         in_doubt |= answer.as_ref().is_err_and(Error::outcome_unknown);
         proposal.reply.send(answer);
     }
+
     let again = refused.into_iter().filter_map(|(p, answer)| outcomes::resolve(p, answer));
     if in_doubt {
         again.for_each(|p| p.reply.send(Err(Error::Dropped)));

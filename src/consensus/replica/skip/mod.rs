@@ -1,7 +1,8 @@
 //! Decides which commands of an entry in `Config::skip_apply` are skipped, or that the setting is
 //! refused (R32, R35).
 //!
-//! It does no IO: the apply task asks the members for their [`SkipVote`], and writes the notes.
+//! It does no IO. The apply task asks the members for their [`SkipVote`], which is what each knows
+//! about the entry, and writes the [`Note`]s to the data directory.
 //!
 //! The setting names an entry, and the failures of the Stores name the command. A deterministic
 //! Store fails at the same commands everywhere, so all replicas find the same ones. A panic, an
@@ -37,11 +38,13 @@ pub(crate) const ALL: u32 = u32::MAX;
 pub(crate) type Positions = BTreeSet<u32>;
 
 impl SkipVote {
+    /// Whether the member has applied the entry, or has a state that includes it.
     fn is_past(&self) -> bool {
         self.has_applied || self.is_covered
     }
 
-    /// Its failure, unless one of these skipped commands may explain it.
+    /// The position at which the member has failed, unless one of these skipped commands may explain
+    /// the failure. The position is 0 if the command is unknown.
     fn failure_beyond(&self, skipped: &Positions) -> Option<u32> {
         self.failed.filter(|at| match *at {
             0 | ALL => skipped.is_empty(),
@@ -65,7 +68,7 @@ pub(crate) struct Poll {
 
 impl Poll {
     fn find(&self, wanted: impl Fn(&SkipVote) -> bool) -> Option<NodeId> {
-        self.answers.iter().find(|(_, standing)| wanted(standing)).map(|(node, _)| *node)
+        self.answers.iter().find(|(_, vote)| wanted(vote)).map(|(node, _)| *node)
     }
 }
 
@@ -94,17 +97,21 @@ pub(crate) struct Held {
 /// The setting, and what this node has recorded about skips and failures.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Skips {
+    /// The entries in `Config::skip_apply`.
     listed: BTreeSet<Index>,
     /// The entries with a [`Note::Listed`].
     accepted: BTreeSet<Index>,
+    /// The skips that are durable in the data directory.
     recorded: BTreeMap<Index, Positions>,
     /// The entries with a [`Note::Skipped`], which never become a part of a batch.
     pub(crate) whole: BTreeSet<Index>,
-    /// The first and last entry of the call in which the last run failed, and the command.
+    /// The first and last entry of the call in which the last run failed, and the position of the
+    /// command: 0 if it is unknown, or [`ALL`].
     failure: Option<(Index, Index, u32)>,
     /// Whether that call has only taken too long or lacked space, which it may not have elsewhere.
     has_hung: bool,
-    /// The first and last entry of that call, and of each [`Note::Unsettled`].
+    /// The first and last entry of that call, and of each [`Note::Unsettled`]. These entries are
+    /// *unsettled*: the other members may have skipped one of them.
     unsettled: BTreeSet<(Index, Index)>,
     /// No member has skipped an unsettled entry below this index, so the members need not be asked
     /// about each of them.
@@ -118,16 +125,22 @@ pub(crate) struct Skips {
 }
 
 impl Skips {
+    /// `listed` is `Config::skip_apply`, and `found` are the notes in the data directory.
     pub(crate) fn new(listed: &[Index], found: &[Note], held: Held) -> Self {
         // The entries up to index 1 hold no commands.
         let listed = listed.iter().copied().filter(|index| *index > 1).collect();
         let refusals = Refusals::new(found, held.floor, held.last);
         let mut new = Self { listed, held, refusals, ..Self::default() };
+
         for note in found {
             match *note {
                 Note::Skipped(_) | Note::SkippedCommand { .. } => new.record(*note),
-                Note::Listed(index) => drop(new.accepted.insert(index)),
-                Note::Unsettled { first, last } => drop(new.unsettled.insert((first, last))),
+                Note::Listed(index) => {
+                    new.accepted.insert(index);
+                }
+                Note::Unsettled { first, last } => {
+                    new.unsettled.insert((first, last));
+                }
                 Note::Applying { first, last } => {
                     // A command that hangs in this call has a more exact note.
                     new.failure.get_or_insert((first, last, if first == last { ALL } else { 0 }));
@@ -148,6 +161,8 @@ impl Skips {
                 }
             }
         }
+
+        // A lack of space counts as a failure, so the operator can skip that command (R58).
         if let Some((index, lack)) = new.refusals.last_lack().filter(|(_, lack)| lack.position > 0)
         {
             new.unsettled.extend(new.failure.map(|(first, last, _)| (first, last)));
@@ -174,6 +189,7 @@ impl Skips {
         {
             return Err(refusal(*index, "the state of this node includes it"));
         }
+
         let unlisted = self.accepted.difference(&self.listed).copied();
         let stale = unlisted.filter(|index| *index > self.held.floor);
         // The note of the failure is replaced as soon as the Store is given its first entry.
@@ -187,7 +203,7 @@ impl Skips {
         index <= self.held.floor || self.failure.is_some_and(|(first, ..)| index < first)
     }
 
-    /// Takes note of a skip that is durable.
+    /// Takes note of a skip. The caller must have made the note durable.
     pub(crate) fn record(&mut self, note: Note) {
         let (index, position) = match note {
             Note::Skipped(index) => {
@@ -228,8 +244,8 @@ impl Skips {
         self.trial == Some(index)
     }
 
-    /// Whether this entry is a batch of its own, and needs a [`Verdict`]. After a failure that
-    /// holds without the setting too: a fixed Store must not apply what the others have skipped.
+    /// Whether this entry is a batch of its own, and needs a [`Verdict`]. After a failure, that is
+    /// so even without the setting: a fixed Store must not apply what the others have skipped.
     pub(crate) fn concerns(&self, index: Index) -> bool {
         self.is_listed(index)
             || self.recorded.contains_key(&index)
@@ -265,7 +281,7 @@ impl Skips {
             None => self.overdue.clone_from(&poll.silent),
         }
         if poll.silent.is_empty() {
-            let skips = poll.answers.iter().filter_map(|(_, standing)| standing.next_skip);
+            let skips = poll.answers.iter().filter_map(|(_, vote)| vote.next_skip);
             self.unskipped_below = skips.min().unwrap_or(Index::MAX);
         }
     }
@@ -283,6 +299,7 @@ impl Skips {
         let has_applied = !is_covered && index <= applied;
         let failure = self.failure.filter(|(first, last, _)| (*first..=*last).contains(&index));
         let may_have_applied = index <= self.held.seen && self.failure.is_none();
+
         SkipVote {
             skipped: self.recorded(index).into_iter().collect(),
             has_applied,
@@ -309,8 +326,10 @@ impl Skips {
     /// `Config` if a member has applied what this node would skip.
     pub(crate) fn decide(&self, index: Index, is_whole: bool, poll: &Poll) -> Result<Verdict> {
         let own = self.standing(index, 0);
-        let all = || poll.answers.iter().map(|(_, standing)| standing).chain([&own]);
+        let all = || poll.answers.iter().map(|(_, vote)| vote).chain([&own]);
         let skipped: Positions = all().flat_map(|s| &s.skipped).copied().collect();
+
+        // Without the setting, this node only follows the skips of the others.
         if !self.is_listed(index) {
             let waits = skipped.is_empty() && !zoo::has(Bug::FailedAppliesAtOnce);
             return Ok(match poll.awaited.filter(|_| waits) {
@@ -318,24 +337,28 @@ impl Skips {
                 None => Verdict::Skip(skipped),
             });
         }
+
         // A snapshot does not show whether its entries were skipped, nor does a state of 0.2.
         let trusts_state = skipped.is_empty() && self.held.protocol >= SKIPS_BY_COMMAND;
-        let has_applied = |s: &SkipVote| match s.skipped.is_empty() {
-            true => s.has_applied || (s.is_covered && !s.is_listed && trusts_state),
-            false => {
-                let theirs: Positions = s.skipped.iter().copied().collect();
-                let ours = own.skipped.iter().copied().chain(own.failure_beyond(&theirs));
-                s.is_past() && !theirs.contains(&ALL) && !theirs.is_superset(&ours.collect())
+        let has_applied = |vote: &SkipVote| {
+            if vote.skipped.is_empty() {
+                return vote.has_applied || (vote.is_covered && !vote.is_listed && trusts_state);
             }
+            let theirs: Positions = vote.skipped.iter().copied().collect();
+            let ours = own.skipped.iter().copied().chain(own.failure_beyond(&theirs));
+            vote.is_past() && !theirs.contains(&ALL) && !theirs.is_superset(&ours.collect())
         };
         if let Some(node) = poll.find(has_applied).filter(|_| !zoo::has(Bug::AppliedSkipped)) {
             return Err(refusal(index, &format!("node {node} has applied it")));
         }
+
+        // This node needs no quorum to follow the skips of others, or to try the entry itself.
         let failure = own.failure_beyond(&skipped);
         let is_unsure = |s: &SkipVote| s.is_unsure && !is_whole && skipped.is_empty();
         if (!skipped.is_empty() && failure.is_none()) || is_unsure(&own) {
             return Ok(Verdict::Skip(skipped));
         }
+
         if let Some(node) = poll.awaited {
             return Ok(Verdict::Wait(format!("node {node} has not answered")));
         }
@@ -343,6 +366,8 @@ impl Skips {
             let why = format!("node {node} may have finished the command: start it, or remove it");
             return Ok(Verdict::Wait(why));
         }
+
+        // A further command is skipped only if no member that answers may still apply it.
         let culprit = if is_whole { Some(ALL) } else { culprit(index, &own, &skipped, poll)? };
         let tries = poll.find(|s| !s.is_past() && (!s.is_listed || is_unsure(s)));
         Ok(match (culprit, tries) {
@@ -358,14 +383,14 @@ impl Skips {
 
 /// The next command to skip, if a quorum of the voters has failed and the command is known.
 fn culprit(index: Index, own: &SkipVote, skipped: &Positions, poll: &Poll) -> Result<Option<u32>> {
-    let all =
-        poll.answers.iter().map(|(node, standing)| (*node, standing)).chain([(poll.own, own)]);
+    let all = poll.answers.iter().map(|(node, vote)| (*node, vote)).chain([(poll.own, own)]);
     let failures: Vec<(NodeId, u32)> =
         all.filter_map(|(node, s)| Some((node, s.failure_beyond(skipped)?))).collect();
     let has_quorum = |counts: fn(u32) -> bool| {
         let votes = failures.iter().filter(|(node, at)| poll.voters.contains(node) && counts(*at));
         votes.count() > poll.voters.len() / 2 || zoo::has(Bug::SkipWithoutQuorum)
     };
+
     let mut exact = failures.iter().filter(|(_, at)| !matches!(*at, 0 | ALL));
     let Some((one, position)) = exact.next() else {
         return Ok(has_quorum(|at| at == ALL).then_some(ALL));

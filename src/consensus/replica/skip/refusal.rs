@@ -4,6 +4,12 @@
 //! result in the same way. But a lack of space can pass, so a member must be able to take its failure
 //! back. The log orders that against the refusal.
 //!
+//! 1. A member whose Store has no space records a [`Lack`], and asks the others for theirs.
+//! 2. Once all lack space, it *reports*: it gives its lack the number of the next *round*.
+//! 3. If all have reported in that round, a member proposes to refuse the command. If a member has
+//!    room again before that, it proposes another attempt.
+//! 4. The first [`Decision`] for that round in the log counts, and every member follows it.
+//!
 //! Invariants:
 //! - A member reports only if it has never applied the entry. The report is durable before another
 //!   member sees it, and binds it until the log has decided that round.
@@ -27,7 +33,7 @@ use crate::types::{Index, NodeId};
 pub(crate) struct Decisions(BTreeMap<(Index, u32), Decision>);
 
 impl Decisions {
-    /// Call it in the order of the log.
+    /// Call it in the order of the log, because the first decision of a round counts.
     pub(crate) fn record(&mut self, decision: Decision) {
         self.0.entry((decision.index, decision.round)).or_insert(decision);
     }
@@ -71,6 +77,7 @@ impl Situation {
         if self.is_old {
             return Err("its protocol version is below 5".to_owned());
         }
+
         let check = |lack: Lack| match lack {
             Lack { is_unapplied: false, .. } => Err("may have applied it before a restart"),
             Lack { position: 0, .. } => Err("only has to write its mark"),
@@ -126,6 +133,7 @@ impl Refusals {
                 new.resume(index, Some(position));
             }
         }
+
         for note in found {
             let Note::NoSpace { index, lack } = *note else { continue };
             new.notes.push(*note);
@@ -174,9 +182,13 @@ impl Refusals {
         self.lacks.insert(index, lack);
     }
 
+    /// The next step of this member for the entry at `index`. The caller must do what the variant of
+    /// [`Step`] documents, and ask again after a wait.
     pub(crate) fn step(&self, index: Index, situation: &Situation, decided: &Decisions) -> Step {
         let Some(own) = self.lack(index) else { return Step::Resume(None) };
         let all = situation.lacks(own);
+
+        // Without a report, this member is free to try again.
         let Some(round) = own.round else {
             return match all {
                 _ if situation.has_room => Step::Resume(None),
@@ -184,9 +196,12 @@ impl Refusals {
                 Err(why) => Step::Wait(why),
             };
         };
+
+        // The report binds this member until the log has decided its round.
         if let Some(decision) = decided.of(index, round) {
             return Step::Resume(decision.refused);
         }
+
         let decide = |refused| Step::Propose(Decision { index, round, refused });
         match all {
             _ if situation.has_room && zoo::has(Bug::ReportNotBinding) => Step::Resume(None),

@@ -1,6 +1,8 @@
 //! The decisions of a snapshot transfer, at both ends: which offers are accepted, where an
 //! interrupted transfer resumes, which file is kept after a failure, and what the node receives.
 //!
+//! [`offer`] and [`resume`] are the sender's part, and [`Receiver`] is the peer's.
+//!
 //! The driver and the simulator move the bytes. They pass each disk operation in as a closure.
 //!
 //! Invariants (R24):
@@ -107,9 +109,9 @@ impl<F: PartialFile> Receiver<F> {
         Ok(kept.map(|(.., partial)| partial.held()).unwrap_or_default())
     }
 
-    /// Accepts an incoming snapshot, which takes one of the [`MAX_RECEIVING`] slots until
-    /// [`Receiver::release`]. Also returns the older partial file that is no longer needed. Delete
-    /// that first: the new file may need its space.
+    /// Accepts an incoming snapshot, which takes one of the [`MAX_RECEIVING`] slots. The caller must
+    /// call [`Receiver::release`] however the transfer ends. Also returns the older partial file
+    /// that is no longer needed. Delete that first: the new file may need its space.
     ///
     /// # Errors
     /// `Busy` if this peer has an open transfer, or no slot is free; `Malformed`.
@@ -121,11 +123,13 @@ impl<F: PartialFile> Receiver<F> {
         let Some(meta) = message.snapshot.as_deref().cloned() else {
             return Err(Refusal::Malformed("a snapshot message without a snapshot".to_owned()));
         };
+
         let resume = std::mem::take(&mut message.resume);
         let fits = self.held(from, resume.file)?.bytes == resume.offset && resume.offset > 0;
         if self.senders.len() >= MAX_RECEIVING {
             return Err(Refusal::Busy(format!("already receiving {MAX_RECEIVING} snapshots")));
         }
+
         self.senders.insert(from);
         self.last = from;
         let file = self.kept.take_if(|(_, of, _)| fits && *of == meta).map(|(.., file)| file);
@@ -212,9 +216,10 @@ impl<F> Receiving<F> {
 }
 
 fn refusal(error: StorageError) -> Refusal {
-    match matches!(error, StorageError::Corrupt { .. } | StorageError::Contract(_)) {
-        true => Refusal::Malformed(error.to_string()),
-        false => Refusal::Busy(error.to_string()),
+    if matches!(error, StorageError::Corrupt { .. } | StorageError::Contract(_)) {
+        Refusal::Malformed(error.to_string())
+    } else {
+        Refusal::Busy(error.to_string())
     }
 }
 

@@ -44,8 +44,8 @@ const LEVELS: [(u32, Level); 4] =
 pub(in crate::consensus::node) struct Vitals {
     /// The failing links of this node.
     pub(in crate::consensus::node) links: Links,
-    /// Whether this node has led since its start, or had a heartbeat that did not call it behind.
-    /// Leaders before release 0.5 call nobody behind.
+    /// Whether this node has led since its start, or had a heartbeat that did not mark it as behind.
+    /// Leaders before release 0.5 mark no follower as behind.
     pub(in crate::consensus::node) has_caught_up: bool,
     /// The tick and the receiver of this node's last report.
     sent: (u64, RaftId),
@@ -90,6 +90,7 @@ impl Vitals {
         let kind = message.inner.get_msg_type();
         if kind == T::MsgHeartbeatResponse {
             message.aside = HeartbeatExtra {
+                // The index travels plus one, because 0 means that the sender reports none.
                 applied: core.store.applied + 1,
                 health: if core.disk.refuses_commands() { DISK_LOW } else { 0 },
                 protocol: core.limits.protocol,
@@ -98,27 +99,37 @@ impl Vitals {
         } else if core.store.awaits_commits && kind == T::MsgAppendResponse {
             message.aside.health = AWAITS_COMMITS;
         }
+
         let has_findings = kind == T::MsgHeartbeat
             && self.findings != Findings::default()
             && core.protocol() >= VITALS;
         let findings = has_findings.then(|| self.findings.clone());
         let report = self.report(core, message);
+
         let question = comparer.question(core, message.to(), kind);
         let answer = comparer.take_answer(core, kind);
-        let suspects = Some(&core.store.suspects)
-            .filter(|s| s.end > core.store.applied + 1 && kind == T::MsgHeartbeat);
-        let failed =
-            suspects.map(|s| Range { after: s.start - 1, through: s.end - 1, sums: vec![] });
+
+        // A heartbeat names the entries at which the leader's Store has failed (R35).
+        let suspects = &core.store.suspects;
+        let announces_failure = suspects.end > core.store.applied + 1 && kind == T::MsgHeartbeat;
+        let failed = announces_failure.then(|| Range {
+            after: suspects.start - 1,
+            through: suspects.end - 1,
+            sums: vec![],
+        });
+
         // A leader that has just started expects nothing of the Stores yet.
         let expected = core.store.expected.max(core.election.inherited);
         let is_behind = kind == T::MsgHeartbeat
             && !core.hosting.is_hosted()
             && core.protocol() >= VITALS
             && core.matched(message.to()) < expected;
-        let snapshot_failure = match kind == T::MsgHeartbeat && core.protocol() >= VITALS {
-            true => stragglers::snapshot_failure(core, message.to(), snapshots.failure()),
-            false => None,
+        let snapshot_failure = if kind == T::MsgHeartbeat && core.protocol() >= VITALS {
+            stragglers::snapshot_failure(core, message.to(), snapshots.failure())
+        } else {
+            None
         };
+
         let has_any = is_behind || report.is_some() || findings.is_some() || failed.is_some();
         if has_any || question.is_some() || answer.is_some() || snapshot_failure.is_some() {
             let attachment = Attachment {
@@ -138,7 +149,8 @@ impl Vitals {
     /// The report for an outgoing message, if one is due.
     fn report(&mut self, core: &Core, message: &Message) -> Option<Report> {
         use MessageType as T;
-        let (kind, sent) = (message.inner.get_msg_type(), (core.tick, message.to()));
+        let kind = message.inner.get_msg_type();
+        let sent = (core.tick, message.to());
         let responds = matches!(kind, T::MsgHeartbeatResponse | T::MsgAppendResponse);
         // Only periodic heartbeats lack a context. Those of ReadIndex rounds have one.
         let is_periodic = kind == T::MsgHeartbeatResponse && message.inner.context.is_empty();
@@ -147,6 +159,7 @@ impl Vitals {
         if !is_due || core.protocol() < VITALS {
             return None;
         }
+
         self.sent = sent;
         let cut_off = core.peers.iter().filter(|(_, peer)| peer.is_cut_off).map(|(id, _)| id);
         Some(Report {
@@ -175,13 +188,16 @@ impl Vitals {
         extra: HeartbeatExtra,
         bytes: Option<&[u8]>,
     ) {
-        let (mut report, mut findings) = (None, None);
+        let mut report = None;
+        let mut findings = None;
         let mut is_behind = false;
         let mut snapshot_failure = None;
         if let Some(attachment) = bytes.and_then(|bytes| Attachment::decode(bytes).ok()) {
-            (report, findings) = (attachment.report, attachment.findings);
+            report = attachment.report;
+            findings = attachment.findings;
             is_behind = attachment.is_behind;
             snapshot_failure = attachment.snapshot_failure;
+
             if let Some(question) = attachment.question.filter(|_| from == core.raw.raft.leader_id)
             {
                 comparer.on_question(core, question, kind);
@@ -194,21 +210,25 @@ impl Vitals {
                 comparer.on_answer(core, from, answer);
             }
         }
+
         if kind == MessageType::MsgHeartbeat {
             if from == core.raw.raft.leader_id {
                 core.hosting.keep_above = extra.applied.checked_sub(1);
                 self.snapshot_failure = snapshot_failure.map(|reason| (core.term(), reason));
+
                 let level = LEVELS.iter().find(|(code, _)| *code == extra.health);
                 let health = level.map(|(_, level)| (core.term(), *level));
-                let has_changed = std::mem::replace(&mut self.leader_health, health) != health;
-                let before = self.has_caught_up;
+                let health_changed = std::mem::replace(&mut self.leader_health, health) != health;
+                let had_caught_up = self.has_caught_up;
                 self.has_caught_up |= !is_behind;
-                let has_changed = has_changed || before != self.has_caught_up;
+                let has_changed = health_changed || had_caught_up != self.has_caught_up;
                 core.status_changed |= has_changed && !core.hosting.is_hosted();
+
                 self.set_findings(core, findings.unwrap_or_default());
             }
             return;
         }
+
         let is_leader = core.is_leader();
         let peer = core.peers.entry(from);
         if kind == MessageType::MsgHeartbeatResponse && is_leader {
@@ -266,12 +286,14 @@ impl Vitals {
         let mut alarms = self.findings.alarms();
         // Clocks belong to the nodes, so group 0 reports them once for all.
         alarms.retain(|alarm| alarm.kind != Kind::ClockSkew || !core.hosting.is_hosted());
+
         let fails = |id| core.is_leader() && core.is_active(id) && core.peers[id].calls_fail();
         alarms.extend(core.members().iter().filter(|m| fails(m.raft_id)).map(|m| Alarm {
             kind: Kind::MemberCallsFail,
             node: m.node_id,
             detail: format!("node {} at {} cannot forward calls to the leader", m.node_id, m.addr),
         }));
+
         let short =
             backpressure::short_voter(core).filter(|_| core.is_leader() && !core.disk.is_low());
         alarms.extend(short.map(|(node, free)| Alarm {
@@ -290,7 +312,9 @@ impl Vitals {
         if before == self.findings {
             return;
         }
-        let (before, now) = (before.alarms(), self.findings.alarms());
+
+        let before = before.alarms();
+        let now = self.findings.alarms();
         core.status_changed |= before.len() != now.len();
         let is_new = |a: &&Alarm| !before.iter().any(|b| (a.kind, a.node) == (b.kind, b.node));
         for alarm in now.iter().filter(is_new).filter(|_| !core.hosting.is_hosted()) {

@@ -1,7 +1,9 @@
-//! The digests of this Store's recent replies.
+//! The digests of this Store's recent replies, which `replies` compares with the leader's (R33).
 //!
-//! Invariant: it answers only for entries that the Store has applied in this run, and since its
-//! last restore.
+//! The history keeps running sums, so the digest of any range is the difference of two of them.
+//!
+//! Invariant: the history answers only for entries that the Store has applied in this run, and
+//! since its last restore.
 
 use std::collections::VecDeque;
 
@@ -69,7 +71,8 @@ impl History {
 
     /// The part of a range that the history covers, with its digests.
     pub(super) fn answer(&self, after: Index, through: Index) -> Range {
-        let (after, through) = (after.max(self.after), through.min(self.through));
+        let after = after.max(self.after);
+        let through = through.min(self.through);
         let sums = parts(after, through).filter_map(|(a, b)| Some(self.sum(a, b)?.to_bits()));
         Range { after, through, sums: sums.collect() }
     }

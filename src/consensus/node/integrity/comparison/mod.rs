@@ -1,8 +1,17 @@
 //! Compares the replicas: their replies as they go, and their whole states from time to time (R33).
 //!
 //! The leader asks in its heartbeats, and members answer in their responses. Nothing is appended to
-//! the log, and older releases ignore the questions. This file is a member's side; the rest is in
-//! submodules:
+//! the log, and older releases ignore the questions.
+//!
+//! | word | meaning |
+//! | --- | --- |
+//! | digest | A hash of the replies to a range of entries, or of a whole state. |
+//! | round | One comparison of whole states, at one log index. |
+//! | origin | A member's program, and where its state comes from. |
+//! | verdict | Which members are known to differ. The leader changes it, and all keep a copy. |
+//! | class | Members that the verdict lists as equal. Each class is one *side* of a difference. |
+//!
+//! This file is a member's part; the rest is in submodules:
 //! - `history`: the digests of this Store's recent replies.
 //! - `leader`, `replies`, `rounds`: the leader's questions, about replies and about states.
 //! - `turns`: comparing a state that is slow to hash.
@@ -44,8 +53,8 @@ use rounds::Task;
 
 /// The first periodic comparison of a single group comes this soon after a start.
 const FIRST_ROUND: Duration = Duration::from_secs(60);
-/// The comparison of a member that has restarted or got a snapshot keeps this many election timeouts
-/// from the start of the leader, and from the last comparison.
+/// The comparison of a member that has restarted or got a snapshot waits this many election
+/// timeouts after the start of the leader, and after the last comparison.
 const RESTART_TIMEOUTS: u64 = 5;
 /// A leader does not sleep for this many heartbeats after it has changed a verdict, which they carry.
 #[cfg(feature = "groups")]
@@ -69,6 +78,7 @@ pub(in crate::consensus::node) struct Comparer {
     failure: Option<String>,
     /// This node has restarted or replaced its state, and its Store was not asked for a digest since.
     is_unchecked: bool,
+    /// Some while this node leads.
     leader: Option<Leader>,
     /// The tick of the first round that the Store has declined since its last digest. It outlasts
     /// the term, because a leader may be a follower only between two rounds.
@@ -101,19 +111,23 @@ impl Comparer {
         }
     }
 
-    /// Describes the program, before the Store has applied anything.
+    /// Describes the program, and begins the check of the replay (R57, step 2). Call it before the
+    /// Store has applied anything.
     pub(in crate::consensus::node) fn set_program(&mut self, core: &mut Core, program: Program) {
         self.origin.program = program.id;
         // A state in memory is checked by its replay, and many groups have their own `may-stop`.
         let is_single = !core.hosting.is_hosted() && !core.hosting.is_catalogue;
         let is_database = core.store.syncs && is_single;
         self.origin.reply_format = is_database.then_some(core.checks.reply_format);
+
         let floor = if zoo::has(Bug::HistoryFromZero) { 0 } else { core.store.floor };
         self.history =
             program.compares_replies.then(|| History::at(floor + u64::from(program.resumes)));
         core.start_replay_check(self.origin.run, self.history.as_ref().map(|h| h.after));
     }
 
+    /// Takes the digest of the replies to one entry. The caller must report entries in log order,
+    /// and each before [`Self::on_applied`] covers it.
     pub(super) fn on_replied(&mut self, core: &mut Core, index: Index, digest: ReplyDigest) {
         let Some(history) = &mut self.history else { return };
         // The digest of a resumed entry lacks its first replies.
@@ -123,8 +137,11 @@ impl Comparer {
         history.push(index, digest);
     }
 
+    /// The Store has applied the entries up to `index`. That may end the check of the replay.
     pub(in crate::consensus::node) fn on_applied(&mut self, core: &mut Core, index: Index) {
-        self.history.iter_mut().for_each(|history| history.through = index);
+        if let Some(history) = &mut self.history {
+            history.through = index;
+        }
         if core.soundness.replies.is_checking() && core.soundness.replies.on_applied(index) {
             core.on_replay_checked();
         }
@@ -149,7 +166,8 @@ impl Comparer {
     pub(in crate::consensus::node) fn on_replaced(&mut self, core: &mut Core, index: Index) {
         if index > self.origin.replaced_at {
             let source = self.resync.take_if(|(at, _)| *at == index).map_or(0, |(_, node)| node);
-            (self.origin.replaced_at, self.origin.source) = (index, source);
+            self.origin.replaced_at = index;
+            self.origin.source = source;
             self.is_unchecked = true;
             core.soundness.replies.on_replaced(index);
         }
@@ -172,6 +190,7 @@ impl Comparer {
         let Some((task, began)) = self.task.as_mut().filter(|(task, _)| task.round == round) else {
             return;
         };
+
         core.soundness.has_digest = Some(!matches!(digested, Digested::Unsupported));
         let (result, failure) = match digested {
             Digested::Digest(digest) => {
@@ -191,7 +210,10 @@ impl Comparer {
                 (Err(LeftOut::Failed), Some(reason))
             }
         };
-        (task.result, self.failure, core.status_changed) = (Some(result), failure, true);
+
+        task.result = Some(result);
+        self.failure = failure;
+        core.status_changed = true;
         self.lead(core);
     }
 
@@ -221,8 +243,11 @@ impl Comparer {
 
     /// In how many ticks this leader compares the states without a cause.
     pub(in crate::consensus::node) fn due_in(&self, core: &Core) -> Option<u64> {
-        let (leader, period) = (self.leader.as_ref()?, core.checks.compare_every?);
-        let (last, is_hosted) = (self.task.as_ref().map(|(_, at)| *at), core.hosting.is_hosted());
+        let leader = self.leader.as_ref()?;
+        let period = core.checks.compare_every?;
+        let last = self.task.as_ref().map(|(_, at)| *at);
+        let is_hosted = core.hosting.is_hosted();
+
         let period = if last.is_none() && !is_hosted { period.min(FIRST_ROUND) } else { period };
         let mut wait = core.config.ticks(period);
         if leader.has_unchecked(core) {
@@ -230,6 +255,7 @@ impl Comparer {
             let timeouts = if is_hosted { last.is_some().into() } else { RESTART_TIMEOUTS };
             wait = wait.min(timeouts * core.limits.election_tick);
         }
+
         let due = last.unwrap_or(0).saturating_add(wait);
         (core.members().len() > 1).then(|| due.saturating_sub(core.tick))
     }
@@ -252,8 +278,8 @@ impl Comparer {
         self.history.iter_mut().for_each(History::shrink);
     }
 
-    /// Whether a member knows the verdict, if that concerns it. Only then does it keep its state
-    /// before a snapshot replaces it.
+    /// Whether a member knows the verdict, or is on no side of it. A leader must ask this before it
+    /// sends a snapshot: only an informed member backs up the state that the snapshot replaces.
     pub(in crate::consensus::node) fn has_informed(&self, core: &Core, id: RaftId) -> bool {
         core.sides().class_of(id).is_none()
             || self.leader.as_ref().is_some_and(|leader| leader.has_informed(id))
@@ -287,7 +313,9 @@ impl Comparer {
 
     /// Answers the callers, so that a comparison does not delay the shutdown.
     pub(in crate::consensus::node) fn stop(&mut self, core: &mut Core) {
-        self.leader.take().into_iter().for_each(|leader| leader.resign(core));
+        if let Some(leader) = self.leader.take() {
+            leader.resign(core);
+        }
     }
 
     pub(in crate::consensus::node) fn tick(&mut self, core: &mut Core) {
@@ -362,6 +390,7 @@ impl Comparer {
     pub(in crate::consensus::node) fn alarms(&self, core: &Core) -> Vec<Alarm> {
         let own =
             |kind, detail: &str| Alarm { kind, node: core.identity.node_id, detail: detail.into() };
+
         let difference = core.soundness.verdict.difference(core).map(|difference| {
             let (kind, node) = match (&difference.majority[..], &difference.others.concat()[..]) {
                 ([], _) => (Kind::NoQuorumAgrees, 0),
@@ -374,20 +403,22 @@ impl Comparer {
             let found = self.leader.as_ref()?.faulty_upgrade(core)?;
             Some(Alarm { kind: Kind::ReplicaDiffers, node: found.node, detail: found.to_string() })
         });
+
         let isolated =
             core.is_isolated_as_diverged(core.raft_id()).then(|| own(Kind::Isolated, ISOLATED));
         let failure = self.failure.as_ref().map(|reason| own(Kind::DigestFails, reason));
         [core.replay_alarm(), difference, isolated, failure].into_iter().flatten().collect()
     }
 
+    /// What the status reports about the comparison.
     pub(in crate::consensus::node) fn replicas(&self, core: &Core) -> Replicas {
-        let origin = |id| match id == core.raft_id() {
-            true => Some(self.origin),
-            false => self.leader.as_ref()?.origin(id),
+        let origin = |id| {
+            if id == core.raft_id() { Some(self.origin) } else { self.leader.as_ref()?.origin(id) }
         };
-        let releases = core.members().iter();
+        let members = core.members().iter();
         let releases =
-            releases.filter_map(|m| Some((m.node_id, Release(origin(m.raft_id)?.release))));
+            members.filter_map(|m| Some((m.node_id, Release(origin(m.raft_id)?.release))));
+
         let verdict = core.sides();
         Replicas {
             difference: verdict.difference(core),
@@ -406,9 +437,11 @@ impl Comparer {
 
     fn answer(&self, core: &Core, question: &Question) -> Answer {
         let verdict = &core.soundness.verdict;
-        let (history, task) = (self.history.as_ref(), self.task.as_ref().map(|(task, _)| task));
+        let history = self.history.as_ref();
+        let task = self.task.as_ref().map(|(task, _)| task);
         let entry = question.entry.checked_sub(1).map(|after| (after, question.entry));
         let is_newer = verdict.is_newer_than(question.verdict.as_ref());
+
         Answer {
             origin: self.origin,
             range: history.zip(question.range.as_ref()).map(|(h, r)| h.answer(r.after, r.through)),
@@ -426,6 +459,7 @@ impl Comparer {
         }
     }
 
+    /// Takes part in this round, unless this node knows it already, or a later one.
     fn join(&mut self, core: &mut Core, round: RoundId, may_decline: bool) {
         if self.task.as_ref().is_none_or(|(task, _)| task.round < round) {
             self.task = Some((Task::new(round, may_decline), core.tick));
@@ -437,15 +471,20 @@ impl Comparer {
         let Some(mut leader) = self.leader.take() else { return };
         let own = self.answer(core, &Question { entry: leader.polled(), ..Question::default() });
         leader.on_answer(core, core.raft_id(), &own, None);
+
         let mut verdict = core.soundness.verdict.clone();
         let ended = leader.judge(core, &mut verdict);
         core.soundness.copied.clear();
         if verdict != core.soundness.verdict {
             let concerns_all = verdict.has_findings() || core.soundness.has_difference();
-            leader.judged = concerns_all.then_some(core.tick).or(leader.judged);
-            (verdict.term, verdict.serial) = (core.term(), verdict.serial.saturating_add(1));
+            if concerns_all {
+                leader.judged = Some(core.tick);
+            }
+            verdict.term = core.term();
+            verdict.serial = verdict.serial.saturating_add(1);
             adopt(core, &verdict);
         }
+
         if let Some(Ended { callers, comparison }) = ended {
             slog::debug!(core.logger, "compared the replicas"; "result" => ?comparison);
             let answer = |caller| Effect::Compared(caller, Box::new(comparison.clone()));
@@ -453,6 +492,7 @@ impl Comparer {
             core.end_check(&comparison);
             core.status_changed = true;
         }
+
         leader.recheck &= core.soundness.has_difference();
         self.leader = Some(leader);
         self.begin_round(core);
@@ -462,11 +502,13 @@ impl Comparer {
     fn begin_round(&mut self, core: &mut Core) {
         let is_due = self.due_in(core) == Some(0);
         let Some(leader) = &mut self.leader else { return };
+
         let may_begin = std::mem::take(&mut leader.is_granted) || !core.hosting.is_hosted();
         let is_urgent = (leader.recheck && core.tick >= leader.recheck_after)
             || matches!(core.soundness.check, Check::Wanted(_));
         let takes_part = leader.takes_part || leader.doubts_upgrade || !leader.callers.is_empty();
         let is_wanted = is_urgent || takes_part || (is_due && may_begin);
+
         if is_wanted && let Some(round) = leader.begin_round(core, is_urgent) {
             if let Check::Wanted(ends) = core.soundness.check {
                 core.soundness.check = Check::Running(ends);
@@ -483,9 +525,11 @@ fn adopt(core: &mut Core, verdict: &Verdict) {
     if !is_valid || !verdict.is_newer_than(Some(&core.soundness.verdict)) {
         return;
     }
+
     let before = core.soundness.verdict.difference(core);
     core.soundness.adopt(verdict.clone());
     core.status_changed = true;
+
     match verdict.difference(core) {
         now if now == before => {}
         Some(now) => {

@@ -1,6 +1,19 @@
 //! What the cluster does about a member whose replay has changed a reply (R57).
 //!
-//! The verdict lists such reports beside its classes, and [`Core::sides`] combines the two. So a
+//! After a restart, the Store *replays* entries that it has applied before. If it now gives other
+//! replies, `integrity::replies` makes a *report*. A *witness* against that report is a member
+//! whose state does not result from the changed replay. The steps of R57 are in these places:
+//!
+//! | step | where |
+//! | --- | --- |
+//! | 1. record | [`Core::schedule_replies`] |
+//! | 2. check | [`Core::start_replay_check`] |
+//! | 3. report | [`Core::on_replay_checked`], [`Verdict::set_replay`] |
+//! | 4. ask for witnesses | [`Core::witnesses`], [`Core::abstentions`] |
+//! | 5. stop the rollout | `rollout`, [`Core::sides`] |
+//! | 6. end the report | [`Core::accept_cleared_replay`] |
+//!
+//! The verdict lists the reports beside its classes, and [`Core::sides`] combines the two. So a
 //! report that ends leaves no trace in the classes. Invariants:
 //! - A member with a report counts towards no majority, until all members are found equal.
 //! - A member whose report is opposed (`rollout`) differs from all other members.
@@ -54,14 +67,20 @@ impl Core {
         let Some(since) = self.opposed_replays().map(|report| report.first).min() else {
             return Cow::Borrowed(verdict);
         };
+
         let has_report = |member: &Placed| self.has_opposed_replay(member.id);
         let changed_replays = self.opposed_replays().cloned().collect();
         let mut sides = Verdict { changed_replays, ..verdict.clone() };
         sides.note_difference(since, true);
+
+        // Members without a class get a common one. If the verdict already has a difference, their
+        // side is unknown, so only those with a report are added.
         let all = self.members().iter().map(|member| Placed { id: member.raft_id, seen_at: since });
         let unplaced = all.filter(|member| verdict.class_of(member.id).is_none());
         let members = unplaced.filter(|m| has_report(m) || !verdict.has_difference()).collect();
         sides.classes.push(Class { members, is_majority: false });
+
+        // Each class then splits into the members with a report and the others.
         for class in std::mem::take(&mut sides.classes) {
             let (changed, members) = class.members.into_iter().partition(has_report);
             sides.classes.push(Class { members, ..class });
@@ -71,7 +90,8 @@ impl Core {
         Cow::Owned(sides)
     }
 
-    /// Begins the check of the entries above `floor`. None: the replies are not comparable.
+    /// Begins the check of the entries above `floor`, which is None if the replies of the Store are
+    /// not comparable. Call it before the Store has applied anything.
     pub(super) fn start_replay_check(&mut self, run: u64, floor: Option<Index>) {
         // The catalogue is no part of the program.
         let applies = self.config.durability != Durability::Volatile && !self.hosting.is_catalogue;
@@ -79,6 +99,7 @@ impl Core {
             self.soundness.replies = Replies::default();
             return;
         };
+
         let replayed_by = self.config.program_version;
         let report = ChangedReplay { id: self.raft_id(), run, replayed_by, ..Default::default() };
         let format = self.checks.reply_format;
@@ -90,6 +111,8 @@ impl Core {
         }
     }
 
+    /// The check has ended. If it has found a changed reply, this logs and records the report, or
+    /// ends the report at once if the operator has consented.
     #[cold]
     pub(super) fn on_replay_checked(&mut self) {
         self.status_changed = true;
@@ -136,7 +159,7 @@ impl Core {
     }
 
     /// Lets the next poll record the digests of the last replies, if that is due. `snapshot` is the
-    /// index of the newest one.
+    /// index of the newest snapshot.
     pub(in crate::consensus::node) fn schedule_replies(&mut self, snapshot: Index) {
         let waited = self.soundness.replies.unrecorded_ticks(self.tick);
         let is_early = waited.is_some_and(|ticks| ticks + 1 < self.config.ticks(RECORD_AFTER));
@@ -164,7 +187,7 @@ impl Core {
         is_sound && (!is_upgraded || report.last <= replies.inherited_through)
     }
 
-    /// The reports for which this member is no witness.
+    /// The `run` of each open report for which this member is no witness.
     pub(super) fn abstentions(&self) -> Vec<u64> {
         let reports = self.soundness.verdict.open_replays();
         reports.filter(|report| !self.is_witness(report)).map(|report| report.run).collect()
@@ -188,16 +211,17 @@ impl Core {
         let mut reports = Vec::from_iter(others.chain(self.own_replay()));
         reports.order_by_key(|report| (!self.is_opposed(report), report.id));
         let (report, others) = reports.split_first()?;
+
         let node = self.node_of(report.id);
         let mut detail = format!("on node {node}, {}", describe(report));
         detail.extend(others.iter().map(|r| format!(", also on node {}", self.node_of(r.id))));
-        detail += &match self.stops_rollout(report) {
-            true => format!(". A quorum has the earlier results, so node {node} is not ready"),
-            false if self.is_opposed(report) => {
-                ". A quorum of its group has the earlier results, so resync that replica".to_owned()
-            }
-            false => ". All nodes keep serving".to_owned(),
-        };
+        if self.stops_rollout(report) {
+            detail += &format!(". A quorum has the earlier results, so node {node} is not ready");
+        } else if self.is_opposed(report) {
+            detail += ". A quorum of its group has the earlier results, so resync that replica";
+        } else {
+            detail += ". All nodes keep serving";
+        }
         detail.extend(self.soundness.replies.undo_copy.iter().map(|advice| format!(". {advice}")));
         Some(Alarm { kind: Kind::ReplayDiffers, node, detail })
     }
@@ -205,9 +229,10 @@ impl Core {
 
 fn describe(report: &ChangedReplay) -> String {
     let ChangedReplay { first, last, given_by, replayed_by, .. } = report;
-    let entries = match first == last {
-        true => format!("entry {first}"),
-        false => format!("some of the entries {first} to {last}"),
+    let entries = if first == last {
+        format!("entry {first}")
+    } else {
+        format!("some of the entries {first} to {last}")
     };
     format!(
         "program version {replayed_by} has replayed {entries} to other replies than version \

@@ -44,14 +44,18 @@ impl Cursor {
     ) -> Option<(Index, ReplyDigest)> {
         // The member knows nothing about earlier entries.
         self.checked = self.checked.max(range.after.min(own.through));
+
         for ((after, through), bits) in parts(range.after, range.through).zip(&range.sums) {
             let ours = own.sum(after, through).filter(|_| through > self.checked);
-            let (Some(ours), theirs) = (ours, ReplyDigest::from_bits(*bits)) else { continue };
+            let Some(ours) = ours else { continue };
+            let theirs = ReplyDigest::from_bits(*bits);
             if ours == theirs || (!is_same_program && ours.outcomes == theirs.outcomes) {
                 self.has_other_content |= ours != theirs;
                 self.checked = through;
                 continue;
             }
+
+            // The next question splits this part again, until it is a single entry.
             if self.suspect <= self.checked || through < self.suspect {
                 self.suspect = through;
             }
@@ -107,6 +111,7 @@ impl Poll {
             return None;
         }
         self.evaluated = self.answers.len();
+
         let group = |sample: fn(u64, ReplyDigest) -> (u64, u32)| {
             let samples = self.answers.iter().map(|(id, (program, digest))| {
                 let (program, digest) = sample(*program, *digest);
@@ -114,10 +119,12 @@ impl Poll {
             });
             verdict::group(&samples.collect::<Vec<_>>())
         };
+
+        // Outcomes must be equal in all programs. The contents of replies count only within one.
         let by_outcomes = group(|_, digest| (0, digest.outcomes));
-        Some(match by_outcomes.len() > 1 || zoo::has(Bug::RepliesUncompared) {
-            true => by_outcomes,
-            false => group(|program, digest| (program, digest.content)),
-        })
+        if by_outcomes.len() > 1 || zoo::has(Bug::RepliesUncompared) {
+            return Some(by_outcomes);
+        }
+        Some(group(|program, digest| (program, digest.content)))
     }
 }

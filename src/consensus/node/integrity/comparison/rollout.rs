@@ -1,7 +1,10 @@
-//! Decides whether a changed replay stops a rollout, or is only reported (R57).
+//! Decides whether a changed replay stops a rollout, or is only reported (R57, step 5).
 //!
-//! A report is *opposed* while a quorum of the voters can witness against it. Every member computes
-//! that from the verdict, in which a voter that is down keeps its last answer. Invariants:
+//! `replays` defines reports and witnesses. A report is *opposed* while a quorum of the voters can
+//! witness against it. Every member computes that from the verdict, in which a voter that is down
+//! keeps its last answer. A report is *settled* once a comparison has found all members equal.
+//!
+//! Invariants:
 //! - A witness has no opposed report, so only a minority of the voters has one.
 //! - With many groups, only a minority of the nodes turns unready.
 //! - A report that is not opposed stops nothing. Its member acknowledges new writes,
@@ -51,7 +54,8 @@ impl Core {
         self.is_opposed(report) && !self.hosting.has_many_opposed_nodes
     }
 
-    /// Whether the snapshot and the log must stay as they are, for the old program.
+    /// Whether the snapshot and the log must stay as they are, for the old program. The caller must
+    /// then record no new snapshot.
     #[inline]
     pub(in crate::consensus::node) fn keeps_history(&self) -> bool {
         self.soundness.replies.report.is_some()
@@ -90,7 +94,8 @@ impl Core {
         opposed > 0 && 2 * opposed >= self.members().iter().filter(|m| m.has_joined()).count()
     }
 
-    /// As `Answer::has_opposed_replica`.
+    /// In the catalogue: whether this node has a replica with an opposed report. None while that
+    /// is unknown, and in any other group.
     pub(super) fn has_opposed_replica(&self) -> Option<bool> {
         match self.hosting.replays {
             Some(ReplayHold::Checking) => None,

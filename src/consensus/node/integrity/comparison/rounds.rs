@@ -98,7 +98,7 @@ impl Round {
         self.members.contains_key(&id)
     }
 
-    /// Records a member's report. Its first result counts.
+    /// Records a member's acknowledgement of the round, or its result. The first result counts.
     pub(super) fn record(
         &mut self,
         core: &Core,
@@ -109,6 +109,7 @@ impl Round {
         if self.members.get(&id).is_none_or(|(_, known)| known.is_none()) {
             self.members.insert(id, (program, result));
         }
+
         let has_worked = !(self.is_declined && id == core.raft_id());
         if has_worked && matches!(result, Some(Ok(_) | Err(LeftOut::NoDigest))) {
             let grace = core.after_timeouts(GRACE_TIMEOUTS) + SLOWER * (core.tick - self.started);
@@ -132,18 +133,21 @@ impl Round {
         core: &Core,
         compares: impl Fn(RaftId) -> bool,
     ) -> Option<(Groups, Comparison)> {
-        let (mut samples, mut left_out) = (Vec::new(), Vec::new());
+        let mut samples = Vec::new();
+        let mut left_out = Vec::new();
         for member in core.members().iter().filter(|member| member.has_joined()) {
             match self.outcome(core, member.raft_id, compares(member.raft_id))? {
                 Ok(sample) => samples.push(sample),
                 Err(reason) => left_out.push((member.node_id, reason)),
             }
         }
+
         samples.order_by_key(|sample| core.node_of(sample.id));
         let groups = verdict::group(&samples);
         let omitted = samples.iter().filter(|s| !groups.iter().any(|group| group.contains(&s.id)));
         left_out.extend(omitted.map(|s| (core.node_of(s.id), LeftOut::OtherProgram)));
         left_out.order_by_key(|(node, _)| *node);
+
         let nodes = |group: &Vec<RaftId>| group.iter().map(|id| core.node_of(*id)).collect();
         let named = groups.iter().map(nodes).collect();
         let is_partial = self.digests().any(|digest| digest.is_partial);
@@ -155,8 +159,9 @@ impl Round {
         self.members.values().filter_map(|(_, result)| (*result)?.ok())
     }
 
-    /// Whether an urgent round has waited long enough for the Store of this member. It does wait
-    /// for one of the minority, which it may clear, and for one that a move would delete unseen.
+    /// Whether an urgent round has waited long enough for the Store of this member. The round keeps
+    /// waiting for a member of the minority, which it may clear, and for a replica that a move
+    /// would otherwise delete without a comparison.
     fn passes_over(&self, core: &Core, id: RaftId) -> bool {
         let has_waited = core.tick >= self.started + URGENT_TIMEOUTS * core.limits.election_tick;
         let is_behind = core.applied_by(id).is_some_and(|applied| applied < self.id.index);

@@ -94,6 +94,7 @@ impl Core {
             // After a snapshot that was refused, the engine first probes above it.
             let is_refused = peer.backoff.failures > 1 && self.matched(id) < self.compacted();
             let is_behind = is_refused || self.progress(id)?.next_idx <= self.compacted();
+
             let (kind, why) = if !is_behind || !self.is_active(id) {
                 return None;
             } else if !self.is_source(self.raft_id(), id) {
@@ -128,14 +129,18 @@ impl Core {
         from != 0 && !self.is_released(from) && self.silent_ticks_as_leader(from) <= limit
     }
 
-    /// Whether the states were compared for this move. If not, asks for that.
+    /// Whether the states were compared for this move. If not, this asks for a comparison, and the
+    /// caller must keep the old replica and ask again later.
     pub(in crate::consensus::node) fn is_checked(&mut self, ends: Move) -> bool {
-        let (check, misses) = (self.soundness.check, self.soundness.misses);
+        let check = self.soundness.check;
         if self.checks.compare_every.is_none() || check == Check::Done(ends) {
             return true;
         }
+
+        let (from, _) = ends;
+        let misses = self.soundness.misses;
         let pauses = misses.of == ends && self.tick < misses.retry_at;
-        let is_away = self.may_return(ends.0) && !self.is_active(ends.0);
+        let is_away = self.may_return(from) && !self.is_active(from);
         if check != Check::Running(ends) && !pauses && !is_away {
             self.soundness.check = Check::Wanted(ends);
         }
@@ -145,12 +150,14 @@ impl Core {
     /// A comparison of states has ended. It is repeated if it has left out a replica of the move.
     pub(super) fn end_check(&mut self, found: &Comparison) {
         let Check::Running(ends @ (from, to)) = self.soundness.check else { return };
+
         // No repetition overcomes these two reasons, and a rollout may need moves.
         let is_final = |why: &LeftOut| matches!(why, LeftOut::NoDigest | LeftOut::OtherProgram);
         let missing = |id| {
             let left_out = found.left_out.iter().find(|(node, _)| *node == self.node_of(id));
             left_out.map(|(_, why)| *why).filter(|why| !is_final(why))
         };
+
         let misses = Some(self.soundness.misses).filter(|m| m.of == ends).unwrap_or_default();
         let is_kept = from != 0 && !self.is_released(from);
         let in_a_row = match missing(from) {
@@ -159,7 +166,9 @@ impl Core {
             Some(_) | None => misses.in_a_row.saturating_add(1),
         };
         let count = misses.count.saturating_add(1);
-        let (lacks_new, may_retry) = (missing(to).is_some(), in_a_row < MAX_MISSES);
+
+        let lacks_new = missing(to).is_some();
+        let may_retry = in_a_row < MAX_MISSES;
         // Only a working replica is worth keeping for ever. The round has waited for a slow one.
         let repeats = match missing(from) {
             _ if !is_kept => lacks_new && may_retry,
@@ -168,16 +177,20 @@ impl Core {
             Some(LeftOut::Unreachable | LeftOut::TooSlow) => lacks_new && may_retry,
             Some(_) => may_retry,
         };
-        let pause = 2_u64.saturating_pow(count - 1).min(LONGEST_PAUSE_TIMEOUTS);
-        (self.soundness.check, self.soundness.misses) = match repeats {
-            true => (
-                Check::None,
-                Misses { of: ends, count, in_a_row, retry_at: self.after_timeouts(pause) },
-            ),
-            false => (Check::Done(ends), Misses::default()),
-        };
+
+        if repeats {
+            let pause = 2_u64.saturating_pow(count - 1).min(LONGEST_PAUSE_TIMEOUTS);
+            let retry_at = self.after_timeouts(pause);
+            self.soundness.check = Check::None;
+            self.soundness.misses = Misses { of: ends, count, in_a_row, retry_at };
+        } else {
+            self.soundness.check = Check::Done(ends);
+            self.soundness.misses = Misses::default();
+        }
     }
 
+    /// The operator has named the source of a resync, so that member may send its state to `target`
+    /// although it differs from the majority.
     pub(in crate::consensus::node) fn name_source(&mut self, source: NodeId, target: NodeId) {
         let raft_id = |node| Some(self.membership.as_ref()?.by_node(node)?.raft_id);
         let named = raft_id(source).zip(raft_id(target));
@@ -190,17 +203,20 @@ impl Core {
         if !self.is_source(from, self.raft_id()) {
             return false;
         }
+
         let index = self.store.emitted;
         let is_volatile = self.config.durability != Durability::Fsync;
         let is_kept = self.soundness.backup == Backup::Durable(index);
         if !self.differs_from(from) || is_volatile || is_kept {
             return true;
         }
+
         let is_idle = !matches!(self.soundness.backup, Backup::Writing(_));
         let known = self.cache().term_at(index).zip(self.membership.clone());
         if let Some((term, membership)) = known.filter(|_| is_idle) {
             self.soundness.backup = Backup::Writing(index);
-            let (position, membership) = (Position { index, term }, Box::new(membership));
+            let position = Position { index, term };
+            let membership = Box::new(membership);
             self.queue_for_store(Effect::Store(Job::Keep { position, membership }));
         }
         false
@@ -221,12 +237,18 @@ impl super::Comparer {
         core: &Core,
         compared: &Replicas,
     ) -> Option<Uncompared> {
-        match () {
-            () if core.members().len() < 2 || core.hosting.is_catalogue => None,
-            () if core.soundness.has_digest == Some(false) => Some(Uncompared::NoDigest),
-            () if core.checks.compare_every.is_none() => Some(Uncompared::TurnedOff),
-            () if core.soundness.has_digest.is_some() || compared.compared_at > 0 => None,
-            () => self.history.is_none().then_some(Uncompared::SoFar),
+        if core.members().len() < 2 || core.hosting.is_catalogue {
+            return None;
         }
+        if core.soundness.has_digest == Some(false) {
+            return Some(Uncompared::NoDigest);
+        }
+        if core.checks.compare_every.is_none() {
+            return Some(Uncompared::TurnedOff);
+        }
+        if core.soundness.has_digest.is_some() || compared.compared_at > 0 {
+            return None;
+        }
+        self.history.is_none().then_some(Uncompared::SoFar)
     }
 }

@@ -39,6 +39,7 @@ pub(super) fn needs_leader(
     if !verdict.has_difference() || is_other_side_away(core, verdict, found) {
         return false;
     }
+
     let is_on_side = |own| groups.iter().flatten().any(|id| verdict.class_of(*id) == Some(own));
     let is_represented = verdict.class_of(core.raft_id()).is_some_and(is_on_side);
     let is_undecided = verdict.is_unconfirmed && groups.len() == 1 && !verdict.is_joined_by(groups);

@@ -1,7 +1,15 @@
 //! Remembers the replies that this replica has given, and checks a replay against them (R57).
 //!
-//! The digests are part of the membership record, so every log stores them, also one that many
-//! groups share. `comparison` reports a difference to the other members, which may clear it.
+//! A *span* is the digest of the replies to a range of entries (`spans`). The spans are part of the
+//! membership record, so every log stores them, also one that many groups share. These are the
+//! first three steps of R57:
+//!
+//! 1. Record: [`Replies::on_replied`] adds a span for each entry, and [`Replies::for_record`]
+//!    returns the spans for the log.
+//! 2. Check: after a restart, [`Replies::start`] picks the recorded spans that the Store will
+//!    replay. [`Replies::on_applied`] compares each of them once its last entry is applied.
+//! 3. Report: the first span that differs begins a report. `comparison` passes that to the other
+//!    members, which may clear it.
 //!
 //! Invariants:
 //! - The record keeps the digests of earlier runs until the replay has matched them, or its report
@@ -24,23 +32,29 @@ const MERGE_AT: usize = 256;
 pub(super) struct Replies {
     /// An empty span with the version and the format of this program. None: nothing is remembered.
     blank: Option<ReplySpan>,
-    /// From earlier runs. Empty once this run's replies have taken their place.
+    /// The spans of earlier runs. Empty once this run's replies have taken their place.
     given: Vec<ReplySpan>,
+    /// The spans of this run.
     own: Vec<ReplySpan>,
-    /// These two are as in [`crate::consensus::node::Node::set_past`].
+    /// Identifies the executable.
     pub(super) build: u32,
+    /// Advice about an undo copy of release 0.5, which the alarm of a changed replay includes.
     pub(super) undo_copy: Option<Box<str>>,
+    /// Some while the replay is being checked.
     check: Option<Box<Check>>,
+    /// The changed replay that this member reports.
     pub(super) report: Option<Box<ChangedReplay>>,
     /// Up to this index, the replies are recorded already, or will not be replayed.
     covered: Index,
-    /// These two are as in the record.
+    /// The program version in the record. [`Replies::start`] replaces it by that of this run.
     program_version: u32,
+    /// Up to this index, the state has the results of earlier versions, or accepted results.
     pub(super) inherited_through: Index,
     /// The indices at which the last two snapshots have begun.
     cuts: [Index; 2],
+    /// Whether the record lacks a reply or a report.
     is_unrecorded: bool,
-    /// The first tick at which that was so.
+    /// The first tick at which `is_unrecorded` was seen to be set.
     unrecorded_since: Option<u64>,
 }
 
@@ -67,6 +81,7 @@ pub(super) struct Start {
 }
 
 impl Replies {
+    /// Reads what the last run has recorded. No reply is added or checked before [`Replies::start`].
     pub(super) fn recorded(record: RecordExtension) -> Self {
         Self {
             given: record.replies,
@@ -77,27 +92,35 @@ impl Replies {
         }
     }
 
+    /// Begins the check of the replay (step 2). Call it once, before the Store applies anything.
     pub(super) fn start(&mut self, Start { floor, commit, format, report }: Start) {
         let report = ChangedReplay { build: self.build, ..report };
         let version = report.replayed_by;
         let blank = ReplySpan { version, format, build: self.build, ..ReplySpan::default() };
+
         // A span in which a database resumes has no sum to compare with, so it is dropped.
         let mut end = floor;
         self.given.retain(|span| {
             let is_replayed = end < span.first && span.first <= span.last && span.last <= commit;
-            end = if is_replayed { span.last } else { end };
+            if is_replayed {
+                end = span.last;
+            }
             is_replayed && !zoo::has(Bug::ReplayUnchecked)
         });
         spans::merge(&mut self.given, &[]);
+
         self.blank = Some(blank);
         self.covered = end;
         if std::mem::replace(&mut self.program_version, blank.version) != blank.version {
             self.inherited_through = end;
         }
+
+        // An old report is dropped if this replay covers its entry, because the check then decides.
         let is_found_again = |old: &ChangedReplay| self.given.iter().any(|s| s.first <= old.first);
         self.report.take_if(|old| is_found_again(old));
         // A recovery may have given this directory another raft id.
         self.report.iter_mut().for_each(|old| old.id = report.id);
+
         let check = Check { position: 0, replayed: blank, report, sum: ReplyDigest::default() };
         self.check = (!self.given.is_empty()).then(|| Box::new(check));
     }
@@ -107,6 +130,7 @@ impl Replies {
         self.check.is_some()
     }
 
+    /// Takes the digest of the replies to one entry (step 1). The caller must keep the log's order.
     #[inline]
     pub(super) fn on_replied(&mut self, index: Index, digest: ReplyDigest) {
         let Some(span) = self.blank.map(|blank| blank.for_entry(index, digest)) else { return };
@@ -120,26 +144,30 @@ impl Replies {
         }
     }
 
-    /// Returns whether the check has just ended.
+    /// Compares the spans that the Store has replayed completely (step 2). Returns whether the check
+    /// has just ended. The caller must then call `Core::on_replay_checked`.
     pub(super) fn on_applied(&mut self, index: Index) -> bool {
         self.compare_through(index);
         let Some(check) = self.check.take_if(|check| check.position == self.given.len()) else {
             return false;
         };
+
         let Check { mut report, sum, .. } = *check;
         if let Some(range) = &mut report.replayed {
             range.sums = vec![sum.to_bits()];
-            self.report = Some(Box::new(match self.report.take() {
+            let report = match self.report.take() {
                 Some(earlier) => combine(*earlier, report),
                 None => report,
-            }));
+            };
+            self.report = Some(Box::new(report));
         } else {
             self.given = Vec::new();
         }
         true
     }
 
-    /// Ends the report. The replies of this run count as given from now on.
+    /// Ends the report (step 6). The replies of this run count as given from now on. The caller
+    /// must write the record, or the next start finds the difference again.
     pub(super) fn accept(&mut self) {
         self.given = Vec::new();
         self.report = None;
@@ -151,6 +179,7 @@ impl Replies {
         self.covered = self.covered.max(index);
         self.given.retain(|span| span.first > index);
         self.report.take_if(|report| report.first <= index);
+
         if let Some((check, blank)) = self.check.as_mut().zip(self.blank) {
             check.position = 0;
             check.replayed = blank;
@@ -172,7 +201,8 @@ impl Replies {
         self.is_unrecorded.then(|| tick - *self.unrecorded_since.get_or_insert(tick))
     }
 
-    /// Returns whether the record lacks a reply. The caller must then write it.
+    /// Drops the spans that the snapshot at this index covers. Returns whether the record lacks a
+    /// reply. The caller must then write the record.
     pub(super) fn flush(&mut self, snapshot: Index) -> bool {
         self.own.retain(|span| span.last > snapshot);
         self.merge();
@@ -181,10 +211,13 @@ impl Replies {
         std::mem::take(&mut self.is_unrecorded)
     }
 
+    /// What the membership record must hold: the spans of earlier runs, then the later ones of this
+    /// run, and the report.
     pub(super) fn for_record(&self) -> RecordExtension {
         let later = self.own.iter().filter(|span| span.first > self.given_through());
         let mut later = Vec::from_iter(later.copied());
         spans::merge(&mut later, &self.all_cuts());
+
         // A database may commit the changed entry long before the check ends.
         let early = self.check.as_ref().map(|check| &check.report).filter(|r| r.replayed.is_some());
         RecordExtension {
@@ -200,6 +233,7 @@ impl Replies {
         self.given.last().map_or(0, |span| span.last)
     }
 
+    /// The indices across which no span may be merged.
     fn all_cuts(&self) -> [Index; 3] {
         [self.cuts[0], self.cuts[1], self.covered]
     }
@@ -210,6 +244,7 @@ impl Replies {
         spans::merge(&mut self.own, &cuts);
     }
 
+    /// Adds the span of one replayed entry to the check, if a recorded span includes that entry.
     #[cold]
     fn add_replayed(&mut self, entry: ReplySpan) {
         self.compare_through(entry.first.saturating_sub(1));
@@ -227,6 +262,8 @@ impl Replies {
             let replayed = std::mem::replace(&mut check.replayed, blank);
             let report = &mut check.report;
             let is_changed = !given.matches(replayed);
+
+            // The first span that differs names the entry (step 3).
             if is_changed && report.replayed.is_none() {
                 report.is_same_build = true;
                 let entry = given.locate(replayed);
@@ -239,6 +276,8 @@ impl Replies {
             if is_changed && (given.version, given.build) != (blank.version, blank.build) {
                 report.is_same_build = false;
             }
+
+            // Witnesses compare their replies from that span to the end of the replay (step 4).
             if let Some(range) = &mut report.replayed {
                 range.through = given.last;
                 check.sum = check.sum.plus(replayed.digest());
@@ -253,6 +292,7 @@ impl Replies {
 fn combine(earlier: ChangedReplay, later: ChangedReplay) -> ChangedReplay {
     let is_next_deploy =
         !later.is_same_build && (earlier.is_same_build || earlier.replayed_by <= later.replayed_by);
+    let kept = if is_next_deploy { later } else { earlier };
     // The replies to the earlier entries are gone, so only an equal state clears both.
-    ChangedReplay { replayed: None, ..if is_next_deploy { later } else { earlier } }
+    ChangedReplay { replayed: None, ..kept }
 }

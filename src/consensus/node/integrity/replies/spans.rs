@@ -21,7 +21,7 @@ impl ReplySpan {
         ReplyDigest::from_bits(self.sum)
     }
 
-    /// Extends it by later entries.
+    /// Extends this span by later entries.
     #[inline]
     pub(super) fn absorb(&mut self, later: Self) {
         self.last = later.last;
@@ -29,11 +29,13 @@ impl ReplySpan {
         self.weighted = self.weighted.wrapping_add(later.weighted);
     }
 
-    /// Whether a replay of its entries has given the same results.
+    /// Whether a replay of its entries has given the same results. If `Checks::reply_format` has
+    /// changed, only the outcomes count, and not the contents of the replies.
     pub(super) fn matches(self, replayed: Self) -> bool {
-        match self.format == replayed.format {
-            true => self.sum == replayed.sum,
-            false => self.digest().outcomes == replayed.digest().outcomes,
+        if self.format == replayed.format {
+            self.sum == replayed.sum
+        } else {
+            self.digest().outcomes == replayed.digest().outcomes
         }
     }
 

@@ -35,7 +35,8 @@ const FEW_VOTERS: usize = 7;
 impl Findings {
     pub(in crate::consensus::node) fn alarms(&self) -> Vec<Alarm> {
         let skew = |Skew { node, reference, millis, ahead }: &Skew| {
-            let (by, way) = (span(*millis), if *ahead { "ahead of" } else { "behind" });
+            let by = span(*millis);
+            let way = if *ahead { "ahead of" } else { "behind" };
             let detail = format!("the clock of node {node} is {by} {way} that of node {reference}");
             Alarm { kind: Kind::ClockSkew, node: *node, detail }
         };
@@ -67,26 +68,32 @@ pub(in crate::consensus::node) fn timestamp(core: &Core) -> Option<u64> {
 fn quorum_time(core: &Core) -> Option<(u64, RaftId)> {
     let conf = &core.membership.as_ref()?.conf_state;
     let incoming = majority_time(core, &conf.voters)?;
-    match conf.voters_outgoing.is_empty() {
-        true => Some(incoming),
-        false => Some(incoming.min(majority_time(core, &conf.voters_outgoing)?)),
+    if conf.voters_outgoing.is_empty() {
+        return Some(incoming);
     }
+    let outgoing = majority_time(core, &conf.voters_outgoing)?;
+    Some(incoming.min(outgoing))
 }
 
-/// The latest time that the clocks of a majority of `voters` have reached. Runs for every batch of
-/// commands, so it counts instead of sorting, which would allocate.
+/// The latest time that the clocks of a majority of `voters` have reached, and a voter whose clock
+/// shows that time. Runs for every batch of commands, so a few voters are sorted on the stack.
 fn majority_time(core: &Core, voters: &[RaftId]) -> Option<(u64, RaftId)> {
-    let (mut few, mut many) = ([None; FEW_VOTERS], Vec::new());
-    let clocks = few.get_mut(..voters.len()).unwrap_or_else(|| {
+    let mut few: [Option<(u64, RaftId)>; FEW_VOTERS] = [None; FEW_VOTERS];
+    let mut many = Vec::new();
+    let clocks = if voters.len() <= FEW_VOTERS {
+        &mut few[..voters.len()]
+    } else {
         many.resize(voters.len(), None);
-        &mut many
-    });
+        &mut many[..]
+    };
     for (clock, id) in clocks.iter_mut().zip(voters) {
         *clock = clock_of(core, *id).map(|time| (time, *id));
     }
-    // Unknown clocks come first.
+
+    // Unknown clocks come first. The clocks from the lower median on are a majority.
     clocks.sort_unstable();
-    let (time, _) = (*clocks.get(voters.len().checked_sub(1)? / 2)?)?;
+    let median = voters.len().checked_sub(1)? / 2;
+    let (time, _) = clocks.get(median).copied().flatten()?;
     clocks.iter().flatten().copied().rfind(|(other, _)| *other == time)
 }
 
@@ -107,13 +114,16 @@ pub(in crate::consensus::node) fn compare(core: &Core) -> Findings {
     let Some((time, reference)) = own.or_else(|| quorum_time(core)) else {
         return Findings::default();
     };
+
     let skews = core.members().iter().filter_map(|member| {
         let clock = clock_of(core, member.raft_id)?;
-        let (node, millis) = (member.node_id, clock.abs_diff(time));
+        let node = member.node_id;
+        let millis = clock.abs_diff(time);
         let skew =
             || Skew { node, reference: core.node_of(reference), millis, ahead: clock > time };
         (millis > MAX_SKEW).then(skew)
     });
+
     let ahead = core.sessions.current.time().saturating_sub(time);
     let time_ahead = if ahead > MAX_SKEW { ahead } else { 0 };
     Findings { skews: skews.take(MAX_LISTED).collect(), time_ahead, ..Findings::default() }

@@ -1,4 +1,10 @@
-//! What a leader asks the members, and how their answers change the verdict.
+//! What a leader asks the members, and how their answers change the verdict (R33, R57).
+//!
+//! 1. [`Leader::question`] builds the question for a heartbeat.
+//! 2. [`Leader::on_answer`] records the answer that comes with the response.
+//! 3. [`Leader::judge`] updates the verdict from all answers so far, on each tick.
+//!
+//! None of this state outlasts the term. Only the verdict passes to the next leader.
 
 mod results;
 mod upgrades;
@@ -26,10 +32,12 @@ const SILENT_TIMEOUTS: u64 = 2;
 /// What the leader knows about one member, or about itself.
 #[derive(Debug, Default)]
 struct Member {
-    /// None if it has not answered lately. Older releases never do.
+    /// The member's program and the source of its state. None if the member has not answered
+    /// lately. Older releases never do.
     origin: Option<Origin>,
     /// The tick of the last answer.
     answered: u64,
+    /// How far its replies have been compared with the leader's.
     cursor: Cursor,
     evidence: Evidence,
     /// The tick of the last question.
@@ -39,7 +47,7 @@ struct Member {
     /// It runs release 0.5, and has transferred leadership during a comparison. Until it gets a
     /// `TurnEnd`, it keeps its callers waiting and reports that it cannot lead.
     awaits_turn: bool,
-    /// These five are as in its last answer (R57).
+    /// This field and the next four are copied from the member's last `Answer` (R57).
     is_replaying: bool,
     changed_replay: Option<Box<ChangedReplay>>,
     witnesses: Vec<Witness>,
@@ -60,8 +68,11 @@ pub(super) struct Ended {
 pub(super) struct Leader {
     pub(super) term: Term,
     members: LiteMap<RaftId, Member>,
+    /// Collects the digests of all members for an entry whose replies have differed.
     poll: Option<Poll>,
+    /// The comparison of states that is in progress.
     round: Option<Round>,
+    /// How many rounds have begun in this term.
     rounds: u64,
     /// A round in which this leader takes part is due, however slow its Store is.
     pub(super) takes_part: bool,
@@ -72,11 +83,11 @@ pub(super) struct Leader {
     /// Whether a comparison of states may change a known difference: replies have differed, or a
     /// member is back, has restarted or has replaced its state.
     pub(super) recheck: bool,
-    /// That comparison does not begin before this tick.
+    /// The comparison for `recheck` does not begin before this tick.
     pub(super) recheck_after: u64,
     /// Among many groups: the node lets a periodic comparison begin.
     pub(super) is_granted: bool,
-    /// The tick at which it has last changed what is known about a difference.
+    /// The tick at which this leader has last changed what is known about a difference.
     pub(super) judged: Option<u64>,
 }
 
@@ -128,10 +139,12 @@ impl Leader {
         if asked.replace(core.tick) == Some(core.tick) {
             return self.announcement(to);
         }
+
         // A member that is known to differ is compared only as far as that may lower `since`.
         let classes = verdict.class_of(to).zip(verdict.class_of(core.raft_id()));
         let is_known = classes.is_some_and(|(a, b)| a != b) && cursor.checked >= verdict.since;
         let history = history.filter(|_| origin.is_some() && !is_known);
+
         Some(Question {
             round: self.round.as_ref().map(|round| round.id),
             range: history.and_then(|history| cursor.question(history, verdict.cleared_at)),
@@ -141,7 +154,7 @@ impl Leader {
         })
     }
 
-    /// The entry about which the members are being asked.
+    /// The index of the entry about which the members are being asked; 0: none.
     pub(super) fn polled(&self) -> u64 {
         self.poll.as_ref().map_or(0, |poll| poll.index)
     }
@@ -154,14 +167,19 @@ impl Leader {
         answer: &Answer,
         history: Option<&History>,
     ) {
-        let (origin, own) = (answer.origin, self.origin(core.raft_id()));
+        let origin = answer.origin;
+        let own = self.origin(core.raft_id());
         let member = self.members.entry(from).or_default();
+        // A late answer may be about a state that the member has replaced since.
         if member.origin.is_some_and(|o| o.run == origin.run && o.replaced_at > origin.replaced_at)
         {
             return;
         }
-        (member.answered, member.is_unchecked) = (core.tick, answer.is_unchecked);
+
+        member.answered = core.tick;
+        member.is_unchecked = answer.is_unchecked;
         member.awaits_turn = answer.turn.is_some();
+
         let has_new_report = member.changed_replay.as_deref() != answer.changed_replay.as_ref();
         member.is_replaying = answer.is_replaying;
         member.changed_replay = answer.changed_replay.clone().map(Box::new);
@@ -174,6 +192,7 @@ impl Leader {
             // A group must not fall asleep before the verdict has them.
             self.judged = Some(core.tick);
         }
+
         let is_new = member.origin.replace(origin) != Some(origin) || has_new_report;
         if is_new {
             // A restarted member applies old entries again, perhaps with another program.
@@ -183,6 +202,7 @@ impl Leader {
             self.recheck |= core.soundness.has_difference();
             core.status_changed = true;
         }
+
         // Replies wait for the check of a replay, whose report may explain their difference.
         let is_checked = !answer.is_replaying && !core.soundness.replies.is_checking();
         // The range of a first answer continues the former cursor.
@@ -202,17 +222,20 @@ impl Leader {
             self.doubts_upgrade = true;
             core.status_changed = true;
         }
+
         if let (Some(entry), Some(poll)) = (&answer.entry, &mut self.poll)
             && let [digest] = entry.sums[..]
             && entry.through == poll.index
         {
             poll.add(from, origin.program, ReplyDigest::from_bits(digest));
         }
+
         if let Some(round) = self.round.as_mut().filter(|round| Some(round.id) == answer.round) {
             round.record(core, from, origin.program, answer.result.map(Into::into));
         }
     }
 
+    /// Whether all replies in `own` have been compared with those of every active member.
     #[cfg(feature = "groups")]
     pub(super) fn has_compared(&self, core: &Core, own: &History) -> bool {
         let is_checked = |m: &Member| m.cursor.checked.max(own.after) >= own.through;
@@ -246,31 +269,38 @@ impl Leader {
         self.members.iter().any(|(id, m)| m.is_unchecked && m.origin.is_some() && is_ready(*id))
     }
 
-    /// Begins a round, unless one is in progress.
+    /// Begins a round, unless one is in progress. The caller must pass the returned id to
+    /// `Comparer::join`, or the round lacks the leader's own result.
     pub(super) fn begin_round(&mut self, core: &Core, is_urgent: bool) -> Option<RoundId> {
         if self.round.is_some() || !core.is_established_leader() {
             return None;
         }
-        (self.rounds, self.recheck) = (self.rounds + 1, false);
+
+        self.rounds += 1;
+        self.recheck = false;
         self.takes_part = false;
         self.doubts_upgrade = false;
+
         let round = Round::new(core, self.rounds, std::mem::take(&mut self.callers));
         let round = self.round.insert(round);
         round.is_urgent = is_urgent && round.callers.is_empty();
         Some(round.id)
     }
 
-    /// Updates the verdict from the answers so far. Returns the end of a round.
+    /// Updates the verdict from the answers so far. Returns the result of a round that has just
+    /// ended. The caller must adopt a changed verdict, and answer the callers of that round.
     pub(super) fn judge(&mut self, core: &Core, verdict: &mut Verdict) -> Option<Ended> {
         let is_member = |id: RaftId| core.members().iter().any(|member| member.raft_id == id);
         let differed = verdict.has_difference();
         self.members.retain(|id, _| is_member(*id));
+
         // A member that no longer answers may have gone back to an older release.
         let oldest = core.tick.saturating_sub(SILENT_TIMEOUTS * core.limits.election_tick);
         for (_, member) in self.members.iter_mut().filter(|(_, member)| member.answered < oldest) {
             member.origin = None;
         }
         self.callers.retain(|caller| !caller.is_closed());
+
         // A member that was away when the difference was found may decide the majority.
         if self.poll.is_none() && verdict.in_replies {
             self.poll = Some(Poll::new(core, verdict.since));
@@ -284,8 +314,11 @@ impl Leader {
             self.recheck |= verdict.classes.len() > classes;
             verdict.is_unconfirmed |= !differed;
         }
+
+        // The reports of changed replays, and their witnesses (R57, steps 3 and 4).
         self.collect_replays(core, verdict);
         self.count_opposition(core, verdict);
+
         let mut ended = self.finish_round(core, verdict);
         verdict.changed_replays.retain(|report| is_member(report.id));
         self.trace_copies(core, verdict);
@@ -294,6 +327,7 @@ impl Leader {
         if differed && !verdict.has_difference() {
             self.poll = None;
         }
+
         if let Some(Ended { comparison, .. }) = &mut ended {
             comparison.majority = verdict.difference(core).map(|difference| difference.majority);
         }
@@ -307,6 +341,7 @@ impl Leader {
             self.recheck |= verdict.set_replay(*id, member.changed_replay.as_deref());
         }
         verdict.changed_replays.truncate(MAX_LISTED);
+
         for report in &mut verdict.changed_replays {
             if let Some(entry) = self.members.get(&report.id).and_then(|m| m.changed_entry) {
                 report.first = entry;
@@ -317,8 +352,8 @@ impl Leader {
         }
     }
 
-    /// Updates who can witness against each changed replay, and which nodes have an opposed one. A
-    /// member that gives no answer stays as it was last known.
+    /// Updates which members can witness against each changed replay, and which nodes have an
+    /// opposed one. A member that gives no answer stays as it was last known.
     fn count_opposition(&self, core: &Core, verdict: &mut Verdict) {
         let update = |list: &mut Vec<RaftId>, answer: &dyn Fn(&Member) -> Option<bool>| {
             let known = |id: &RaftId| answer(self.members.get(id).filter(|m| m.origin.is_some())?);
@@ -326,6 +361,7 @@ impl Leader {
             let listed = ids.filter(|id| known(id).unwrap_or_else(|| list.contains(id)));
             *list = listed.take(MAX_LISTED).collect();
         };
+
         update(&mut verdict.opposed_nodes, &|member| member.has_opposed_replica);
         for ChangedReplay { run, abstainers, .. } in &mut verdict.changed_replays {
             update(abstainers, &|member| {
@@ -336,6 +372,7 @@ impl Leader {
         }
     }
 
+    /// The answer of a member as a witness against the changed replay that has this `run`.
     fn witness(&self, id: RaftId, run: u64) -> Option<&Witness> {
         self.members.get(&id)?.witnesses.iter().find(|witness| witness.run == run)
     }
@@ -345,14 +382,17 @@ impl Leader {
         if !verdict.has_difference() {
             return;
         }
+
         verdict.call_witnesses(core);
         core.soundness.copied.iter().for_each(|id| verdict.note_copy(*id));
         let trusted = self.trusted_through(core, verdict);
+
         for (id, origin) in self.members.iter().filter_map(|(id, m)| Some((*id, m.origin?))) {
             let source = match origin.source {
                 0 => Some(core.raft_id()),
                 node => core.members().iter().find(|m| m.node_id == node).map(|m| m.raft_id),
             };
+
             // Without writes, the repair of an earlier difference has the same index as this one.
             let is_new = origin.replaced_at >= verdict.since.max(verdict.agreed_at + 1);
             match origin.source {
@@ -373,6 +413,7 @@ impl Leader {
         if is_new || core.checks.compare_every.is_none() {
             return before;
         }
+
         // The restore of a backup replaces all states alike.
         let replaced = self.members.values().filter_map(|member| Some(member.origin?.replaced_at));
         verdict.agreed_at.max(before.min(replaced.min().unwrap_or(0)))

@@ -15,13 +15,15 @@ const PAUSE_FACTOR: u64 = 10;
 const LONGEST_PAUSE_TIMEOUTS: u64 = 60;
 
 impl Leader {
-    /// Ends the round, if every member has answered or is left out.
+    /// Ends the round, if every member has answered or is left out. A round that the leader's Store
+    /// has declined may instead set `takes_part`, so that it is repeated with all members (R41).
     pub(super) fn finish_round(&mut self, core: &Core, verdict: &mut Verdict) -> Option<Ended> {
         let (groups, comparison) =
             self.round.as_ref()?.finish(core, |id| self.origin(id).is_some())?;
         let round = self.round.take()?;
         self.clear_replays(core, verdict, &round, &groups);
         self.weigh_states(core, &round);
+
         // A round with callers is never declined.
         self.takes_part = round.is_declined
             && (needs_leader(core, verdict, &groups, &comparison)
@@ -30,6 +32,7 @@ impl Leader {
         if self.takes_part {
             return None;
         }
+
         let is_one_sided = is_other_side_away(core, verdict, &comparison);
         self.conclude(core, verdict, &groups, &comparison, core.tick - round.started);
         self.recheck |= round.is_declined && verdict.is_unconfirmed && !is_one_sided;
@@ -42,9 +45,10 @@ impl Leader {
         let own = core.raft_id();
         verdict.open_replays().filter(|report| round.replays.contains(&report.run)).any(|report| {
             let is_witness = |id| self.witness(id, report.run).is_some();
-            match report.id == own {
-                true => self.members.keys().any(|id| is_witness(*id) && round.has_digest_of(*id)),
-                false => is_witness(own) && round.has_digest_of(report.id),
+            if report.id == own {
+                self.members.keys().any(|id| is_witness(*id) && round.has_digest_of(*id))
+            } else {
+                is_witness(own) && round.has_digest_of(report.id)
             }
         })
     }
@@ -53,15 +57,18 @@ impl Leader {
     fn clear_replays(&self, core: &Core, verdict: &mut Verdict, round: &Round, groups: &Groups) {
         let joined = core.members().iter().filter(|member| member.has_joined()).count();
         let are_all_equal = groups.first().is_some_and(|group| group.len() == joined);
+
         let reports = verdict.changed_replays.iter_mut();
         for report in reports.filter(|report| round.replays.contains(&report.run)) {
             let mut equal = groups.iter().filter(|group| group.contains(&report.id)).flatten();
             let witness = |id: &_| self.witness(*id, report.run);
+
             // If the version was not raised, a member that has lagged may know only the new rule.
             let agrees = |id| id == report.id || witness(&id).is_some_and(|w| w.has_same_replies);
             let is_disputed = report.given_by == report.replayed_by
                 && !core.members().iter().all(|member| agrees(member.raft_id));
             let confirms = |id| witness(id).is_some_and(|w| !(is_disputed && w.has_same_replies));
+
             report.is_cleared |= equal.any(confirms);
             report.is_settled |= are_all_equal && core.protocol() >= SETTLED_REPLAYS;
         }
@@ -83,6 +90,8 @@ impl Leader {
             groups.len() > 1 && groups.iter().any(|group| core.is_quorum(|id| group.contains(&id)));
         let is_missed =
             (lacks(LeftOut::Missed) && !is_proven) || (groups.len() < 2 && lacks(LeftOut::TooSlow));
+
+        // A difference in replies stays unconfirmed until a comparison of states decides it.
         if verdict.is_unconfirmed && (is_refuted || is_missed) {
             let longest = LONGEST_PAUSE_TIMEOUTS * core.limits.election_tick;
             self.recheck_after = core.tick + longest.min(PAUSE_FACTOR * took.max(1));
@@ -92,19 +101,24 @@ impl Leader {
             verdict.is_unconfirmed = false;
         }
         verdict.replace(groups, found.index);
+
         // The next answer of a member that was away causes another comparison.
         for (id, member) in self.members.iter_mut().filter(|_| verdict.has_findings()) {
             let was_away = found.left_out.contains(&(core.node_of(*id), LeftOut::Unreachable));
             member.origin.take_if(|_| was_away);
         }
+
         let is_partial = found.is_partial || !found.left_out.is_empty();
         if groups.concat().len() > 1 {
-            (verdict.compared_at, verdict.compared_millis) = (found.index, core.clock);
+            verdict.compared_at = found.index;
+            verdict.compared_millis = core.clock;
             verdict.is_partial = is_partial;
         }
         if groups.len() == 1 && found.left_out.is_empty() {
             verdict.agreed_at = found.index;
-            verdict.equal_at = if is_partial { verdict.equal_at } else { found.index };
+            if !is_partial {
+                verdict.equal_at = found.index;
+            }
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::types::{Index, RaftId};
 /// How a member differs from the leader, if the two run different programs.
 #[derive(Debug, Default)]
 pub(super) struct Evidence {
-    /// The program and the state that it is about. A restart changes neither.
+    /// The program and the state that the evidence is about. A restart changes neither.
     of: Origin,
     /// The index and the tick at which the replies were first found to differ.
     in_replies: Option<(Index, u64)>,
@@ -40,6 +40,7 @@ impl Member {
         if self.evidence.of != of {
             self.evidence = Evidence { of, ..Evidence::default() };
         }
+
         // Another release of the library may compute other digests of both kinds.
         let is_comparable = |own: Origin| {
             own.reply_format.is_some()
@@ -81,8 +82,10 @@ impl Leader {
             (in_state && versions.program != own.0).then_some(((versions.program, *id), since))
         };
         let (other, since) = self.members.iter().find_map(differing)?;
+
         let (old_version, old) = own.min(other);
         let (version, upgraded) = own.max(other);
+
         // A member reports a lower version than it runs while it checks its replay.
         let program = |id| self.origin(id).map(|origin| origin.program);
         let old_members = core.members().iter().filter(|m| program(m.raft_id) == program(old));

@@ -1,6 +1,10 @@
 //! What is known about which replicas are equal. The leader changes it, and every member keeps a
 //! copy, so that it survives a change of leader.
 //!
+//! A *class* is a set of members with equal states. The verdict has no classes while no difference
+//! is known, and otherwise at least two. The *witnesses* of a difference are the voters at the time
+//! when it was found (R49). They are unrelated to the witnesses against a changed replay.
+//!
 //! Invariants:
 //! - A member gets a class of its own only if its digest has differed from another at one index.
 //!   It may still equal a class that took no part then; a comparison of states joins the two.
@@ -40,6 +44,7 @@ pub(super) fn group(samples: &[Sample]) -> Groups {
         }
     }
     groups.order_by_key(|group| std::cmp::Reverse(group.len()));
+
     let runs = |group: &[Sample], program| {
         group.iter().any(|s| s.program == program) || zoo::has(Bug::ProgramsCompared)
     };
@@ -48,9 +53,11 @@ pub(super) fn group(samples: &[Sample]) -> Groups {
         Some(program) => groups.retain(|group| runs(group, program)),
         None => groups.truncate(1),
     }
+
     groups.iter().map(|group| group.iter().map(|s| s.id).collect()).collect()
 }
 
+/// The position of the group that holds this member.
 fn position(groups: &Groups, id: RaftId) -> Option<usize> {
     groups.iter().position(|group| group.contains(&id))
 }
@@ -71,7 +78,7 @@ impl Verdict {
         (self.term, self.serial) > other.map_or((0, 0), |other| (other.term, other.serial))
     }
 
-    /// Whether it fits into a heartbeat.
+    /// Whether the verdict fits into a heartbeat.
     pub(super) fn is_within_limit(&self) -> bool {
         let placed = self.classes.iter().map(|class| class.members.len().max(1)).sum::<usize>();
         let lists =
@@ -112,6 +119,7 @@ impl Verdict {
             return;
         }
         self.note_difference(index, in_replies);
+
         for class in std::mem::take(&mut self.classes) {
             let spread = class.spread(groups);
             if spread.len() < 2 {
@@ -125,6 +133,9 @@ impl Verdict {
                 Class { members: members.map(seen).collect(), is_majority: false }
             }));
         }
+
+        // A member without a class joins that of its equals, or begins a new one. If its equals are
+        // in several classes, its side stays unknown.
         for (group, id) in groups.iter().flat_map(|group| group.iter().map(move |id| (group, *id)))
         {
             if self.class_of(id).is_some() {
@@ -152,6 +163,7 @@ impl Verdict {
         if self.is_joined_by(groups) {
             self.cleared_at = index;
         }
+
         let class = |group: &Vec<RaftId>| Class {
             members: group.iter().map(|id| Placed { id: *id, seen_at: index }).collect(),
             is_majority: false,
@@ -175,11 +187,14 @@ impl Verdict {
     /// Records that a member has replaced its state by that of `source` at `index`.
     pub(super) fn follow(&mut self, id: RaftId, index: Index, source: Option<RaftId>) {
         let is_outdated = |member: &Placed| member.id == id && member.seen_at < index;
-        let (from, to) = (self.class_of(id), source.and_then(|source| self.class_of(source)));
+        let from = self.class_of(id);
+        let to = source.and_then(|source| self.class_of(source));
         let Some(class) = from.filter(|_| from != to).map(|from| &mut self.classes[from]) else {
             return;
         };
-        if class.members.extract_if(.., |member| is_outdated(member)).count() > 0
+
+        let removed = class.members.extract_if(.., |member| is_outdated(member)).count();
+        if removed > 0
             && let Some(to) = to
         {
             self.classes[to].members.push(Placed { id, seen_at: index });
@@ -197,9 +212,13 @@ impl Verdict {
             left -= class.members.len();
         }
         self.classes.retain(|class| !class.members.is_empty());
+
         if self.classes.len() < 2 {
-            (self.classes, self.since, self.in_replies) = (Vec::new(), 0, false);
-            (self.witnesses, self.is_unconfirmed) = (Vec::new(), false);
+            self.classes = Vec::new();
+            self.since = 0;
+            self.in_replies = false;
+            self.witnesses = Vec::new();
+            self.is_unconfirmed = false;
         }
     }
 
@@ -211,7 +230,8 @@ impl Verdict {
         }
     }
 
-    /// Records that the state of a member is a copy of the leader's.
+    /// Records that the state of a member is a copy of the leader's. Its place among the witnesses
+    /// becomes 0, because an empty list would mean that all members count.
     pub(super) fn note_copy(&mut self, id: RaftId) {
         let known = self.witnesses.iter_mut().filter(|witness| **witness == id);
         known.filter(|_| !zoo::has(Bug::CopyIsWitness)).for_each(|witness| *witness = 0);
@@ -250,6 +270,7 @@ impl Verdict {
         all.filter(|id| !majority.has(*id)).collect()
     }
 
+    /// The difference as callers see it, by node ids. None if fewer than two sides have members.
     pub(super) fn difference(&self, core: &Core) -> Option<Difference> {
         let nodes = |class: &Class| {
             let known = core.members().iter().filter(|member| class.has(member.raft_id));
@@ -261,9 +282,11 @@ impl Verdict {
         let mut others: Vec<_> = self.classes.iter().map(nodes).collect();
         others.retain(|group| !group.is_empty() && *group != majority);
         others.order();
+
         let is_copy = |id| self.class_of(id).is_some() && !self.counts(id) && majority.is_empty();
         let copies = core.members().iter().filter(|m| is_copy(m.raft_id)).map(|m| m.node_id);
         let copies = copies.collect();
+
         let Self { since, in_replies, equal_at, .. } = *self;
         let equal_at = if equal_at < since { equal_at } else { 0 };
         (others.len() + usize::from(!majority.is_empty()) > 1).then_some(Difference {
@@ -277,6 +300,7 @@ impl Verdict {
         })
     }
 
+    /// The class that is marked as the majority, or else one with a quorum of witnesses.
     pub(super) fn majority(&self, core: &Core) -> Option<&Class> {
         let counts =
             |id| self.counts(id) && self.replay_of(id).is_none_or(|report| report.is_settled);
@@ -290,9 +314,11 @@ impl Verdict {
         self.witnesses.is_empty() || self.witnesses.contains(&id)
     }
 
+    /// Keeps the lowest index at which a difference was seen. Call it before you add the classes.
     pub(super) fn note_difference(&mut self, index: Index, in_replies: bool) {
         if !self.has_difference() || index < self.since || (index == self.since && in_replies) {
-            (self.since, self.in_replies) = (index, in_replies);
+            self.since = index;
+            self.in_replies = in_replies;
         }
     }
 }

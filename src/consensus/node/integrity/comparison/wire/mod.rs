@@ -51,7 +51,8 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<Comparison> {
     let message = Compared::decode(bytes).ok()?;
     let Compared { index, groups, left_out, reasons, is_partial, majority } = message;
     let left_out = left_out.into_iter().zip(reasons.into_iter().map(decode_reason)).collect();
-    let (groups, majority) = (groups.into_iter().map(|g| g.ids).collect(), majority.map(|m| m.ids));
+    let groups = groups.into_iter().map(|group| group.ids).collect();
+    let majority = majority.map(|majority| majority.ids);
     Some(Comparison { index, groups, left_out, is_partial, majority })
 }
 
