@@ -116,12 +116,12 @@ impl Batch {
     }
 }
 
-/// The end of that pause for one method, for all connections of a client.
+/// When the [`PAUSE`] of one method ends. All connections of a client share it.
 pub(super) type Pause = Arc<Mutex<Option<Instant>>>;
 
 #[derive(Debug)]
 pub(super) struct Batcher {
-    /// That of the connection. The runtime of a caller may stop once that caller has its outcome.
+    /// The runtime of the connection. A caller's runtime may stop once that caller has its outcome.
     pub(super) runtime: Handle,
     method: Method,
     pause: Pause,
@@ -132,8 +132,9 @@ pub(super) struct Batcher {
     max_requests: usize,
     /// Each call in progress holds a clone.
     calls: Arc<()>,
+    /// A permit for each batch that may be on its way to the node ([`MAX_UNCONFIRMED`]).
     unconfirmed: Arc<Semaphore>,
-    /// None unless a task is about to send it.
+    /// The calls that wait for a batch. None unless a [`Flush`] task is about to send them.
     queue: Mutex<Option<VecDeque<Queued>>>,
 }
 
@@ -219,6 +220,7 @@ impl Batcher {
         let is_first = queue.is_none();
         queue.get_or_insert_default().push_back(Queued { request, since, caller });
         drop(queue);
+
         if is_first {
             self.runtime.spawn(Flush(Some(self.clone())).run());
         }
@@ -247,6 +249,7 @@ impl Batcher {
             requests: Vec::with_capacity(expected.min(self.max_bytes)),
             callers: Vec::with_capacity(queue.len()),
         };
+
         while queue.front().is_some_and(|next| self.fits(&batch, &next.request))
             && let Some(Queued { mut request, since, caller }) = queue.pop_front()
         {
@@ -266,6 +269,7 @@ impl Batcher {
             let Some(Err(status)) = this.exchange(requests, &mut callers, permit).await else {
                 return;
             };
+
             // A proxy may have chosen a node of an earlier release, or may refuse the method.
             let is_unknown_method = status.code() == Code::Unimplemented
                 || (matches!(status.code(), Code::PermissionDenied | Code::OutOfRange)
@@ -273,9 +277,11 @@ impl Batcher {
             if is_unknown_method {
                 *lock(&this.pause) = Some(Instant::now() + PAUSE);
             }
+
             for caller in callers.into_iter().flatten() {
+                let outcome = if is_unknown_method { None } else { Some(Err(status.clone())) };
                 // The caller may have gone.
-                drop(caller.send((!is_unknown_method).then(|| Err(status.clone()))));
+                let _ = caller.send(outcome);
             }
         });
     }
@@ -307,6 +313,7 @@ impl Batcher {
             Ok(responses) => responses,
             Err(status) => return Some(Err(status)),
         };
+
         let mut parts = BTreeMap::new();
         loop {
             let outcomes = match while_wanted(callers, responses.message()).await? {
@@ -349,10 +356,11 @@ fn deliver(outcome: wire::QueryOutcome, callers: &mut Callers, parts: &mut BTree
     };
     if let Some(caller) = caller.take() {
         // The caller may have gone.
-        drop(caller.send(Some(result)));
+        let _ = caller.send(Some(result));
     }
 }
 
+/// Awaits `future`. None once no caller has been waiting for [`LINGER`].
 async fn while_wanted<F: Future>(callers: &mut Callers, future: F) -> Option<F::Output> {
     let abandoned = async {
         for caller in callers.iter_mut().flatten() {
@@ -367,18 +375,21 @@ async fn while_wanted<F: Future>(callers: &mut Callers, future: F) -> Option<F::
     }
 }
 
-/// The task that sends the queue. None once it has taken that.
+/// The task that sends the queue of a batcher. It holds None once it has taken the queue.
 struct Flush(Option<Arc<Batcher>>);
 
 impl Flush {
     async fn run(mut self) -> Option<()> {
         self.0.as_ref()?.gather().await;
         let mut permit = self.0.as_ref()?.unconfirmed.clone().acquire_owned().await.ok()?;
+
         let batcher = self.0.take()?;
         let mut queue = lock(&batcher.queue).take()?;
         loop {
             batcher.send(batcher.next_batch(&mut queue), Some(permit));
-            queue.front()?;
+            if queue.is_empty() {
+                return None;
+            }
             permit = batcher.unconfirmed.clone().acquire_owned().await.ok()?;
         }
     }
@@ -388,6 +399,8 @@ impl Flush {
 impl Drop for Flush {
     fn drop(&mut self) {
         let queue = self.0.take().and_then(|batcher| lock(&batcher.queue).take());
-        queue.into_iter().flatten().for_each(|queued| drop(queued.caller.send(None)));
+        for queued in queue.into_iter().flatten() {
+            let _ = queued.caller.send(None);
+        }
     }
 }

@@ -59,7 +59,7 @@ impl Calls {
         self.group.as_ref().map(|group| group.id)
     }
 
-    /// The calls with what is left of a timeout that began then.
+    /// The same calls, with what is left of the timeout if it started at `began`.
     pub(super) fn rest(&self, began: Instant) -> Self {
         self.with_timeout(self.timeout.saturating_sub(began.elapsed()))
     }
@@ -114,6 +114,7 @@ impl Calls {
             let node = attempt.node;
             node.service().read_index(request).await.map_err(|status| node.failure(&status))
         };
+
         if !self.needs_index() {
             return Ok(self.rest(began));
         }
@@ -206,6 +207,7 @@ impl Calls {
             let sent = node.queries.call(Request::Query(request)).await;
             sent.map_err(|status| node.failure(&status))
         };
+
         let answer = self.call(Effect::Reads, send).await?;
         match consistency {
             Consistency::Linearizable => self.learn(answer.index),
@@ -222,6 +224,7 @@ impl Calls {
         Ok(known.map(|member| (member.id, member.addr)).collect())
     }
 
+    /// Runs `send` with retries, for a request without a command.
     pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
         &self,
         effect: Effect,
@@ -244,6 +247,7 @@ impl Calls {
         }
     }
 
+    /// Notes the index of a reply or an answer, which `Client::last_index` reports.
     fn saw(&self, index: Index) {
         self.index.raise(index);
         self.saw_committed(index);
@@ -258,6 +262,7 @@ impl Calls {
         }
     }
 
+    /// Raises the index that [`Calls::committed`] returns.
     pub(super) fn saw_committed(&self, index: Index) {
         match self.group {
             Some(_) => self.index.raise(index),
@@ -266,6 +271,7 @@ impl Calls {
     }
 }
 
+/// Refuses a request that is larger than the `max_message_size` of this node.
 pub(super) fn check_size(node: &Node, request: &impl Message) -> Result<()> {
     let size = request.encoded_len() as u64;
     let limit = node.max_message_size;

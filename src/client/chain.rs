@@ -61,6 +61,7 @@ impl Calls {
             links: VecDeque::new(),
             window: FIRST_WINDOW,
         };
+
         let mut calls = self.current();
         while let Some(rest @ [_, ..]) = commands.get(progress.replies.len()..) {
             if progress.is_shed() {
@@ -70,9 +71,11 @@ impl Calls {
             if progress.links.is_empty() {
                 calls = self.current();
             }
+
             if progress.try_chain(&calls.rest(began), rest).await.is_some() {
                 continue;
             }
+
             // The ordinary retries find a node that works, or the error to report.
             let Some(command) = commands.get(progress.replies.len()) else { break };
             let reply = progress.send_alone(&calls.rest(began), command).await;
@@ -83,6 +86,7 @@ impl Calls {
                 break;
             }
         }
+
         let unsent = if progress.is_shed() { Error::shed } else { || Error::Dropped };
         let Progress { mut replies, links, .. } = progress;
         let reason = "it was sent together with an earlier command whose outcome is unknown";
@@ -142,6 +146,7 @@ impl Progress {
                 Some(result) => return Ok(result?.data),
             }
         }
+
         let rest = calls.rest(began);
         if rest.timeout.is_zero() {
             return Err(Error::Timeout);
@@ -158,6 +163,7 @@ impl Progress {
             return None;
         }
         let began = Instant::now();
+
         let ready = async {
             if calls.needs_index() {
                 calls.fetch_index().await?;
@@ -165,6 +171,7 @@ impl Progress {
             retries::choose(calls, Effect::Writes, 0, began + calls.timeout).await
         };
         let (node, _permit) = timeout_at(began + time, ready).await.ok()?.ok()?;
+
         let commands = commands.get(..commands.len().min(calls.nodes.max_chain()))?;
         let before = self.replies.len();
         let result = self.send_chain(&calls.rest(began), &node, commands).await;
@@ -176,7 +183,7 @@ impl Progress {
 
     /// An index from before each attempt that is in doubt.
     fn since(&self) -> Option<Index> {
-        self.links.iter().filter_map(|link| link.doubt.as_ref()).map(|(since, _)| *since).min()
+        self.links.iter().filter_map(|link| link.doubt.as_ref()).map(|doubt| doubt.since).min()
     }
 
     /// Sends as many commands as fit. Returns the receiver of each outcome, with its permit.
@@ -199,6 +206,7 @@ impl Progress {
                 break;
             }
             let Some(permit) = calls.nodes.permits.try_take(calls.group_id()) else { break };
+
             if known.is_none() {
                 self.links.push_back(Link { key, doubt: None });
             }
@@ -206,6 +214,7 @@ impl Progress {
             batch.add(&request, caller);
             sent.push((receiver, permit));
         }
+
         if sent.len() < SHORTEST {
             return None;
         }
@@ -225,9 +234,12 @@ impl Progress {
         let since = self.since().unwrap_or_else(|| calls.committed());
         let attempt = Attempt::new(node, time, since, self.since().is_some());
         let sent = self.send_links(calls, &attempt, commands)?;
+
         let abandoned = supervise(calls, node, size(commands), !attempt.in_doubt, deadline);
         let abandoned = abandoned.map(retries::reason_of).boxed().shared();
-        // How many commands of this attempt remain without an outcome.
+
+        // How many commands of this attempt remain without an outcome. Replies are recorded in
+        // order, so a command can finish only while this is 0.
         let mut open = 0;
         for (receiver, _permit) in sent {
             let result = tokio::select! {
@@ -241,6 +253,7 @@ impl Progress {
                 },
                 reason = abandoned.clone() => Err(Failure::from(Error::unknown(reason))),
             };
+
             calls.note_outcome(&result);
             let link = self.links.get_mut(open)?;
             match result {
@@ -275,6 +288,7 @@ fn size(commands: &[Encoded]) -> usize {
 }
 
 impl Link {
+    /// Whether this failure is the outcome of the command, so that it is not sent again.
     fn is_refused_for_good(&self, failure: &Failure) -> bool {
         match failure {
             Failure::Error(Error::NoSuchGroup { .. }) => false,
@@ -301,6 +315,6 @@ impl Link {
             }
             Err(_) => return,
         };
-        self.doubt.get_or_insert((since, reason));
+        self.doubt.get_or_insert(Doubt { since, reason });
     }
 }

@@ -71,6 +71,7 @@ impl Follower {
                 }
             }
         };
+
         match received {
             Ok((response, stream)) => {
                 self.open = Some((node, stream));
@@ -107,6 +108,7 @@ impl Follower {
             if search.missed.is_some() && members.iter().all(|m| rank(&m.addr).is_none()) {
                 return Ok(None);
             }
+
             let opened = timeout_at(deadline, self.calls.nodes.open(rank)).await;
             let until = match opened {
                 Ok(Ok(node)) => match self.ask(node, None, search).await? {
@@ -120,6 +122,7 @@ impl Follower {
                 }
                 Err(_) => return Ok(None),
             };
+
             if search.failures > failures && !pause(search.failures, until).await {
                 return Ok(None);
             }
@@ -128,13 +131,20 @@ impl Follower {
 
     /// Returns the next response of any node.
     async fn next_response(&mut self, after: Cursor) -> Result<wire::WatchResponse, ChangesError> {
-        let (gaps, missed, last) = Default::default();
-        let mut search = Search { after, gaps, missed, failures: 0, last, due: Instant::now() };
+        let mut search = Search {
+            after,
+            gaps: BTreeMap::new(),
+            missed: None,
+            failures: 0,
+            last: None,
+            due: Instant::now(),
+        };
         if let Some((node, stream)) = self.open.take()
             && let Some(response) = self.ask(node, Some(stream), &mut search).await?
         {
             return Ok(response);
         }
+
         // The second round is for a search that was suspended.
         for _ in 0..2 {
             let deadline = Instant::now() + self.calls.timeout;
@@ -145,6 +155,7 @@ impl Follower {
                 break;
             }
         }
+
         Err(match (search.missed, search.last) {
             (Some((missed, _)), _) => missed.into(),
             (None, Some(Error::Unknown { reason })) => self.calls.nodes.unreachable(reason).into(),
@@ -182,7 +193,8 @@ struct Search {
 
 impl Search {
     fn fail(&mut self, error: Error) {
-        (self.failures, self.last) = (self.failures + 1, Some(error));
+        self.failures += 1;
+        self.last = Some(error);
     }
 
     /// The number of gaps at an address. None if every node behind it has been asked.
@@ -208,12 +220,14 @@ async fn receive(
         Some(stream) => stream,
         None => {
             let after = Some(After::Position(after.to_string()));
-            let (cluster_id, group) = (node.cluster_id.clone(), group.cloned());
+            let cluster_id = node.cluster_id.clone();
+            let group = group.cloned();
             let mut request = Request::new(wire::WatchRequest { after, cluster_id, group });
             request.metadata_mut().insert(WATCHER, client.into());
             node.service().watch(request).await.map_err(|s| node.failure(&s))?.into_inner()
         }
     };
+
     let response = stream.message().await.map_err(|status| node.failure(&status))?;
     Ok((response.ok_or(Error::ShuttingDown)?, stream))
 }

@@ -25,10 +25,12 @@ impl<S: Service<R, Response = http::Response<B>>, R, B> Service<R> for ErrorPage
 }
 
 fn with_status<B>(mut response: http::Response<B>) -> http::Response<B> {
-    let (status, headers) = (response.status(), response.headers_mut());
+    let status = response.status();
+    let headers = response.headers_mut();
     if status.is_success() || headers.contains_key("grpc-status") {
         return response;
     }
+
     // With the first two, a proxy has not passed the request on, because of its method or its size.
     let code = match status.as_u16() {
         403..=405 | 501 => Code::Unimplemented,

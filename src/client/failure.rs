@@ -57,7 +57,8 @@ impl From<Failure> for Status {
 
 /// The status of a single call.
 pub(super) fn status_of(wire::Refusal { code, message, failure }: wire::Refusal) -> Status {
-    let (mut status, sent) = (Status::new(code.into(), message), failure.unwrap_or_default());
+    let mut status = Status::new(code.into(), message);
+    let sent = failure.unwrap_or_default();
     status.metadata_mut().insert_bin(TRAILER, MetadataValue::from_bytes(&sent.encode_to_vec()));
     status
 }
@@ -73,12 +74,14 @@ impl From<Failure> for wire::Refusal {
             }
         };
         let retracts = if let Failure::Retracted(_, node) = failure { Some(node) } else { None };
+
         let error = Error::from(failure);
         let code = code.unwrap_or(match error {
             Error::WrongCluster(_) => Code::FailedPrecondition,
             _ => error.grpc_code(),
         });
         let (own, text, [size, limit, node]) = describe(error);
+
         let node = retracts.unwrap_or(node);
         let sent = wire::Failure { kind: kind.unwrap_or(own).into(), index, size, limit, node };
         let message = text.chars().take(MAX_TEXT).collect();
@@ -118,6 +121,7 @@ impl Failure {
         let sent = wire::Failure::decode(bytes).ok()?;
         let wire::Failure { index, size, limit, node, .. } = sent;
         let reason = status.message().to_owned();
+
         Some(Self::Error(match sent.kind() {
             Kind::Rejected if reason == FITS_NOWHERE => {
                 let error = Error::DiskFull { node: 0, free: 0, reserve: 0 };

@@ -389,7 +389,8 @@ impl KindCalls {
 
     async fn list(&self) -> Result<Vec<String>> {
         let send = |Attempt { node, timeout_ms, .. }| async move {
-            let (kind, cluster_id) = (self.name.to_string(), node.cluster_id.clone());
+            let kind = self.name.to_string();
+            let cluster_id = node.cluster_id.clone();
             let request = wire::ListGroupsRequest { kind, cluster_id, timeout_ms };
             node.service().list_groups(request).await.map_err(|status| node.failure(&status))
         };
@@ -400,7 +401,8 @@ impl KindCalls {
         let began = Instant::now();
         let group = &self.find(Find::ToDelete(name.to_owned())).await?;
         let send = |attempt: Attempt| async move {
-            let (request, node) = (group.group_request(&attempt), attempt.node);
+            let request = group.group_request(&attempt);
+            let node = attempt.node;
             node.service().delete_group(request).await.map_err(|status| node.failure(&status))
         };
         group.rest(began).call(Effect::Writes, send).await.map(drop)

@@ -11,8 +11,9 @@ use crate::store::idempotency::generated::SHORT_TTL;
 use crate::types::Index;
 use crate::types::generated_key::SHORT_LIVED;
 
-/// The key of a call with more time lasts a day. The margin covers the age of `since`, and steps of
-/// the agreed time. Documented in docs/guarantees.md.
+/// The longest timeout of a call whose key is short-lived. The key of any other call lasts a day.
+/// The margin covers the age of `since`, and steps of the agreed time. Documented in
+/// docs/guarantees.md.
 const MAX_SHORT_TIMEOUT: Duration = SHORT_TTL.saturating_sub(Duration::from_secs(5 * 60));
 
 #[derive(Clone, Debug)]
@@ -32,7 +33,8 @@ impl<'a> Key<'a> {
         Self { bytes: bytes.into(), is_short_lived: OnceLock::new() }
     }
 
-    /// The field `since` for an attempt of a call with this timeout.
+    /// The field `since` for an attempt of a call with this timeout: `index`, which was committed
+    /// before the attempt (R39), and the mark of a short-lived key.
     pub(super) fn since(&self, index: Index, timeout: Duration, takes_short_keys: bool) -> u64 {
         let decide = || takes_short_keys && timeout <= MAX_SHORT_TIMEOUT;
         let mark = if *self.is_short_lived.get_or_init(decide) { SHORT_LIVED } else { 0 };

@@ -53,6 +53,7 @@ impl Calls {
                 node.service().find_group(request).await.map_err(|status| node.failure(&status))
             }
         };
+
         let mut group = self.call(effect, send).await?.into_inner();
         let lookup = group.lookup.take().filter(|_| gone.is_none()).map(|of_node| {
             Arc::new(Lookup { of_node, ended: Instant::now(), replacement: OnceLock::new() })
@@ -76,8 +77,9 @@ impl Calls {
         }
     }
 
-    /// Takes the error of a call that began then. Returns it, unless the call goes on with another
-    /// group, for the rest of its timeout.
+    /// Handles the error of a call that started at `began`. If the lookup of the group was stale,
+    /// returns the calls of the group that has the name now, with the rest of the timeout. Otherwise
+    /// it returns the error.
     pub(super) async fn look_again(
         &self,
         error: Error,
@@ -88,6 +90,7 @@ impl Calls {
         if !matches!(error, Error::NoSuchGroup { .. }) {
             return Err(error);
         }
+
         if lookup.replacement.get().is_none() {
             let age_ms = began.saturating_duration_since(lookup.ended).as_millis() as u64;
             let gone = wire::Gone { id: group.id, lookup: Some(lookup.of_node), age_ms };
@@ -104,6 +107,7 @@ impl Calls {
             };
             lookup.replacement.get_or_init(|| found);
         }
+
         match self.current() {
             Cow::Owned(other) => Ok(other.rest(began)),
             Cow::Borrowed(_) => Err(error),

@@ -53,10 +53,12 @@ impl Metadata {
         });
         let key =
             key.ok_or_else(|| format!("{name:?} is reserved or malformed: use another name"))?;
+
         let parsed = value.parse::<AsciiMetadataValue>().ok().filter(|_| value.is_ascii());
         let mut value =
             parsed.ok_or_else(|| format!("the value of {name:?} must be printable ASCII"))?;
         value.set_sensitive(true);
+
         let mut entries = lock(&self.0);
         let mut new: Vec<_> = entries.iter().filter(|(other, _)| *other != key).cloned().collect();
         new.push((key, value));

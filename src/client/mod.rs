@@ -1,6 +1,12 @@
 //! Clients outside the cluster, and the gRPC service that nodes offer them (R39).
 //!
-//! The service only calls the `Mailbox` of its node, from a thread and a listener of its own.
+//! A [`Client`] encodes its values, and passes the bytes to `Calls` (`calls`, or `chain` for
+//! `propose_many`). `retries` makes the *attempts* of a call: each takes a permit (`permits`) and a
+//! connection (`nodes`), and may travel in a batch (`batcher`). `supervision` abandons an attempt
+//! whose node fails.
+//!
+//! The service (`serve`) only calls the `Mailbox` of its node, from a thread and a listener of its
+//! own.
 
 mod batcher;
 mod calls;

@@ -33,7 +33,9 @@ type Semaphores = Mutex<BTreeMap<u64, Weak<Semaphore>>>;
 #[derive(Debug)]
 pub(super) struct Permits {
     all: Semaphore,
+    /// Half of the permits for each group. The key 0 is for the queries of a single `Raft`.
     halves: Semaphores,
+    /// The *room* of each group: the bytes of large commands that it may have in flight.
     rooms: Semaphores,
     /// The turns of the commands of a single `Raft`, and of each group.
     commands: Arc<Semaphore>,
@@ -108,6 +110,7 @@ impl Permits {
         if bound == 0 {
             return Ok(None);
         }
+
         let parts = (bytes as u64 * ROOM_PARTS).div_ceil(bound).min(ROOM_PARTS);
         let room = semaphore(&self.rooms, group.unwrap_or(0), ROOM_PARTS as usize);
         match timeout_at(deadline, unconstrained(room.acquire_many_owned(parts as u32))).await {
@@ -125,6 +128,7 @@ fn too_many_calls() -> Error {
     Error::Overloaded { what: "calls in flight of this client", bound: MAX_ATTEMPTS as u64 }
 }
 
+/// The semaphore of a key. It is created with this many permits if no call holds it.
 fn semaphore(all: &Semaphores, key: u64, permits: usize) -> Arc<Semaphore> {
     let mut all = lock(all);
     all.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {

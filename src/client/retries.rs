@@ -60,8 +60,14 @@ pub(super) enum Effect {
     Writes,
 }
 
-/// The first attempt of unknown outcome: its `since`, and its error.
-pub(super) type Doubt = (Index, String);
+/// The first attempt of unknown outcome. From then on the call is *in doubt*.
+#[derive(Clone)]
+pub(super) struct Doubt {
+    /// The `since` of that attempt, which every later attempt repeats.
+    pub(super) since: Index,
+    /// Why its outcome is unknown.
+    pub(super) reason: String,
+}
 
 /// Runs `send` until it succeeds, fails for good, or the timeout has passed. `bytes` is the size of
 /// its command, and `doubt` comes from an attempt before this call.
@@ -72,14 +78,18 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
     mut doubt: Option<Doubt>,
     send: impl Fn(Attempt) -> F,
 ) -> Result<T, Failure> {
-    let (nodes, timeout) = (&calls.nodes, calls.timeout);
+    let nodes = &calls.nodes;
+    let timeout = calls.timeout;
     let deadline = Instant::now() + timeout;
-    let (mut last, mut attempts, mut store_errors) = (None, 0, 0);
+    let mut last = None;
+    let mut attempts = 0;
+    let mut store_errors = 0;
+
     while let Some(connected) = choose_in_time(calls, effect, bytes, deadline).await {
         attempts += 1;
         match connected {
             Err(denied @ Error::PermissionDenied(_)) => {
-                return Err(conclude(doubt.map(|(_, first)| first), denied).into());
+                return Err(conclude(doubt, denied).into());
             }
             Err(error) => last = Some(error),
             Ok((node, _permit)) => {
@@ -87,8 +97,9 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
                 if last.is_some() && is_too_late(timeout, left) {
                     break;
                 }
+
                 let time = for_node(timeout, left);
-                let since = doubt.as_ref().map_or_else(|| calls.committed(), |(since, _)| *since);
+                let since = doubt.as_ref().map_or_else(|| calls.committed(), |doubt| doubt.since);
                 let is_first_write = effect == Effect::Writes && doubt.is_none();
                 let failure = tokio::select! {
                     biased;
@@ -101,20 +112,24 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
                         Effect::Writes => Error::unknown(reason_of(error)).into(),
                     },
                 };
+
+                // The attempt has failed. Some failures end the call.
                 store_errors += usize::from(matches!(failure, Failure::Error(Error::Fatal(_))));
                 if is_final(&failure, doubt.is_some()) || is_bad_read(calls, effect, store_errors) {
                     return Err(failure);
                 }
                 // The call has waited for most of its time, so a retry would end without an outcome.
                 if matches!(&failure, Failure::Error(error) if error.is_shed()) {
-                    return Err(conclude(doubt.map(|(_, first)| first), failure.into()).into());
+                    return Err(conclude(doubt, failure.into()).into());
                 }
                 if let Failure::KeyExpired(index) = failure {
                     calls.saw_committed(index);
                 }
-                if let Some((_, first)) = doubt.take_if(|_| is_lasting(&failure)) {
-                    return Err(conclude(Some(first), failure.into()).into());
+                if doubt.is_some() && is_lasting(&failure) {
+                    return Err(conclude(doubt, failure.into()).into());
                 }
+
+                // Prepare the next attempt.
                 if leaves(&failure, attempts) {
                     nodes.leave(&node);
                 }
@@ -122,20 +137,22 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
                     (Error::Unknown { reason }, false) => nodes.unreachable(reason),
                     (error, true) if error.outcome_unknown() => {
                         let reason = reason_of(error);
-                        doubt.get_or_insert_with(|| (since, reason.clone()));
+                        doubt.get_or_insert_with(|| Doubt { since, reason: reason.clone() });
                         Error::Unknown { reason }
                     }
                     (error, _) => error,
                 });
             }
         }
+
         if !pause(attempts, deadline).await {
             break;
         }
     }
+
     sleep_until(deadline).await;
     let unanswered = || nodes.unreachable(format!("no node answered in {timeout:?}"));
-    Err(conclude(doubt.map(|(_, reason)| reason), last.unwrap_or_else(unanswered)).into())
+    Err(conclude(doubt, last.unwrap_or_else(unanswered)).into())
 }
 
 /// As [`choose`]. None if the deadline passes first.
@@ -159,6 +176,7 @@ pub(super) async fn choose(
     let half = calls.group_id().or((effect != Effect::Writes).then_some(0));
     // A later attempt would probably time out, with an unknown outcome.
     let latest = deadline - MAX_PATIENCE.min(calls.timeout / 3);
+
     let room = if bytes > LARGE_COMMAND {
         let limit = nodes.current().await?.max_request_bytes;
         nodes.permits.room(calls.group_id(), bytes, limit, latest).await?
@@ -170,6 +188,7 @@ pub(super) async fn choose(
         Effect::Reads => None,
     };
     let permit = nodes.permits.take(half, latest).await?;
+
     let node = match half {
         None => nodes.for_commands().await?,
         Some(_) => nodes.current().await?,
@@ -191,6 +210,7 @@ pub(super) fn is_too_late(timeout: Duration, left: Duration) -> bool {
     left < SHORTEST_ATTEMPT + grace(timeout)
 }
 
+/// The text of an error, as the reason for an unknown outcome.
 pub(super) fn reason_of(error: Error) -> String {
     match error {
         Error::Unknown { reason } => reason,
@@ -255,9 +275,9 @@ fn leaves(failure: &Failure, attempts: u32) -> bool {
 }
 
 /// The error of a call that makes no further attempt.
-fn conclude(doubt: Option<String>, last: Error) -> Error {
+fn conclude(doubt: Option<Doubt>, last: Error) -> Error {
     match doubt {
-        Some(first) if !last.outcome_unknown() => Error::unknown(format!(
+        Some(Doubt { reason: first, .. }) if !last.outcome_unknown() => Error::unknown(format!(
             "an attempt may have been applied ({first}), and the last one failed: {last}"
         )),
         Some(_) | None => last,

@@ -46,6 +46,7 @@ pub(super) async fn supervise(
     let began = Instant::now();
     let committed = calls.nodes.index.last();
     let period = (patience(calls.timeout) / 2).max(node.round_trip() * 2);
+
     // Most attempts end during this sleep. The rest is boxed, so that it does not enlarge the
     // future of every call.
     sleep_until(deadline.min(began + period)).await;
@@ -88,6 +89,7 @@ impl Watch<'_> {
                 Probe::Leaderless => Error::NoLeader,
                 Probe::Applied(_) | Probe::Refused => Error::Timeout,
             };
+
             let has_failed = match probe {
                 Probe::Silent => self.is_lost().await,
                 Probe::Applied(index) if index >= self.committed => self.stands_alone(index).await,
@@ -95,8 +97,9 @@ impl Watch<'_> {
                 // connection ends them by itself.
                 Probe::Refused => false,
                 Probe::Leaderless | Probe::Applied(_) => {
-                    std::mem::replace(&mut was_unfit, true)
-                        && self.finds_node_at(self.committed).await
+                    let is_repeat = was_unfit;
+                    was_unfit = true;
+                    is_repeat && self.finds_node_at(self.committed).await
                 }
             };
             if has_failed {

@@ -51,6 +51,7 @@ impl Nodes {
         if let Some(leader) = leader.filter(|leader| leader.link.is_usable()) {
             return Ok(leader);
         }
+
         let current = self.current().await?;
         if current.commands.is_busy() {
             let leader = &mut lock(&self.known).leader;
@@ -72,9 +73,15 @@ impl Nodes {
         });
         let is_current = join_all(Vec::from_iter(is_current)).await;
         let (reached, _) = members.iter().zip(is_current).find(|(_, is)| *is == Ok(true))?;
+
         let node =
             if reached.addr == addr { current } else { self.connect(&addr).await.ok()?.into() };
         let leader = &mut lock(&self.known).leader;
-        (leader.addr == Some(addr)).then(|| leader.node = Some(node))
+        // The leader may have changed meanwhile.
+        if leader.addr != Some(addr) {
+            return None;
+        }
+        leader.node = Some(node);
+        Some(())
     }
 }

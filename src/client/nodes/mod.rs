@@ -146,7 +146,8 @@ pub(super) struct Nodes {
     /// The highest index that any node has returned. Each description renews it.
     pub(super) index: KnownIndex,
     pub(super) indices: Indices,
-    /// Whether any node has reported that. The protocol version of a cluster never falls.
+    /// Whether any node has reported that the cluster takes short-lived keys (R65). That stays true,
+    /// because the protocol version of a cluster never falls.
     takes_short_keys: AtomicBool,
     command_pause: Pause,
     query_pause: Pause,
@@ -161,7 +162,7 @@ struct Known {
     members: Vec<wire::Member>,
     /// The applied index of the node that has listed `members`.
     members_index: Index,
-    /// That of the last description: 0 until the cluster runs a protocol version with chains.
+    /// The longest chain, by the last description: 0 until the protocol version has chains.
     max_chain: usize,
     /// The addresses that have failed, the most recent one last.
     failed: Vec<String>,
@@ -255,18 +256,27 @@ impl Nodes {
         let mut candidates = self.candidates().await;
         candidates.retain(|addr| rank(addr).is_some());
         candidates.order_by_key(|addr| rank(addr));
+
+        // An address is *proven* once a member has answered there.
         let proven = lock(&self.known).proven.clone();
         let mut unproven = candidates.iter().filter(|addr| !proven.contains(addr)).count();
         let short_delay = UNPROVEN_DELAY / unproven.max(1) as u32;
-        let (mut attempts, mut reasons) = (FuturesUnordered::new(), BTreeMap::new());
-        let (mut candidates, mut is_foreign) = (candidates.into_iter(), false);
-        let (mut retry_delay, mut denied) = (UNPROVEN_DELAY / 4, None);
+
+        let mut candidates = candidates.into_iter();
+        let mut attempts = FuturesUnordered::new();
+        let mut reasons = BTreeMap::new();
+        let mut is_foreign = false;
+        let mut retry_delay = UNPROVEN_DELAY / 4;
+        let mut denied = None;
         loop {
+            // Begin the next attempt, and wait a moment for any attempt to end.
             let next = candidates.next();
             let is_in_the_way = next.as_ref().is_some_and(|addr| !proven.contains(addr))
                 && candidates.as_slice().iter().any(|addr| proven.contains(addr));
             let delay = if is_in_the_way { short_delay } else { NEXT_NODE_DELAY };
-            attempts.extend(next.map(|addr| self.clone().attempt(addr, None)));
+            if let Some(addr) = next {
+                attempts.push(self.clone().attempt(addr, None));
+            }
             let (addr, error) = match timeout(delay, attempts.next()).await {
                 Ok(Some((addr, Ok(node)))) => {
                     lock(&self.known).failed.retain(|failed| *failed != addr);
@@ -285,6 +295,7 @@ impl Nodes {
                 Ok(None) => break,
                 Err(_) => continue,
             };
+
             if !proven.contains(&addr) {
                 unproven -= 1;
             } else if unproven > 0 {
@@ -292,6 +303,7 @@ impl Nodes {
                 attempts.push(self.clone().attempt(addr.clone(), Some(retry_delay)));
                 retry_delay = NEXT_NODE_DELAY.min(retry_delay * 2);
             }
+
             is_foreign |= matches!(error, Error::WrongCluster(_));
             let reason = match error {
                 Error::Unreachable { reason, .. }
@@ -301,7 +313,10 @@ impl Nodes {
             };
             reasons.insert(addr, reason);
         }
-        denied.map_or(Ok(()), Err)?;
+
+        if let Some(error) = denied {
+            return Err(error);
+        }
         let reason = reasons.into_values().collect::<Vec<_>>().join("; ");
         Err(if is_foreign { Error::WrongCluster(reason) } else { self.unreachable(reason) })
     }
@@ -334,12 +349,14 @@ impl Nodes {
         let members: Vec<String> = members.filter(|addr| !addr.is_empty()).collect();
         let limit = RESOLVE_TIMEOUTS[usize::from(members.is_empty())];
         let seeds = join_all(self.seeds.iter().map(|seed| resolve(seed, limit))).await;
+
         let mut all: Vec<String> = Vec::new();
         for addr in seeds.into_iter().flatten().chain(members) {
             if !all.contains(&addr) {
                 all.push(addr);
             }
         }
+
         let known = lock(&self.known);
         all.order_by_key(|addr| known.failed.iter().position(|failed| failed == addr));
         all
@@ -350,6 +367,7 @@ impl Nodes {
         let link = self.dialer.connect(addr).await.map_err(unreachable)?;
         let began = Instant::now();
         let described = self.describe(&link).await?;
+
         let channel = Channel::new(link.channel.clone(), self.metadata.clone());
         let batcher = |method, pause| Batcher::new(method, channel.clone(), &described, pause);
         Ok(Node {
@@ -391,6 +409,7 @@ impl Nodes {
         Ok(described.leader_id != 0)
     }
 
+    /// Asks a node to describe the cluster, and records the answer. Fails for another cluster.
     async fn describe(&self, link: &Link) -> Result<wire::DescribeResponse> {
         let requested = system::wall_clock();
         let mut service = service(link, &self.metadata);
@@ -401,8 +420,8 @@ impl Nodes {
         })?;
         let described = response.map_err(|status| undescribed(link, &status))?.into_inner();
         let mut known = lock(&self.known);
-        let (ours, theirs) = (&mut known.cluster_id, &described.cluster_id);
-        let ours = ours.get_or_insert_with(|| theirs.clone());
+        let theirs = &described.cluster_id;
+        let ours = known.cluster_id.get_or_insert_with(|| theirs.clone());
         if ours != theirs {
             let reason = format!(
                 "it belongs to cluster {theirs}, and this client to {ours}; correct the address, \
@@ -412,9 +431,11 @@ impl Nodes {
             tracing::warn!(target: "raftline", addr = %link.addr, %reason, "skipping an address");
             return Err(Error::WrongCluster(reason));
         }
+
         self.index.renew(described.index, requested);
         self.takes_short_keys.fetch_or(described.takes_short_keys, Ordering::AcqRel);
         known.max_chain = described.max_chain as usize;
+
         if described.index >= known.members_index {
             let mut members = described.members.clone();
             // A node that has just started has not asked the others for their addresses yet.
@@ -424,7 +445,8 @@ impl Nodes {
             }
             let leader = members.iter().find(|member| member.id == described.leader_id);
             known.leader.set(leader.map(|m| m.addr.clone()).filter(|addr| !addr.is_empty()));
-            (known.members, known.members_index) = (members, described.index);
+            known.members = members;
+            known.members_index = described.index;
         }
         Ok(described)
     }
@@ -438,6 +460,7 @@ impl Nodes {
     }
 }
 
+/// Refreshes the members at every interval, until the client is dropped.
 async fn follow(nodes: Weak<Nodes>, interval: Duration) {
     loop {
         sleep(interval).await;

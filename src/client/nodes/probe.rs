@@ -71,6 +71,7 @@ impl Nodes {
         {
             return applied > index;
         }
+
         // The node's own address comes last. It leads to another node if it is a load balancer.
         let opened = self.open(|addr| Some(usize::from(addr == node.addr())));
         let mut applied = 0;
@@ -83,6 +84,7 @@ impl Nodes {
                 self.leave(&other);
             }
         }
+
         *last = Some((applied, Instant::now()));
         applied > index
     }
@@ -106,6 +108,7 @@ impl Node {
         {
             return last.result;
         }
+
         let result = match self.describe(period).await {
             Some(Ok(response)) if response.leader_id == 0 => Probe::Leaderless,
             Some(Ok(response)) => Probe::Applied(response.index),

@@ -174,6 +174,7 @@ pub(super) async fn authorize(
         return Ok(());
     }
     verdict(&call.limits, Ok(options.check_operation(operation)))?;
+
     let (metadata, (kind, group)) = asked();
     let identity = call.peer.identity.clone();
     let caller = call

@@ -229,6 +229,7 @@ pub(super) fn filtered(
     if !call.limits.options.has_callback(Subject::Change) {
         return responses;
     }
+
     let limits = call.limits.clone();
     let caller = call.caller.get().cloned();
     Box::pin(responses.map(move |response| -> Result<wire::WatchResponse, Status> {
@@ -262,7 +263,7 @@ fn run(
     Ok(true)
 }
 
-/// Runs the program's codec.
+/// Runs the program's codec, and turns its panic into an error.
 fn contained<T>(what: &str, work: impl FnOnce() -> Result<T>) -> Result<T> {
     catch_unwind(AssertUnwindSafe(work)).map_err(|panic| panicked(what, &*panic))?
 }

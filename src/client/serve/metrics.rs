@@ -56,11 +56,14 @@ impl Metrics {
             metrics::describe_gauge!(name, help);
             metrics::gauge!(name, "node" => node.to_string())
         };
-        let (ended, refused) = ("raftline_client_calls_total", "raftline_client_refused_total");
+
+        let ended = "raftline_client_calls_total";
+        let refused = "raftline_client_refused_total";
         metrics::describe_counter!(ended, "Calls of clients, by method and result");
         metrics::describe_counter!(refused, "Connections and calls of clients refused at a limit");
         let denied = "raftline_client_denied_total";
         metrics::describe_counter!(denied, "Calls of clients that the program has refused");
+
         let by_result = |method: &'static str| {
             ["ok", "error"].map(|result| {
                 let node = node.to_string();

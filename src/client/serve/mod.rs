@@ -152,6 +152,7 @@ impl<M: Queryable, C: Codec> Handle<M, C> {
     }
 }
 
+/// Binds the listener, and starts the thread for clients. Returns the address that was bound.
 fn start(
     mailbox: Mailbox,
     state: State,
@@ -163,16 +164,21 @@ fn start(
     let advertised = options.advertise_addr.as_deref().map(outside::normalize).transpose();
     let advertised =
         advertised.map_err(|reason| Error::Config { field: "advertise_addr", reason })?;
+
     let mut grpc = GrpcOptions::from(&*replica.config);
     grpc.logger = replica.logger.clone();
-    (grpc.handshake_timeout, grpc.idle_timeout) = (options.handshake_timeout, options.idle_timeout);
+    grpc.handshake_timeout = options.handshake_timeout;
+    grpc.idle_timeout = options.idle_timeout;
     let (listener, bound) = bind(listen, &grpc)?;
+
+    // On every interface, the default is `:port`, which stands for the host of the node's address.
     let name = listen.rsplit_once(':').filter(|_| !bound.ip().is_unspecified());
     let default = || format!("{}:{}", name.map_or("", |(name, _)| name), bound.port());
     if replica.client_port.set(advertised.unwrap_or_else(default)).is_err() {
         let reason = "this node serves clients already: call it once".to_owned();
         return Err(Error::Config { field: "serve_clients", reason });
     }
+
     // A watcher that fails over to this node needs the changes from before it arrived.
     mailbox.keep_changes();
     let work = async move {
@@ -218,6 +224,7 @@ async fn run(
         () = replica.reached(Phase::Stopping) => return Ok(()),
         started = status.wait_for(|status| status.id != 0) => started.map_err(io::Error::other)?.id,
     };
+
     let _serving = replica.serving.subscribe();
     let limits = Arc::new(Limits::new(options, mailbox.clone(), id));
     info!(replica.logger, "serving clients"; "addr" => replica.client_addr(),
@@ -225,6 +232,7 @@ async fn run(
     let service = Service::new(mailbox, state, limits.clone());
     let addresses = service.addresses();
     let routes = Routes::new(service, limits.clone());
+
     let refused = || limits.refuse_connection();
     let stopping = async {
         tokio::select! {

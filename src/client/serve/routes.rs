@@ -76,17 +76,20 @@ impl Responder for Routes {
         mut request: http::Request<Body>,
         in_use: InUse,
     ) -> Responding {
-        let (limits, peer) = (self.limits.clone(), peer.clone());
+        let limits = self.limits.clone();
+        let peer = peer.clone();
         let is_command = request.uri().path().starts_with(PROPOSE_PREFIX);
         let call = match limits.admit_call(peer.clone(), request.headers(), is_command) {
             Ok(call) => call,
             Err(error) => return Box::pin(std::future::ready(Ok(status(error).into_http()))),
         };
         request.extensions_mut().insert(call.clone());
-        let (deadline, due) =
-            (call.terms.grpc_deadline, call.terms.began + limits.options.handshake_timeout);
+
+        let deadline = call.terms.grpc_deadline;
+        let due = call.terms.began + limits.options.handshake_timeout;
         let timer = Box::pin(sleep_until(deadline.map_or(due, |deadline| deadline.min(due))));
         let response = self.route(request.map(|body| RequestBody { body, call, timer }));
+
         Box::pin(async move {
             let mut response = response.await?;
             if let Some(code) = response.headers_mut().get_mut("grpc-status") {
@@ -116,6 +119,7 @@ fn upload_time(bytes: usize) -> Duration {
     Duration::from_micros(bytes as u64 * 1_000_000 / SLOWEST_UPLOAD)
 }
 
+/// Counts the bytes of a request as they arrive, and fails with `Timeout` if they come too slowly.
 struct RequestBody {
     body: Body,
     call: Arc<Call>,

@@ -72,11 +72,13 @@ impl wire::health_server::Health for Standard {
     ) -> Result<Response<Self::WatchStream>, Status> {
         let admitted = admit(request, ClientOperation::Health, |_| (None, None)).await;
         let (request, call) = admitted.map_err(Failure::from)?;
+
         // It does not count as a call, because gRPC libraries keep one open for each connection.
         let full = |_| Status::resource_exhausted("this connection has too many health streams");
         let permit = call.peer.health_streams.clone().try_acquire_owned().map_err(full)?;
         // The name may be long, and would no longer count against any limit.
         let service = if matches!(&*request.service, "" | CLUSTER) { CLUSTER } else { "unknown" };
+
         let state = (service, call.limits.clone(), permit, None);
         let changes = stream::unfold(state, |(service, limits, permit, last)| async move {
             loop {

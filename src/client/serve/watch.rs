@@ -48,11 +48,20 @@ pub(super) fn start(
     barrier: Arc<Barrier>,
     position: Cursor,
 ) -> Result<tonic::codegen::BoxStream<wire::WatchResponse>> {
-    let (_permit, limits) = (call.admit_watcher()?, call.limits.clone());
-    let (records, due) = (mailbox.records(position).boxed(), Instant::now());
-    let (has_sent, end) = (false, None);
-    let watcher =
-        Watcher { mailbox, limits, barrier, records, position, has_sent, due, end, _permit };
+    let _permit = call.admit_watcher()?;
+    let limits = call.limits.clone();
+    let records = mailbox.records(position).boxed();
+    let watcher = Watcher {
+        mailbox,
+        limits,
+        barrier,
+        records,
+        position,
+        has_sent: false,
+        due: Instant::now(),
+        end: None,
+        _permit,
+    };
     Ok(Box::pin(responses(watcher)))
 }
 
@@ -66,14 +75,18 @@ fn responses(watcher: Watcher) -> impl Stream<Item = Result<wire::WatchResponse,
 impl Watcher {
     async fn next(&mut self) -> Result<wire::WatchResponse, Failure> {
         loop {
-            let (position, has_sent) = (self.position, self.has_sent);
+            let position = self.position;
+            let has_sent = self.has_sent;
             let batch = self.batch().await?;
             if self.limits.has_room(prost::Message::encoded_len(&batch)) {
                 return Ok(batch);
             }
-            // A watcher that waits holds no copy of the changes.
+
+            // A watcher that waits holds no copy of the changes, so it goes back to read them again.
             drop(batch);
-            (self.position, self.has_sent, self.end) = (position, has_sent, None);
+            self.position = position;
+            self.has_sent = has_sent;
+            self.end = None;
             self.records = self.mailbox.records(position).boxed();
             self.limits.room().await;
         }
@@ -84,6 +97,7 @@ impl Watcher {
         if let Some(end) = self.end.take() {
             return Err(end);
         }
+
         // One watcher that is far behind must not keep the thread from the other clients.
         tokio::task::consume_budget().await;
         let mut next = timeout_at(self.due, self.records.next()).await.ok();
@@ -92,12 +106,15 @@ impl Watcher {
             self.skip_idle_entries().await?;
         }
         self.due = Instant::now() + self.mailbox.replica.config.election_timeout();
-        let (mut changes, mut bytes) = (Vec::new(), 0);
+
+        let mut changes = Vec::new();
+        let mut bytes = 0;
         while bytes < BATCH_BYTES && self.end.is_none() {
             // Without `unconstrained`, tokio's budget would end the batch early.
             match next.take().or_else(|| unconstrained(self.records.next()).now_or_never()) {
                 Some(Some(Ok(record))) => {
-                    (self.position, self.has_sent) = (record.position, true);
+                    self.position = record.position;
+                    self.has_sent = true;
                     let change = wire::Change::from(record);
                     bytes += prost::Message::encoded_len(&change);
                     changes.push(change);
@@ -107,6 +124,7 @@ impl Watcher {
                 None => break,
             }
         }
+
         match self.end.take_if(|_| changes.is_empty()) {
             Some(end) => Err(end),
             None => Ok(wire::WatchResponse { changes, position: self.position.to_string() }),
@@ -114,7 +132,8 @@ impl Watcher {
     }
 
     fn check_sound(&self) -> Result<(), Failure> {
-        let (replica, through) = (&self.mailbox.replica, self.position.index());
+        let replica = &self.mailbox.replica;
+        let through = self.position.index();
         if self.has_sent && replica.retracts(through) {
             return Err(Failure::Retracted(Missed { through }, replica.status.borrow().id));
         }

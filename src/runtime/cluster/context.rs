@@ -27,7 +27,8 @@ impl Context {
 
     /// These addresses without duplicates, and without the address of this node.
     pub(super) fn others<'a>(&self, addrs: impl IntoIterator<Item = &'a String>) -> Vec<String> {
-        let (own, mut others) = (self.addr(), Vec::new());
+        let own = self.addr();
+        let mut others = Vec::new();
         for addr in addrs {
             if *addr != own && !others.contains(addr) {
                 others.push(addr.clone());

@@ -42,13 +42,14 @@ type Answers = Vec<(String, InfoAnswer)>;
 /// Decides when a node searches for missing members.
 #[derive(Debug, Default)]
 pub(crate) struct Search {
+    /// For how many election timeouts in a row this node has been without contact.
     rounds: u32,
 }
 
 impl Search {
     /// Whether to search now. Called once per election timeout.
     pub(crate) fn is_due(&mut self, status: &Status) -> bool {
-        if !misses(status) {
+        if !has_lost_contact(status) {
             self.rounds = 0;
             return false;
         }
@@ -64,7 +65,7 @@ impl Search {
 
 /// Whether this node has lost contact with a member that it needs: any member if it leads,
 /// otherwise the leader.
-fn misses(status: &Status) -> bool {
+fn has_lost_contact(status: &Status) -> bool {
     // A member that has not joined yet cannot be found.
     let silent = |m: &MemberStatus| m.reachable == Some(false) && !m.incarnation.is_empty();
     let leads = |m: &MemberStatus| m.id == status.leader_id;
@@ -105,6 +106,7 @@ async fn run_at(replica: &Arc<ReplicaHandle>, addr: &str, mut pace: Interval) {
             let recorded = is_recorded(replica, &view, addr).await;
             announced = recorded && moved(&replica.view(), addr).is_none();
         }
+
         let moved = moved(&replica.view(), addr).filter(|_| !announced);
         if due || moved.is_some() {
             let answers = probe_addresses(replica, &view, addr).await;
@@ -112,19 +114,23 @@ async fn run_at(replica: &Arc<ReplicaHandle>, addr: &str, mut pace: Interval) {
                 let is_original =
                     |info| view.cluster().is_some_and(|(_, me)| view.is_twin(me, addr, info));
                 if let Some((at, _)) = answers.iter().find(|(_, info)| is_original(info)) {
-                    return replica.fatal.report(is_a_copy(identity, at));
+                    return replica.fatal.report(copy_error(identity, at));
                 }
+
                 let result = announce(replica, identity, addr, &answers).await;
-                let (logger, error) = (&replica.logger, result.err().map(|e| e.to_string()));
+                let logger = &replica.logger;
+                let error = result.err().map(|e| e.to_string());
                 match &error {
                     None => info!(logger, "announced a new address"; "addr" => addr),
                     Some(_) if error == last_error => {}
                     Some(reason) => warn!(logger, "could not announce the new address yet";
                         "addr" => addr, "reason" => reason),
                 }
-                (announced, last_error) = (error.is_none(), error);
+                announced = error.is_none();
+                last_error = error;
             }
         }
+
         // After a slow round, wait a full period before the next one.
         if begun.elapsed() > pace.period() / 4 {
             pace.reset();
@@ -146,20 +152,22 @@ pub(super) async fn refuse_copy(replica: &ReplicaHandle) -> Result<()> {
     if member.addr == view.addr && replica.config.advertise_addr.is_none() {
         return Ok(());
     }
+
     let limit = replica.config.election_timeout() / 2;
     let addrs = BTreeSet::from([member.addr.clone()]);
     // The limit also covers a slow resolver. The other members then ask the same question.
     let answers = tokio::time::timeout(limit, ask(&caller, cluster, &addrs, limit)).await;
+
     let is_original = |(_, info): &(String, InfoAnswer)| {
         info.raft_id == me && (info.addr != view.addr || info.boot != identity.boot)
     };
-    match answers.unwrap_or_default().iter().any(is_original) {
-        true => Err(is_a_copy(identity, &member.addr)),
-        false => Ok(()),
+    if answers.unwrap_or_default().iter().any(is_original) {
+        return Err(copy_error(identity, &member.addr));
     }
+    Ok(())
 }
 
-fn is_a_copy(Identity { node_id, .. }: Identity, original: &str) -> Error {
+fn copy_error(Identity { node_id, .. }: Identity, original: &str) -> Error {
     Error::Membership(format!(
         "node {node_id} is running at {original}, so this node runs on a copy of its data \
          directory. To move the node, stop it there first. To make a separate cluster from the \
@@ -178,6 +186,7 @@ async fn is_recorded(replica: &Arc<ReplicaHandle>, view: &View, addr: &str) -> b
     else {
         return false;
     };
+
     let answers = caller.infos(&[leader.addr], replica.config.election_timeout()).await;
     let leads = |info: &&InfoAnswer| info.leader_id == info.node_id;
     let recorded =
@@ -206,20 +215,22 @@ async fn probe_addresses(replica: &Arc<ReplicaHandle>, view: &View, addr: &str) 
         replica.note_removal();
         replica.host.departure.notify_one();
     }
+
     let there = running().map(|(at, info)| (info.raft_id, at.clone())).collect();
-    let mut news = false;
+    let mut has_changed = false;
     replica.update_view(|View { membership, addresses, generation, .. }| {
         // Discard the answers if the view has changed meanwhile: a peer's handshake may have
         // reported a newer address.
         let same = *generation == view.generation;
         let Some(m) = membership.as_ref().filter(|_| same) else { return };
-        news = addresses.found(m, &there);
+        has_changed = addresses.found(m, &there);
         for peer in running().filter_map(|(at, info)| answering_peer(at, info)) {
-            news |= addresses.met(m, peer);
+            has_changed |= addresses.met(m, peer);
         }
     });
     drop(boot_counters);
-    if news {
+
+    if has_changed {
         info!(replica.logger, "the discovered addresses of members have changed";
             "places" => replica.view().addresses.beside().collect::<Vec<_>>().join(" "));
         replica.host.set_peers(&caller);
@@ -297,8 +308,10 @@ async fn announce(
         replica.ask(timeout, |reply| Event::Change { change, reply }).await?;
         return Ok(());
     }
+
     let Some(caller) = replica.host.caller() else { return Err(Error::ShuttingDown) };
     let cluster = cluster.map(|(id, _)| id);
+
     // A partitioned member may name an old leader, so try each one.
     let leaders: BTreeSet<&String> = answers.iter().map(|(_, info)| &info.leader_addr).collect();
     let mut result = Err(Error::NoLeader);

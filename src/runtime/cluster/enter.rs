@@ -52,6 +52,7 @@ pub(crate) async fn enter(
     {
         return rejoin::enter_again(cx, opened, cluster, &through, reopen).await;
     }
+
     cx.host().update_view(|view| view.may_rejoin = false);
     let reopen = reopen.filter(|_| is_disposable(cx, &opened));
     let opened = match opened.identity.cluster {
@@ -61,14 +62,17 @@ pub(crate) async fn enter(
             let mut seeds = mode.given.iter().chain(&known);
             seeds.try_for_each(|seed| check_seed(&cx.caller, seed)).map_err(invalid("peers"))?;
             check_addr(&cx.caller, &cx.addr()).map_err(invalid("advertise_addr"))?;
+
             let agreed = agreed_list(cx, &opened, mode.purpose, &known)?;
             let list = agreed.as_deref().unwrap_or(mode.list(&known));
-            match has_partners(cx, &opened, mode.purpose, list)? {
-                true => bootstrap_together(cx, opened, list, &all).await?,
-                false => join_or_lead(cx, opened, &all, mode.purpose, reopen).await?,
+            if has_partners(cx, &opened, mode.purpose, list)? {
+                bootstrap_together(cx, opened, list, &all).await?
+            } else {
+                join_or_lead(cx, opened, &all, mode.purpose, reopen).await?
             }
         }
     };
+
     Watch::new(cx, origin(cx, &opened), &all).spawn();
     Ok(opened)
 }
@@ -108,10 +112,12 @@ fn has_partners(cx: &Context, opened: &Opened, purpose: Purpose, list: &[String]
     let is_required = config.bootstrap_expect > Some(1) || config.min_members > 1 && lists_others;
     let agreed = opened.agreed()?;
     let has_agreed = agreed.is_some();
+
     // After a restart, `lead` and `join` continue a bootstrap in which they have taken part.
     let is_listed = |member: &Member| member.addr == cx.addr() || list.contains(&member.addr);
     let continues =
         agreed.is_some_and(|record| is_required || record.members.iter().all(is_listed));
+
     let has_partners = match purpose {
         Purpose::Start => is_required || lists_others || has_agreed,
         Purpose::NewCluster | Purpose::AnyCluster => is_required && lists_others || continues,
@@ -173,12 +179,15 @@ async fn resume(
         warn!(logger, "a configured peer address can never be reached; correct it, because this \
             node needs it to join again if it loses its disk"; "reason" => reason);
     }
+
     if opened.membership()?.is_none() {
         cx.announce_peers(opened.identity, join::find_membership(cx, known, own).await);
     }
+
     discovery::refuse_copy(&cx.replica).await?;
     let other = Watch::new(cx, origin(cx, &opened), known).hold_start(reopen.is_some()).await;
     let Some((other, reopen)) = other.zip(reopen) else { return Ok(opened) };
+
     warn!(logger, "this node gives up the cluster that it has bootstrapped, which holds no write, \
         and joins the one that has it as a member"; "own" => %own, "other" => %other);
     let identity = opened.identity;
@@ -210,25 +219,31 @@ async fn join_or_lead(
         let sighting = match search::run(cx, identity.node_id, known, purpose).await? {
             Outcome::Join(sighting) => sighting,
             Outcome::Lead => break,
-            Outcome::Together(_) if interrupted.is_some() => return Err(is_interrupted(&opened)),
+            Outcome::Together(_) if interrupted.is_some() => {
+                return Err(interrupted_error(&opened));
+            }
             Outcome::Together(list) => return bootstrap_together(cx, opened, &list, known).await,
         };
+
         if interrupted.is_some() && reopen.is_none() {
-            return Err(is_interrupted(&opened));
+            return Err(interrupted_error(&opened));
         }
         let Some(joined) = join::join_unless_gone(cx, &identity, sighting, known).await? else {
             continue;
         };
         return match reopen {
             Some(reopen) => rejoin::replace_log(cx, opened, identity, joined, reopen).await,
-            None => belong(cx, opened, joined).await,
+            None => record_admission(cx, opened, joined).await,
         };
     }
+
+    // The search has ended with the only claim, so this node bootstraps a cluster of one.
     check_alone(cx).await?;
     let config = &cx.host().config;
     if config.min_members > 1 {
         return Err(bootstrap::too_few(1, config.min_members));
     }
+
     let cluster = ClusterId::random().map_err(random_failed)?;
     let addr = cx.addr();
     let own = [(identity.node_id, identity.incarnation, addr.as_str())];
@@ -239,7 +254,11 @@ async fn join_or_lead(
 }
 
 /// Records that a cluster has admitted this directory.
-async fn belong(cx: &Context, mut opened: Opened, joined: join::Joined) -> Result<Opened> {
+async fn record_admission(
+    cx: &Context,
+    mut opened: Opened,
+    joined: join::Joined,
+) -> Result<Opened> {
     let (raft_id, membership) = joined;
     let cluster = membership.cluster_id;
     let opened = blocking(move || opened.belong(cluster, raft_id).map(|()| opened)).await?;
@@ -271,16 +290,18 @@ async fn bootstrap_together(
             }
             End::Join(opened, sighting) => (opened, sighting),
         };
+
         drop(requests);
         let identity = opened.identity;
         if let Some(joined) = join::join_unless_gone(cx, &identity, sighting, known).await? {
-            return belong(cx, opened, joined).await;
+            return record_admission(cx, opened, joined).await;
         }
         was_joining = true;
     }
 }
 
-fn is_interrupted(opened: &Opened) -> Error {
+/// The error for a directory whose interrupted bootstrap keeps it from joining other nodes.
+fn interrupted_error(opened: &Opened) -> Error {
     opened.storage.refuse(
         "the directory holds an interrupted bootstrap of its own cluster; to join the other nodes, \
          empty it, then start the node again",

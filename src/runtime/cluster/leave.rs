@@ -41,6 +41,7 @@ pub(crate) fn leave(replica: &Arc<ReplicaHandle>, timeout: Duration) -> BoxFutur
             }
             return Err(e);
         }
+
         let until = deadline.max(Instant::now() + replica.config.election_timeout() * 4);
         if timeout_at(until, linger(&replica.host)).await.is_err() {
             return Err(Error::unknown(
@@ -48,6 +49,7 @@ pub(crate) fn leave(replica: &Arc<ReplicaHandle>, timeout: Duration) -> BoxFutur
                  running until one does",
             ));
         }
+
         replica.enter(Phase::Stopping);
         // The node ends only after its Store has, so a call from the Store must not wait for it.
         if !reentry::is_store(&replica.inbox) {
@@ -68,13 +70,16 @@ pub(crate) async fn end_when_removed(replica: Arc<ReplicaHandle>) {
     }
 }
 
+/// Repeats [`step`] until this node is removed, an error is final, or the deadline passes.
 async fn remove_self(replica: &Arc<ReplicaHandle>, deadline: Instant) -> Result<()> {
     // A new leader may refuse the change until it has heard from all voters.
     let warm_up = replica.config.election_timeout() * 2;
     let limit = deadline.saturating_duration_since(Instant::now());
     let mut retry = Retry::every(replica.config.heartbeat).within(limit);
     let mut last = Error::Timeout;
-    let mut lost = None;
+    // Once an attempt has an unknown outcome, no later error may claim that nothing has happened.
+    let mut unknown_outcome = None;
+
     while Instant::now() < deadline {
         // A peer has reported the removal.
         if replica.host.was_removed() {
@@ -90,8 +95,9 @@ async fn remove_self(replica: &Arc<ReplicaHandle>, deadline: Instant) -> Result<
         if identity.cluster.is_some_and(|(_, me)| membership.conf_state.voters == [me]) {
             let reason =
                 "the last voter cannot leave: the cluster would be gone. Shut it down instead";
-            return Err(lost.unwrap_or_else(|| Error::Membership(reason.to_owned())));
+            return Err(unknown_outcome.unwrap_or_else(|| Error::Membership(reason.to_owned())));
         }
+
         match step(replica, &identity, membership, deadline).await {
             Ok(true) => return Ok(()),
             Ok(false) => continue,
@@ -100,20 +106,22 @@ async fn remove_self(replica: &Arc<ReplicaHandle>, deadline: Instant) -> Result<
                 if timeout_at(deadline, is_removed_elsewhere(&replica.host)).await == Ok(true) {
                     return Ok(());
                 }
-                lost = Some(e);
+                unknown_outcome = Some(e);
             }
             Err(e @ Error::Membership(_)) if retry.elapsed() < warm_up => last = e,
             Err(e) if e.is_retryable() => last = e,
-            Err(e) => return Err(lost.unwrap_or(e)),
+            Err(e) => return Err(unknown_outcome.unwrap_or(e)),
         }
+
         if !retry.wait().await {
             break;
         }
     }
-    Err(lost.unwrap_or(last))
+    Err(unknown_outcome.unwrap_or(last))
 }
 
-/// Makes one attempt to leave the cluster. Returns true once this node is no longer a member.
+/// Makes one attempt to leave the cluster. Returns true once this node is no longer a member. A
+/// leader only hands leadership over, and returns false (H1).
 async fn step(
     replica: &Arc<ReplicaHandle>,
     identity: &Identity,
@@ -124,20 +132,22 @@ async fn step(
     if membership.by_raft(me).is_none() {
         return Ok(true);
     }
+
     let left = deadline.saturating_duration_since(Instant::now());
     if replica.leads() {
         let handed = replica.ask(left, |reply| Event::HandOver { reply }).await;
         // The removal was not requested yet, so its outcome is known even if that of the leadership
         // transfer is not.
         handed.map_err(|e| if e.outcome_unknown() { Error::Timeout } else { e })?;
+
         let mut watch = replica.status.subscribe();
         let handed = watch.wait_for(|s| s.leader_id != 0 && s.leader_id != identity.node_id);
         let _ = timeout_at(deadline, handed).await;
         return Ok(false);
     }
+
     // Identify this node by its incarnation, because another directory may have replaced it.
-    let (node_id, incarnation) = (identity.node_id, identity.incarnation);
-    let change = Change::Leave { node_id, incarnation };
+    let change = Change::Leave { node_id: identity.node_id, incarnation: identity.incarnation };
     replica.ask(left, |reply| Event::Change { change, reply }).await?;
     Ok(true)
 }
@@ -153,15 +163,16 @@ async fn is_removed_elsewhere(host: &Host) -> bool {
 /// itself alone.
 async fn linger(host: &Host) {
     let until = Instant::now() + host.config.election_timeout() * 2;
-    let mut told = false;
+    let mut has_logged = false;
     while host.phase() < Phase::Stopping {
         let awareness = awareness(host).await;
         let late = Instant::now() >= until;
         if awareness.is_enough(late) || zoo::has(Bug::EndsAtRemoval) {
             return;
         }
-        if late && !told {
-            told = true;
+
+        if late && !has_logged {
+            has_logged = true;
             info!(host.logger, "this node was removed, and keeps running until a quorum knows \
                 that";
                 "members_that_know" => awareness.members, "of" => awareness.of_members);
@@ -236,6 +247,7 @@ impl Inquiry {
         is_free.then(|| self.newest.members.iter().map(|m| &m.addr))
     }
 
+    /// Counts the members that know of the removal, by the answers so far.
     pub(crate) fn end(&self) -> Awareness {
         Awareness::of(&self.newest, self.me, &self.informed)
     }
@@ -267,6 +279,7 @@ impl Awareness {
             let of = others.iter().filter(votes);
             (of.clone().filter(knows).count(), of.count())
         };
+
         let incoming = among(&m.conf_state.voters);
         let outgoing = among(&m.conf_state.voters_outgoing);
         Self {

@@ -67,10 +67,12 @@ impl Peer {
             is_learner: standing.is_learner,
             ..Self::default()
         };
+
         if let Some(cluster) = ClusterId::from_slice(&info.cluster_id) {
             let membership = info.membership.clone().and_then(|m| Membership::from_pb(m).ok());
             return Self { state: State::Member(cluster, membership), ..peer };
         }
+
         peer.contents = standing.own;
         if let Some(founder) = &info.founder {
             let is_behind_name = founder.expect > 1 && founder.addrs.len() == 1;
@@ -80,6 +82,8 @@ impl Peer {
             };
             return Self { state, addr: founder.addr.clone(), list: founder.addrs.clone(), ..peer };
         }
+
+        // A node reports the id 0 until it has opened its data directory.
         let state = match info.node_id {
             0 if zoo::has(Bug::UnopenedIsEmpty) => State::Empty,
             0 if may_hold_data(info) => State::Unopened,

@@ -1,5 +1,6 @@
-//! Wakes the event loop once for a batch of a client. If the first command woke it, it would append
-//! a few commands at a time, and each such entry would cost a message and a sync on every node.
+//! Wakes the event loop once for a whole batch of commands from a client. If the first command woke
+//! the loop, the leader would append a few commands at a time, and each such entry would cost a
+//! message and a sync on every node.
 //!
 //! Invariants:
 //! - Only the wake-up is deferred. The command is in the inbox at once, and any turn takes it.
@@ -24,12 +25,14 @@ impl DeferredWakes {
     /// Collects the wake-ups of each [`request`] that `work` makes.
     #[cfg(feature = "client")]
     pub(crate) fn during<R>(&mut self, work: impl FnOnce() -> R) -> R {
+        // Moves the collected inboxes back out of the thread-local, also if `work` panics.
         struct TakeBack<'a>(&'a mut DeferredWakes);
         impl Drop for TakeBack<'_> {
             fn drop(&mut self) {
                 *self.0 = CURRENT.take().unwrap_or_default();
             }
         }
+
         CURRENT.set(Some(std::mem::take(self)));
         let _take_back = TakeBack(self);
         work()

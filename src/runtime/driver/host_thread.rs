@@ -1,7 +1,8 @@
 //! Runs the event loop and the transport's tasks, on a dedicated thread or as one task of the
 //! user's runtime.
 //!
-//! It serves peers before the node exists, so that they get responses during bootstrap and join.
+//! In this file, *the host* is that thread or task. It serves peers before the node exists, so that
+//! they get responses during bootstrap and join.
 //! Panics are caught and reported, and never reach the user's program.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -66,9 +67,11 @@ impl HostThread {
             end,
             lifetime,
         };
-        match host.config.own_thread {
-            true => state.on_thread(name, handler)?,
-            false => state.in_runtime(handler)?,
+
+        if host.config.own_thread {
+            state.on_thread(name, handler)?;
+        } else {
+            state.in_runtime(handler)?;
         }
         Ok(Self { launch, ended })
     }
@@ -112,6 +115,7 @@ struct HostState {
 }
 
 impl HostState {
+    /// Starts the host on a new thread, and blocks until its transport has started or failed.
     fn on_thread(mut self, name: &str, handler: Arc<dyn Handler>) -> Result<()> {
         let (failed, failure) = mpsc::channel();
         let run = move || {
@@ -125,15 +129,19 @@ impl HostState {
                 Err(error) => return drop(failed.send(error)),
             };
             drop((failed, inside));
+
             runtime.block_on(task_set.run(self.run().boxed()));
             runtime.shutdown_timeout(CLOSE_TIMEOUT);
             let limit = super::shutdown_timeout(&self.host);
             self.wait_for_parts(limit);
         };
+
         tasks::thread(name, run).map_err(internal)?;
+        // After a successful start, the thread drops the sender without a message.
         failure.recv().map_or(Ok(()), Err)
     }
 
+    /// Starts the host as a task of the current runtime.
     fn in_runtime(self, handler: Arc<dyn Handler>) -> Result<()> {
         let runtime =
             Handle::try_current().map_err(|_| needs_runtime("there is no current runtime"))?;
@@ -149,6 +157,7 @@ impl HostState {
         Ok(())
     }
 
+    /// Starts the transport. Its tasks make progress only while the returned set runs.
     fn serve(&self, handler: Arc<dyn Handler>) -> Result<TaskSet> {
         let task_set = TaskSet::new();
         let start = || task_set.spawner().enter(|| self.transport.start(handler));
@@ -159,19 +168,24 @@ impl HostState {
             }
             Err(panic) => return Err(needs_runtime(&panic_text(&*panic))),
         }
-        let (spawner, transport) = (task_set.spawner().clone(), self.transport.clone());
+
+        let spawner = task_set.spawner().clone();
+        let transport = self.transport.clone();
         self.host.set_caller(Some(Caller::new(spawner, transport, self.host.mark())));
         Ok(task_set)
     }
 
+    /// Waits for the [`Launch`], runs the event loop to its end, and then closes the transport.
     async fn run(&mut self) {
         if let Ok(launch) = (&mut self.launches).await {
             self.parts = Some((launch.log_thread, launch.store_gone));
             contain(&self.host, "event loop", launch.main).await;
         }
+
         self.host.enter(Phase::Stopping);
         self.lifetime.replica.inbox.close();
         self.host.set_caller(None);
+
         let transport = &self.transport;
         let close = async {
             // If the transport does not close in time, the task set drops its remaining tasks.
@@ -188,6 +202,7 @@ impl HostState {
             self.launches.try_recv().ok().map(|launch| (launch.log_thread, launch.store_gone));
         drop(self.transport);
         let Some((log_thread, store_gone)) = self.parts.or(untaken) else { return };
+
         // The log thread holds the directory's lock. It reports its own panic.
         let _ = log_thread.join();
         drop((self.holds, self.end));

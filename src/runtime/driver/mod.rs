@@ -105,7 +105,8 @@ pub(crate) struct Driver {
     released: Mutex<Option<mpsc::Receiver<()>>>,
 }
 
-/// The program may start the next node at once, and a dropped future cannot await anything.
+/// Frees the port and the directory at once, because the program may start the next node right
+/// away. It blocks for that, since a dropped future cannot await anything.
 impl Drop for Driver {
     fn drop(&mut self) {
         self.transport.stop_listening();
@@ -123,8 +124,8 @@ impl Driver {
         transport: Arc<dyn Transport>,
         handler: PeerHandler,
     ) -> Self {
-        let (handler, lifetime) =
-            (Arc::new(handler), Arc::new(Lifetime { replica: replica.clone() }));
+        let handler = Arc::new(handler);
+        let lifetime = Arc::new(Lifetime { replica: replica.clone() });
         Self {
             replica,
             transport,
@@ -139,7 +140,8 @@ impl Driver {
     pub(crate) fn serve(&self, name: &str) -> Result<Caller> {
         let mut thread = lock(&self.thread);
         if thread.is_none() {
-            let (transport, handler) = (self.transport.clone(), self.handler.clone());
+            let transport = self.transport.clone();
+            let handler = self.handler.clone();
             let (holds, released) = mpsc::channel();
             // A host in the user's runtime may need the very thread that would wait for it.
             *lock(&self.released) = self.replica.config.own_thread.then_some(released);
@@ -162,20 +164,24 @@ impl Driver {
     /// The error that stopped it. A requested shutdown or leave is not an error.
     pub(crate) async fn run(&self, start: Start) -> Result<()> {
         let Some(thread) = lock(&self.thread).take() else { return Err(Error::ShuttingDown) };
-        let (replica, host) = (&self.replica, &self.replica.host);
+        let replica = &self.replica;
+        let host = &self.replica.host;
         let _abort = AbortOnDrop(replica.clone());
         let oldest_key = start.store.oldest.clone();
+
         let (launched, applying, log) = match self.launch(start) {
             Ok(parts) => parts,
             Err(error) => return thread.cancel().map(|()| Err(error)).await,
         };
         let ended = thread.run(launched);
         let result = self.watch(&log, &oldest_key).await;
+
         replica.enter(Phase::Ending);
         match &result {
             Ok(()) => drain(replica).await,
             Err(_) => replica.abort(),
         }
+
         if timeout(shutdown_timeout(host), ended).await.is_err() {
             warn!(
                 host.logger,
@@ -187,8 +193,10 @@ impl Driver {
         }
         // The program may exit next. A client that does not read in time loses its responses.
         let _ = timeout(CLIENT_LINGER, replica.serving.closed()).await;
+
         // Also report a failure during the shutdown.
-        match result.and_then(|()| host.fatal.wait().now_or_never().map_or(Ok(()), Err)) {
+        let late_failure = |()| host.fatal.wait().now_or_never().map_or(Ok(()), Err);
+        match result.and_then(late_failure) {
             Err(Error::Removed { .. }) if host.is_leaving() => Ok(()),
             result => result,
         }
@@ -199,14 +207,17 @@ impl Driver {
         #[cfg(feature = "groups")]
         let dir = start.storage.dir.clone();
         let Start { store, boot, storage: Storage { log, snapshots, .. }, origin } = start;
-        let (replica, transport) = (&self.replica, self.transport.clone());
+        let replica = &self.replica;
+        let transport = self.transport.clone();
         let window = log.reads_back().then_some(WINDOW.max(replica.config.snapshot_trailing_bytes));
         let node = parts::node(replica, (boot, &store, &origin), window, |_| ())?;
+
         let disk = StoreDisk::of(&store, &snapshots, replica.config.disk_reserve);
         let monitor = Monitor::new(replica.clone(), snapshots.clone(), disk.clone());
         let log = Arc::new(LogQueue::new(log, replica.clone(), Some(monitor)));
         let log_thread = log_writer::spawn(log.clone())
             .map_err(|e| Error::Internal { part: "log writer", reason: e.to_string() })?;
+
         // If the supervisor is dropped, nothing awaits the apply task. This channel lets the host
         // wait for it anyway.
         let (holds, store_gone) = mpsc::channel();
@@ -216,6 +227,7 @@ impl Driver {
         let held = holds.clone();
         let applying = tokio::spawn(applying.map(move |store| drop((store, held))).boxed());
         self.handler.snapshots.get_or_init(|| parts.snapshotter.clone());
+
         #[cfg(feature = "groups")]
         let hosted = multi_raft_io::turn::HostedReplicas::attach(
             replica,
@@ -251,6 +263,7 @@ impl Driver {
             #[cfg(not(feature = "sqlite"))]
             std::future::pending::<Infallible>().await
         };
+
         tokio::select! {
             biased;
             error = self.replica.fatal.wait() => Err(error),
@@ -271,6 +284,7 @@ impl Driver {
         mut pace: Interval,
     ) -> Infallible {
         let Self { replica, transport, .. } = self;
+        // Whether the published status shows a stalled disk.
         let mut reported = false;
         let mut gauges = metrics::gauges::Gauges::new(replica.metrics());
         loop {
@@ -279,12 +293,14 @@ impl Driver {
             replica.host.set_tls_status(notice, transport.plain_is_unneeded());
             replica.refresh_status();
             replica.staging.expire();
+
             let hangs = log.is_stuck_inline(replica.config.heartbeat);
             if hangs != reported {
                 reported = hangs;
                 replica.set_status(|status| status.disk_stalled = hangs);
             }
             replica.warn_of_lasting_alarms();
+
             // Copy the status, so that its lock is not held while the metrics recorder runs, which
             // could block the event loop.
             let status = replica.status.borrow().clone();
@@ -309,6 +325,7 @@ async fn drain(replica: &Arc<ReplicaHandle>) {
     if let Some(hosted_groups) = replica.hosted_groups.get() {
         hosted_groups.hand_over().await;
     }
+
     let voters = replica.view().membership.as_ref().map_or(0, |m| m.conf_state.voters.len());
     if replica.leads() && voters > 1 {
         let (reply, waiter) = reply(None);
@@ -318,6 +335,7 @@ async fn drain(replica: &Arc<ReplicaHandle>) {
             info!(replica.logger, "leadership could not be handed over"; "reason" => %e);
         }
     }
+
     replica.inbox.stop(Stop::Drain);
 }
 

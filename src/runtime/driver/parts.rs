@@ -53,16 +53,19 @@ pub(super) fn node(
     config.skip_apply.extend(notes::skipped(&origin.found));
     // With equal seeds, all groups of a node would draw the same election timeouts.
     let seed = config.seed.map_or_else(random_number, |seed| Ok(seed ^ replica.group_id))?;
+
     // raft-rs panics on an inconsistent state, and no panic may reach the application.
     let node = catch_unwind(AssertUnwindSafe(|| Node::new(&config, boot, seed, &replica.logger)));
     let mut node =
         node.map_err(|e| Error::Internal { part: "node", reason: panic_text(&*e) })??;
+
     adapt(&mut node);
     node.set_frees_space(store.frees_space());
     #[cfg(feature = "groups")]
     if replica.is_catalogue() {
         node.set_catalogue();
     }
+
     let program = digest::program(config.program_version, store);
     // A program may change without a new version. A simulation must not depend on its build.
     let build = if system::is_simulated() { 0 } else { digest::executable::identity() as u32 };
@@ -159,10 +162,12 @@ impl Parts {
     }
 
     fn remove_snapshots(&self, obsolete: Obsolete) {
-        match self.files.as_ref().is_some_and(|files| files.is_in_memory()) {
+        if self.files.as_ref().is_some_and(|files| files.is_in_memory()) {
             // A small snapshot is in the log, so no older snapshot is needed as a fallback.
-            true => self.snapshotter.removal(Obsolete { spare: false, ..obsolete })(),
-            false => self.snapshotter.remove(obsolete),
+            let remove = self.snapshotter.removal(Obsolete { spare: false, ..obsolete });
+            remove();
+        } else {
+            self.snapshotter.remove(obsolete);
         }
     }
 }

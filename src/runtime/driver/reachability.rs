@@ -44,9 +44,11 @@ pub(super) async fn watch(replica: &ReplicaHandle, mut pace: Interval) -> Infall
         pace.tick().await;
         // The timeouts of a slow follower's reads say nothing about it once it has caught up.
         let is_slow = is_slow_follower(replica);
-        if std::mem::replace(&mut was_slow, is_slow) && !is_slow {
+        if was_slow && !is_slow {
             replica.calls.succeeded(Path::Read);
         }
+        was_slow = is_slow;
+
         let sheds = replica.shedding.refuses().then(|| QUERIES_SHED.to_owned());
         replica.set_alarm(Kind::StoreOverloaded, sheds);
 
@@ -54,8 +56,11 @@ pub(super) async fn watch(replica: &ReplicaHandle, mut pace: Interval) -> Infall
         if rounds == 0 || replica.calls.has_failures() {
             probe(replica).await;
         }
-        let (now, period) = (Instant::now(), failure_period(&replica.host));
+
+        let now = Instant::now();
+        let period = failure_period(&replica.host);
         replica.set_alarm(Kind::CallsFail, replica.calls.failure(now, period));
+
         let calls_fail = replica.calls.probe_fails(Path::Forward, period);
         let of_groups = [Kind::GroupsDegraded, Kind::GroupsAtRisk, Kind::GroupsUnavailable];
         let has_unwell_groups = of_groups.into_iter().any(|kind| replica.alarm(kind).is_some());
@@ -84,6 +89,7 @@ async fn probe(replica: &ReplicaHandle) {
     };
     replica.calls.follow(term, leader_id == own, failure_period(&replica.host));
     let Some(leader) = replica.leader() else { return };
+
     let forwards = async {
         if leader.id != own {
             try_path(replica, Path::Forward, forward(&replica.host, &leader)).await;
@@ -101,6 +107,7 @@ async fn probe(replica: &ReplicaHandle) {
             replica.calls.succeeded(Path::Read);
         }
     };
+
     let changed = |s: &Status| (s.leader_id, s.term) != (leader_id, term);
     tokio::select! {
         biased;
@@ -109,6 +116,8 @@ async fn probe(replica: &ReplicaHandle) {
     }
 }
 
+/// Runs the probe `call` and records its result, unless a real call has succeeded on this path
+/// since the last probe.
 async fn try_path(
     replica: &ReplicaHandle,
     path: Path,

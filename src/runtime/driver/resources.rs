@@ -57,8 +57,11 @@ impl StoreDisk {
     /// `reserve` is 0.
     pub(crate) fn of(store: &impl Store, snapshots: &SnapshotDir, reserve: u64) -> Self {
         let watched = (reserve > 0 && store.applied().is_some()).then(|| {
-            let (path, snapshots) = (store.disk_path(), snapshots.clone());
-            store.internals().inspect(|store| store.set_reserve(reserve));
+            let path = store.disk_path();
+            let snapshots = snapshots.clone();
+            if let Some(internals) = store.internals() {
+                internals.set_reserve(reserve);
+            }
             let growth = store.internals().and_then(|store| store.demands().growth);
             Arc::new(Watched { path, snapshots, reserve, growth })
         });
@@ -78,22 +81,25 @@ impl StoreDisk {
         self.0.as_ref()?.growth.as_deref()
     }
 
-    /// What is left of this space beside the next growth of the Store's file.
+    /// The part of `space` that remains once the next growth of the Store's file is set aside.
     pub(super) fn usable(&self, space: FreeSpace) -> FreeSpace {
         self.growth().map_or(space, |growth| FreeSpace { free: growth.usable(space.free), ..space })
     }
 
+    /// Measures the disk, and returns its [usable](Self::usable) space.
     pub(super) fn room(&self) -> Option<FreeSpace> {
         self.measure().map(|space| self.usable(space))
     }
 
+    /// The free space of the disk. None if the disk is not watched, or its free space is unknown.
     pub(super) fn measure(&self) -> Option<FreeSpace> {
         let Watched { path, snapshots, reserve, .. } = self.0.as_deref()?;
         let free = path.as_deref().map_or_else(|| snapshots.free_space(), free_space);
         Some(FreeSpace { free: free?, reserve: *reserve })
     }
 
-    /// If the Store must not write this many bytes now, the free bytes that it needs.
+    /// None if the Store may write this many bytes now. Otherwise the free bytes that the write
+    /// needs.
     pub(super) fn needed_for(&self, bytes: u64) -> Option<u64> {
         let room = self.room()?;
         let next = self.growth().map_or(0, |growth| growth.next.load(Ordering::Relaxed));
@@ -157,16 +163,21 @@ impl Monitor {
 
     /// Measures the disks. `files` is the error of a call that found no free file descriptor.
     pub(super) fn report(&self, files: Option<String>) {
-        let (logger, inbox) = (&self.replica.logger, &self.replica.inbox);
+        let logger = &self.replica.logger;
+        let inbox = &self.replica.inbox;
+
         let mut reported = lock(&self.reported);
-        let (disk_free, store) = (self.snapshots.free_space(), self.store.room());
+        let disk_free = self.snapshots.free_space();
+        let store = self.store.room();
         let resources = Resources { disk_free, store, out_of_files: files.is_some() };
         let before = std::mem::replace(&mut *reported, resources);
+
         // For a Store, even an unchanged value is reported: it shows that the entries applied since
         // the last report used no space.
         if resources != before || store.is_some() {
             inbox.complete(Event::Disk(DiskEvent::Resources(resources)));
         }
+
         if resources.out_of_files != before.out_of_files {
             match &files {
                 Some(error) => {
@@ -177,6 +188,7 @@ impl Monitor {
             }
             self.replica.set_alarm(Kind::OutOfFiles, files);
         }
+
         let wait = lock(&self.replica.failures.wait).clone().map(|(_, reason)| reason);
         self.replica.set_alarm(Kind::StoreDiskFull, wait.or_else(|| self.store.lack()));
     }

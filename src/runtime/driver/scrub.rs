@@ -1,6 +1,9 @@
 //! Reads the files of a node in the background, and reports the damaged ones (R36).
 //!
-//! [`crate::consensus::node::integrity::scrub`] decides when, and what to do about damage. Invariants:
+//! A *pass* reads every file once. [`crate::consensus::node::integrity::scrub`] decides when a pass
+//! begins, and what to do about damage.
+//!
+//! Invariants:
 //! - A task exists only during a pass. It holds one chunk at a time, and no open file between two
 //!   reads. Dropping the [`Scrubber`] ends it.
 //! - The pass of group 0 covers the hosted groups, one at a time, so the rate holds for the node.
@@ -86,7 +89,9 @@ struct Reading {
     dir: SnapshotDir,
     /// In bytes per second; 0: no limit.
     rate: u64,
+    /// The bytes that this pass has read.
     bytes: u64,
+    /// False once a file could not be verified.
     complete: bool,
 }
 
@@ -114,11 +119,13 @@ impl Reading {
         let boot = self.replica.view().identity.map_or(0, |identity| identity.boot);
         let first = crate::types::digest::mix(boot, 1) % replicas.len().max(1) as u64;
         replicas.rotate_left(first as usize);
+
         for weak in replicas {
             let Some(replica) = weak.upgrade() else { continue };
             // A replica without a directory has its snapshot in the log.
             let dir = replica.snapshots.get().filter(|dir| !dir.is_in_memory());
             let Some(dir) = dir.cloned() else { continue };
+
             let (reply, pass) = crate::call::reply::reply(None);
             replica.inbox.complete(Event::Scrub(Report::Reached(reply)));
             let mut reading = Self { replica, dir, ..*self };
@@ -127,12 +134,14 @@ impl Reading {
                 () = reading.replica.reached(Phase::Stopping) => continue,
                 pass = pass.wait(self.replica.config.request_timeout) => pass,
             };
+
             match pass {
                 Ok(pass) => reading.verify(pass, Vec::new()).await,
                 Err(error) => reading.skip(&error.to_string()),
             }
             reading.finish();
-            (self.bytes, self.complete) = (reading.bytes, reading.complete);
+            self.bytes = reading.bytes;
+            self.complete = reading.complete;
         }
     }
 
@@ -144,6 +153,7 @@ impl Reading {
             files.push((FileId::Snapshot(position), self.dir.snapshot_check(position)));
         }
         files.extend(pass.backups.iter().map(|b| (FileId::Backup(*b), self.dir.backup_check(*b))));
+
         for (file, check) in files.into_iter().filter(|(file, _)| !pass.damaged.contains(file)) {
             match self.read(check).await {
                 Ok(None) => {}
@@ -158,10 +168,13 @@ impl Reading {
     async fn snapshots(&mut self, newest: Option<Position>) -> Vec<Position> {
         let dir = self.dir.clone();
         let listed = tasks::blocking(move || dir.positions().map_err(|e| e.to_string())).await;
-        let listed = listed
-            .and_then(|listed| listed)
-            .inspect_err(|reason| self.skip(reason))
-            .unwrap_or_default();
+        let listed = match listed {
+            Ok(Ok(positions)) => positions,
+            Ok(Err(reason)) | Err(reason) => {
+                self.skip(&reason);
+                Vec::new()
+            }
+        };
         newest.into_iter().chain(listed.into_iter().filter(|p| Some(*p) != newest)).collect()
     }
 
@@ -173,7 +186,8 @@ impl Reading {
         &mut self,
         mut check: Box<dyn FileCheck>,
     ) -> Result<Option<StorageError>, String> {
-        let (max, mut was_damaged) = (Pace::new(self.rate).chunk(CHUNK), false);
+        let max = Pace::new(self.rate).chunk(CHUNK);
+        let mut was_damaged = false;
         loop {
             let began = Instant::now();
             let (step, same) = tasks::blocking(move || (check.step(max), check)).await?;
@@ -198,6 +212,7 @@ impl Reading {
         self.replica.inbox.complete(Event::Scrub(Report::Damaged { file, missing, what }));
     }
 
+    /// Marks the pass as incomplete, because a file could not be verified.
     fn skip(&mut self, reason: &str) {
         // The files of a replica that is moved or deleted go away.
         if self.replica.phase() >= Phase::Stopping {

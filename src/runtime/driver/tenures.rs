@@ -14,7 +14,8 @@ use crate::base::lock::lock;
 use crate::storage::log::shared::GroupId;
 use crate::types::{Index, Term};
 
-/// The time for which a sound replica leads its group in one term.
+/// The time for which a replica leads its group in one term. A replica that differs from the
+/// majority has no tenure, even while it still leads (R49).
 #[derive(Debug, Default)]
 pub(crate) struct Tenure {
     pub(crate) term: Term,
@@ -26,7 +27,8 @@ pub(crate) struct Tenure {
 }
 
 impl Tenure {
-    /// Waits until an entry above this index is committed. After the end, none is.
+    /// Waits until an entry above this index is committed. If the tenure ends first, it never
+    /// returns.
     pub(crate) async fn passed(&self, index: Index) {
         until(&self.advanced, || self.commit.load(SeqCst) > index).await;
     }
@@ -38,7 +40,7 @@ impl Tenure {
 
 async fn until(notify: &Notify, holds: impl Fn() -> bool) {
     loop {
-        // It receives every `notify_waiters` from here on.
+        // The future is created before the check, so it receives every later `notify_waiters`.
         let notified = notify.notified();
         if holds() {
             return;
@@ -61,7 +63,8 @@ impl Tenures {
 
     /// Reports the groups that have a tenure now, and each that begins one later.
     pub(crate) fn subscribe(&self) -> Arc<Elected> {
-        let (elected, mut subscribers) = (Arc::<Elected>::default(), lock(&self.subscribers));
+        let elected = Arc::<Elected>::default();
+        let mut subscribers = lock(&self.subscribers);
         subscribers.retain(|subscriber| subscriber.strong_count() > 0);
         subscribers.push(Arc::downgrade(&elected));
         lock(&elected.groups).extend(lock(&self.current).keys());
@@ -104,6 +107,7 @@ impl Seat {
             old.is_over.store(true, SeqCst);
             old.ended.notify_waiters();
         }
+
         let (Some(term), None) = (term, &self.tenure) else { return };
         let tenure = self.tenure.insert(Arc::new(Tenure { term, ..Tenure::default() }));
         lock(&self.all.current).insert(self.group, tenure.clone());

@@ -55,40 +55,44 @@ impl KnownAddresses {
         if membership.is_some_and(|m| m.was_removed(peer.raft_id)) {
             return false;
         }
-        let found = fresh && self.found.remove(&peer.raft_id).is_some();
+
+        let dropped_found = fresh && self.found.remove(&peer.raft_id).is_some();
         let known = membership.and_then(|m| joined(m, peer.raft_id));
         // An earlier release sends no address, so the one in the membership applies.
         if peer.addr.is_empty() || known.is_some_and(|m| m.addr == peer.addr) {
-            return self.by_raft.remove(&peer.raft_id).is_some() || found;
+            return self.by_raft.remove(&peer.raft_id).is_some() || dropped_found;
         }
+
         let id = peer.raft_id;
-        let news = self.by_raft.get(&id) != Some(&peer);
+        let is_new = self.by_raft.get(&id) != Some(&peer);
         self.by_raft.insert(id, peer);
+
         let unknown: Vec<RaftId> = self.unknown(membership).map(|peer| peer.raft_id).collect();
         for over in unknown.into_iter().skip(MAX_UNKNOWN) {
             self.by_raft.remove(&over);
         }
-        (news || found) && self.by_raft.contains_key(&id)
+        (is_new || dropped_found) && self.by_raft.contains_key(&id)
     }
 
     /// Records the result of discovery: these members answered at these addresses. Returns whether
     /// the address of any member changed.
-    pub(crate) fn found(&mut self, m: &Membership, there: &BTreeSet<(RaftId, String)>) -> bool {
+    pub(crate) fn found(&mut self, m: &Membership, answered: &BTreeSet<(RaftId, String)>) -> bool {
         let before = mem::take(&mut self.found);
         for member in m.members.iter().filter(|member| member.has_joined()) {
             let id = member.raft_id;
-            let answers = |at: &str| there.contains(&(id, at.to_owned()));
-            let said = self.addr(member);
+            let answers = |at: &str| answered.contains(&(id, at.to_owned()));
+            let reported = self.addr(member);
             let old = before.get(&id).map(|found| found.at.as_str()).filter(|at| answers(at));
-            let all = || there.range((id, String::new())..).take_while(|(who, _)| *who == id);
+            let all = || answered.range((id, String::new())..).take_while(|(who, _)| *who == id);
+
+            // A member that answers at its current address keeps it, even if it has other names.
             let at = match old {
-                None if answers(said) => None,
+                None if answers(reported) => None,
                 None => all().next().map(|(_, at)| at.as_str()),
                 old => old,
             };
             if let Some(at) = at {
-                let (at, recorded) = (at.to_owned(), member.addr.clone());
-                self.found.insert(id, Found { at, recorded });
+                self.found.insert(id, Found { at: at.to_owned(), recorded: member.addr.clone() });
             }
         }
         before != self.found
@@ -112,8 +116,8 @@ impl KnownAddresses {
 
     /// The addresses that peers reported or discovery found, as opposed to those in the membership.
     pub(crate) fn beside(&self) -> impl Iterator<Item = &str> {
-        let said = self.by_raft.values().map(|peer| &peer.addr);
-        said.chain(self.found.values().map(|found| &found.at)).map(String::as_str)
+        let reported = self.by_raft.values().map(|peer| &peer.addr);
+        reported.chain(self.found.values().map(|found| &found.at)).map(String::as_str)
     }
 
     /// Drops the entries that a new membership makes obsolete.
@@ -128,9 +132,9 @@ impl KnownAddresses {
 
     /// Where a member is reached.
     pub(crate) fn addr<'a>(&'a self, member: &'a Member) -> &'a str {
-        let said = || self.by_raft.get(&member.raft_id).map(|peer| &peer.addr);
+        let reported = || self.by_raft.get(&member.raft_id).map(|peer| &peer.addr);
         let found = self.found.get(&member.raft_id).map(|found| &found.at);
-        found.or_else(said).unwrap_or(&member.addr)
+        found.or_else(reported).unwrap_or(&member.addr)
     }
 
     /// The leader with its current address, which the membership may not have yet.

@@ -1,5 +1,7 @@
 //! Detects copied data directories. It records the latest boot counter and address of each peer: an
 //! older copy has a lower counter, and a copy that runs at the same time has another address.
+//!
+//! The *boot counter* is the number of starts that a data directory has recorded (R18).
 
 use litemap::LiteMap;
 
@@ -34,11 +36,13 @@ impl BootCounters {
         last
     }
 
+    /// Ends the inquiry about a member. `has_answered` is whether its old address has answered.
     pub(crate) fn end_inquiry(&mut self, member: RaftId, has_answered: bool) {
-        match has_answered {
-            true => self.inquiries.insert(member, Inquiry { is_running: false, has_answered }),
-            false => self.inquiries.remove(&member),
-        };
+        if has_answered {
+            self.inquiries.insert(member, Inquiry { is_running: false, has_answered });
+        } else {
+            self.inquiries.remove(&member);
+        }
     }
 
     /// Whether this is the last address that was recorded for the peer.
@@ -65,7 +69,9 @@ impl BootCounters {
         if self.by_raft.len() >= MAX_SENDERS && !self.by_raft.contains_key(&from) {
             return Err(Refusal::Busy(format!("already tracking {MAX_SENDERS} peers, the limit")));
         }
+
         self.check(from, boot, addr).map_err(Refusal::Sender)?;
+
         let reported = (boot, addr.to_owned());
         let known = self.by_raft.get(&from);
         if known.is_some_and(|(b, at)| *b == boot && addr.is_empty() && !at.is_empty()) {

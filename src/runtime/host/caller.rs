@@ -92,7 +92,7 @@ impl Caller {
         self.transport.has_common_names()
     }
 
-    /// Resolves these addresses concurrently, to one address for each machine.
+    /// Resolves these addresses concurrently, to one address for each machine (a *place*).
     pub(crate) async fn places(&self, addrs: Vec<String>) -> Vec<String> {
         let look_up = |addr: String| {
             let transport = self.transport.clone();
@@ -103,6 +103,7 @@ impl Caller {
             async move { found.await.unwrap_or_else(|_| vec![addr]) }
         };
         let all: Vec<Vec<String>> = join_all(addrs.into_iter().map(look_up)).await;
+
         let mut places: Vec<String> = Vec::new();
         for place in all.into_iter().flatten() {
             if !places.contains(&place) {
@@ -155,7 +156,9 @@ impl Caller {
             cluster.map_or_else(Bytes::new, |id| Bytes::copy_from_slice(&id.to_bytes()));
         let group = if enters(&request) { self.mark } else { request.group };
         let request = pb::Request { cluster_id, group, ..request };
-        let (transport, to) = (self.transport.clone(), addr.to_owned());
+
+        let transport = self.transport.clone();
+        let to = addr.to_owned();
         let task = self.spawn(async move { transport.call(&to, request, timeout).await });
         match task.await {
             Ok(response) => Ok(response?.kind),

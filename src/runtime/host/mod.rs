@@ -50,7 +50,7 @@ pub(crate) const MANY_GROUPS: u64 = u64::MAX;
 
 /// The state that all Raft groups of one node share.
 pub(crate) struct Host {
-    /// That of group 0, whose members are the nodes.
+    /// The scope of group 0, whose members are the nodes. `Host` dereferences to it.
     pub(crate) scope: Arc<Scope>,
     /// Receives the requests of peers during a bootstrap.
     pub(crate) bootstrap: BootstrapInbox,
@@ -58,7 +58,7 @@ pub(crate) struct Host {
     pub(crate) has_groups: AtomicBool,
     /// Whether one of those groups has had its state in a database on this node.
     pub(crate) has_databases: AtomicBool,
-    /// Whether it is still loading the replicas of its hosted groups.
+    /// Whether this node is still loading the replicas of its hosted groups.
     pub(crate) is_loading: AtomicBool,
     /// The node still works, but is no longer ready, so that load balancers turn away from it.
     pub(crate) is_about_to_stop: AtomicBool,
@@ -111,7 +111,7 @@ impl Host {
         })
     }
 
-    /// The event loop calls it when its own uptime is zero.
+    /// Starts the clock of [`Host::uptime`]. The event loop calls this when its own uptime is zero.
     pub(crate) fn start_uptime(&self) {
         self.started.get_or_init(Time::now);
     }
@@ -264,7 +264,9 @@ impl Host {
     /// Adds what only the host knows to the status of group 0.
     pub(crate) fn complete(&self, status: &mut Status) {
         self.reports().complete(status, &self.view());
-        (status.certificate, status.plain_unneeded) = lock(&self.tls).clone();
+        let (certificate, plain_unneeded) = lock(&self.tls).clone();
+        status.certificate = certificate;
+        status.plain_unneeded = plain_unneeded;
         status.elsewhere = self.other_cluster();
         status.removed |= self.was_removed();
     }

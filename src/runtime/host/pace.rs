@@ -33,6 +33,7 @@ const TURN_RESERVED_FOR: Duration = Duration::from_secs(30);
 pub(crate) struct Rates {
     pub(crate) sending: Pace,
     pub(crate) capturing: Pace,
+    /// A replica holds one of these permits (a *turn*) while it takes a snapshot.
     pub(crate) capture_turns: Arc<Semaphore>,
 }
 
@@ -73,6 +74,7 @@ impl Ticket {
         let (_held, dropped) = oneshot::channel();
         let ticket = Ticket { turn: Arc::default(), _held };
         let reserved = ticket.turn.clone();
+
         let reserve = async move {
             let turn = turns.acquire_owned().await.ok();
             *lock(&reserved) = turn;
@@ -147,9 +149,12 @@ impl Pace {
         {
             *lock(&self.total) += bytes;
         }
+
         let earliest = now.checked_sub(SLACK).unwrap_or(now);
         let mut booked = lock(&self.booked);
         let begin = booked.map_or(now, |last| last.max(earliest));
-        *booked.insert(begin + Duration::from_secs_f64(bytes as f64 / self.rate as f64))
+        let end = begin + Duration::from_secs_f64(bytes as f64 / self.rate as f64);
+        *booked = Some(end);
+        end
     }
 }

@@ -77,22 +77,26 @@ impl PeerReports {
     pub(crate) fn refused(&mut self, view: &View, peer: RaftId, refusal: &Refusal) -> bool {
         let known = view.addresses.peers(view.membership.as_ref()).find(|p| p.raft_id == peer);
         let transient = matches!(refusal, Refusal::Busy(_) | Refusal::Malformed(_));
-        let (at, addr) = (Instant::now(), known.map_or_else(String::new, |p| p.addr));
+        let at = Instant::now();
+        let addr = known.map_or_else(String::new, |p| p.addr);
         let reason = refusal.to_string();
+
         self.refusals.retain(|_, record| record.is_recent());
         let (since, mut logged) = match self.refusals.remove(&peer) {
             Some(before) => (before.since, before.logged),
             None => (at, None),
         };
-        let known = logged
+
+        let is_repeat = logged
             .as_ref()
             .is_some_and(|(last, when)| *last == reason || when.elapsed() < REFUSAL_TTL);
-        let news = !known && (!transient || since.elapsed() >= REFUSAL_TTL);
-        if news {
+        let should_log = !is_repeat && (!transient || since.elapsed() >= REFUSAL_TTL);
+        if should_log {
             logged = Some((reason.clone(), at));
         }
+
         self.refusals.insert(peer, RefusalRecord { at, addr, reason, transient, since, logged });
-        news
+        should_log
     }
 
     /// Records the result of a connection attempt; None means success. Returns whether it differs
@@ -133,8 +137,10 @@ impl PeerReports {
     pub(crate) fn other_cluster(&mut self, addr: &str, is_listed: bool, text: String) -> bool {
         self.others.retain(|_, (at, _)| at.elapsed() < REFUSAL_TTL);
         let key = (is_listed, addr.to_owned());
-        (self.others.len() < MAX_OTHERS || self.others.contains_key(&key))
-            && self.others.insert(key, (Instant::now(), text)).is_none()
+        if self.others.len() >= MAX_OTHERS && !self.others.contains_key(&key) {
+            return false;
+        }
+        self.others.insert(key, (Instant::now(), text)).is_none()
     }
 
     /// Describes a node of another cluster that was seen recently, preferably a listed one. Empty if
@@ -147,11 +153,12 @@ impl PeerReports {
         text.or_else(|| caller().map(Foreign::to_string)).unwrap_or_default()
     }
 
-    /// Adds refusals and connection errors to the status. Returns false if there are none.
+    /// Adds refusals and connection errors to the members in the status.
     pub(crate) fn complete(&self, status: &mut Status, view: &View) {
         if self.refusals.is_empty() && self.failures.is_empty() {
             return;
         }
+
         for member in view.membership.iter().flat_map(|m| &m.members) {
             let Some(m) = status.members.iter_mut().find(|m| is_same_member(m, member)) else {
                 continue;
@@ -159,6 +166,7 @@ impl PeerReports {
             if let Some(reason) = self.failures.get(&member.raft_id) {
                 m.unreachable.clone_from(reason);
             }
+
             let record = self.refusals.get(&member.raft_id);
             // Ignore a refusal from an address that the member no longer has.
             let elsewhere = |record: &RefusalRecord| record.addr != view.addresses.addr(member);

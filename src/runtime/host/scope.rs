@@ -65,7 +65,10 @@ impl Scope {
 
     /// Sets the identity and the membership of the view.
     pub(crate) fn set_identity(&self, identity: Identity, membership: Option<Membership>) {
-        self.update_view(|view| (view.identity, view.membership) = (Some(identity), membership));
+        self.update_view(|view| {
+            view.identity = Some(identity);
+            view.membership = membership;
+        });
     }
 
     /// The address at which clients reach this node. Empty if it serves none.
@@ -84,7 +87,13 @@ impl Scope {
 
     /// Advances to this phase. Does nothing if it is already past it.
     pub(crate) fn enter(&self, phase: Phase) {
-        self.phase.send_if_modified(|p| std::mem::replace(p, phase.max(*p)) < phase);
+        self.phase.send_if_modified(|current| {
+            let advances = *current < phase;
+            if advances {
+                *current = phase;
+            }
+            advances
+        });
     }
 
     /// Waits for a phase, or a later one.

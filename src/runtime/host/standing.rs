@@ -1,4 +1,6 @@
-//! What a node reports about its start. `peer_request::info` encodes the report.
+//! What a node reports about its start (its *standing*): how far the start has come, and what its
+//! Store held before the log changed it. Peers compare these contents, so that an empty node does
+//! not erase the only copy of a database (R48). `peer_request::info` encodes the report.
 
 use std::fmt;
 

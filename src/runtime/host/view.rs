@@ -71,8 +71,8 @@ impl View {
         (current != addr).then_some(member.node_id)
     }
 
-    /// Whether this answer comes from the data directory of `member`, but not from the process that
-    /// advertises `addr`.
+    /// Whether this answer comes from a *twin*: a process that runs on the data directory of
+    /// `member`, or on a copy of it, but does not advertise `addr` (R56).
     pub(crate) fn is_twin(&self, member: RaftId, addr: &str, info: &InfoAnswer) -> bool {
         self.cluster().is_some_and(|(cluster, _)| info.cluster_id[..] == cluster.to_bytes())
             && info.raft_id == member

@@ -80,19 +80,17 @@ pub(super) struct Peer {
 
 impl Peer {
     pub(super) fn new(identity: Option<ClientIdentity>) -> Self {
-        let (calls, request_bytes, responses, response_bytes, watchers) = Default::default();
-        let (identity, queries) = (identity.map(Arc::new), Semaphore::new(MAX_PEER_QUERIES).into());
         Self {
-            identity,
-            calls,
-            request_bytes,
-            responses,
-            response_bytes,
+            identity: identity.map(Arc::new),
+            calls: AtomicUsize::new(0),
+            request_bytes: AtomicUsize::new(0),
+            responses: AtomicUsize::new(0),
+            response_bytes: AtomicUsize::new(0),
             read_at: AtomicU64::new(0),
             rounds: order::Rounds::default(),
-            queries,
+            queries: Semaphore::new(MAX_PEER_QUERIES).into(),
             health_streams: Semaphore::new(MAX_HEALTH_STREAMS).into(),
-            watchers,
+            watchers: Arc::default(),
         }
     }
 }
@@ -153,6 +151,7 @@ impl Limits {
         self.options.max_request_bytes.min(share)
     }
 
+    /// Counts a refusal at this limit, and logs it unless the log is throttled.
     fn note(&self, limit: Limit, bound: usize) {
         self.metrics.refused(limit);
         let Some(suppressed) = lock(&self.throttle).admit() else { return };
@@ -196,10 +195,19 @@ impl Limits {
     }
 
     fn admit(self: &Arc<Self>, peer: Arc<Peer>, terms: Terms) -> Result<Call> {
-        let [own, all] = [&peer.calls, &self.calls].map(|calls| calls.fetch_add(1, Relaxed));
-        let (count, bytes, group) = (AtomicUsize::new(1), AtomicUsize::new(0), OnceLock::new());
-        let caller = OnceLock::new();
-        let call = Call { limits: self.clone(), peer, terms, caller, count, bytes, group };
+        let own = peer.calls.fetch_add(1, Relaxed);
+        let all = self.calls.fetch_add(1, Relaxed);
+        // If the call is refused, dropping it takes both counts back.
+        let call = Call {
+            limits: self.clone(),
+            peer,
+            terms,
+            caller: OnceLock::new(),
+            count: AtomicUsize::new(1),
+            bytes: AtomicUsize::new(0),
+            group: OnceLock::new(),
+        };
+
         if all >= terms.max_calls || exceeds_share(own, all, terms.max_calls) {
             return Err(self.overloaded(Limit::Calls, terms.max_calls));
         }
@@ -208,7 +216,7 @@ impl Limits {
 
     /// Keeps the gauges current, and closes the connections that do not read.
     pub(super) async fn maintain(&self) -> Infallible {
-        let (options, metrics) = (&self.options, &self.metrics);
+        let Self { options, metrics, .. } = self;
         loop {
             let connections = options.max_connections - self.connections.available_permits();
             metrics.connections.set(connections as f64);
@@ -256,7 +264,9 @@ impl Call {
 
     /// Stops counting this request and its bytes.
     pub(super) fn release(&self) {
-        let [count, bytes] = [&self.count, &self.bytes].map(|own| own.swap(0, Relaxed));
+        let count = self.count.swap(0, Relaxed);
+        let bytes = self.bytes.swap(0, Relaxed);
+
         self.peer.calls.fetch_sub(count, Relaxed);
         self.peer.request_bytes.fetch_sub(bytes, Relaxed);
         self.limits.calls.fetch_sub(count, Relaxed);
@@ -274,7 +284,8 @@ impl Call {
 
     /// Ends a stream at the gRPC deadline, or when the node begins to shut down.
     pub(super) fn bound<T: Send + 'static>(&self, responses: BoxStream<T>) -> BoxStream<T> {
-        let (replica, deadline) = (self.limits.mailbox.replica.clone(), self.terms.grpc_deadline);
+        let replica = self.limits.mailbox.replica.clone();
+        let deadline = self.terms.grpc_deadline;
         let mut responses = responses.take_until(Box::pin(async move {
             let stopping = replica.reached(Phase::Stopping);
             match deadline {
@@ -282,13 +293,15 @@ impl Call {
                 Some(deadline) => {
                     if timeout_at(deadline, stopping).await.is_err() {
                         let cause = Status::from(Failure::from(Error::Timeout));
-                        let (text, trailers) = (cause.message(), cause.metadata().clone());
+                        let text = cause.message();
+                        let trailers = cause.metadata().clone();
                         return Status::with_metadata(Code::DeadlineExceeded, text, trailers);
                     }
                 }
             }
             Failure::from(Error::ShuttingDown).into()
         }));
+
         Box::pin(stream::poll_fn(move |cx| {
             responses
                 .poll_next_unpin(cx)
@@ -297,14 +310,22 @@ impl Call {
     }
 
     pub(super) fn admit_watcher(&self) -> Result<WatchPermit> {
-        let (free, bound) = (&self.limits.watchers, self.limits.options.max_watchers);
-        let (mut clients, id) = (lock(&self.limits.clients), self.terms.watcher);
+        let free = &self.limits.watchers;
+        let bound = self.limits.options.max_watchers;
+        let id = self.terms.watcher;
+        let mut clients = lock(&self.limits.clients);
         let client = id.and_then(|id| clients.get(&id)?.upgrade()).unwrap_or_default();
+
+        // Each watcher holds a reference to the counters of its connection and its client. One
+        // further reference is not a watcher.
         let own = Arc::strong_count(&self.peer.watchers).max(Arc::strong_count(&client)) - 1;
         let fits = !exceeds_share(own, bound - free.available_permits(), bound);
         let permit = free.clone().try_acquire_owned().ok().filter(|_| fits);
         let permit = permit.ok_or_else(|| self.limits.overloaded(Limit::Watchers, bound))?;
-        clients.extend(id.map(|id| (id, Arc::downgrade(&client))));
+
+        if let Some(id) = id {
+            clients.insert(id, Arc::downgrade(&client));
+        }
         Ok((permit, [self.peer.watchers.clone(), client]))
     }
 
@@ -315,6 +336,7 @@ impl Call {
         Ok([own, self.limits.queries.clone().acquire_owned().await.map_err(closed)?])
     }
 
+    /// Counts bytes of the request as they arrive. Fails if they exceed a limit.
     pub(super) fn receive(&self, bytes: usize) -> Result<()> {
         if self.bytes.load(Relaxed) + bytes > self.limits.options.max_message_size + GRPC_PREFIX {
             return Err(self.limits.too_large());
@@ -328,6 +350,8 @@ impl Call {
         let all = self.limits.request_bytes.fetch_add(bytes, Relaxed) + bytes;
         let bound = self.terms.max_bytes;
         let held = self.peer.request_bytes.fetch_add(bytes, Relaxed) + bytes;
+
+        // `own` is this request, `held` its connection, and `all` the node. One request always fits.
         if (all > bound && all > own) || (held > own && exceeds_share(held, all, bound)) {
             return Err(self.limits.overloaded(Limit::RequestBytes, bound));
         }
@@ -336,9 +360,11 @@ impl Call {
 
     /// Counts this request for a group. One request of a group always fits.
     pub(super) fn assign(&self, group: u64) -> Result<()> {
-        let (limits, own) = (&self.limits, self.bytes.load(Relaxed));
+        let limits = &self.limits;
+        let own = self.bytes.load(Relaxed);
         let mut groups = lock(&limits.groups);
         let [calls, bytes] = groups.get(&group).map_or([1, own], |[c, b]| [c + 1, b + own]);
+
         for (limit, held, all, bound) in [
             (Limit::Calls, calls, &limits.calls, self.terms.max_calls),
             (Limit::RequestBytes, bytes, &limits.request_bytes, self.terms.max_bytes),
@@ -347,6 +373,7 @@ impl Call {
                 return Err(limits.overloaded(limit, bound));
             }
         }
+
         if self.group.set((group, own)).is_ok() {
             groups.insert(group, [calls, bytes]);
         }

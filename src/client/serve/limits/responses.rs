@@ -46,6 +46,7 @@ pub(super) struct Responses {
     bytes: AtomicUsize,
     /// Whether a response has lacked room since the last sweep.
     is_short: AtomicBool,
+    /// How often [`Limits::sweep`] has run, which is once a second.
     sweeps: AtomicU64,
     streams: Mutex<Slab<Weak<Stream>>>,
 }
@@ -74,6 +75,7 @@ impl Limits {
         let now = self.responses.sweeps.fetch_add(1, Relaxed);
         let streams: Vec<_> =
             lock(&self.responses.streams).iter().filter_map(|(_, s)| s.upgrade()).collect();
+
         for stream in streams.iter().filter(|stream| stream.parts.load(Relaxed) > 0) {
             let seconds = stream.stalled_seconds.fetch_add(1, Relaxed);
             let is_idle = Duration::from_secs(seconds) >= self.options.idle_timeout
@@ -92,8 +94,8 @@ impl Call {
     /// Fails if there is no room for a response of this size.
     pub(in crate::client::serve) fn check_room(&self, bytes: usize) -> Result<()> {
         let Self { limits, peer, .. } = self;
-        let (all, bound) =
-            (limits.responses.bytes.load(Relaxed), limits.options.max_response_bytes);
+        let all = limits.responses.bytes.load(Relaxed);
+        let bound = limits.options.max_response_bytes;
         let is_behind = peer.responses.load(Relaxed) >= FREE_RESPONSES
             && exceeds_share(peer.response_bytes.load(Relaxed), all, bound);
         if is_behind || (bytes > SMALL_RESPONSE && all >= bound) {
@@ -141,8 +143,16 @@ impl Stream {
     fn new(limits: Arc<Limits>, peer: Arc<Peer>, in_use: Option<InUse>) -> Arc<Self> {
         Arc::new_cyclic(|stream| {
             let key = lock(&limits.responses.streams).insert(stream.clone());
-            let (bytes, parts, stalled_seconds, written) = Default::default();
-            Self { limits, peer, in_use, key, bytes, parts, stalled_seconds, written }
+            Self {
+                limits,
+                peer,
+                in_use,
+                key,
+                bytes: AtomicUsize::new(0),
+                parts: AtomicUsize::new(0),
+                stalled_seconds: AtomicU64::new(0),
+                written: AtomicWaker::new(),
+            }
         })
     }
 
@@ -153,6 +163,7 @@ impl Stream {
         [(bytes, size), (&peer.response_bytes, size), (all, size), (&peer.responses, 1)]
     }
 
+    /// Counts a response against the limits until the returned bytes are dropped.
     fn count(self: &Arc<Self>, response: Bytes) -> Bytes {
         let size = response.len().max(SMALL_RESPONSE);
         Bytes::from_owner(self.charge(response, size))
@@ -207,6 +218,8 @@ impl Drop for Unsent {
     }
 }
 
+/// Passes the responses of a call to the HTTP stack in parts, and pauses while [`MAX_PARTS`] of them
+/// are unwritten.
 pub(in crate::client::serve) struct ResponseBody {
     body: Body,
     /// What the HTTP stack has not taken of the current response.
@@ -239,6 +252,7 @@ impl HttpBody for ResponseBody {
             stream.written.register(cx.waker());
             return Poll::Pending;
         }
+
         if rest.is_empty() {
             match ready!(Pin::new(body).poll_frame(cx)).transpose()?.map(Frame::into_data) {
                 Some(Ok(response)) => *rest = stream.count(response),
@@ -246,9 +260,11 @@ impl HttpBody for ResponseBody {
                 None => return Poll::Ready(None),
             }
         }
+
         let part = if rest.len() > PART { rest.split_to(PART) } else { std::mem::take(rest) };
         stream.parts.fetch_add(1, Relaxed);
-        Poll::Ready(Some(Ok(Frame::data(Bytes::from_owner(Unsent::Part(part, stream.clone()))))))
+        let counted = Bytes::from_owner(Unsent::Part(part, stream.clone()));
+        Poll::Ready(Some(Ok(Frame::data(counted))))
     }
 
     fn is_end_stream(&self) -> bool {

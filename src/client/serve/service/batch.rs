@@ -40,7 +40,7 @@ type Admitted<R> = (R, Result<Call>);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Sequencing {
     Any,
-    /// That of their positions. The replicas enforce it; keeping it here only saves retries.
+    /// The order of their positions. The replicas enforce it; keeping it here only saves retries.
     Chain,
 }
 
@@ -48,7 +48,7 @@ pub(super) enum Sequencing {
 struct Batch<O> {
     served: Arc<Served>,
     metadata: MetadataMap,
-    /// That of the whole request.
+    /// The call of the whole request.
     call: Arc<Call>,
     responses: UnboundedSender<(Vec<O>, Unread)>,
 }
@@ -71,11 +71,13 @@ pub(super) fn propose(
         let in_doubt = batch.propose_all(commands, order).await;
         let expiry = batch.call.terms.began + batch.served.mailbox.timeout();
         drop(batch);
-        // As after a single command.
+        // Commands of unknown outcome may still be in the leader's log, so they keep their share of
+        // the limits for a while, as in `Service::run`.
         if !in_doubt.is_empty() {
             sleep_until(expiry).await;
         }
     });
+
     let responses = stream::poll_fn(move |cx| unread.poll_recv(cx))
         .map(|(outcomes, _)| wire::ProposeBatchResponse { outcomes });
     Ok(Box::pin(stream::iter([wire::ProposeBatchResponse::default()]).chain(responses).map(Ok)))
@@ -98,6 +100,7 @@ pub(super) fn query(
             () = batch.answer_all(queries, &parts) => {}
         }
     });
+
     // Small outcomes overtake the parts of large ones.
     let outcomes = stream::poll_fn(move |cx| match unread.poll_recv(cx) {
         Poll::Ready(Some((outcomes, _))) => Poll::Ready(Some(outcomes)),
@@ -123,6 +126,7 @@ impl<O: Message> Batch<O> {
             Error::WrongCluster(_) => Error::WrongCluster("correct the address".to_owned()),
             _ => Error::NotReady { reason: "this node is no member of a cluster".to_owned() },
         })?;
+
         let requests = decode::<R>(requests)?;
         self.call.release();
         Ok(requests
@@ -146,6 +150,7 @@ impl<O: Message> Batch<O> {
         }
     }
 
+    /// Queues these outcomes for the client, in responses of about [`RESPONSE_BYTES`] at most.
     fn respond(&self, ended: Vec<O>) {
         let mut outcomes = Vec::with_capacity(ended.len());
         let mut size = 0;
@@ -193,6 +198,7 @@ impl Batch<wire::Outcome> {
             .map(|(position, command)| Box::pin(self.propose_one(position, command, order)))
             .collect();
         let mut running = self.call.peer.rounds.begin(calls).await;
+
         let mut in_doubt = Vec::new();
         while let Some(ended) = running.next_outcomes().await {
             let mut outcomes = Vec::with_capacity(ended.len());
@@ -224,9 +230,11 @@ impl Batch<wire::Outcome> {
             }
             Err(refusal) => Err(Failure::from(replace(refusal, Error::Dropped))),
         };
+
         *request = wire::ProposeRequest::default();
         let is_unknown = matches!(result, Err(Failure::Error(Error::Unknown { .. })));
         let in_doubt = replace(call, Err(Error::Dropped)).ok().filter(|_| is_unknown).map(Box::new);
+
         let result = Some(match result {
             Ok(response) => outcome::Result::Response(response),
             Err(failure) => outcome::Result::Refusal(failure.into()),
@@ -269,6 +277,7 @@ impl Batch<wire::QueryOutcome> {
             }
             Err(error) => Err(Failure::from(error)),
         };
+
         let outcome = |result| wire::QueryOutcome { position, result: Some(result) };
         match result {
             // Such an answer counts as unread by itself, until its last part is dropped.

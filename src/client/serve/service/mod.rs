@@ -44,19 +44,27 @@ use batch::Sequencing;
 
 pub(super) struct Service(Arc<Served>);
 
+/// What all calls of the service share.
 struct Served {
     mailbox: Mailbox,
     state: State,
     limits: Arc<Limits>,
     addresses: Arc<Addresses>,
     barrier: Arc<Barrier>,
+    /// Hashes the kind and the name of a group to the key under which its calls are counted.
     names: RandomState,
 }
 
 impl Service {
     pub(super) fn new(mailbox: Mailbox, state: State, limits: Arc<Limits>) -> Self {
-        let (addresses, barrier, names) = Default::default();
-        Self(Arc::new(Served { mailbox, state, limits, addresses, barrier, names }))
+        Self(Arc::new(Served {
+            mailbox,
+            state,
+            limits,
+            addresses: Arc::default(),
+            barrier: Arc::default(),
+            names: RandomState::new(),
+        }))
     }
 
     pub(super) fn addresses(&self) -> Arc<Addresses> {
@@ -76,7 +84,9 @@ impl Service {
         F: Future<Output = Result<T, Failure>> + Send + 'static,
     {
         let (request, call) = admitted.map_err(Failure::from)?;
-        let (served, (mut respond, response)) = (self.0.clone(), oneshot::channel());
+        let served = self.0.clone();
+        let (mut respond, response) = oneshot::channel();
+
         tokio::spawn(async move {
             call.give_way().await;
             let result = tokio::select! {
@@ -87,10 +97,12 @@ impl Service {
                     Err(Error::Timeout.into())
                 }
             };
+
             served.limits.metrics.ended(method, result.is_err());
             let is_unknown = matches!(result, Err(Failure::Error(Error::Unknown { .. })));
             // An error means that the client has cancelled the call.
             let _ = respond.send(result);
+
             // The command may still be in the leader's log. Without this wait, a client with short
             // timeouts could fill that.
             if is_unknown {
@@ -98,6 +110,7 @@ impl Service {
             }
             drop(call);
         });
+
         let lost = |_| Failure::from(Error::unknown("the call panicked on the node"));
         Ok(Response::new(response.await.map_err(lost)??))
     }
@@ -119,13 +132,15 @@ impl Served {
         Ok(())
     }
 
+    /// The mailbox, with a timeout that ends at this deadline.
     fn until(&self, deadline: Instant) -> Mailbox {
         self.mailbox.with_timeout(deadline.saturating_duration_since(Instant::now()))
     }
 
-    async fn await_versions(&self, versions: (u32, u32), deadline: Instant) -> Result<()> {
-        if versions != (0, 0) {
-            self.until(deadline).await_versions(versions.0, versions.1).await?;
+    /// Waits until every member runs these versions. 0 stands for any version.
+    async fn await_versions(&self, protocol: u32, program: u32, deadline: Instant) -> Result<()> {
+        if protocol != 0 || program != 0 {
+            self.until(deadline).await_versions(protocol, program).await?;
         }
         Ok(())
     }
@@ -156,14 +171,17 @@ impl Served {
             let Answer { data, index } = proposed.await?;
             return Ok(wire::ProposeResponse { reply: format(data.into()), index });
         }
+
         let typed = self.state.one()?;
         self.mailbox.replica.check_sound()?;
         // Until every member runs the client's version, this node may misread the command.
-        self.await_versions((0, request.required_version), deadline).await?;
+        self.await_versions(0, request.required_version, deadline).await?;
         let command = callbacks::command(call, &typed.types(), &request.command)?;
-        self.await_versions((command.protocol, command.program), deadline).await?;
-        // After the gate, so that a command follows the migration that it needs.
+        self.await_versions(command.protocol, command.program, deadline).await?;
+        // This comes after the wait for the versions, so that a command follows the migration that
+        // it needs.
         self.migrate(deadline).await?;
+
         // The client of a paused process may have given up long ago.
         let mailbox = self.until(deadline);
         if mailbox.timeout().is_zero() {
@@ -194,7 +212,11 @@ impl Served {
     /// Begins a call, and returns its deadline.
     fn begin(&self, call: &Call, cluster_id: &str, timeout_ms: u64) -> Result<Instant> {
         self.check_cluster(cluster_id)?;
-        Some(call.deadline(timeout_ms)).filter(|at| Instant::now() < *at).ok_or(Error::Timeout)
+        let deadline = call.deadline(timeout_ms);
+        if Instant::now() >= deadline {
+            return Err(Error::Timeout);
+        }
+        Ok(deadline)
     }
 
     async fn watch(
@@ -209,6 +231,7 @@ impl Served {
             Some(After::Position(position)) => position.parse()?,
             None => return Err(Error::Invalid("a watch needs an index or a position".to_owned())),
         };
+
         let responses = match &request.group {
             Some(group) => {
                 // The timeout holds for each poll of the group, so it is not that of the stream.
@@ -250,6 +273,7 @@ fn named(group: Option<&wire::Group>) -> Named {
     group.map(|group| (group.kind.clone(), group.name.clone())).unzip()
 }
 
+/// The kind and the name of the group that this request looks for.
 fn sought(request: &wire::FindGroupRequest) -> Named {
     let name = match &request.find {
         Some(Find::Get(name) | Find::Open(name) | Find::ToDelete(name)) => Some(name.clone()),
@@ -282,10 +306,11 @@ impl Cluster for Service {
         admit(request, Operation::Describe, |_| (None, None)).await.map_err(Failure::from)?;
         let Served { mailbox, limits, addresses, .. } = &*self.0;
         self.0.check_cluster("").map_err(Failure::from)?;
-        let (replica, status) = (&mailbox.replica, &mailbox.replica.status);
+
+        let replica = &mailbox.replica;
         let is_stuck = is_stuck(replica);
         let (cluster_id, leader_id, index) = {
-            let status = status.borrow();
+            let status = replica.status.borrow();
             // Clients leave a node without a leader as soon as they find a better one.
             let leader_id = if is_stuck { 0 } else { status.leader_id };
             // The index becomes the `since` of a new client. If that were as old as the state of a
@@ -293,6 +318,7 @@ impl Cluster for Service {
             let index = if leader_id == 0 { status.commit } else { status.applied };
             (status.cluster_id.clone(), leader_id, index)
         };
+
         // A client keeps the keys of a chain for its retries, and no earlier version takes those.
         let takes_chains = replica.view().protocol() >= GENERATED_KEYS;
         Ok(Response::new(wire::DescribeResponse {

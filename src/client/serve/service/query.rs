@@ -33,12 +33,14 @@ impl Served {
             Some(0) => Consistency::Stale,
             Some(index) => Consistency::AtLeast(index),
         };
+
         if let Some(group) = &request.group {
             let query = (query, consistency);
             let answered = self.kinds_for(group, call)?.query(group, query, deadline);
             let Answer { data, index } = answered.await?;
             return Ok(wire::QueryResponse { answer: call.answer(format(data.into()))?, index });
         }
+
         let typed = self.state.one()?;
         self.mailbox.replica.check_sound()?;
         // A client cannot tell this wait from a slow query, so it would not try another node.
@@ -46,34 +48,35 @@ impl Served {
             let reason = "the Store of this node hangs; ask another node".to_owned();
             return Err(Error::NotReady { reason }.into());
         }
-        let least = if consistency == Consistency::Linearizable {
+
+        let min_index = if consistency == Consistency::Linearizable {
             self.catch_up(barrier, deadline).await?
         } else {
             self.until(deadline).read(None, consistency.into()).await?.index
         };
+
         let replica = &self.mailbox.replica;
         let halfway = Halfway::of(deadline.saturating_duration_since(Instant::now()));
         let answering = async {
             let turn = call.turn().await?;
             replica.admit_query(halfway)?;
             // A state in memory knows only the index of its last command, not that of a snapshot.
-            let least = least.max(replica.status.borrow().applied);
+            let min_index = min_index.max(replica.status.borrow().applied);
             call.check_room(0)?;
-            Ok((AssertUnwindSafe(typed.answer(&query, turn)).catch_unwind().await, least))
+            Ok((AssertUnwindSafe(typed.answer(&query, turn)).catch_unwind().await, min_index))
         };
         let in_time =
             async { timeout_at(deadline, answering).await.unwrap_or(Err(Error::Timeout)) };
-        let (answered, least) = replica.shedding.watch(halfway, in_time).await?;
-        let (answer, index) =
-            answered.map_err(|panic| panicked("query", &*panic))?.map_err(|error| {
-                match error.outcome() {
-                    Outcome::Applied => Failure::Applied(error, least),
-                    Outcome::NotApplied | Outcome::Unknown => Failure::Error(error),
-                }
-            })?;
+        let (answered, min_index) = replica.shedding.watch(halfway, in_time).await?;
+
+        let answered = answered.map_err(|panic| panicked("query", &*panic))?;
+        let (answer, index) = answered.map_err(|error| match error.outcome() {
+            Outcome::Applied => Failure::Applied(error, min_index),
+            Outcome::NotApplied | Outcome::Unknown => Failure::Error(error),
+        })?;
         Ok(wire::QueryResponse {
             answer: call.answer(format(answer.into()))?,
-            index: index.max(least),
+            index: index.max(min_index),
         })
     }
 

@@ -35,14 +35,17 @@ impl BootstrapConfig {
             addrs.insert(own.to_owned());
             return Ok(Self { expect: None, addrs });
         };
+
         addrs.retain(|addr| addr != own || given.contains(addr));
         let config = Self { expect: Some(expect), addrs };
+
         let possible = |seeds: usize| needed(seeds, expect) <= seeds.min(expect);
         let seeds = config.addrs.len();
         // NB: a node that omits its own address still means the same seeds as the others.
         let with_own = seeds + usize::from(!config.addrs.contains(own));
         if !possible(seeds) && !possible(with_own) {
-            let (least, most) = (expect / 2 + 1, (2 * expect).saturating_sub(expect / 2 + 1));
+            let least = expect / 2 + 1;
+            let most = (2 * expect).saturating_sub(least);
             return Err(Error::Config {
                 field: "bootstrap_expect",
                 reason: format!(
@@ -87,13 +90,13 @@ impl BootstrapConfig {
     /// Whether the configurations of two nodes, at these addresses, are equivalent.
     pub(crate) fn fit(&self, own: &str, other: &Self, at: &str) -> bool {
         // A node may omit its own address from the seeds.
-        let own_left_out = |config: &Self| -> BTreeSet<String> {
+        let with_both_nodes = |config: &Self| -> BTreeSet<String> {
             let both = [own, at].map(str::to_owned);
             config.addrs.iter().cloned().chain(both).collect()
         };
         match (self.expect, other.expect) {
             (None, None) => self.addrs == other.addrs,
-            (Some(a), Some(b)) => a == b && own_left_out(self) == own_left_out(other),
+            (Some(a), Some(b)) => a == b && with_both_nodes(self) == with_both_nodes(other),
             (None, Some(_)) | (Some(_), None) => false,
         }
     }
@@ -104,6 +107,7 @@ impl BootstrapConfig {
             return addrs.len() == self.addrs.len()
                 && addrs.iter().all(|a| self.addrs.contains(*a));
         };
+
         let seeds = addrs.iter().filter(|a| self.addrs.contains(**a)).count();
         let own_counts = usize::from(!self.addrs.contains(own));
         let all = self.addrs.len();

@@ -71,6 +71,7 @@ pub(crate) fn decide(me: &BootstrapPeer, answers: &Answers, fresh: ClusterId) ->
     {
         return step;
     }
+
     let group = match group(me, answers) {
         Ok(group) => group,
         Err(text) => return Step::Wait(text),
@@ -102,10 +103,12 @@ pub(crate) fn record<'a>(
             learner_only: false,
         })
         .collect();
+
     members.order_by_key(|m| m.node_id);
     for (member, raft_id) in members.iter_mut().zip(1..) {
         member.raft_id = raft_id;
     }
+
     let voters: Vec<RaftId> = members.iter().map(|m| m.raft_id).collect();
     let next_raft_id = voters.last().map_or(1, |last| last + 1);
     let conf_state = ConfState { voters, ..ConfState::default() };
@@ -124,6 +127,7 @@ pub(crate) fn may_agree(
     if !me.config.fit(&me.addr, &from.config, &from.addr) {
         return Err(messages::config_mismatch(me, from));
     }
+
     let addrs: BTreeSet<&str> = proposed.members.iter().map(|m| m.addr.as_str()).collect();
     let count = proposed.members.len();
     if !is_record(proposed) {
@@ -132,9 +136,10 @@ pub(crate) fn may_agree(
     if proposer(proposed).is_none_or(|p| p.incarnation != from.incarnation) {
         return Err("the sender is not the proposer (the voter with the lowest id)".to_owned());
     }
-    if names(proposed, me).is_none_or(|m| m.addr != me.addr) {
+    if own_member(proposed, me).is_none_or(|m| m.addr != me.addr) {
         return Err("the proposal names another data directory or address for this node".to_owned());
     }
+
     let nodes: Vec<_> = proposed.members.iter().map(|m| (m.node_id, m.addr.as_str())).collect();
     let numbered = me.config == from.config && me.config.allow_numbered(&nodes);
     if addrs.len() != count || !(numbered || me.config.allow(&me.addr, &addrs)) {
@@ -156,7 +161,7 @@ fn is_record(m: &Membership) -> bool {
 }
 
 /// The member with this node's id and incarnation.
-fn names<'a>(membership: &'a Membership, me: &BootstrapPeer) -> Option<&'a Member> {
+fn own_member<'a>(membership: &'a Membership, me: &BootstrapPeer) -> Option<&'a Member> {
     membership.by_node(me.node_id).filter(|m| m.incarnation == me.incarnation)
 }
 
@@ -170,6 +175,7 @@ fn places(record: &Membership) -> BTreeSet<&str> {
     record.members.iter().map(|m| m.addr.as_str()).collect()
 }
 
+/// Whether `me` is the proposer of this record.
 fn is_own(record: &Membership, me: &BootstrapPeer) -> bool {
     proposer(record).is_some_and(|p| p.incarnation == me.incarnation)
 }
@@ -182,7 +188,7 @@ fn enter(me: &BootstrapPeer, answers: &Answers) -> Option<Step> {
         // A node may adopt only the initial membership. A later one does not show where the log
         // begins, so the node must then join through the leader.
         let initial = membership.as_ref().filter(|m| is_record(m));
-        if let Some(initial) = initial.filter(|m| names(m, me).is_some()) {
+        if let Some(initial) = initial.filter(|m| own_member(m, me).is_some()) {
             return Some(Step::Adopt(initial.clone()));
         }
         match first {
@@ -193,14 +199,15 @@ fn enter(me: &BootstrapPeer, answers: &Answers) -> Option<Step> {
             Some(_) => {}
         }
     }
+
     let (addr, cluster) = first?;
-    let free = me.agreed.as_ref().is_none_or(|agreed| {
+    let may_join = me.agreed.as_ref().is_none_or(|agreed| {
         agreed.cluster_id == cluster || is_own(agreed, me) || is_dead(agreed, me, answers)
     });
     // NB: the agreed bootstrap record stays on disk until the node has joined, so that the node
     // does not bootstrap if it restarts while the cluster is unreachable.
     match &me.agreed {
-        Some(agreed) if !free => Some(Step::Wait(messages::may_be_founded(agreed, addr))),
+        Some(agreed) if !may_join => Some(Step::Wait(messages::may_be_founded(agreed, addr))),
         Some(_) | None => Some(Step::Join(addr.clone(), cluster)),
     }
 }
@@ -255,12 +262,11 @@ pub(crate) fn check(me: &BootstrapPeer, answers: &Answers) -> Result<(), Error> 
             let reason = messages::same_id(me.node_id, &me.addr, addr);
             return Err(Error::Config { field: "id", reason });
         }
+
         let listed = me.config.addrs.contains(addr);
         if listed && !me.config.fit(&me.addr, &other.config, &other.addr) {
-            let field = match me.config.expect == other.config.expect {
-                true => "peers",
-                false => "bootstrap_expect",
-            };
+            let is_same_count = me.config.expect == other.config.expect;
+            let field = if is_same_count { "peers" } else { "bootstrap_expect" };
             return Err(Error::Config { field, reason: messages::config_mismatch(me, other) });
         }
         if listed
@@ -276,19 +282,20 @@ pub(crate) fn check(me: &BootstrapPeer, answers: &Answers) -> Result<(), Error> 
 /// Checks whether the bootstrap record that this node agreed to is obsolete. Returns the step that
 /// withdraws the agreement, or waits if that is not safe. None: continue with the bootstrap.
 fn leave_agreement(me: &BootstrapPeer, agreed: &Membership, answers: &Answers) -> Option<Step> {
-    let chosen = me.config.expect.is_some();
-    let dead = if is_own(agreed, me) {
+    let has_seeds = me.config.expect.is_some();
+    let is_obsolete = if is_own(agreed, me) {
         // Two proposers with overlapping groups would wait for each other forever.
         let gives_way = |a: &Answer| is_ahead(a, me, agreed) || is_stranded(a, me, agreed, answers);
-        chosen && (answers.values().any(gives_way) || has_moved(agreed, me, answers))
+        has_seeds && (answers.values().any(gives_way) || has_moved(agreed, me, answers))
     } else {
         is_withdrawn(agreed, answers) == Some(true)
     };
-    let others = !chosen && !me.config.allow(&me.addr, &places(agreed));
+    let list_has_changed = !has_seeds && !me.config.allow(&me.addr, &places(agreed));
+
     // With an unchanged, fixed list of members, nothing needs to be withdrawn: a new bootstrap
     // record of the same members replaces the old one.
-    match (dead, others) {
-        (true, _) if chosen || others => Some(Step::Withdraw),
+    match (is_obsolete, list_has_changed) {
+        (true, _) if has_seeds || list_has_changed => Some(Step::Withdraw),
         (false, true) if is_own(agreed, me) => Some(Step::Withdraw),
         (false, true) => Some(Step::Wait(messages::agreed_before(agreed))),
         _ => None,
@@ -340,6 +347,7 @@ fn group<'a>(
         Some(_) | None if addr == me.addr => Some(me),
         Some(_) | None => None,
     };
+
     let required: BTreeSet<String> = match me.config.expect {
         None => me.config.addrs.clone(),
         Some(_) => match bound(me, answers) {
@@ -347,11 +355,13 @@ fn group<'a>(
             None => choose(me, answers)?,
         },
     };
+
     let mut group: Vec<&BootstrapPeer> = required.iter().filter_map(|addr| at(addr)).collect();
     if group.len() < required.len() && !zoo::has(Bug::BootstrapWithoutAll) {
         let absent = required.iter().filter(|addr| at(addr).is_none());
         return Err(messages::missing(required.len(), group.len(), absent, answers));
     }
+
     group.order_by_key(|c| c.node_id);
     for pair in group.windows(2) {
         if let [a, b] = pair
@@ -386,6 +396,7 @@ fn choose(me: &BootstrapPeer, answers: &Answers) -> Result<BTreeSet<String>, Str
     });
     let fitting = free.filter(|c| me.config.fit(&me.addr, &c.config, &c.addr));
     let mut all: Vec<&BootstrapPeer> = fitting.chain([me]).collect();
+
     let seeds = all_seeds(me, answers);
     let is_seed = |c: &BootstrapPeer| seeds.contains(c.addr.as_str());
     let is_ranked = all.iter().all(|c| !c.is_legacy);
@@ -393,9 +404,11 @@ fn choose(me: &BootstrapPeer, answers: &Answers) -> Result<BTreeSet<String>, Str
     if is_ranked && all.iter().any(|c| is_seed(c) && !c.is_learner) {
         all.retain(|c| is_seed(c) || !c.is_learner);
     }
+
     let rank = |c: &BootstrapPeer| (c.is_learner, Reverse(c.state.map(|state| state.size)));
     all.order_by_key(|c| (!is_seed(c), (is_ranked && is_seed(c)).then(|| rank(c)), c.node_id));
     all.truncate(count);
+
     let chosen: BTreeSet<&str> = all.iter().map(|c| c.addr.as_str()).collect();
     let alike = all.iter().filter(|c| c.config == me.config);
     let alike: Vec<_> = alike.map(|c| (c.node_id, c.addr.as_str())).collect();
@@ -403,6 +416,7 @@ fn choose(me: &BootstrapPeer, answers: &Answers) -> Result<BTreeSet<String>, Str
     if is_common && !me.config.allow_numbered(&alike) {
         return Err(messages::missing_ids(me, answers));
     }
+
     if !chosen.contains(me.addr.as_str()) {
         return Err("waiting for the others to bootstrap the cluster".to_owned());
     }
@@ -430,9 +444,12 @@ fn propose(me: &BootstrapPeer, group: &[&BootstrapPeer], fresh: ClusterId) -> St
     let Some(own) = me.agreed.as_ref().filter(|r| **r == members(r.cluster_id)) else {
         return Step::Propose(members(fresh));
     };
+
     let agreed = |c: &&&BootstrapPeer| c.agreed.as_ref() == Some(own);
-    match group.iter().filter(|c| !agreed(c)).map(|c| c.addr.as_str()).collect::<Vec<_>>() {
-        missing if missing.is_empty() => Step::Commit(own.clone()),
-        missing => Step::Wait(format!("waiting for {} to agree", missing.join(", "))),
+    let missing: Vec<&str> = group.iter().filter(|c| !agreed(c)).map(|c| c.addr.as_str()).collect();
+    if missing.is_empty() {
+        Step::Commit(own.clone())
+    } else {
+        Step::Wait(format!("waiting for {} to agree", missing.join(", ")))
     }
 }

@@ -124,11 +124,13 @@ pub(crate) async fn run(
     was_joining: bool,
     requests: &mut BootstrapRequests,
 ) -> Result<End> {
-    let (addr, expect) = (cx.addr(), cx.host().config.bootstrap_expect);
+    let addr = cx.addr();
+    let expect = cx.host().config.bootstrap_expect;
     let config = match BootstrapConfig::behind_name(&addr, given, expect) {
         Some(config) if cx.caller.has_common_names() => config,
         Some(_) | None => BootstrapConfig::new(&addr, given, expect)?,
     };
+
     let is_learner = !cx.host().config.auto_promote;
     let me = BootstrapPeer {
         node_id: opened.identity.node_id,
@@ -143,6 +145,7 @@ pub(crate) async fn run(
         is_learner,
         is_legacy: false,
     };
+
     let bootstrap = Bootstrap {
         cx,
         opened,
@@ -161,12 +164,15 @@ pub(crate) async fn run(
 
 impl Bootstrap<'_> {
     async fn run(mut self, requests: &mut BootstrapRequests) -> Result<End> {
-        let (mut backoff, mut quick) = (Retry::with_backoff(), Retry::every(AGREED_PAUSE));
+        let mut backoff = Retry::with_backoff();
+        let mut quick = Retry::every(AGREED_PAUSE);
         let timeout = self.cx.host().config.request_timeout.min(INFO_TIMEOUT);
         loop {
+            // Ask the peers, and answer their requests meanwhile.
             self.agreed_since = false;
+            let addrs = self.addrs_to_ask();
             let mut round =
-                round::ask(self.cx.caller.clone(), self.me.clone(), self.asked(), timeout).boxed();
+                round::ask(self.cx.caller.clone(), self.me.clone(), addrs, timeout).boxed();
             let Round { answers, failures, name_resolves, claimant, obstacle, contents } = loop {
                 tokio::select! {
                     biased;
@@ -174,6 +180,7 @@ impl Bootstrap<'_> {
                     Some(ask) = requests.next() => self = self.answer(ask).await?,
                 }
             };
+
             self.obstacle = obstacle;
             self.name_resolves |= name_resolves;
             if let Some(conflict) = self.conflict.take().filter(|_| !self.waits_at_conflict) {
@@ -183,6 +190,7 @@ impl Bootstrap<'_> {
             if self.agreed_since {
                 continue;
             }
+
             self.record_answers(&answers);
             let step = decide(&self.me, &answers, ClusterId::random().map_err(random_failed)?);
             let step = match (step, claimant) {
@@ -193,6 +201,7 @@ impl Bootstrap<'_> {
                 (Step::Refuse(e), _) if self.waits_at_conflict => Step::Wait(e.to_string()),
                 (step, _) => self.defer_to_peers(step, &contents),
             };
+
             match self.defer_if_unsafe(self.require_min_members(step)) {
                 Step::Adopt(record) => return self.commit(record, "adopted").await,
                 Step::Commit(record) => return self.commit(record, "bootstrapped").await,
@@ -226,7 +235,8 @@ impl Bootstrap<'_> {
     /// Refuses to bootstrap a cluster that could never elect a leader. Joining an existing one is
     /// allowed.
     fn require_min_members(&self, step: Step) -> Step {
-        let (count, min) = (self.me.config.count(), self.cx.host().config.min_members);
+        let count = self.me.config.count();
+        let min = self.cx.host().config.min_members;
         if count >= min {
             return step;
         }
@@ -251,12 +261,12 @@ impl Bootstrap<'_> {
                 Some(ask) = requests.next() => {
                     let from = ask.found.from.as_ref();
                     let from = from.and_then(|f| Incarnation::from_slice(&f.incarnation));
-                    let news = from.is_some_and(|from| self.present.insert(from));
+                    let is_new_peer = from.is_some_and(|from| self.present.insert(from));
                     self = self.answer(ask).await?;
                     if self.agreed_since {
                         return Ok(self);
                     }
-                    if news {
+                    if is_new_peer {
                         sleep(NEW_PEER_PAUSE).await;
                         return Ok(self);
                     }
@@ -268,7 +278,8 @@ impl Bootstrap<'_> {
     /// The reason not to bootstrap yet, if the only seed is a DNS name for all nodes. Unlike a
     /// fixed list, DNS can omit the members of a cluster that still exists.
     fn reason_to_wait(&self) -> Option<String> {
-        let (name, view) = (self.me.config.common_name(&self.me.addr)?, self.cx.host().view());
+        let name = self.me.config.common_name(&self.me.addr)?;
+        let view = self.cx.host().view();
         if let Some(foreign) = self.cx.host().reports().callers(&view) {
             return Some(format!(
                 "{foreign}. This node joins that cluster once {name} resolves to one of its \
@@ -297,7 +308,8 @@ impl Bootstrap<'_> {
         }
     }
 
-    fn asked(&self) -> BTreeSet<String> {
+    /// The addresses to ask in the next round.
+    fn addrs_to_ask(&self) -> BTreeSet<String> {
         let agreed = self.me.agreed.iter().flat_map(|r| &r.members).map(|m| &m.addr);
         let given = self.me.config.addrs.iter().chain(&self.cx.host().config.peers);
         let all = given.chain(agreed).chain(&self.me.heard);
@@ -343,11 +355,11 @@ impl Bootstrap<'_> {
             self.conflict = self.conflict.take().or_else(|| self.conflict_with(&from));
             if let Some(Ok(proposed)) = found.propose.map(Membership::from_pb) {
                 let min = self.cx.host().config.min_members;
-                let enough = match proposed.members.len() {
+                let allowed = match proposed.members.len() {
                     count if count < min => Err(too_few(count, min).to_string()),
                     _ => self.reason_to_wait().or(self.obstacle.clone()).map_or(Ok(()), Err),
                 };
-                match enough.and_then(|()| may_agree(&self.me, &from, &proposed)) {
+                match allowed.and_then(|()| may_agree(&self.me, &from, &proposed)) {
                     Ok(()) if self.me.agreed.as_ref() == Some(&proposed) => {}
                     Ok(()) => self = self.agree(Some(proposed)).await?,
                     Err(e) => {
@@ -357,6 +369,7 @@ impl Bootstrap<'_> {
                 }
             }
         }
+
         // NB: a failed send is harmless. A peer that has stopped waiting for the answer asks again.
         let _ = reply.send(to_answer(&self.me, self.cx.host().view().standing));
         Ok(self)
@@ -387,6 +400,7 @@ impl Bootstrap<'_> {
         Ok(Self { opened, me, agreed_since: true, ..self })
     }
 
+    /// Writes the record as the beginning of the log. `how` is the verb of the log line.
     async fn commit(self, record: Membership, how: &'static str) -> Result<End> {
         let Self { mut opened, cx, .. } = self;
         let members: Vec<String> = record.members.iter().map(|m| m.addr.clone()).collect();
@@ -397,6 +411,7 @@ impl Bootstrap<'_> {
             warn!(cx.host().logger, "the Stores of the initial members begin with different states; \
                 all take that of one node, and vote once they have it"; "source" => source.node_id);
         }
+
         blocking(move || opened.bootstrap(&record).map(|()| End::Bootstrapped(opened, record)))
             .await
     }
@@ -416,13 +431,13 @@ impl Bootstrap<'_> {
     /// whether it has changed.
     fn report_waiting(&mut self, text: String) -> bool {
         let now = Instant::now();
-        let (news, again) = match &self.reported {
+        let (has_changed, is_overdue) = match &self.reported {
             Some((last, at)) => (*last != text, now.duration_since(*at) >= LOG_INTERVAL),
             None => (true, false),
         };
-        if news || again {
+        if has_changed || is_overdue {
             // A short wait is normal, so only a repetition is a warning.
-            if again {
+            if is_overdue {
                 warn!(self.cx.host().logger, "no cluster yet"; "reason" => &text);
             } else {
                 info!(self.cx.host().logger, "no cluster yet"; "reason" => &text);
@@ -430,7 +445,7 @@ impl Bootstrap<'_> {
             self.cx.replica.set_waiting(&text);
             self.reported = Some((text, now));
         }
-        news
+        has_changed
     }
 }
 

@@ -71,14 +71,17 @@ pub(super) async fn ask(
         let reply = caller.call(&place, None, question.clone(), timeout).await;
         (place, Reply::from(reply))
     };
+
     let places = join_all(addrs.iter().cloned().map(|addr| caller.places(vec![addr]))).await;
     let mut silent: BTreeSet<String> = places.concat().into_iter().collect();
     let places: LiteMap<String, Vec<String>> = addrs.iter().cloned().zip(places).collect();
+
     let common = me.config.common_name(&me.addr);
     let mut round = Round::default();
     for name in addrs.difference(&silent).filter(|_| common.is_none()) {
         round.failures.insert(name.clone(), messages::COMMON.to_owned());
     }
+
     let mut asked: FuturesUnordered<_> = silent.iter().cloned().map(ask).collect();
     while let Some((place, reply)) = asked.next().await {
         silent.remove(&place);
@@ -86,6 +89,7 @@ pub(super) async fn ask(
         let is_behind = |addr: &str| places.get(addr).is_some_and(|all| all.contains(&place));
         let by_common = common.is_some_and(is_behind);
         round.name_resolves |= by_common && matches!(answer, Ok(Answer::Empty(_)));
+
         match answer {
             // Ignore this node's own answer: a DNS name for all nodes resolves to this one too.
             Ok(Answer::Empty(c))
@@ -95,14 +99,21 @@ pub(super) async fn ask(
                 round.failures.remove(&c.addr);
                 round.answers.insert(c.addr.clone(), Answer::Empty(c));
             }
-            Ok(answer) => drop(round.answers.insert(place, answer)),
-            Err(cause) => drop(round.failures.insert(place, cause)),
+            Ok(answer) => {
+                round.answers.insert(place, answer);
+            }
+            Err(cause) => {
+                round.failures.insert(place, cause);
+            }
         }
+
         // A node that has agreed to a record needs every answer, to learn whether it took effect.
         if me.agreed.is_none() && is_conclusive(&round.answers, &silent) {
             break;
         }
     }
+
+    // A peer of a release before 0.5 may not report its state, so the states cannot be compared.
     let holds_data = me.state.is_some_and(|state| state.size > Contents::MARGIN);
     let unchecked = peers(&round.answers).find(|c| holds_data && c.is_legacy && c.state.is_none());
     round.obstacle = round.obstacle.or(unchecked.map(messages::cannot_compare));
@@ -152,6 +163,7 @@ fn from_pb(info: pb::InfoAnswer) -> Answer {
         let membership = membership.filter(|m| m.cluster_id == cluster);
         return Answer::Member { node_id: info.node_id, cluster, membership };
     }
+
     let state = InitialState::of(&info);
     let standing = Standing::of(&info);
     let is_learner = standing.is_some_and(|standing| standing.is_learner);

@@ -15,18 +15,18 @@ pub(super) fn among<'a>(group: &[&'a BootstrapPeer]) -> Vec<&'a BootstrapPeer> {
     if !differ(&willing) || zoo::has(Bug::FoundersDiffer) {
         return willing;
     }
-    willing
-        .into_iter()
-        .min_by_key(|c| Reverse(c.state.map(|state| state.size)))
-        .into_iter()
-        .collect()
+    let largest = willing.into_iter().min_by_key(|c| Reverse(c.state.map(|state| state.size)));
+    largest.into_iter().collect()
 }
 
-/// If all are meant not to vote, as with one `Config` for all nodes, the setting is for later ones.
+/// Whether this peer stays a learner. If all initial members are meant not to vote, as with one
+/// `Config` for all nodes, the setting applies only to nodes that join later.
 fn stays_learner(peer: &BootstrapPeer, group: &[&BootstrapPeer]) -> bool {
     peer.is_learner && group.iter().any(|c| !c.is_learner) && group.iter().all(|c| !c.is_legacy)
 }
 
+/// Whether the Stores of this group begin with different states. With a member of a release before
+/// 0.5, a difference counts only if all states are known and come from one program.
 fn differ(group: &[&BootstrapPeer]) -> bool {
     let first = group.first().and_then(|c| c.state);
     let is_comparable =

@@ -27,6 +27,7 @@ pub(super) async fn no_leader(cx: &Context, target: &str) -> Option<Attempt> {
     if info.cluster_id.is_empty() {
         return Some(Attempt::Later("that node has not joined the cluster yet".to_owned()));
     }
+
     let own = cx.host().view().identity;
     let was_voter = |m: Membership| {
         let is_lost = |old: &Member| {
@@ -38,10 +39,12 @@ pub(super) async fn no_leader(cx: &Context, target: &str) -> Option<Attempt> {
         m.members.iter().any(is_lost)
     };
     let membership = info.membership.and_then(|m| Membership::from_pb(m).ok());
-    let history = match membership.is_some_and(was_voter) {
-        true => " This node was a voter and has lost its state, so it cannot vote.",
-        false => "",
+    let history = if membership.is_some_and(was_voter) {
+        " This node was a voter and has lost its state, so it cannot vote."
+    } else {
+        ""
     };
+
     let remedy = match cx.host().config.durability {
         Durability::Volatile => {
             "If a quorum of the voters has stopped or restarted, no leader can be elected again \

@@ -21,6 +21,7 @@ pub(super) async fn until_gone(
     let own = cx.host().view().identity.map(|identity| identity.node_id);
     loop {
         sleep(cx.host().config.election_timeout()).await;
+
         let members = newest.iter().flat_map(|m| &m.members);
         let members: Vec<_> =
             members.filter(|m| m.has_joined() && Some(m.node_id) != own).collect();
@@ -28,6 +29,7 @@ pub(super) async fn until_gone(
         let answers = cx.caller.infos(&addrs, INFO_TIMEOUT).await;
         let is_in_it = |(_, info): &(String, InfoAnswer)| info.cluster_id[..] == cluster.to_bytes();
         let (inside, outside): (Vec<_>, Vec<_>) = answers.into_iter().partition(is_in_it);
+
         let has_left = |id| outside.iter().any(|(_, info)| info.node_id == id);
         let is_empty = newest.is_some() && members.iter().all(|m| has_left(m.node_id));
         let is_known = |at: &String| known.contains(at) || !addrs.contains(at);
@@ -36,6 +38,7 @@ pub(super) async fn until_gone(
         if inside.is_empty() && (is_empty || is_replaced) && !zoo::has(Bug::JoinForEver) {
             return;
         }
+
         let reported =
             inside.into_iter().filter_map(|(_, i)| Membership::from_pb(i.membership?).ok());
         newest = newest.into_iter().chain(reported).max_by_key(|m| m.index);

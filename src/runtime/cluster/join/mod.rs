@@ -70,8 +70,10 @@ pub(crate) struct Found {
 /// others may need this node for a quorum.
 pub(crate) async fn find_leader(cx: &Context, addrs: &[String]) -> Option<Found> {
     let resumes = cx.host().view().entering.may_hold_data;
-    let (caller, timeout) = (&cx.caller, cx.host().config.request_timeout);
+    let caller = &cx.caller;
+    let timeout = cx.host().config.request_timeout;
     let mut retry = Retry::every(cx.host().config.heartbeat).within(timeout);
+
     let member = |info: &pb::InfoAnswer| !info.cluster_id.is_empty();
     let names_leader =
         |info: &pb::InfoAnswer| member(info) && info.leader_id != 0 && !info.leader_addr.is_empty();
@@ -86,6 +88,7 @@ pub(crate) async fn find_leader(cx: &Context, addrs: &[String]) -> Option<Found>
                 is_designated: false,
             });
         }
+
         // Any member is enough: it may need this node to elect a leader, and it redirects a new
         // node later.
         let claimant = || answers.iter().find(|(_, info)| has_claim(info));
@@ -112,7 +115,8 @@ pub(super) async fn find_membership(
     addrs: &[String],
     cluster: ClusterId,
 ) -> Membership {
-    let (Context { replica, caller }, mut retry) = (cx, Retry::with_backoff());
+    let Context { replica, caller } = cx;
+    let mut retry = Retry::with_backoff();
     loop {
         let membership_in = |info: &pb::InfoAnswer| {
             let membership = Membership::from_pb(info.membership.clone()?).ok();
@@ -124,6 +128,7 @@ pub(super) async fn find_membership(
             replica.set_waiting("");
             return membership;
         }
+
         let reason = format!(
             "this directory has joined cluster {cluster} but has received no data from it yet; no \
              member of that cluster answers at {}. Give the address of one that runs",
@@ -145,12 +150,14 @@ pub(crate) async fn find_standing(cx: &Context) -> Standing {
     let Some(membership) = &view.membership else { return Standing::default() };
     let members = membership.members.iter().map(|member| &member.addr);
     let addrs = cx.others(members.chain(&view.seeds));
+
     let settled = |info: &pb::InfoAnswer| {
         let earlier_release = Standing { is_settled: true, ..Standing::default() };
         let is_member = info.cluster_id[..] == membership.cluster_id.to_bytes();
         Some(Standing::of(info).unwrap_or(earlier_release)).filter(|s| is_member && s.is_settled)
     };
     let knows = |info: &pb::InfoAnswer| settled(info).is_some_and(|s| s.initial.is_some());
+
     let mut retry = Retry::every(config.heartbeat).within(config.request_timeout);
     loop {
         let answers = cx.caller.infos_until(&addrs, INFO_TIMEOUT, &knows).await;
@@ -162,6 +169,7 @@ pub(crate) async fn find_standing(cx: &Context) -> Standing {
     }
 }
 
+/// What one join request has led to.
 enum Attempt {
     Joined(Joined),
     /// A leader hint: send the join request to this address instead.
@@ -175,9 +183,14 @@ enum Attempt {
 /// A join request, with the id of the cluster that must answer it.
 type Request = (ClusterId, Kind);
 
-/// The address that was asked first, the one that was asked last after following hints, and the
-/// result.
-type Finished = (String, String, Result<Attempt>);
+/// The end of an attempt, after its leader hints were followed.
+struct Finished {
+    /// The address that was asked first.
+    first: String,
+    /// The address that was asked last.
+    target: String,
+    answer: Result<Attempt>,
+}
 
 /// Asks these addresses, and the leaders that they name, until one admits this node. A slow address
 /// does not delay the next one, because a duplicate request is harmless. Only `cluster` can admit
@@ -201,6 +214,7 @@ pub(super) async fn join(
         program: cx.host().config.program_version,
     });
     let request = (cluster, request);
+
     let mut attempts = Attempts::default();
     let mut retry = Retry::with_backoff();
     let mut asked = FuturesUnordered::new();
@@ -218,6 +232,8 @@ pub(super) async fn join(
                 return Ok(joined);
             }
         }
+
+        // Attempts that are still open may finish during the pause before the next round.
         let mut pause = pin!(retry.wait());
         loop {
             tokio::select! {
@@ -248,9 +264,11 @@ pub(super) async fn join_unless_gone(
     Sighting { cluster, through, membership }: Sighting,
     known: &[String],
 ) -> Result<Option<Joined>> {
-    let (logger, first) = (&cx.host().logger, through.first().map_or("", String::as_str));
+    let logger = &cx.host().logger;
+    let first = through.first().map_or("", String::as_str);
     info!(logger, "discovered a cluster, and asks to join"; "through" => first);
     cx.replica.set_waiting(&format!("joins the cluster through {first}"));
+
     let known = cx.others(through.iter().chain(known));
     // The empty nodes that list this one follow it.
     cx.host().update_view(|view| view.entering.joins = through);
@@ -273,14 +291,14 @@ async fn follow(cx: &Context, first: String, request: Request) -> Finished {
             Ok(Attempt::Hint(next)) if next == cx.addr() => {
                 let reason =
                     "the cluster's last leader had this node's address: waiting for a new leader";
-                return (first, target, Ok(Attempt::Later(reason.to_owned())));
+                return Finished { first, target, answer: Ok(Attempt::Later(reason.to_owned())) };
             }
             Ok(Attempt::Hint(next)) if next != target => target = next,
-            answer => return (first, target, answer),
+            answer => return Finished { first, target, answer },
         }
     }
     let reason = "the leader hints form a loop".to_owned();
-    (first, target, Ok(Attempt::Later(reason)))
+    Finished { first, target, answer: Ok(Attempt::Later(reason)) }
 }
 
 /// Evaluates and reports the results of the attempts to join.
@@ -302,11 +320,12 @@ impl Attempts {
     fn record(
         &mut self,
         cx: &Context,
-        (first, target, answer): Finished,
+        Finished { first, target, answer }: Finished,
     ) -> Result<Option<Joined>> {
         let replica = &cx.replica;
         self.open.remove(&first);
         let no_leader = matches!(answer, Ok(Attempt::NoLeader(_)));
+
         let reason = match answer {
             Ok(Attempt::Joined(joined)) => {
                 info!(replica.logger, "joined the cluster"; "through" => target,
@@ -326,6 +345,7 @@ impl Attempts {
             }
             Err(e) => return Err(e),
         };
+
         let current = (no_leader, format!("cannot join through {target} yet: {reason}"));
         let is_news = self.reasons.insert(first, current.clone()).as_ref() != Some(&current);
         let lasts = self.failing_since.get_or_insert_with(Instant::now).elapsed() > BRIEF_OUTAGE;
@@ -335,6 +355,7 @@ impl Attempts {
         } else if is_news {
             info!(replica.logger, "cannot join yet"; "peer" => &target, "reason" => &reason);
         }
+
         // Prefer to report "no leader": it explains more than an address that is down or has no
         // cluster.
         let shown = self.reasons.values().find(|(no_leader, _)| *no_leader).unwrap_or(&current);

@@ -54,15 +54,17 @@ pub(super) fn find(
     let (own, raft_id) = view.cluster()?;
     let cluster = ClusterId::from_slice(&info.cluster_id)?;
     let conflict = |kind, detail| Some(Conflict { kind, cluster, detail });
+
     if cluster == own {
-        // With further voters, those admit only one of the two.
-        let decides = view.membership.as_ref()?.conf_state.voters == [raft_id];
+        // If there are further voters, they admit only one of the two copies.
+        let is_only_voter = view.membership.as_ref()?.conf_state.voters == [raft_id];
         // A copy that has not recorded its address yet stops by itself.
         let is_recorded = info.membership.as_ref()?.members.iter().any(|m| m.addr == info.addr);
         let detail = format!("this node and {addr} run on copies of one data directory");
-        let is_fork = decides && is_recorded && view.is_twin(raft_id, &view.addr, info);
+        let is_fork = is_only_voter && is_recorded && view.is_twin(raft_id, &view.addr, info);
         return conflict(Kind::CopyRuns, detail).filter(|_| is_fork);
     }
+
     if !is_alone(view) {
         let voter = sole_voter(view)?;
         // A read replica that has joined a restored cluster knows that only by the term.
@@ -76,6 +78,7 @@ pub(super) fn find(
         );
         return conflict(Kind::MemberElsewhere, detail).filter(|_| is_fork);
     }
+
     let is_member = sole_voter(view).is_some_and(|voter| has_as_member(info, view, voter));
     match origin {
         Origin::Restored if !zoo::has(Bug::RecoveredServes) => conflict(
@@ -103,6 +106,7 @@ fn has_as_member(info: &InfoAnswer, view: &View, voter: &Member) -> bool {
     let addr = if is_own { &view.addr } else { &voter.addr };
     let is_listed = is_own && Standing::of(info).is_some_and(|standing| standing.lists_sender);
     let is_voter = |m: &Member| m.addr == *addr || is_listed && m.node_id == voter.node_id;
+
     let membership = info.membership.clone().and_then(|m| Membership::from_pb(m).ok());
     let members = membership.iter().flat_map(|m| &m.members);
     members.filter(|member| member.has_joined() && member.raft_id != info.raft_id).any(is_voter)

@@ -64,8 +64,8 @@ impl Watch {
         Self { cx: cx.clone(), origin, listed: listed.to_vec(), findings: Mutex::default() }
     }
 
-    /// Blocks the start of a node that resumes alone, while there is a conflict. If it `may_join`,
-    /// returns a cluster that has it as a member instead.
+    /// Blocks the start of a node that resumes alone, while there is a conflict. With `may_join`,
+    /// it does not wait for a cluster that has this node as a member, but returns that cluster.
     pub(super) async fn hold_start(&self, may_join: bool) -> Option<ClusterId> {
         let replica = &self.cx.replica;
         let limit = if self.origin == Origin::Restored { INFO_TIMEOUT } else { RESTART_TIMEOUT };
@@ -81,6 +81,7 @@ impl Watch {
             }
             let conflict =
                 lock(&self.findings).values().find_map(|found| found.conflict.clone())?;
+
             if may_join && conflict.kind == Kind::MemberElsewhere {
                 self.publish(&LiteMap::new());
                 return Some(conflict.cluster);
@@ -133,8 +134,10 @@ impl Watch {
         let mut places = cx.others(&cx.caller.places(vec![addr.to_owned()]).await);
         own.retain(|place| places.contains(place));
         places.retain(|place| !own.contains(place));
+
         let request = Introduction::request(&cx.host().view());
         let answers = cx.caller.ask_all(&places, request, limit, &|_| false).await;
+
         let view = cx.host().view();
         let (cluster, raft_id) = view.cluster()?;
         let mut has_other = false;
@@ -150,9 +153,11 @@ impl Watch {
                 Some(_) | None => {}
             }
         }
+
         let is_listed = self.listed.iter().any(|listed| listed == addr);
-        let has_conflict =
-            is_listed && self.record(addr, &answers, answers.is_empty() && own.is_empty());
+        let is_silent = answers.is_empty() && own.is_empty();
+        let has_conflict = is_listed && self.record(addr, &answers, is_silent);
+
         let members = view.membership.as_ref().map_or(&[][..], |m| &m.members);
         let is_member = members.len() > 1 && members.iter().any(|member| member.addr == addr);
         let interval = if places.is_empty() && !has_conflict { RESOLVE_INTERVAL } else { INTERVAL };
@@ -180,9 +185,10 @@ impl Watch {
         let term = self.cx.replica.status.borrow().term;
         let find = |(at, info): &(String, _)| conflict::find(&view, self.origin, term, at, info);
         let seen = answers.iter().find_map(find);
+
         // The cluster that has this node's data still has it while it is down, or after it has
         // removed the member.
-        let stands = |old: &Conflict| {
+        let persists = |old: &Conflict| {
             let is_there =
                 |(_, info): &(_, InfoAnswer)| info.cluster_id[..] == old.cluster.to_bytes();
             let is_unopened = |(_, info): &(_, InfoAnswer)| info.node_id == 0;
@@ -190,12 +196,14 @@ impl Watch {
                 && sole_voter(&view).is_some()
                 && (is_silent || answers.iter().any(|a| is_there(a) || is_unopened(a)))
         };
+
         let mut findings = lock(&self.findings);
         let old = findings.remove(addr).unwrap_or_default();
-        let is_current = seen.is_some() || old.conflict.as_ref().is_some_and(stands);
+        let is_current = seen.is_some() || old.conflict.as_ref().is_some_and(persists);
         let quiet_rounds = if is_current { 0 } else { old.quiet_rounds.saturating_add(1) };
         let conflict = seen.or(old.conflict).filter(|_| quiet_rounds < QUIET_ROUNDS);
         let has_conflict = conflict.is_some();
+
         findings.insert(addr.to_owned(), Finding { is_silent, conflict, quiet_rounds });
         self.publish(&findings);
         has_conflict
@@ -208,6 +216,7 @@ impl Watch {
             Role::Starting => "",
             _ => "; this node has been in service, so it may hold new writes",
         };
+
         let conflicts = || findings.values().filter_map(|found| found.conflict.as_ref());
         let describe = |conflict: &Conflict| format!("{}{served}", conflict.detail);
         replica.host.set_refusal(conflicts().next().map(describe));
@@ -215,6 +224,7 @@ impl Watch {
             replica
                 .set_alarm(kind, conflicts().find(|conflict| conflict.kind == kind).map(describe));
         }
+
         // A silent address may be mistyped, and hide a cluster.
         let is_only_member =
             replica.view().membership.as_ref().is_some_and(|m| m.members.len() == 1);

@@ -1,5 +1,9 @@
 //! Decides which cluster an empty node joins, or whether it may bootstrap a cluster of one, as a pure
 //! function of its peers' answers. [`super`] describes the protocol, and why it is safe.
+//!
+//! The *circle* of a node is its own list of addresses, the lists of the empty nodes at those
+//! addresses, and so on. Any other peer is a *stranger*. A *founder* is a peer that takes part in
+//! the bootstrap of several initial members.
 
 use std::collections::BTreeSet;
 
@@ -71,14 +75,19 @@ pub(super) fn decide(me: &Seeker, all: &[&Peer]) -> Step {
     let (circle, strangers): (Vec<&Peer>, Vec<&Peer>) =
         others.iter().partition(|peer| listed.contains(&peer.asked));
     let own: Vec<&Peer> = circle.iter().copied().filter(|p| me.list.contains(&p.asked)).collect();
+
+    // A cluster on the node's own list comes first, then one elsewhere in the circle.
     if let Some(step) = the_cluster_of(&own).or_else(|| the_cluster_of(&circle)) {
         return step;
     }
+
+    // Next comes the cluster of a stranger that has contacted this node.
     let is_silent = |addr: &&String| **addr != me.addr && all.iter().all(|p| p.asked != **addr);
     let silent: Vec<&String> = listed.into_iter().filter(is_silent).collect();
     if let Some(step) = strangers.iter().find_map(|peer| me.follow(peer, &circle, &silent)) {
         return step;
     }
+
     // A stranger that leaves out a peer of this node may be another deployment (R56).
     let is_meant = |founder: &Peer| {
         let lists = |addr: &String| founder.list.contains(addr);
@@ -90,11 +99,14 @@ pub(super) fn decide(me: &Seeker, all: &[&Peer]) -> Step {
     if let Some(founder) = founders.find(|founder| is_meant(founder)) {
         return Step::Together(founder.list.clone());
     }
+
     // If only learners list each other, as with one `Config` for all nodes, one of them must begin.
     let has_voters = !silent.is_empty() || circle.iter().any(|peer| !peer.is_learner);
     if me.purpose == Purpose::Join || me.is_learner && has_voters {
         return Step::Abstain;
     }
+
+    // This node may bootstrap alone, unless one of these peers makes it wait.
     let counts = |peer: &&Peer| {
         me.purpose == Purpose::AnyCluster || Contents::exceed(peer.contents, me.contents)
     };
@@ -107,10 +119,12 @@ pub(super) fn decide(me: &Seeker, all: &[&Peer]) -> Step {
 /// The step into the cluster of these peers. None if they have none.
 fn the_cluster_of(peers: &[&Peer]) -> Option<Step> {
     let members = || peers.iter().filter_map(|peer| Some((&peer.place, peer.cluster()?)));
-    let first @ (_, cluster) = members().next()?;
+    let first = members().next()?;
+    let (_, cluster) = first;
     if let Some(second) = members().find(|(_, other)| *other != cluster) {
         return Some(Step::Refuse(messages::two_clusters(first, second)));
     }
+
     let through = members().map(|(place, _)| place.clone()).collect();
     let membership = peers.iter().filter_map(|peer| peer.membership()).max_by_key(|m| m.index);
     Some(Step::Join(Sighting { cluster, through, membership: membership.cloned() }))
@@ -122,7 +136,7 @@ impl Seeker {
         (peer.node_id, &peer.addr) == (self.node_id, &self.addr) && peer.cluster().is_none()
     }
 
-    /// The addresses that this node means: its own list, and the lists of the empty nodes there.
+    /// The circle of this node: its own list, and the lists of the empty nodes there.
     fn circle<'a>(&'a self, peers: &[&'a Peer]) -> BTreeSet<&'a String> {
         let mut open: Vec<&String> = self.list.iter().chain(&self.awaited).collect();
         let mut circle = BTreeSet::new();
@@ -147,10 +161,12 @@ impl Seeker {
         if zoo::has(Bug::JoinsAnyCaller) {
             return Some(join);
         }
+
         let is_outside = |addr: &str| !stranger.has_member_at(addr);
         if circle.iter().any(|peer| is_outside(&peer.asked) && is_outside(&peer.addr)) {
             return None;
         }
+
         // The address of a member may have passed to another deployment, whose nodes start later.
         let is_doubtful = self.is_early || !is_outside(&self.addr);
         let Some(peer) = silent.iter().find(|addr| is_doubtful && is_outside(addr)) else {
@@ -174,9 +190,10 @@ impl Seeker {
 
     /// Whether this peer waits for this node as an initial member, and no other bootstrap can end that.
     fn is_needed_by(&self, peer: &Peer, is_in_circle: bool) -> bool {
-        let has_no_choice = match self.purpose == Purpose::Join {
-            true => self.expects_partners && is_in_circle,
-            false => Contents::exceed(peer.contents, self.contents),
+        let has_no_choice = if self.purpose == Purpose::Join {
+            self.expects_partners && is_in_circle
+        } else {
+            Contents::exceed(peer.contents, self.contents)
         };
         has_no_choice
             && matches!(peer.state, State::Founder { .. })
@@ -210,6 +227,7 @@ impl Seeker {
             let reason = messages::same_addr(addr, self.node_id, *node_id);
             return Some(Step::Refuse(Error::Config { field: "advertise_addr", reason }));
         }
+
         let reason = format!("waiting for node {node_id} at {addr}, which bootstraps the cluster");
         Some(Step::Wait { reason, claims: self.outranks(rival), founder: Some(asked.clone()) })
     }

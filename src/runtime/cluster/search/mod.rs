@@ -93,8 +93,10 @@ struct Search<'a> {
     answers: LiteMap<(String, String), Answered>,
     /// Why an address of the list was silent when it last was.
     failures: LiteMap<String, String>,
-    /// When the reason for waiting last changed, and whether it was logged as a warning.
-    waiting: (Instant, bool),
+    /// When the reason for waiting last changed.
+    waiting_since: Instant,
+    /// Whether that reason was logged as a warning.
+    has_warned: bool,
 }
 
 /// Looks for a cluster at the `known` addresses.
@@ -123,9 +125,16 @@ pub(super) async fn run(
         is_early: true,
         is_patient: true,
     };
-    let (learned, answers, failures) = Default::default();
-    let mut search =
-        Search { cx, me, learned, answers, failures, waiting: (Instant::now(), false) };
+    let mut search = Search {
+        cx,
+        me,
+        learned: BTreeSet::new(),
+        answers: LiteMap::new(),
+        failures: LiteMap::new(),
+        waiting_since: Instant::now(),
+        has_warned: false,
+    };
+
     let ended = search.run().await;
     cx.replica.set_waiting("");
     if matches!(ended, Ok(Outcome::Lead)) {
@@ -141,6 +150,7 @@ impl Search<'_> {
         let host = self.cx.host();
         let began = Instant::now();
         let limit = host.config.request_timeout.min(INFO_TIMEOUT);
+
         // If this node was a member and has lost its directory, the others reconnect within this
         // time. Nodes that start together with it show up, too.
         let delay = if host.view().is_known { RECONNECT_INTERVAL } else { Duration::ZERO };
@@ -148,6 +158,9 @@ impl Search<'_> {
             // The limit also covers slow DNS. The answers so far only decide which claim is first.
             let _ = timeout(FIRST_TIMEOUT + PAUSE, self.round(limit.min(FIRST_TIMEOUT))).await;
         }
+
+        // Whether the last round counts (R47): it has revealed no new address, or it has found the
+        // cluster to join.
         let mut is_complete = false;
         let mut may_join = self.me.purpose != Purpose::NewCluster;
         loop {
@@ -172,6 +185,7 @@ impl Search<'_> {
                     host.update_view(|view| view.entering.joins = awaited);
                     self.wait(&reason, claims)
                 }
+                // The round that allows the bootstrap must begin after the claim (R47).
                 Step::Lead if !self.me.claims || !is_complete => {
                     self.set_claim(true);
                     Duration::ZERO
@@ -179,6 +193,7 @@ impl Search<'_> {
                 Step::Lead if self.me.is_early || self.may_peer_follow() => PAUSE,
                 Step::Lead => return Ok(Outcome::Lead),
             };
+
             if !pause.is_zero() {
                 sleep(pause).await;
             }
@@ -216,11 +231,15 @@ impl Search<'_> {
             (caller.ask_behind(&addr, request, limit).collect::<Vec<_>>().await, addr)
         };
         let mut asked: FuturesUnordered<_> = addrs.iter().cloned().map(ask).collect();
+
         let mut pending = self.me.list.clone();
         self.answers.retain(|_, answered| answered.at.elapsed() < ANSWER_TTL);
         while let Some((replies, addr)) = asked.next().await {
             pending.retain(|listed| *listed != addr);
-            replies.into_iter().for_each(|(place, reply)| self.record(&addr, place, reply));
+            for (place, reply) in replies {
+                self.record(&addr, place, reply);
+            }
+
             // A member that is down must not delay a join.
             let is_conclusive = |Answered { peer, .. }: &Answered| {
                 peer.cluster().is_some()
@@ -234,6 +253,7 @@ impl Search<'_> {
         self.addrs() == addrs
     }
 
+    /// Records the reply of the machine at `place`, to which the address `asked` has led.
     fn record(&mut self, asked: &str, place: String, reply: Reply) {
         let mut peer = match reply {
             Reply::Info(info) => {
@@ -243,10 +263,14 @@ impl Search<'_> {
                 Peer::of(&place, &info, &self.me.addr)
             }
             Reply::Refused(reason) | Reply::OtherService(reason) => Peer::refusing(&place, reason),
-            Reply::Silent(reason) => return drop(self.failures.insert(asked.to_owned(), reason)),
+            Reply::Silent(reason) => {
+                self.failures.insert(asked.to_owned(), reason);
+                return;
+            }
         };
         asked.clone_into(&mut peer.asked);
         learn(&mut self.learned, &peer.list);
+
         let key = (asked.to_owned(), place);
         let stage = |peer: &Peer| (peer.state == State::Paused, peer.cluster());
         let before = self.answers.get(&key).filter(|old| stage(&old.peer) == stage(&peer));
@@ -277,13 +301,15 @@ impl Search<'_> {
         if replica.status.borrow().waiting != reason {
             info!(replica.logger, "no cluster yet"; "reason" => reason);
             replica.set_waiting(reason);
-            self.waiting = (Instant::now(), false);
+            self.waiting_since = Instant::now();
+            self.has_warned = false;
         }
-        let (since, has_warned) = &mut self.waiting;
-        if since.elapsed() < PATIENCE {
+
+        if self.waiting_since.elapsed() < PATIENCE {
             return PAUSE;
         }
-        if !std::mem::replace(has_warned, true) {
+        if !self.has_warned {
+            self.has_warned = true;
             warn!(replica.logger, "no cluster yet"; "reason" => reason);
         }
         LONG_PAUSE
@@ -306,12 +332,11 @@ impl Search<'_> {
                 them again with Raft::start, or one of them with Raft::lead"
                 .to_owned(),
         };
-        let setting = match self.me.purpose == Purpose::Join {
-            true => "",
-            false => {
-                "; this node leaves the bootstrap to its peers, as Config::auto_promote is false. \
-                 Set it to true on the node that is to create the cluster"
-            }
+        let setting = if self.me.purpose == Purpose::Join {
+            ""
+        } else {
+            "; this node leaves the bootstrap to its peers, as Config::auto_promote is false. \
+             Set it to true on the node that is to create the cluster"
         };
         format!("cannot join through {addr} yet: {cause}{setting}")
     }
@@ -327,6 +352,7 @@ impl Search<'_> {
                 nodes there join it. If one belongs to a cluster, there are now two: Raft::start \
                 waits for such addresses instead"; "silent" => silent.join(" "));
         }
+
         let peers = self.answers.values().map(|answered| &answered.peer);
         let founders = peers.filter(|peer| matches!(peer.state, State::Founder { .. }));
         let founders: Vec<&str> = founders.map(|peer| peer.place.as_str()).collect();
@@ -338,6 +364,7 @@ impl Search<'_> {
     }
 }
 
+/// Adds the valid ones of these addresses to `known`, up to [`MAX_LEARNED`].
 fn learn(known: &mut BTreeSet<String>, addrs: &[String]) {
     for addr in addrs.iter().filter(|addr| types::check_addr(addr).is_ok()) {
         if known.len() < MAX_LEARNED {

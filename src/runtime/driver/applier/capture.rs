@@ -2,7 +2,7 @@
 //! continue.
 //!
 //! Invariants:
-//! - each capture produces exactly one `SnapshotBuilt` or `SnapshotFailed`, even if the view or the
+//! - each capture produces exactly one `SnapshotEvent::Built` or `Failed`, even if the view or the
 //!   disk fails or hangs, something panics, or the runtime never runs the write;
 //! - a view becomes a snapshot only if it was written completely and without an error, and the
 //!   Store can read it back (R20);
@@ -44,14 +44,15 @@ struct Pending {
     replica: Arc<ReplicaHandle>,
     /// The written snapshot, or the reason for the failure.
     written: Result<SnapshotMeta, String>,
-    /// Its turn among the snapshots of the node. So a view that hangs loses it after [`STALL`].
+    /// The permit that limits how many snapshots the node writes at once. It is held here, and not
+    /// by the writer, so that a view that hangs loses the permit after [`STALL`].
     _turn: OwnedSemaphorePermit,
 }
 
 impl Drop for Pending {
     fn drop(&mut self) {
         let Position { index, term } = self.position;
-        self.replica.inbox.complete(match self.written.clone() {
+        let event = match self.written.clone() {
             Ok(meta) => {
                 info!(self.replica.logger, "snapshot taken"; "index" => index, "term" => term,
                     "bytes" => meta.size);
@@ -62,7 +63,8 @@ impl Drop for Pending {
                     "index" => index, "error" => &reason);
                 Event::Snapshot(SnapshotEvent::Failed { reason })
             }
-        });
+        };
+        self.replica.inbox.complete(event);
     }
 }
 
@@ -114,6 +116,8 @@ impl SnapshotSlot {
             ));
             return None;
         }
+
+        // This reason is reported unless the writer stores a result first.
         let pending = Some(pending("it was interrupted"));
         *state = State { taken: true, pending, last_progress: Some(Instant::now()) };
         Some(SlotGuard(self.clone()))
@@ -136,6 +140,7 @@ impl SnapshotSlot {
             state.pending.take()
         };
         self.cancelled.notify_all();
+        // Dropping `pending` reports the reason to the node.
         if let Some(mut pending) = pending {
             pending.written = Err(reason.to_owned());
         }
@@ -175,6 +180,7 @@ impl SlotGuard {
         let Some(position) = lock(&self.0.state).pending.as_ref().map(|p| p.position) else {
             return;
         };
+
         info!(replica.logger, "writing a snapshot"; "index" => position.index);
         let write = || {
             let is_checked = capture.is_checked();
@@ -186,9 +192,9 @@ impl SlotGuard {
             Ok(writer.finish()?)
         };
         let written = catch_unwind(AssertUnwindSafe(write));
-        replica
-            .capture_failed
-            .store(!matches!(written, Ok(Ok(_) | Err(Error::Storage(_)))), Relaxed);
+
+        let has_store_failed = !matches!(written, Ok(Ok(_) | Err(Error::Storage(_))));
+        replica.capture_failed.store(has_store_failed, Relaxed);
         let written = match written {
             Ok(written) => written.map_err(reason_of),
             Err(panic) => Err(panicked("the Store's view", &*panic)),
@@ -270,12 +276,14 @@ pub(crate) fn write_view(
     if let Some(size) = capture.size() {
         writer.require_space(size)?;
     }
+
     let file = File { writer, failure: None, throttle };
     let mut out = BufWriter::with_capacity(BUFFER, file);
     let viewed = capture.write_to(&mut out);
     let flushed = if viewed.is_ok() { out.flush() } else { Ok(()) };
     // Dropping the `BufWriter` would flush the remaining bytes of a failed view.
     let (file, _) = out.into_parts();
+
     // The view may have wrapped or ignored an error of the disk.
     if let Some(failure) = file.failure {
         return Err(failure.into());
@@ -300,17 +308,21 @@ impl<F: Fn(usize) -> io::Result<()>> Write for File<F> {
         if self.failure.is_some() {
             return Err(io::Error::other("the snapshot could not be written"));
         }
+
         let bytes = bytes.get(..PIECE).unwrap_or(bytes);
         (self.throttle)(bytes.len())?;
         let mut written = self.writer.write(bytes);
         if written.is_ok() && zoo::has(Bug::SnapshotDoubled) {
             written = self.writer.write(bytes);
         }
-        written.map(|()| bytes.len()).map_err(|failure| {
-            let told = io::Error::other(failure.to_string());
-            self.failure = Some(failure);
-            told
-        })
+        match written {
+            Ok(()) => Ok(bytes.len()),
+            Err(failure) => {
+                let error = io::Error::other(failure.to_string());
+                self.failure = Some(failure);
+                Err(error)
+            }
+        }
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -27,7 +27,8 @@ use crate::types::Index;
 /// How a call of the Store has ended.
 enum Ended {
     Applied,
-    /// The entries from this index on have not fitted, and are tried again.
+    /// The entries from this index on have not fitted on the disk. They come up again, and may then
+    /// have to wait for room or for a refusal (R58).
     NoSpace(Index),
     Failed(Failed),
 }
@@ -51,6 +52,7 @@ impl<S: Store> Task<S> {
             self.reader().drain_queries().await;
             self.queried += began.elapsed();
         }
+
         let mut done = 0;
         while done < entries.len() {
             let rest = &mut entries[done..];
@@ -68,6 +70,7 @@ impl<S: Store> Task<S> {
             // Entries that have lacked space are not done, and come up again in the next round.
             done += self.apply_batch(&mut rest[..count]).await?;
         }
+
         // The node reuses the list, which saves an allocation for each job.
         self.shared.queue.put_spare(entries);
         self.failures.note_success(self.applied).await;
@@ -151,6 +154,7 @@ impl<S: Store> Task<S> {
         Ok(())
     }
 
+    /// Whether the program marks this command as one that frees disk space. A panic counts as no.
     fn frees_space(&self, command: &Command<'_>) -> bool {
         let is_marked = AssertUnwindSafe(|| self.store.frees_space()(command.data));
         !command.is_no_op && catch_unwind(is_marked).unwrap_or(false)
@@ -165,6 +169,7 @@ impl<S: Store> Task<S> {
         {
             self.digests.cancel();
         }
+
         let is_harmless = |c: &Command<'_>| c.handling.is_withheld() || self.frees_space(c);
         let room = self.failures.room(index, || batch.iter().all(is_harmless));
         if room != Room::Ample {
@@ -182,6 +187,7 @@ impl<S: Store> Task<S> {
         let Some(first) = batch.first().map(|first| first.context.index) else {
             return Ok((Vec::new(), Ended::Applied, Duration::ZERO));
         };
+
         // The node learns of a full disk late, so the space is checked again before the write.
         if let Some(shortage) = self.shared.predict_shortage(GROWTH.saturating_mul(bytes as u64))
             && !batch.iter().all(|command| command.handling.is_withheld())
@@ -189,6 +195,7 @@ impl<S: Store> Task<S> {
             self.on_shortage(batch, None, shortage).await;
             return Ok((Vec::new(), Ended::NoSpace(first), Duration::ZERO));
         }
+
         let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
         // A panic of the Store stops the node with an error, and never reaches the application.
         let call = AssertUnwindSafe(async { store.apply_commands(batch).await }).catch_unwind();
@@ -200,17 +207,20 @@ impl<S: Store> Task<S> {
         replica.metrics().history.applied(batch.len());
         #[cfg(feature = "sqlite")]
         self.shared.settle_hang()?;
+
         // A lack of space is the only failure after which a call is repeated (R58).
         if let Ok(answers) = &mut answers
             && let Some((Err(error), before)) = answers.split_last()
             && let Some(&OutOfSpace { needed, position, .. }) = lack_in(&*self.store, error)
             && let Some(rest @ [failed, ..]) = batch.get(before.len()..)
         {
+            // Step 1 of R58: the Store has rolled the write back. The earlier answers stand.
             answers.pop();
             let shortage = self.shared.shortage_after(took, needed);
             self.on_shortage(rest, position, shortage).await;
             return Ok((std::mem::take(answers), Ended::NoSpace(failed.context.index), took));
         }
+
         let (answers, failed) = examine(batch, answers);
         Ok((answers, failed.map_or(Ended::Applied, Ended::Failed), took))
     }

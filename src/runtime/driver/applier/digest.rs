@@ -22,6 +22,7 @@ use crate::call::reply::clock;
 use crate::consensus::node::event::{ComparisonEvent, Digested, Event};
 use crate::consensus::replica::batch::{panicked, reason_of};
 use crate::error::Error;
+use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::host::pace::Pace;
 use crate::storage::vfs::check_descriptors;
 use crate::store::Store;
@@ -32,7 +33,8 @@ const MAX_RUNNING: usize = 3;
 /// A replica that gets no turn for its view in this time is left out of the comparison.
 const MAX_WAIT: std::time::Duration = std::time::Duration::from_millis(500);
 
-/// The number of the latest digest. Each running one holds a clone, and ends when that changes.
+/// The number of the latest digest. Each running digest holds a clone of the `Arc`, and ends when
+/// the number changes.
 #[derive(Debug, Default)]
 pub(super) struct Latest(Arc<AtomicU64>);
 
@@ -53,37 +55,29 @@ impl Drop for Latest {
     }
 }
 
+fn report(replica: &ReplicaHandle, round: RoundId, digested: Digested) {
+    replica.inbox.complete(Event::Comparison(ComparisonEvent::Digested { round, digested }));
+}
+
 impl<S: Store> Task<S> {
+    /// Takes a view of the state for this round of the comparison, and hashes it in the background.
     pub(super) async fn digest(&mut self, round: RoundId, may_decline: bool) {
         let is_slow = self.is_slow_to_read();
         if is_slow && may_decline {
-            let digested = Digested::Declined;
-            return self
-                .shared
-                .replica
-                .inbox
-                .complete(Event::Comparison(ComparisonEvent::Digested { round, digested }));
+            return report(&self.shared.replica, round, Digested::Declined);
         }
+
         // The view must be of this index, so commands wait meanwhile.
         let turn = OptionFuture::from(self.view_turns().map(Semaphore::acquire_owned));
         let Some(turn) = clock::timeout(MAX_WAIT, turn).await else {
             // A busy node is no fault of this replica.
-            let digested = Digested::Superseded;
-            return self
-                .shared
-                .replica
-                .inbox
-                .complete(Event::Comparison(ComparisonEvent::Digested { round, digested }));
+            return report(&self.shared.replica, round, Digested::Superseded);
         };
-        let view =
-            match self.view(round, is_slow).await {
-                Ok(view) => view,
-                Err(digested) => {
-                    return self.shared.replica.inbox.complete(Event::Comparison(
-                        ComparisonEvent::Digested { round, digested },
-                    ));
-                }
-            };
+        let view = match self.view(round, is_slow).await {
+            Ok(view) => view,
+            Err(digested) => return report(&self.shared.replica, round, digested),
+        };
+
         let number = self.digests.cancel();
         let latest = self.digests.0.clone();
         let pace = Pace::new(lock(&self.shared.replica.checks).compare_bytes_per_second());
@@ -100,12 +94,11 @@ impl<S: Store> Task<S> {
                 Err(panic) => Digested::Failed(panicked("the Store's view", &*panic)),
             };
             drop(turn);
-            replica
-                .inbox
-                .complete(Event::Comparison(ComparisonEvent::Digested { round, digested }));
+            report(replica, round, digested);
         });
     }
 
+    /// Asks the Store for a view to hash. The error is the result to report instead of a digest.
     async fn view(&self, round: RoundId, is_slow: bool) -> Result<DigestView, Digested> {
         if Arc::strong_count(&self.digests.0) > MAX_RUNNING {
             return Err(Digested::Failed("the views of earlier comparisons hang".to_owned()));
@@ -115,6 +108,7 @@ impl<S: Store> Task<S> {
         if self.shared.disk.lack().is_some() {
             return Err(Digested::Superseded);
         }
+
         let shared = self.shared.clone();
         let is_outdated = move || {
             let has_newer_term = shared.replica.status.borrow().term > round.term;
@@ -124,12 +118,13 @@ impl<S: Store> Task<S> {
         let call = self.read_state(is_slow, |store| {
             CANCELS_IN_PLACE.scope(is_cancelled, store.digest()).boxed()
         });
+
         match self.shared.slow_calls.watch("digest", round.index, 0, call).await {
             Ok(Ok(view)) => view.ok_or(Digested::Unsupported),
             Ok(Err(error)) if is_outdated() || lack_in(&*self.store, &error).is_some() => {
                 Err(Digested::Superseded)
             }
-            // That lack has an alarm of its own, too.
+            // A lack of file descriptors has an alarm of its own, too.
             Ok(Err(_)) if check_descriptors().is_err() => Err(Digested::Superseded),
             Ok(Err(error)) => Err(Digested::Failed(reason_of(error))),
             Err(panic) => Err(Digested::Failed(panicked("digest", &*panic))),

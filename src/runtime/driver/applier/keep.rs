@@ -19,6 +19,7 @@ use crate::store::Store;
 use crate::types::{Membership, Position};
 
 impl<S: Store> Task<S> {
+    /// Captures the state, and writes it as a backup in the background.
     pub(super) async fn keep(&mut self, position: Position, membership: Membership) {
         let lack = self.shared.disk.lack();
         let has_space = lack.is_none();
@@ -29,6 +30,7 @@ impl<S: Store> Task<S> {
                 self.shared.slow_calls.watch("capture", position.index, 0, call).await
             }
         };
+
         self.in_background(move |dir, replica| {
             let write = |capture: Result<_>| {
                 let writer = write_view(dir, position, membership, capture?, |_| Ok(()))?;
@@ -36,8 +38,10 @@ impl<S: Store> Task<S> {
             };
             let kept =
                 captured.and_then(|capture| catch_unwind(AssertUnwindSafe(|| write(capture))));
+
             let is_damaged = has_space && !matches!(kept, Ok(Ok(_) | Err(Error::Storage(_))));
             replica.unkept_at.store(if is_damaged { position.index } else { 0 }, Relaxed);
+
             let panic = |panic: Box<_>| Err(panicked("capture", &*panic));
             report(replica, kept.map_or_else(panic, |kept: Result<_>| kept.map_err(reason_of)));
         });

@@ -102,12 +102,14 @@ impl Origin {
         let found = notes.read()?;
         let last = boot.entries.last().map_or(boot.compacted.index, |entry| entry.index);
         let snapshot = boot.snapshot.as_ref().map_or(0, |(record, _)| record.position.index);
+
         let held = Held {
             floor: applied.max(snapshot).max(boot.compacted.index),
             seen: if boot.store_applied.is_some() { 0 } else { boot.hard_state.commit },
             last,
             protocol: boot.membership.as_ref().map_or(SKIPS_BY_COMMAND, |m| m.protocol),
         };
+
         let (add, remove) = Skips::new(skip_apply, &found, held).admit()?;
         notes.change(&add, &remove)?;
         Ok(Self { applied, last, notes, found, held, undo_copy })
@@ -165,6 +167,7 @@ impl Applier {
         if blocks { thread::spawn(task, &self.replica.fatal, holds) } else { tokio::spawn(task) }
     }
 
+    /// Builds the future of the apply task, which the caller spawns.
     fn task<S: Store>(
         self: &Arc<Self>,
         store: S,
@@ -177,6 +180,7 @@ impl Applier {
             let program = crate::store::digest::program(replica.config.program_version, &store);
             archive.started(replica, origin.last, program.id);
         }
+
         // The guard is created here, so that it also reports a runtime that never polls the task.
         let exit = ExitGuard { applier: self.clone(), finished: false };
         let blocks = store.blocks();
@@ -195,6 +199,7 @@ impl Applier {
             shared: self.clone(),
             _holds: holds,
         };
+
         let counted = self.slow_calls.begun.clone().scope(supervise(task, exit));
         reentry::scope(self.replica.inbox.clone(), counted).boxed()
     }
@@ -282,10 +287,12 @@ async fn supervise<S: Store>(mut task: Task<S>, mut exit: ExitGuard) -> Option<S
     if ran.is_ok() {
         task.reader().drain_queries().await;
     }
+
     // Background file writes must end before the data directory is unlocked.
     task.shared.slot.cancel("the node ends");
     task.digests.cancel();
     while task.writes.join_next().await.is_some() {}
+
     exit.finished = true;
     ran.ok()?;
     Arc::try_unwrap(task.store).map_err(|_| fatal.report(still_shared())).ok()
@@ -337,6 +344,7 @@ impl<S: Store> Task<S> {
                 Job::Keep { position, membership } => self.keep(position, *membership).await,
                 Job::DropBackups { below } => self.drop_backups(below),
             }
+
             // A busy group must not keep a shared thread.
             let Applier { is_pooled, queue, .. } = &*self.shared;
             if is_pooled.load(Ordering::Relaxed) && queue.waits_since().is_some() {
@@ -346,7 +354,8 @@ impl<S: Store> Task<S> {
         Ok(())
     }
 
-    /// Call it whenever the state has changed, before the node learns of the new index (R38).
+    /// Reports when the Store wants to be woken, if that has changed. Call it whenever the state
+    /// has changed, before the node learns of the new index (R38).
     fn report_deadline(&mut self) -> Result<()> {
         let deadline = wake::deadline(&*self.store, self.applied)?;
         if std::mem::replace(&mut self.deadline, deadline) != deadline {

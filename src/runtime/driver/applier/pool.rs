@@ -98,6 +98,7 @@ impl Pool {
         Ok(())
     }
 
+    /// The loop of a pool thread.
     fn serve(self: &Arc<Self>) {
         while let Some((task, work, began)) = self.take() {
             task.poll(work);
@@ -118,6 +119,9 @@ impl Pool {
                 state.threads -= 1;
                 return None;
             }
+
+            // Another poll may begin once fewer than `MAX_POLLS` running polls are younger than
+            // `slow`.
             let limiting = state.polls.iter().nth_back(MAX_POLLS - 1);
             let delay =
                 limiting.map_or(Duration::ZERO, |at| self.slow.saturating_sub(at.elapsed()));
@@ -126,6 +130,7 @@ impl Pool {
             {
                 let began = Instant::now();
                 state.polls.push(began);
+                // Keep one thread idle.
                 if state.polls.len() == state.threads && state.threads < MAX_THREADS {
                     // If that fails, the next poll tries again.
                     let _ = self.add_thread(&mut state);
@@ -134,6 +139,7 @@ impl Pool {
                 }
                 return Some((task, work, began));
             }
+
             let wait = if state.ready.is_empty() { LINGER } else { delay };
             state =
                 self.changed.wait_timeout(state, wait).unwrap_or_else(PoisonError::into_inner).0;
@@ -148,9 +154,11 @@ struct Task {
 }
 
 enum Stage {
+    /// The work waits for a wake-up.
     Waiting(Work),
-    /// It is in the queue, or goes there after the running poll.
+    /// The task is in the queue, or goes there after the running poll.
     Woken,
+    /// A thread polls the work, and no wake-up has come since that poll began.
     Polled,
 }
 
@@ -179,6 +187,7 @@ impl Task {
         };
         // The apply task reports its own panic.
         let Ok(Some(work)) = catch_unwind(AssertUnwindSafe(poll)) else { return };
+
         let mut stage = lock(&self.stage);
         if matches!(*stage, Stage::Woken) {
             drop(stage);

@@ -68,10 +68,12 @@ impl<S: Store> Reader<'_, S> {
         if let Err(refusal) = replica.admit_query(halfway) {
             return reply.send(Err(refusal));
         }
+
         let store = self.store.clone();
         let call = AssertUnwindSafe(async move { store.query(&query).await }).catch_unwind();
         // Within this scope, a call from the Store to its own node fails and cannot deadlock.
         let mut call = Box::pin(reentry::scope(replica.inbox.clone(), call));
+
         // A no-op waker is enough: the next poll registers the real waker.
         let mut context = std::task::Context::from_waker(std::task::Waker::noop());
         if let Poll::Ready(answer) = call.as_mut().poll(&mut context) {
@@ -81,6 +83,7 @@ impl<S: Store> Reader<'_, S> {
             }
             return send_query_answer(reply, index, answer);
         }
+
         let shared = self.shared.clone();
         let query = async move {
             // The next apply waits for this query, so the query must not run without a limit.

@@ -17,7 +17,8 @@ use crate::consensus::node::effect::{Committed, Job};
 use crate::consensus::replica::job_queue::{JobQueue, Superseded};
 use crate::types::Index;
 
-/// A longer list is freed, because thousands of idle groups may each keep one.
+/// The largest capacity of a spare list of entries. A longer list is freed, because thousands of
+/// idle groups may each keep one.
 const MAX_SPARE: usize = 4;
 
 #[derive(Debug, Default)]
@@ -55,7 +56,9 @@ impl ApplyQueue {
     /// (see [`JobQueue::push`]).
     pub(crate) fn push(&self, jobs: impl IntoIterator<Item = Job>) -> Superseded {
         let (superseded, waker) = self.push_quietly(jobs);
-        waker.into_iter().for_each(Waker::wake);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
         superseded
     }
 
@@ -75,6 +78,7 @@ impl ApplyQueue {
             overtaking.extend(queries);
             return (state.jobs.push(others), state.waker.take());
         }
+
         let was_empty = state.jobs.is_empty();
         let superseded = state.jobs.push(jobs);
         if !was_empty || state.jobs.is_empty() {
@@ -117,7 +121,8 @@ impl ApplyQueue {
         })
     }
 
-    /// From now on, only [`ApplyQueue::next_query`] returns queries.
+    /// Lets queries overtake the other jobs, while the Store waits for disk space. Until
+    /// [`ApplyQueue::end_overtaking`], only [`ApplyQueue::next_query`] returns queries.
     pub(super) fn begin_overtaking(&self) {
         let mut state = lock(&self.state);
         state.overtaking = Some(state.jobs.take_queries());
@@ -125,7 +130,7 @@ impl ApplyQueue {
         state.since = None;
     }
 
-    /// Returns None when the queue is closed. Cancel safe.
+    /// Waits for the next overtaking query. Returns None when the queue is closed. Cancel safe.
     pub(super) fn next_query(&self) -> impl Future<Output = Option<Job>> {
         poll_fn(|context| {
             let mut state = lock(&self.state);

@@ -50,6 +50,8 @@ impl Replay {
             info!(logger, "replaying the log";
                 "applied" => applied, "last" => self.last, "percent" => percent);
         }
+
+        // A step takes its share of the replay, but enough entries to hold `MIN_STEP` commands.
         let mut commands = 0;
         let enough = entries.iter().position(|entry| {
             commands += keyed_commands(&entry.data).take(MIN_STEP).count();

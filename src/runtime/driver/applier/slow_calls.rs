@@ -42,6 +42,7 @@ struct Call {
 pub(crate) struct SlowCallMonitor {
     slow: Duration,
     logger: Logger,
+    /// How many commands of the current batch the Store has begun.
     pub(super) begun: Begun,
     state: Mutex<State>,
 }
@@ -84,6 +85,7 @@ impl SlowCallMonitor {
         };
         self.begun.reset();
         lock(&self.state).call = Some(call);
+
         let output = future.await;
         let ended = lock(&self.state).call.take();
         if let Some(call) = ended
@@ -103,12 +105,14 @@ impl SlowCallMonitor {
         let Some(call) = state.call.as_mut().filter(|call| call.name == APPLY) else {
             return false;
         };
+
         let begun = self.begun.count();
         if begun > call.command {
             *call =
                 Call { command: begun, started: Instant::now(), warn_after: self.slow, ..*call };
             return true;
         }
+
         let further = u32::try_from(call.proposals.saturating_sub(1)).unwrap_or(u32::MAX);
         begun == 0 && call.started.elapsed() < ALLOWANCE * further
     }
@@ -127,6 +131,7 @@ impl SlowCallMonitor {
             }
             return;
         };
+
         if call.started.elapsed() > call.warn_after {
             call.warn_after *= 2;
             let what = "the Store is still busy with one call, and nothing else is applied \

@@ -37,6 +37,7 @@ pub(super) fn spawn<S: Store>(
         }
         drop((holds, gone));
     });
+
     match thread {
         // The thread is waiting for the task, so the send cannot fail.
         Ok(_) => drop(give.send(task)),
@@ -68,13 +69,17 @@ pub(crate) async fn lend<S: Store, T: Send + 'static>(
 ) -> Result<(S, T)> {
     let blocks = store.blocks();
     let lent = async move {
-        let (holds, mut store) = (holds, store);
+        // Locals are dropped in reverse order, so the Store goes before `holds` if this future is
+        // dropped during the calls.
+        let held = holds;
+        let mut store = store;
         let result = calls(&mut store).await;
         // If the caller has gone away, the tuple is dropped in order: first the Store, then
         // `holds`, which signals that the Store is gone.
-        (store, result, holds)
+        (store, result, held)
     }
     .boxed();
+
     let (store, result, _) = if blocks {
         let runtime = Handle::current();
         let (give, done) = oneshot::channel();

@@ -42,6 +42,7 @@ enum Restored {
 }
 
 impl<S: Store> Task<S> {
+    /// Takes a view of the state, and writes it as a snapshot in the background.
     pub(super) async fn capture(
         &mut self,
         position: Position,
@@ -55,6 +56,7 @@ impl<S: Store> Task<S> {
         if is_slow && may_decline && replica.snapshot_handover.load(Ordering::Relaxed) {
             return replica.inbox.complete(Event::Snapshot(SnapshotEvent::CaptureDeclined));
         }
+
         let turns = self.view_turns().unwrap_or_else(|| replica.host.rates.capture_turns.clone());
         let Some(turn) = Ticket::redeem(ticket, &turns) else { return self.await_turn(turns) };
         let Some(guard) = slot.acquire(position, replica, turn) else { return };
@@ -62,6 +64,7 @@ impl<S: Store> Task<S> {
         if let Some(reason) = disk.lack() {
             return slot.cancel(&reason);
         }
+
         let call = self.read_state(is_slow, |store| store.capture());
         let reason = match slow_calls.watch("capture", position.index, 0, call).await {
             Ok(Ok(capture)) => {
@@ -72,11 +75,13 @@ impl<S: Store> Task<S> {
             Ok(Err(error)) => reason_of(error),
             Err(panic) => panicked("capture", &*panic),
         };
+
         replica.capture_failed.store(true, Ordering::Relaxed);
         slot.cancel(&format!("the Store failed to capture its state: {reason}"));
     }
 
-    /// The turns for the views of this Store, if they count against a budget of the node.
+    /// The permits (*turns*) for the views of this Store, if they count against a budget of the
+    /// node.
     pub(super) fn view_turns(&self) -> Option<Arc<Semaphore>> {
         self.store.internals().and_then(|store| store.demands().views)
     }
@@ -94,7 +99,8 @@ impl<S: Store> Task<S> {
         self.writes.spawn(wait.boxed());
     }
 
-    /// If the Store panics here, the call that follows reports that.
+    /// Whether reading the whole state takes long. A panic of the Store counts as no, and the call
+    /// that follows reports it.
     pub(super) fn is_slow_to_read(&self) -> bool {
         let is_slow = || self.store.internals().is_some_and(|store| store.is_slow_to_read());
         catch_unwind(AssertUnwindSafe(is_slow)).unwrap_or(false)
@@ -117,18 +123,18 @@ impl<S: Store> Task<S> {
         called.unwrap_or_else(|reason| Ok(Err(Error::fatal(reason))))
     }
 
+    /// Has a durable Store sync its state, so that the log can be compacted without a snapshot
+    /// file.
     pub(super) async fn sync(&mut self, position: Position) -> Result<()> {
-        match self.sync_store(position.index).await? {
-            Ok(true) => self.report_sync(position),
-            Ok(false) => {
-                self.shared.replica.inbox.complete(Event::Snapshot(SnapshotEvent::SyncDeclined))
+        let event = match self.sync_store(position.index).await? {
+            Ok(true) => {
+                self.report_sync(position);
+                return Ok(());
             }
-            Err(reason) => self
-                .shared
-                .replica
-                .inbox
-                .complete(Event::Snapshot(SnapshotEvent::Failed { reason })),
-        }
+            Ok(false) => SnapshotEvent::SyncDeclined,
+            Err(reason) => SnapshotEvent::Failed { reason },
+        };
+        self.shared.replica.inbox.complete(Event::Snapshot(event));
         Ok(())
     }
 
@@ -139,6 +145,7 @@ impl<S: Store> Task<S> {
         if let Some(reason) = self.shared.disk.lack() {
             return Ok(Err(reason));
         }
+
         self.applied = self.applied.max(index);
         let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
         let call = async { Ok((store.sync_through(index).await?, store.applied())) };
@@ -146,6 +153,7 @@ impl<S: Store> Task<S> {
         let synced = self.shared.slow_calls.watch("sync_through", index, 0, call).await;
         #[cfg(feature = "sqlite")]
         self.shared.settle_hang()?;
+
         if let Ok(Err(error)) = &synced
             && let Some(lack) = lack_in(&*self.store, error)
         {
@@ -170,9 +178,10 @@ impl<S: Store> Task<S> {
                 warn!(replica.logger, "old backups could not be removed; the next start tries again"; "error" => %error);
             }
         };
-        match self.shared.snapshots.is_in_memory() {
-            true => remove(&self.shared.snapshots, &self.shared.replica),
-            false => self.in_background(remove),
+        if self.shared.snapshots.is_in_memory() {
+            remove(&self.shared.snapshots, &self.shared.replica);
+        } else {
+            self.in_background(remove);
         }
     }
 
@@ -186,6 +195,7 @@ impl<S: Store> Task<S> {
         tasks::spawn_blocking(&mut self.writes, move || work(&shared.snapshots, &shared.replica));
     }
 
+    /// Restores the Store from a snapshot file.
     pub(super) async fn install(&mut self, meta: SnapshotMeta) -> Result<()> {
         let position @ Position { index, term } = meta.position;
         self.failures.before_install(index).await?;
@@ -206,6 +216,8 @@ impl<S: Store> Task<S> {
         Ok(())
     }
 
+    /// Applies the entry at `index`, which replaces the state by a backup, unless that entry is
+    /// skipped.
     pub(super) async fn replace(&mut self, index: Index, backup: BackupId) -> Result<()> {
         if self.failures.skips().concerns(index) && !self.failures.settle(index, true).await? {
             return Ok(());
@@ -214,6 +226,7 @@ impl<S: Store> Task<S> {
         if let Some(archive) = self.shared.replica.archiving() {
             archive.replaced(self.shared.replica.group_id, index);
         }
+
         self.failures.note_call(index, index).await;
         if self.failures.skips().whole.contains(&index) {
             warn!(self.shared.replica.logger, "Config::skip_apply skips the restore of a backup, so the \
@@ -243,7 +256,9 @@ impl<S: Store> Task<S> {
         Ok(())
     }
 
-    /// Restores the Store from a verified file, as its state at `index`.
+    /// Restores the Store from a verified file, as its state at `index`. If the disk is too full,
+    /// it waits for room and tries again (R58). `label` adapts the snapshot before the Store gets
+    /// it.
     async fn restore(
         &mut self,
         index: Index,
@@ -266,6 +281,7 @@ impl<S: Store> Task<S> {
         }
     }
 
+    /// Makes one attempt at a restore. The inner error means that it does not fit on the disk.
     async fn try_restore(
         &mut self,
         index: Index,
@@ -275,9 +291,10 @@ impl<S: Store> Task<S> {
         let begin = Instant::now();
         let dir = self.shared.snapshots.clone();
         let is_in_memory = dir.is_in_memory();
-        let opened = match is_in_memory {
-            true => open(&dir).map_err(Error::from),
-            false => self.shared.on_disk_with_retry(move || open(&dir)).await,
+        let opened = if is_in_memory {
+            open(&dir).map_err(Error::from)
+        } else {
+            self.shared.on_disk_with_retry(move || open(&dir)).await
         };
         let reader = match opened {
             Err(Error::Storage(_)) if self.shared.queue.covers(index) => {
@@ -285,11 +302,13 @@ impl<S: Store> Task<S> {
             }
             opened => opened?,
         };
+
         let size = reader.meta().size;
         if let Some(shortage) = self.shared.predict_shortage(self.shared.disk.cost_of_restore(size))
         {
             return Ok(Err(shortage));
         }
+
         let mut snapshot = label(Snapshot::new(index, size, reader.into_body()));
         snapshot.is_in_memory = is_in_memory;
         let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
@@ -297,6 +316,7 @@ impl<S: Store> Task<S> {
         let restored = self.shared.slow_calls.watch("restore", index, 0, call.catch_unwind()).await;
         #[cfg(feature = "sqlite")]
         self.shared.settle_hang()?;
+
         if let Ok(Err(error)) = &restored
             && let Some(lack) = lack_in(&*self.store, error)
         {
@@ -305,6 +325,7 @@ impl<S: Store> Task<S> {
         if let Err(failed) = check_restore(&snapshot, restored) {
             return Ok(Ok(Restored::Failed(failed)));
         }
+
         self.failures.end_wait();
         self.applied = index;
         self.report_deadline()?;

@@ -38,7 +38,8 @@ impl Founding {
         })
     }
 
-    /// Replaces the record durably. It is not atomic, so a start repeats it until the log has grown.
+    /// Replaces the record durably. The replacement is not atomic, so each start repeats it until
+    /// the log has grown.
     ///
     /// # Errors
     /// `Io`.
@@ -54,6 +55,7 @@ impl Founding {
                 vfs.open(&path, OpenMode::Create).map_err(StorageError::io("create", &path))?;
             }
         }
+
         // The process that has created the file may have died before this sync.
         vfs.sync_dir(dir).map_err(StorageError::io("sync directory", dir))
     }

@@ -115,12 +115,14 @@ impl Opened {
                 boot: 0,
             },
         };
+
         if identity.node_id != node_id {
             let found = identity.node_id;
             let reason =
                 format!("it belongs to node {found}, not {node_id}; correct the id or the path");
             return Err(storage.refuse(reason));
         }
+
         identity.boot += 1;
         let mut opened = Self::of(storage, recovered, identity);
         opened.finish_recovery()?;
@@ -146,27 +148,33 @@ impl Opened {
     ) -> Result<Option<(&StorageError, String)>> {
         let held = self.held(store_applied)?.unwrap_or(0);
         let membership = self.membership()?;
-        let r = &self.recovered;
-        let last = r.entries.last().map_or(r.compacted.index, |e| e.index);
+        let log = &self.recovered;
+
+        // The Store must not be ahead of the log.
+        let last = log.entries.last().map_or(log.compacted.index, |e| e.index);
         if held > last {
             let in_store =
-                r.snapshot.is_some_and(|record| self.storage.snapshots.is_in_store(record));
+                log.snapshot.is_some_and(|record| self.storage.snapshots.is_in_store(record));
             return Err(self.storage.refuse(ahead(held, last, in_store)));
         }
+
+        // The log must hold every entry that is known to be committed.
         let raft_id = self.identity.cluster.map_or(0, |(_, raft_id)| raft_id);
         let remedy = recovery_point::remedy(membership.as_ref(), raft_id);
-        let known = r.hard_state.commit.max(membership.map_or(0, |m| m.index));
-        if known > last || r.entries.last().is_some_and(|e| e.term > r.hard_state.term) {
+        let known = log.hard_state.commit.max(membership.map_or(0, |m| m.index));
+        if known > last || log.entries.last().is_some_and(|e| e.term > log.hard_state.term) {
             let reason = format!(
                 "its log ends at index {last}, but index {known} is known to be committed, in \
                  term {}: a part of the log is missing. {remedy}",
-                r.hard_state.term
+                log.hard_state.term
             );
             return Err(self.storage.refuse(reason));
         }
-        let found = recovery_point::find(&self.storage.snapshots, r, held);
-        let found =
-            self.reach.insert(found.map_err(|damage| recovery_point::with_remedy(damage, remedy))?);
+
+        // The log must continue from the Store's own state, or from a snapshot.
+        let found = recovery_point::find(&self.storage.snapshots, log, held);
+        let found = found.map_err(|damage| recovery_point::with_remedy(damage, remedy))?;
+        let found = self.reach.insert(found);
         Ok(found.lost.as_ref().map(|damage| (damage, found.fallback(held))))
     }
 
@@ -209,6 +217,7 @@ impl Opened {
                  it); empty it",
             ));
         };
+
         let votes = record.conf_state.voters.contains(&raft_id);
         if votes && self.membership()?.as_ref() != Some(record) {
             self.storage.log.use_protocol(record.protocol);
@@ -299,6 +308,7 @@ impl Opened {
         if self.first.is_some() && begin == 0 {
             return Ok(Some(0));
         }
+
         let is_whole = applied < begin && self.sessions()?.lacks_nothing(applied);
         Ok(Some(if is_whole { begin } else { applied }))
     }
@@ -310,6 +320,7 @@ impl Opened {
             .map_err(|reason| self.storage.refuse(format!("invalid membership record: {reason}")))
     }
 
+    /// Decodes the membership record of the log, whether it is in effect or only agreed to.
     fn record(&self) -> Result<Option<Membership>> {
         let record = self.recovered.membership.clone().filter(|bytes| !bytes.is_empty());
         let Some(record) = record else { return Ok(None) };
@@ -333,22 +344,24 @@ impl Opened {
         let store_applied = self.held(store_applied)?;
         let membership = self.membership()?;
         let sessions = self.sessions()?;
-        let mut r = self.recovered;
-        let soundness = soundness::extension(r.membership.as_deref().unwrap_or_default());
-        if let Some(record) = r.snapshot {
+
+        let mut log = self.recovered;
+        let soundness = soundness::extension(log.membership.as_deref().unwrap_or_default());
+        if let Some(record) = log.snapshot {
             // A snapshot holds only committed entries.
-            r.hard_state.commit = r.hard_state.commit.max(record.position.index);
+            log.hard_state.commit = log.hard_state.commit.max(record.position.index);
         }
+
         let boot = Boot {
             identity: self.identity,
-            hard_state: r.hard_state,
-            compacted: r.compacted,
-            entries: r.entries,
+            hard_state: log.hard_state,
+            compacted: log.compacted,
+            entries: log.entries,
             membership,
             snapshot,
             snapshot_lost: lost.is_some(),
             store_applied,
-            dropped_tail: r.dropped_tail,
+            dropped_tail: log.dropped_tail,
             sessions,
             soundness,
             speaks: protocol::NEWEST,

@@ -8,8 +8,9 @@
 //! The loop shares a thread with the transport's tasks ([`super::host_thread`]). Invariants:
 //! - it awaits only the inbox, until the replica's deadline at the latest (R13), and yields once
 //!   between handing messages to the network and waking the log and the Store;
-//! - it awaits no effect. It writes the log inline only while no other work is pending (R12: a
-//!   follower that waits for its disk need not tick).
+//! - it awaits no effect. But it may write the log *inline*, on its own thread, and then blocks on
+//!   the disk. Unless the log is in memory or its last write was instant, it does so only while no
+//!   other work is pending (R12: a follower that waits for its disk need not tick).
 
 mod timer;
 
@@ -112,11 +113,13 @@ impl EventLoop {
         self.jobs.extend(self.replica.last_jobs());
         self.wake_store();
         let end = end.map_err(|error| self.handle.fatal.report(error));
+
         // Snapshot transfers must end before the directory lock is released.
         self.ports.parts.snapshotter.close().await;
         let handle = self.handle.clone();
         // If closing the staging area fails, the next start removes the partial backup.
         let _ = tasks::blocking(move || handle.staging.close()).await;
+
         // A seal tells the next start that the last write is complete, so that damage at the end of
         // the log is not mistaken for a torn write.
         if end == Ok(Stop::Drain) {
@@ -131,6 +134,7 @@ impl EventLoop {
         loop {
             let mut now = read_clock(uptime);
             self.step(now)?;
+
             let mut wrote_log = false;
             // A write that finishes on this thread is reported within the same turn. The report may
             // commit entries and so cause further work, which is why this is a loop.
@@ -148,6 +152,7 @@ impl EventLoop {
                 self.acknowledge(now)?;
                 wrote_log = true;
             }
+
             self.handle.inbox.await_store(self.replica.node().awaits_store());
             // Answering a request does not wake the loop, so a graceful stop notices that the last
             // one has finished only at the replica's next deadline.
@@ -156,6 +161,7 @@ impl EventLoop {
             if self.replica.is_drained(uptime, has_callers) {
                 return Ok(Stop::Drain);
             }
+
             uptime = self.wait(&mut timer, uptime).await;
             self.handle.inbox.take(&mut self.input);
             if self.input.stop == Some(Stop::Now) {
@@ -164,7 +170,9 @@ impl EventLoop {
         }
     }
 
-    /// A failure of the Store may arrive together with the stop that it causes.
+    /// Passes a failure of the Store to the replica, and no other input. That failure may arrive
+    /// together with the stop that it causes, and a leader must still send the failing entries to
+    /// its followers (R35).
     fn announce_failure(&mut self, now: Now) -> Result<(), Error> {
         self.input
             .completions
@@ -182,6 +190,7 @@ impl EventLoop {
         if let Some(hosted) = &mut self.hosted {
             hosted.take_input(now, &mut self.input, self.replica.node_mut());
         }
+
         self.input.completions.iter().for_each(|event| self.observer.completed(event));
         self.input.messages.iter().for_each(|(from, message)| self.observer.heard(*from, message));
         let has_ticked = self.replica.step(now, &mut self.input, &mut self.effects);
@@ -230,12 +239,14 @@ impl EventLoop {
         let until = self.replica.deadline();
         #[cfg(feature = "groups")]
         let until = self.hosted.as_ref().map_or(until, |hosted| until.min(hosted.deadline()));
+
         // If a tick is due already, the loop first yields, so that the transport can read waiting
         // messages before the tick triggers an election (H15).
         let busy = until <= now;
         let (requests, _) = self.handle.admission.in_flight();
         let is_crowded = requests > 1;
         self.handle.inbox.turn(poll_fn(|cx| timer.poll(until, cx)), busy).await;
+
         // On its own thread, the loop has no callers to yield to, and no user code delays it.
         if self.handle.config.own_thread {
             return self.started.elapsed();
@@ -244,6 +255,7 @@ impl EventLoop {
         if is_crowded && !busy {
             self.handle.inbox.gather().await;
         }
+
         let resumed = self.started.elapsed();
         self.warn_if_late(resumed.saturating_sub(until.max(now)));
         resumed
@@ -265,6 +277,7 @@ impl EventLoop {
     async fn start_work(&mut self, wrote_log: bool) -> Result<bool, Error> {
         let sent = std::mem::take(&mut self.sent);
         let has_log = !self.ports.log.is_void;
+
         // The tasks of the transport share this thread, and send only when the loop yields.
         if sent && (!self.jobs.is_empty() || (has_log && self.ports.log.is_asleep())) {
             let due = (!self.handle.config.own_thread).then(Instant::now);
@@ -273,16 +286,21 @@ impl EventLoop {
                 self.warn_if_late(due.elapsed());
             }
         }
+
         // On a leader, callers wait for these jobs. On a follower, the acknowledgement of the log
         // write is more urgent, because the leader waits for it.
         if self.replica.node().is_leader() || wrote_log || !has_log {
             self.wake_store();
         }
         #[cfg(feature = "groups")]
-        self.hosted.iter().for_each(|hosted| hosted.wake_stores());
+        if let Some(hosted) = &self.hosted {
+            hosted.wake_stores();
+        }
+
         if !has_log {
             return Ok(false);
         }
+
         // A thread of the caller's runtime must not wait for a disk. Neither must a loop that has
         // messages to send, or whose followers expect heartbeats (R12).
         let may_wait =

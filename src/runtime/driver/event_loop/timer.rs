@@ -19,7 +19,8 @@ pub(super) struct Timer {
     kernel: Option<kernel::Timer>,
     tokio: Pin<Box<Sleep>>,
     started: Instant,
-    /// Most turns have the same deadline as the previous one, and then do not pass the gate.
+    /// The deadline of the last poll. Most turns have the same deadline as the previous turn, and
+    /// `gate` then skips the poll unless the timer has fired.
     deadline: Uptime,
     gate: Gate,
 }

@@ -18,7 +18,8 @@ pub(super) const BUSY_INTERVAL: Duration = Duration::from_secs(1);
 /// must show that.
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Polls the log. From the first group in a database on, its files leave the reserve to those.
+/// Polls the free space of the log. Once a group has its state in a database, the log's files leave
+/// `Config::disk_reserve` free for the databases.
 pub(super) fn room(log: &mut dyn LogStorage, host: &Host) -> Result<Option<u64>, StorageError> {
     if host.has_databases.load(Ordering::Relaxed) {
         log.leave_free(host.config.disk_reserve);
@@ -53,7 +54,8 @@ impl Gauge {
 
     /// Returns whether the process has just run out of file descriptors.
     pub(super) fn set_out_of_files(&mut self, out_of_files: bool) -> bool {
-        !std::mem::replace(&mut self.out_of_files, out_of_files) && out_of_files
+        let was_out_of_files = std::mem::replace(&mut self.out_of_files, out_of_files);
+        out_of_files && !was_out_of_files
     }
 
     /// Whether the log has ever reported free space.

@@ -127,8 +127,10 @@ impl State {
         }
     }
 
+    /// Takes the queued jobs. If there are any, a write is in progress until [`State::written`].
     fn take(&mut self) -> Vec<Job> {
-        (self.asleep, self.bytes) = (false, 0);
+        self.asleep = false;
+        self.bytes = 0;
         self.writing = !self.jobs.is_empty();
         self.gauge.taken();
         mem::replace(&mut self.jobs, mem::take(&mut self.spare))
@@ -145,8 +147,13 @@ impl State {
         self.in_memory || self.took < INSTANT || (idle && !slow())
     }
 
+    /// Ends a write, and suspends inline writes if it was slow. `took` is None if the disk had no
+    /// work, or the write has failed. `emptied` is the buffer of the jobs.
     fn written(&mut self, took: Option<Duration>, emptied: Vec<Job>) {
-        (self.writing, self.inline_since, self.spare) = (false, None, emptied);
+        self.writing = false;
+        self.inline_since = None;
+        self.spare = emptied;
+
         let Some(took) = took else { return };
         self.took = took;
         if took > SLOW {
@@ -190,8 +197,11 @@ impl LogQueue {
         if has_store {
             log.leave_free(config.disk_reserve);
             // The first poll may come after the first commands, such as a migration.
-            monitor.iter().for_each(|monitor| monitor.report(None));
+            if let Some(monitor) = &monitor {
+                monitor.report(None);
+            }
         }
+
         let gauge = Gauge::new(config.disk_reserve, has_store);
         let in_memory = log.is_in_memory();
         let is_void = log.is_void();
@@ -202,6 +212,7 @@ impl LogQueue {
             gauge,
             ..State::default()
         });
+
         // Even a quick disk can stall, and a thread of the caller's runtime must not wait for it.
         let local = log.is_local() && (config.own_thread || config.durability != Durability::Fsync);
         let writer = Mutex::new(Some(Writer::new(log, replica.inbox.clone())));
@@ -243,9 +254,10 @@ impl LogQueue {
     /// Queues a request for the checks of the log's files.
     pub(super) fn file_checks(&self) -> oneshot::Receiver<FileChecks> {
         let (reply, checks) = oneshot::channel();
-        match self.is_void {
-            true => drop(reply.send(Vec::new())),
-            false => self.push(Job::FileChecks(reply), MAX_INLINE_BYTES),
+        if self.is_void {
+            let _ = reply.send(Vec::new());
+        } else {
+            self.push(Job::FileChecks(reply), MAX_INLINE_BYTES);
         }
         checks
     }
@@ -292,22 +304,28 @@ impl LogQueue {
         self.lock().inline_since.is_some_and(|since| since.elapsed() > limit)
     }
 
+    /// Writes these jobs on the caller's thread, and polls the free space if that is due.
     fn write(&self, mut jobs: Vec<Job>) -> Result<(), Error> {
         let (retried, is_due) = {
             let state = self.lock();
             (state.retries, state.gauge.is_due())
         };
+
         let written = {
             let mut writer = self.writer();
             let Some(writer) = writer.as_mut() else { return Ok(()) };
             contained(|| {
                 let timing = &self.replica.metrics().log_write;
-                let took = writer.write(&mut jobs)?.inspect(|took| timing.record(*took));
+                let took = writer.write(&mut jobs)?;
+                if let Some(took) = took {
+                    timing.record(took);
+                }
                 let found =
                     is_due.then(|| room(&mut *writer.log, &self.replica.host)).transpose()?;
                 Ok((took, found, writer.spare.take()))
             })
         };
+
         match written {
             Ok((took, found, entries)) => {
                 let mut state = self.lock();
@@ -342,6 +360,7 @@ impl LogQueue {
             state.writing = true;
             state.gauge.taken();
         }
+
         let host = &self.replica.host;
         let found =
             contained(|| self.writer().as_mut().map_or(Ok(None), |w| room(&mut *w.log, host)));
@@ -383,6 +402,7 @@ impl LogQueue {
         self.wake.notify_one();
     }
 
+    /// Queues a job. With `bytes` of [`MAX_INLINE_BYTES`], only the log thread may run it.
     fn push(&self, job: Job, bytes: usize) {
         if !self.is_void {
             self.lock().push(job, bytes);
@@ -408,6 +428,7 @@ impl LogQueue {
                 state = self.lock();
             }
         }
+
         if state.retries {
             let waited = self.wake.wait_timeout_while(state, RETRY, |state| state.close.is_none());
             state = waited.unwrap_or_else(PoisonError::into_inner).0;
@@ -484,6 +505,7 @@ fn run(queue: &LogQueue) -> Result<(), Error> {
     }
 }
 
+/// Calls the log, and turns its panic into an error.
 fn contained<T>(call: impl FnOnce() -> Result<T, StorageError>) -> Result<T, Error> {
     match catch_unwind(AssertUnwindSafe(call)) {
         Ok(done) => Ok(done?),

@@ -6,16 +6,21 @@ use super::{Job, LogQueue};
 use crate::error::StorageError;
 
 impl LogQueue {
-    /// The writer keeps the jobs, and `emptied` is their buffer.
+    /// Has the log thread repeat the failed write. The `Writer` still holds its jobs, and `emptied`
+    /// is the buffer in which they were queued.
     pub(super) fn retry_later(&self, error: &StorageError, emptied: Vec<Job>) {
         let mut state = self.lock();
         state.written(None, emptied);
         let is_first = !mem::replace(&mut state.retries, true);
+
         if error.is_out_of_files() {
             drop(state);
-            self.monitor.iter().for_each(|monitor| monitor.report(Some(error.to_string())));
+            if let Some(monitor) = &self.monitor {
+                monitor.report(Some(error.to_string()));
+            }
         } else {
-            // Whatever is free, no other write can pass this one.
+            // The disk counts as full whatever its free space, because no write can pass this
+            // write.
             let room = state.gauge.record_poll(Some(0));
             drop(state);
             if is_first {
@@ -27,6 +32,7 @@ impl LogQueue {
             self.measure();
             self.report(room);
         }
+
         self.wake.notify_one();
     }
 }

@@ -16,7 +16,7 @@ pub(crate) type Work = Box<dyn FnOnce(&mut dyn SharedLog) -> Result<(), StorageE
 pub(crate) enum Job {
     /// Makes the records durable, and then calls the function.
     Write(Vec<Record>, Box<dyn FnOnce() + Send>),
-    /// It may not see the records that are not durable yet.
+    /// Runs the function without waiting for earlier writes, so it may not see their records.
     Run(Work),
 }
 
@@ -95,6 +95,7 @@ impl Part {
         if self.done.is_empty() {
             return Ok(false);
         }
+
         if zoo::has(Bug::SharedAckEarly) && self.records.len() < 3 && own.is_empty() {
             self.done.drain(..).for_each(|done| done());
             return Ok(true);

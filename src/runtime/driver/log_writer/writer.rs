@@ -55,17 +55,22 @@ impl Writer {
     pub(super) fn write(&mut self, jobs: &mut Vec<Job>) -> Result<Option<Duration>, StorageError> {
         let start = Instant::now();
         let mut wrote = false;
-        match self.jobs.is_empty() {
+
+        if self.jobs.is_empty() {
             // Exchanging the two buffers avoids a copy, and keeps the capacity of both.
-            true => *jobs = mem::replace(&mut self.jobs, mem::take(jobs).into()).into(),
-            false => self.jobs.extend(jobs.drain(..)),
+            let emptied = mem::replace(&mut self.jobs, mem::take(jobs).into());
+            *jobs = emptied.into();
+        } else {
+            self.jobs.extend(jobs.drain(..));
         }
+
         while let Some(next) = self.jobs.front() {
             // A compaction or a new protocol version must not overtake the earlier batches.
             let follows_write = matches!(next, Job::Compact(_) | Job::UseProtocol(_));
             if follows_write || self.bytes as u64 >= MAX_WRITE_BYTES {
                 wrote |= self.flush()?;
             }
+
             match self.jobs.pop_front() {
                 // Batches are only collected here, so that all waiting batches share one sync.
                 Some(Job::Append { number, batch, cost }) => {
@@ -79,14 +84,20 @@ impl Writer {
                 }
                 Some(Job::Compact(through)) => {
                     let compacted = self.log.compact(through);
-                    compacted.inspect_err(|_| self.jobs.push_front(Job::Compact(through)))?;
+                    if compacted.is_err() {
+                        self.jobs.push_front(Job::Compact(through));
+                    }
+                    compacted?;
                 }
                 Some(Job::Read(from)) => self.read(from),
                 // The send fails only if the scrub was cancelled.
                 Some(Job::FileChecks(reply)) => drop(reply.send(self.log.file_checks())),
                 Some(Job::Repair(id)) => {
-                    let state = self.log.repair(id);
-                    let state = state.inspect_err(|_| self.jobs.push_front(Job::Repair(id)))?;
+                    let repaired = self.log.repair(id);
+                    if repaired.is_err() {
+                        self.jobs.push_front(Job::Repair(id));
+                    }
+                    let state = repaired?;
                     let file = FileId::Log(id);
                     self.inbox.complete(Event::Scrub(Report::Repair { file, state }));
                 }
@@ -96,6 +107,7 @@ impl Writer {
                 None => {}
             }
         }
+
         wrote |= self.flush()?;
         Ok(wrote.then(|| start.elapsed()))
     }
@@ -129,6 +141,7 @@ impl Writer {
                 self.spare.put(mem::take(&mut batch.entries));
             }
         }
+
         self.batches.clear();
         self.bytes = 0;
         // Batches are written in order, so the last number also reports all earlier batches.

@@ -92,12 +92,14 @@ impl Gauges {
             Level::AtRisk => 2,
             Level::Unavailable => UNAVAILABLE,
         });
+
         for (gauge, (.., value)) in self.of_status.iter().zip(OF_STATUS) {
             gauge.set(value(status) as f64);
         }
         self.requests.set(requests as f64);
         self.bytes.set(bytes as f64);
         self.key_age.set(key_age.as_secs_f64());
+
         let led = led(status);
         self.metrics.history.sample(led.iter().filter_map(|member| member.lag).max());
         self.members.retain(|id, _| led.iter().any(|member| member.id == *id));

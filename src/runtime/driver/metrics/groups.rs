@@ -63,17 +63,16 @@ impl Share {
     pub(crate) fn new(counts: Arc<KindCounts>, group: GroupId) -> Self {
         counts.replicas.fetch_add(1, Relaxed);
         counts.awake.fetch_add(1, Relaxed);
-        let (started_millis, (counted, last, appended)) =
-            (wall_clock().as_millis() as u64, Default::default());
+
         Self {
             counts,
             is_awake: true,
             is_leader: false,
             group,
-            started_millis,
-            counted,
-            last,
-            appended,
+            started_millis: wall_clock().as_millis() as u64,
+            counted: Counted::default(),
+            last: 0,
+            appended: None,
         }
     }
 
@@ -81,21 +80,28 @@ impl Share {
         set(&mut self.is_awake, is_awake, &self.counts.awake);
     }
 
+    /// Call it after each step of the replica. On a leader, it times a batch from append to commit.
     pub(crate) fn stepped(&mut self, metrics: &Metrics, node: &Node) {
         self.set_leader(node.is_leader());
         if !self.is_leader {
             self.appended = None;
             return;
         }
-        let (commit, last) = (node.commit_index(), node.position().index);
+
+        let commit = node.commit_index();
+        let last = node.position().index;
         if let Some((_, at)) = self.appended.take_if(|(index, _)| *index <= commit) {
             metrics.committed(at);
         }
-        if std::mem::replace(&mut self.last, last) < last && commit < last {
+
+        let has_appended = self.last < last;
+        self.last = last;
+        if has_appended && commit < last {
             self.appended.get_or_insert_with(|| (last, Instant::now()));
         }
     }
 
+    /// Updates the counters and the ledger from a status that the replica has published.
     pub(crate) fn published(
         &mut self,
         metrics: &Metrics,
@@ -113,9 +119,15 @@ impl Share {
     }
 }
 
+/// Sets the flag of one replica, and keeps `count` equal to the number of flags that are true.
 fn set(flag: &mut bool, value: bool, count: &AtomicU64) {
-    if std::mem::replace(flag, value) != value {
-        _ = if value { count.fetch_add(1, Relaxed) } else { count.fetch_sub(1, Relaxed) };
+    if std::mem::replace(flag, value) == value {
+        return;
+    }
+    if value {
+        count.fetch_add(1, Relaxed);
+    } else {
+        count.fetch_sub(1, Relaxed);
     }
 }
 

@@ -54,11 +54,13 @@ impl History {
         if since < STEP {
             return;
         }
+
         let [commands, commits, micros] =
             [&self.commands, &self.commits, &self.micros].map(|sum| sum.swap(0, Relaxed) as f32);
         let commit_ms = (commits > 0.0).then(|| micros / commits / 1e3);
         let writes_per_second = (commands / since.as_secs_f32() * 10.0).round() / 10.0;
         let sample = Sample { seconds_ago: 0, writes_per_second, commit_ms, lag };
+
         samples.push_back((Instant::now(), sample));
         while samples.front().is_some_and(|(at, _)| at.elapsed() > SPAN) {
             samples.pop_front();

@@ -58,6 +58,7 @@ impl Figures {
         let difference = known.alerting_difference();
         let hangs = status.store == StoreState::Hanging;
         let led = if status.role == Role::Leader { &status.members[..] } else { &[] };
+
         let of_member = |member: &MemberStatus| {
             // A new leader may fall asleep before a member that has not answered is overdue.
             let is_silent =
@@ -70,6 +71,7 @@ impl Figures {
             ];
             figures.iter().any(|figure| *figure > 0).then_some((member.id, figures))
         };
+
         let compared = Some(known.compared_millis).filter(|millis| *millis > 0);
         Self {
             sums: [
@@ -86,6 +88,8 @@ impl Figures {
         }
     }
 
+    /// Merges the figures of another replica: adds the sums, and keeps the worst of the other
+    /// values.
     fn and(mut self, other: &Self) -> Self {
         add(&mut self.sums, &other.sums);
         self.hang_millis = self.hang_millis.max(other.hang_millis);
@@ -108,7 +112,7 @@ fn add(sums: &mut [u64], more: &[u64]) {
 /// The figures of each replica of a kind that runs on this node.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
-    /// With them, whether they have changed since they were last summed up.
+    /// The figures by group, and whether any have changed since they were last summed up.
     figures: Mutex<(BTreeMap<GroupId, Figures>, bool)>,
     keys: Mutex<Vec<Weak<OldestKey>>>,
 }
@@ -143,7 +147,7 @@ impl Ledger {
     }
 }
 
-/// Some gauges. Dropping it resets them.
+/// A fixed list of gauges that are set together. Dropping it resets them to 0.
 #[derive(Debug)]
 pub(crate) struct Gauges<const N: usize>([Gauge; N]);
 
@@ -176,22 +180,27 @@ pub(crate) struct LedgerGauges {
 
 impl LedgerGauges {
     pub(crate) fn new(of_kind: &Metrics) -> Self {
-        let (labels, (total, keys_since, members)) = (of_kind.labels.clone(), Default::default());
-        let (sums, worst) = (Gauges::new(&labels, SUMS), Gauges::new(&labels, WORST));
-        Self { labels, total, keys_since, sums, worst, members }
+        let labels = of_kind.labels.clone();
+        let sums = Gauges::new(&labels, SUMS);
+        let worst = Gauges::new(&labels, WORST);
+        let total = Figures::default();
+        Self { labels, total, keys_since: None, sums, worst, members: BTreeMap::new() }
     }
 
-    /// Visits every replica, unless all have slept since the last call.
+    /// Updates the gauges. It sums up all replicas again only if the ledger has changed.
     pub(crate) fn show(&mut self, ledger: &Ledger) {
         if let Some(total) = ledger.total_if_changed() {
-            (self.total, self.keys_since) = (total, ledger.keys_since());
+            self.total = total;
+            self.keys_since = ledger.keys_since();
         }
+
         let Figures { sums, hang_millis, program, compared_millis, members } = &self.total;
         let now = wall_clock().as_millis() as u64;
         let [compared, keys] = [*compared_millis, self.keys_since]
             .map(|millis| millis.map_or(0, |millis| now.saturating_sub(millis).div_ceil(1000)));
         self.sums.show(*sums);
         self.worst.show([hang_millis.div_ceil(1000), program.unwrap_or(0).into(), compared, keys]);
+
         self.members.retain(|id, _| members.iter().any(|(member, _)| member == id));
         for (id, figures) in members {
             let new = || Gauges::new(&self.labels.and("member", id), OF_MEMBER);

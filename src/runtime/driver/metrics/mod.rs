@@ -104,9 +104,11 @@ impl Metrics {
         metrics
     }
 
-    /// What all groups share gets the labels of the `node`, and the rest `l`.
+    /// Registers the handles. The metrics that all groups share get the labels `node`, and the
+    /// others get the labels `l`.
     fn with(node: &Labels, l: Labels) -> Self {
-        let (proposals, reads) = (l.proposals(), l.reads());
+        let proposals = l.proposals();
+        let reads = l.reads();
         let snapshots =
             ["taken", "synced", "failed", "sent", "send_failed", "restored"].map(|event| {
                 l.and("event", event).counter("raftline_snapshots_total", "Snapshot events by kind")

@@ -44,7 +44,9 @@ impl Counted {
         metrics.damaged_files.increment(node.damaged_files() - self.damaged_files);
         self.damaged_files = node.damaged_files();
         metrics.elections.increment((self.term != 0 && status.term > self.term).into());
-        (self.refused, self.term) = (status.refused_messages, status.term);
+        self.refused = status.refused_messages;
+        self.term = status.term;
+
         if status.leader_id != 0 {
             let has_changed = self.leader != 0 && status.leader_id != self.leader;
             metrics.leader_changes.increment(has_changed.into());
@@ -79,8 +81,12 @@ impl Metrics {
 
 impl Observer {
     pub(crate) fn new(metrics: &Metrics) -> Self {
-        let (appended, heartbeats, counted) = Default::default();
-        Self { metrics: metrics.clone(), appended, heartbeats, counted }
+        Self {
+            metrics: metrics.clone(),
+            appended: VecDeque::new(),
+            heartbeats: LiteMap::new(),
+            counted: Counted::default(),
+        }
     }
 
     pub(crate) fn completed(&mut self, event: &Event) {
@@ -90,6 +96,7 @@ impl Observer {
         }
     }
 
+    /// Records the round-trip time if this message answers the heartbeat that is being timed.
     pub(crate) fn heard(&mut self, from: RaftId, message: &Message) {
         // A probe of a link has the same type, and no applied index.
         let is_probe = message.aside.applied == 0 && message.vitals.is_some();
@@ -103,6 +110,7 @@ impl Observer {
         }
     }
 
+    /// Call it for each effect, before the effect is carried out.
     pub(crate) fn ordered(&mut self, effect: &Effect, node: &Node) {
         match effect {
             Effect::Send(messages) => {
@@ -129,10 +137,11 @@ impl Observer {
     }
 
     fn published(&mut self, status: &Status, node: &Node) {
-        let h = &self.metrics;
-        h.log_bytes.set(node.log_bytes() as f64);
-        h.apply_lag.set(node.apply_lag() as f64);
-        self.counted.update(h, status, node);
+        let metrics = &self.metrics;
+        metrics.log_bytes.set(node.log_bytes() as f64);
+        metrics.apply_lag.set(node.apply_lag() as f64);
+        self.counted.update(metrics, status, node);
+
         // Treat older heartbeats as lost.
         self.heartbeats.retain(|_, (_, left)| left.elapsed().as_secs() < 5);
         if status.role != Role::Leader {

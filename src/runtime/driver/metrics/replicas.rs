@@ -44,10 +44,19 @@ pub(super) struct ReplicaGauges {
     since: Scoped,
     compared_at: Scoped,
     age: Scoped,
-    /// `Replicas::compared_millis`, when this node learned of it, and how old it was then. Before the
-    /// first comparison, the age counts from the start of this node.
-    compared: (u64, Instant, Duration),
+    compared: LastComparison,
     members: LiteMap<NodeId, OfMember>,
+}
+
+/// The last comparison of the states. Before the first one, the age counts from this node's start.
+#[derive(Debug)]
+struct LastComparison {
+    /// `Replicas::compared_millis`.
+    millis: u64,
+    /// When this node learned of the comparison.
+    learned_at: Instant,
+    /// How old the comparison was at `learned_at`.
+    age: Duration,
 }
 
 #[derive(Debug)]
@@ -68,7 +77,7 @@ impl ReplicaGauges {
             since: gauge("raftline_replicas_differ_since_index", "Where they first differed"),
             compared_at: gauge("raftline_compared_index", "Where states were last compared"),
             age: gauge("raftline_compared_age_seconds", "Time since states were last compared"),
-            compared: (0, Instant::now(), Duration::ZERO),
+            compared: LastComparison { millis: 0, learned_at: Instant::now(), age: Duration::ZERO },
             members: LiteMap::new(),
         }
     }
@@ -80,16 +89,18 @@ impl ReplicaGauges {
         let since = difference.map(|difference| difference.since).or(upgrade_since);
         self.differ.set(since.is_some());
         self.since.set(since.unwrap_or(0));
+
         let millis = replicas.compared_millis;
-        if millis != 0 && millis != self.compared.0 {
+        if millis != 0 && millis != self.compared.millis {
             // The wall clock is read only once, so that a clock which is ahead on the leader cannot
             // keep the age at 0.
             let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
             let age = now.saturating_sub(Duration::from_millis(millis));
-            self.compared = (millis, Instant::now(), age);
+            self.compared = LastComparison { millis, learned_at: Instant::now(), age };
         }
         self.compared_at.set(replicas.compared_at);
-        self.age.0.set(self.compared.1.elapsed().saturating_add(self.compared.2));
+        self.age.0.set(self.compared.learned_at.elapsed().saturating_add(self.compared.age));
+
         self.members.retain(|id, _| led.iter().any(|member| member.id == *id));
         for member in led {
             let id = member.id;

@@ -1,4 +1,5 @@
-//! The groups of a node that are not healthy, so that its health is that of its worst group.
+//! The *census* records the groups of a node that are not healthy, so that the node can report the
+//! health of its worst group. A problem *counts* once it has lasted for a grace period.
 //!
 //! Only those groups have a record, and a replica changes its own when it publishes a status. So
 //! nothing here wakes a replica. While a node is down, every group may have a record, so the alarms
@@ -76,10 +77,12 @@ impl Census {
         if is_catching_up {
             health.worsen(Level::AtRisk, "its replica on this node has not caught up yet");
         }
+
         let mut problems = lock(&self.problems);
         if health.level == Level::Healthy {
             return self.note(problems.remove(&group).is_some());
         }
+
         let since = problems.get(&group).map_or_else(|| Some(Instant::now()), |known| known.since);
         let is_behind = is_catching_up || status.store != StoreState::Current;
         let problem = Problem { level: health.level, cause: cause_of(&health), since, is_behind };
@@ -97,6 +100,7 @@ impl Census {
         self.set_moving(group, None);
     }
 
+    /// Records that a move adds the local replica (`Some(true)`), removes it, or has ended (None).
     pub(crate) fn set_moving(&self, group: GroupId, is_new: Option<bool>) {
         let mut moving = lock(&self.moving);
         let before = match is_new {
@@ -111,6 +115,7 @@ impl Census {
         self.note(std::mem::replace(&mut *unreported, problems) != *unreported);
     }
 
+    /// Records the time of a change, for [`Census::take_news`].
     fn note(&self, has_changed: bool) {
         if has_changed {
             *lock(&self.changed) = Some(Instant::now());
@@ -122,9 +127,16 @@ impl Census {
     pub(crate) fn take_news(&self, grace: Duration) -> bool {
         let longest = if lock(&self.moving).is_empty() { grace } else { grace * LEAVING_GRACES };
         let mut changed = lock(&self.changed);
-        changed.take_if(|at| at.elapsed() >= longest).is_some() || changed.is_some()
+        let has_news = changed.is_some();
+
+        // A change stays news until its grace period has passed, because only then does it count.
+        if changed.is_some_and(|at| at.elapsed() >= longest) {
+            *changed = None;
+        }
+        has_news
     }
 
+    /// Whether a problem has lasted long enough to be reported.
     fn counts(&self, group: GroupId, problem: &Problem, grace: Duration) -> bool {
         let lasts = |at: Instant| match lock(&self.moving).get(&group) {
             Some(is_new) => !is_new && at.elapsed() >= grace * LEAVING_GRACES,
@@ -173,7 +185,8 @@ impl Census {
         hidden: &[GroupId],
         name_of: impl Fn(GroupId) -> String,
     ) -> [(Kind, Option<String>); 3] {
-        let (problems, unreported) = (lock(&self.problems), lock(&self.unreported));
+        let problems = lock(&self.problems);
+        let unreported = lock(&self.unreported);
         let causes = ALARMS.map(|(level, kind)| {
             let own =
                 problems.iter().filter(|(id, p)| p.level == level && self.counts(**id, p, grace));
@@ -188,6 +201,7 @@ impl Census {
             (kind, causes.into_iter().map(|(cause, groups)| (cause.to_owned(), groups)).collect())
         });
         drop((problems, unreported));
+
         let mut alarms = causes.map(|(kind, causes)| (kind, describe(causes, &name_of)));
         alarms.order_by_key(|(_, detail)| detail.is_none());
         alarms
@@ -209,6 +223,7 @@ fn cause_of(health: &HealthReport) -> String {
     };
     // The summary of a difference names neither the replica nor the entry.
     let differs = |p: &&Finding| matches!(p.cause, Cause::Alarm(Kind::ReplicaDiffers));
+
     match health.problems.first().filter(|p| is_count || differs(p)) {
         Some(p) if !is_count => format!("{}: {}", health.summary, p.what),
         Some(p) if p.cause == Cause::MemberSilent => format!("not heard from node {}", p.node),
@@ -221,6 +236,7 @@ fn cause_of(health: &HealthReport) -> String {
     }
 }
 
+/// The detail of an alarm: the most common causes, each with some of its groups.
 fn describe(
     mut causes: Vec<(String, Vec<GroupId>)>,
     name_of: impl Fn(GroupId) -> String,
@@ -234,9 +250,12 @@ fn describe(
             count => format!("{count} groups, such as {}: {cause}", names.join(", ")),
         }
     };
+
     let mut lines: Vec<String> = causes.iter().take(NAMED).map(line).collect();
     let others: usize = causes.iter().skip(NAMED).map(|(_, groups)| groups.len()).sum();
-    lines.extend((others > 0).then(|| format!("{others} more for other causes")));
+    if others > 0 {
+        lines.push(format!("{others} more for other causes"));
+    }
     (!lines.is_empty()).then(|| lines.join("; "))
 }
 

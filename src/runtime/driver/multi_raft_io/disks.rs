@@ -63,19 +63,19 @@ impl Disks {
         };
         let stores: Vec<_> = lock(&self.stores).iter().filter_map(first).collect();
         let databases = lock(&self.databases).clone();
+
         let of_store = |(volume, disk): (Volume, StoreDisk)| {
             let space = disk.measure()?;
             let stores = lock(&self.stores);
             let usable = stores.get(&volume)?.values().map(|store| store.usable(space));
-            Some((
-                volume,
-                (usable.min_by_key(|space| space.free)?, disk.path().map(Path::to_owned)),
-            ))
+            let least = usable.min_by_key(|space| space.free)?;
+            Some((volume, (least, disk.path().map(Path::to_owned))))
         };
         let of_database = |path: PathBuf| {
             let space = FreeSpace { free: RealVfs.free_space(&path)?, reserve };
             Some((volume_of(&path)?, (space, Some(path))))
         };
+
         let databases = databases.into_iter().filter_map(of_database);
         databases.chain(stores.into_iter().filter_map(of_store)).collect()
     }
@@ -85,14 +85,21 @@ impl Hub {
     /// Passes the free space to the replicas and to the health of the node, once in each election
     /// timeout.
     pub(crate) async fn watch_disks(self: &Arc<Self>, root: &ReplicaHandle) -> Infallible {
-        let (config, mut had_any) = (&self.host.config, false);
+        let config = &self.host.config;
+        let mut had_any = false;
         loop {
             let has_stores = !lock(&self.disks.stores).is_empty();
             let has_any = has_stores || !lock(&self.disks.databases).is_empty();
-            if std::mem::replace(&mut had_any, has_any) || has_any {
-                let (hub, reserve) = (self.clone(), config.disk_reserve);
+            // One more round after the last disk has gone clears the alarm.
+            let is_due = has_any || had_any;
+            had_any = has_any;
+
+            if is_due {
+                let hub = self.clone();
+                let reserve = config.disk_reserve;
                 let measured = tasks::blocking(move || hub.disks.measure(reserve)).await;
                 let measured = measured.unwrap_or_default();
+
                 let fullest = measured.values().min_by_key(|(space, _)| space.free);
                 let detail = fullest.filter(|(space, _)| space.is_low()).map(|(space, path)| {
                     let path = path.as_deref().unwrap_or(Path::new("the data directory")).display();
@@ -100,6 +107,7 @@ impl Hub {
                     format!("the disk of {path} has {free} KiB free, less than the reserve")
                 });
                 root.set_alarm(Kind::StoreDiskLow, detail);
+
                 let spaces = measured.into_iter().map(|(volume, (space, _))| (volume, space));
                 self.order(HubOrder::Volumes(spaces.collect()));
             }

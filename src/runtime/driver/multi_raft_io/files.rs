@@ -32,6 +32,7 @@ struct Directory {
     /// Counts the changes to the names on the disk, and how many of them are durable.
     changes: AtomicU64,
     synced: AtomicU64,
+    /// The snapshots that are in memory, by their paths.
     small: Mutex<Vec<(PathBuf, Content)>>,
 }
 
@@ -46,10 +47,16 @@ impl Files {
             Err(error) if error.kind() == ErrorKind::NotFound => false,
             listed => listed.map(|_| true)?,
         };
-        // An earlier process may have left a change that is not durable.
-        let (exists, changes, synced, small) =
-            (exists.into(), 1.into(), 0.into(), Mutex::default());
-        Ok(Self(Arc::new(Directory { disk, path, exists, changes, synced, small })))
+
+        Ok(Self(Arc::new(Directory {
+            disk,
+            path,
+            exists: AtomicBool::new(exists),
+            // An earlier process may have left a change that is not durable.
+            changes: AtomicU64::new(1),
+            synced: AtomicU64::new(0),
+            small: Mutex::default(),
+        })))
     }
 
     pub(crate) fn path_of(data_dir: &Path, id: ReplicaId) -> PathBuf {
@@ -83,11 +90,13 @@ impl Files {
         if !self.has_directory() {
             return Ok(());
         }
+
         let stays = |name: &str| keeps_backups && SnapshotDir::is_replaced_state(Path::new(name));
         vfs::remove_all(&**disk, path, |name| !stays(name))?;
         if !disk.list(path)?.is_empty() {
             return disk.sync_dir(path);
         }
+
         disk.remove_dir(path)?;
         path.parent().map_or(Ok(()), |parent| disk.sync_dir(parent))
     }
@@ -198,9 +207,10 @@ impl Vfs for Files {
 
     fn remove(&self, path: &Path) -> io::Result<()> {
         let was_small = self.0.take(path).is_some();
-        let on_disk = match self.has_directory() {
-            true => self.0.disk.remove(path),
-            false => Err(ErrorKind::NotFound.into()),
+        let on_disk = if self.has_directory() {
+            self.0.disk.remove(path)
+        } else {
+            Err(ErrorKind::NotFound.into())
         };
         match on_disk {
             Err(error) if was_small && error.kind() == ErrorKind::NotFound => Ok(()),
@@ -250,7 +260,8 @@ struct SmallFile {
 }
 
 impl SmallFile {
-    /// The file on the disk, if there is one or this length needs one. Otherwise the length as usize.
+    /// Moves the snapshot to the disk if `len` bytes are too many for memory. Returns the file on
+    /// the disk, or `Err(len)` if the snapshot stays in memory.
     fn fitting(&mut self, len: u64) -> io::Result<Result<&mut Box<dyn VfsFile>, usize>> {
         let small = usize::try_from(len).ok().filter(|len| *len <= MAX_SMALL_SNAPSHOT);
         if self.large.is_none() && small.is_none() {
@@ -279,6 +290,7 @@ impl VfsFile for SmallFile {
             Ok(file) => return file.write_all_at(buf, offset),
             Err(end) => end,
         };
+
         let mut content = lock(&self.content);
         let len = content.len().max(end);
         content.resize(len, 0);
@@ -286,6 +298,7 @@ impl VfsFile for SmallFile {
         Ok(())
     }
 
+    /// Syncs nothing while the snapshot is in memory. Its bytes become durable with its log record.
     fn sync_data(&mut self) -> io::Result<()> {
         self.large.as_mut().map_or(Ok(()), |file| file.sync_data())
     }

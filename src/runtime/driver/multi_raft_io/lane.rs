@@ -1,6 +1,7 @@
-//! The link of one replica: its requests and snapshots, over the connections of the node.
+//! The [`Link`] of one hosted replica. It sends the replica's requests and snapshots over the
+//! connections that all groups of the node share.
 //!
-//! A small snapshot is a request in the lanes. A large one gets a stream of the node's transport.
+//! A small snapshot travels as a request. A large snapshot gets a stream of the node's transport.
 //! Its message then names the two nodes, and its context names the group and the two replicas.
 
 use std::sync::Arc;
@@ -93,6 +94,7 @@ impl Link for Lane {
         let from = message.from();
         let to = message.to();
         let node = node_of(message.to());
+
         if message.snapshot.as_ref().is_some_and(|meta| meta.size <= MAX_SMALL_SNAPSHOT as u64) {
             return Box::pin(async move {
                 let chunks: Vec<_> = body.try_collect().await.map_err(|error| lost(node, error))?;
@@ -101,8 +103,11 @@ impl Link for Lane {
                 if response == Frame::End { Ok(()) } else { Err(unexpected(node)) }
             });
         }
+
         let mut context = Vec::new();
-        [self.replica.group, from, to].into_iter().for_each(|number| context.put_u64_le(number));
+        for number in [self.replica.group, from, to] {
+            context.put_u64_le(number);
+        }
         let inner = &mut message.inner;
         inner.from = node_of(from);
         inner.to = node;

@@ -91,7 +91,7 @@ pub(crate) struct Attached {
 
 /// What the tasks of a node with many groups share with its event loop.
 pub(crate) struct Hub {
-    /// Those of group 0.
+    /// The host, the inbox and the admission limits are those of group 0.
     pub(crate) host: Arc<Host>,
     inbox: Arc<Inbox>,
     pub(crate) admission: Admission,
@@ -212,7 +212,10 @@ impl Hub {
     /// `ShuttingDown`, also if the log has failed. They may be durable then.
     pub(crate) async fn write(&self, records: Vec<Record>) -> Result<()> {
         let (done, durable) = oneshot::channel();
-        self.order(HubOrder::Log(Job::Write(records, Box::new(move || _ = done.send(())))));
+        let on_durable = move || {
+            let _ = done.send(());
+        };
+        self.order(HubOrder::Log(Job::Write(records, Box::new(on_durable))));
         durable.await.map_err(|_| Error::ShuttingDown)
     }
 
@@ -239,6 +242,8 @@ impl Hub {
         self.post(|posted| posted.orders.extend(order.take()));
     }
 
+    /// Adds to what is posted, and wakes the event loop if this is the first post since its last
+    /// turn.
     fn post(&self, put: impl FnOnce(&mut Posted)) {
         let mut guard = lock(&self.posted);
         let Some(posted) = guard.as_mut() else { return };

@@ -26,7 +26,7 @@ use crate::status::Role;
 use crate::storage::log::shared::{GroupId, ReplicaId};
 use crate::types::{Index, Position};
 
-/// Tells the event loop that the inbox of a group has news.
+/// The waker of a group's inbox. It lists the group as ready for the next turn of the event loop.
 struct Bell {
     hub: Arc<Hub>,
     group: GroupId,
@@ -47,7 +47,8 @@ pub(super) struct ReplicaPort {
     bell: Waker,
     hub: Arc<Hub>,
     log: Arc<LogQueue>,
-    /// Whether the census knows the replica as catching up. None if it lacks the current status.
+    /// Whether the replica was catching up when the census last got its status. None if the replica
+    /// has published a newer status since.
     counted: Option<bool>,
     share: Share,
     seat: Seat,
@@ -68,10 +69,13 @@ impl ReplicaPort {
         (id, replica, Self { id, _stopper, parts, files, bell, hub, log, counted, share, seat })
     }
 
+    /// Counts the completions in the metrics.
     fn count(&self, input: &Input) {
         input.completions.iter().for_each(|event| self.parts.replica.metrics().completed(event));
     }
 
+    /// Reads evicted entries back, and posts them as `Event::LogRead`. The log thread only prepares
+    /// the read, and a blocking thread does it.
     fn read_log(&self, from: Index) {
         let id = self.id;
         let (give, prepared) = oneshot::channel();
@@ -79,6 +83,7 @@ impl ReplicaPort {
             drop(give.send(log.read_back_of(id, from)));
             Ok(())
         })));
+
         let hub = self.hub.clone();
         let inbox = self.parts.replica.inbox.clone();
         tasks::spawn(async move {
@@ -111,11 +116,15 @@ impl Port for ReplicaPort {
             Effect::Store(job) => {
                 let (superseded, waker) = self.parts.apply.push_quietly(job);
                 lock(&self.hub.stores_to_wake).extend(waker);
-                superseded.into_iter().for_each(|index| self.parts.retain_snapshots(index));
+                if let Some(index) = superseded {
+                    self.parts.retain_snapshots(index);
+                }
             }
             Effect::ReadLog { from } => self.read_log(from),
             effect => {
-                self.counted.take_if(|_| matches!(effect, Effect::Publish(_)));
+                if matches!(effect, Effect::Publish(_)) {
+                    self.counted = None;
+                }
                 if let Err(error) = self.parts.carry_out(effect, &self.log) {
                     self.parts.replica.fatal.report(error);
                 }
@@ -127,6 +136,7 @@ impl Port for ReplicaPort {
         self.parts.replica.inbox.await_store(node.awaits_store());
         let metrics = self.parts.replica.metrics();
         self.share.stepped(metrics, node);
+
         let is_catching_up = node.is_catching_up();
         if self.counted.replace(is_catching_up) != Some(is_catching_up) {
             let status = self.parts.replica.status.borrow();
@@ -135,9 +145,10 @@ impl Port for ReplicaPort {
             let known = lock(&self.parts.replica.replicas);
             self.share.published(metrics, &status, &known, node);
             // A leader that differs must not act on its state while it hands over (R49).
-            self.seat
-                .hold((status.role == Role::Leader && !known.is_avoided).then_some(status.term));
+            let is_sound_leader = status.role == Role::Leader && !known.is_avoided;
+            self.seat.hold(is_sound_leader.then_some(status.term));
         }
+
         self.seat.committed(node.commit_index());
         if ticked {
             self.parts.apply.check_progress();

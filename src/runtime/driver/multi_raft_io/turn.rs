@@ -49,7 +49,8 @@ pub(crate) struct HostedReplicas {
     handed_over: Option<oneshot::Sender<()>>,
 }
 
-/// Whether the log has been asked to carry, and whether it had more to carry the last time.
+/// To *carry* is to copy the live records of an old segment to the end of the shared log. This
+/// records whether the log has been asked to carry, and whether it had more to carry the last time.
 #[derive(Debug, Default)]
 struct Carrying {
     is_queued: AtomicBool,
@@ -74,11 +75,11 @@ impl HostedReplicas {
         let calls_per_turn = if system::is_simulated() { 1 } else { CALLS_PER_TURN };
         let multi = MultiRaft::new(&root.config, node, identity.boot, calls_per_turn);
         *hub.heard.write().unwrap_or_else(PoisonError::into_inner) = vec![(node, Readiness::Ready)];
+
         let transport = transport.clone();
         let holds = holds.clone();
         let attached = Attached { dir, transport: transport.clone(), reads_back, holds };
         hub.attached.send_replace(Some(attached));
-        let (posted, out, carries, ticks, handed_over) = Default::default();
         let log = log.clone();
         Some(Box::new(Self {
             multi,
@@ -86,12 +87,12 @@ impl HostedReplicas {
             hub,
             transport,
             log,
-            posted,
+            posted: Posted::default(),
             undecided: Vec::new(),
-            out,
-            carries,
-            ticks,
-            handed_over,
+            out: Output::default(),
+            carries: Arc::default(),
+            ticks: 0,
+            handed_over: None,
         }))
     }
 
@@ -112,17 +113,22 @@ impl HostedReplicas {
                 self.out.lost.push(*peer);
             }
         }
+
         // Read first, because the last replica is posted before the loading ends.
         let is_loading = self.hub.host.is_loading.load(Ordering::Acquire);
         // A replica that has started must not miss the bundles of this turn.
         self.take_posted();
         self.multi.report_replays(root, is_loading);
         root.set_disk_stalled(self.multi.is_disk_stalled());
+
         for (from, bundle) in input.messages.extract_if(.., |(_, message)| is_bundle(message)) {
             self.multi.receive(from, &bundle, &mut self.out);
         }
-        let exit = |e: &Event| if let Event::PeerExited { peer } = e { Some(*peer) } else { None };
-        input.requests.iter().filter_map(exit).for_each(|node| self.multi.on_exited(node));
+        for event in &input.requests {
+            if let Event::PeerExited { peer } = event {
+                self.multi.on_exited(*peer);
+            }
+        }
         self.review_changes(&mut input.requests, root);
     }
 
@@ -149,6 +155,7 @@ impl HostedReplicas {
         let view = self.hub.host.view();
         let operations = self.hub.operations()?;
         let members = view.membership.as_ref()?;
+
         let loses_a_directory = match change {
             Change::Join { node_id, incarnation, .. } => members
                 .by_node(*node_id)
@@ -159,13 +166,15 @@ impl HostedReplicas {
             Change::AddLearner { .. } | Change::AddVoter { .. } => false,
             Change::Promote { .. } | Change::Demote { .. } | Change::SetWeight { .. } => false,
         };
+
         if loses_a_directory && !root.has_replayed() {
             let reason = "this node has not applied the catalogue yet: try again";
             return Some(Objection::Refused(reason.to_owned()));
         }
-        loses_a_directory.then(|| operations.objection(change, members))?
+        if loses_a_directory { operations.objection(change, members) } else { None }
     }
 
+    /// Carries out what other tasks have posted to the [`Hub`] since the last turn.
     fn take_posted(&mut self) {
         if let Some(posted) = lock(&self.hub.posted).as_mut() {
             std::mem::swap(posted, &mut self.posted);
@@ -210,12 +219,16 @@ impl HostedReplicas {
             self.on_tick();
         }
         self.multi.step(now, &mut self.out);
+
         let Output { bundles, protocol, write, rpcs, lost, heard, busiest } = &mut self.out;
         let sent = !bundles.is_empty();
         if sent {
             self.transport.send(std::mem::take(bundles));
         }
-        protocol.take().into_iter().for_each(|version| self.log.use_protocol(version));
+
+        if let Some(version) = protocol.take() {
+            self.log.use_protocol(version);
+        }
         if let Some(write) = write.take() {
             let hub = self.hub.clone();
             let done = move || {
@@ -224,15 +237,19 @@ impl HostedReplicas {
             };
             self.log.push_shared(Job::Write(write.records, Box::new(done)));
         }
+
         if let Some(heard) = heard.take() {
             let is_full = heard.contains(&(self.node, Readiness::Full));
             self.hub.disks.is_full.store(is_full, Ordering::Relaxed);
             *self.hub.heard.write().unwrap_or_else(PoisonError::into_inner) = heard;
         }
-        busiest.take().into_iter().for_each(|busiest| *lock(&self.hub.busiest) = busiest);
+        if let Some(busiest) = busiest.take() {
+            *lock(&self.hub.busiest) = busiest;
+        }
         if let Some(done) = self.handed_over.take_if(|_| self.multi.has_handed_over()) {
             _ = done.send(());
         }
+
         rpcs.drain(..).for_each(|(node, group, rpc)| calls::receive(&self.hub, node, group, rpc));
         lost.drain(..).for_each(|node| lock(&self.hub.calls).fail(node));
         sent
@@ -254,6 +271,7 @@ impl HostedReplicas {
         let (replicas, awake) = self.multi.counts();
         self.hub.counts.replicas.store(replicas as u64, Ordering::Relaxed);
         self.hub.counts.awake.store(awake as u64, Ordering::Relaxed);
+
         self.ticks += 1;
         let is_time = self.ticks.is_multiple_of(self.hub.host.config.election_tick as u64);
         let is_due = is_time || self.carries.is_due.load(Ordering::Relaxed);
@@ -270,15 +288,18 @@ impl HostedReplicas {
         self.log.push_shared(Job::Run(Box::new(move |log| {
             carries.is_queued.store(false, Ordering::Relaxed);
             carries.is_due.store(log.carry()?, Ordering::Relaxed);
+
             let usage = log.usage();
             let counts = &hub.counts;
             counts.log_bytes.store(usage.total, Ordering::Relaxed);
             counts.live_bytes.store(usage.live, Ordering::Relaxed);
             counts.carried_bytes.store(usage.carried, Ordering::Relaxed);
+
             // The log reads the record again with its next segment.
             let stall = usage.unreadable.map(|replica| (replica, usage.total / segment));
-            if std::mem::replace(&mut *lock(&carries.rewritten), stall) != stall {
-                usage.unreadable.into_iter().for_each(|id| hub.order(HubOrder::Rewrite(id)));
+            let is_new = std::mem::replace(&mut *lock(&carries.rewritten), stall) != stall;
+            if is_new && let Some(id) = usage.unreadable {
+                hub.order(HubOrder::Rewrite(id));
             }
             Ok(())
         })));

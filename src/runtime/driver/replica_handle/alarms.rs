@@ -25,7 +25,7 @@ const OFTEN_BRIEF: [Kind; 4] =
 
 #[derive(Debug, Default)]
 pub(super) struct Alarms {
-    /// Those in the last status of the node.
+    /// The alarms in the last status that the node has published.
     pub(super) of_node: Mutex<Vec<Alarm>>,
     /// The detail of each alarm that the driver has raised.
     raised: Mutex<LiteMap<Kind, String>>,
@@ -96,6 +96,7 @@ impl ReplicaHandle {
         let view = self.view();
         let Some(membership) = &view.membership else { return Ok(()) };
         let Some(own) = membership.by_node(status.id) else { return Ok(()) };
+
         // With many groups, `may_stop` counts only the replicas of nodes that are ready.
         let has_groups = self.host.has_groups.load(Ordering::Relaxed);
         let reason = match membership.voter_blocking(own).map(|voter| voter.node_id) {
@@ -117,6 +118,7 @@ impl ReplicaHandle {
         if is_about_to_stop || self.host.phase() >= Phase::Stopping {
             return Err(Error::ShuttingDown);
         }
+
         let mut status = self.status.borrow().clone();
         let is_loading = self.host.is_loading.load(Ordering::Relaxed);
         let reserve = self.config.disk_reserve;
@@ -125,14 +127,17 @@ impl ReplicaHandle {
         if self.host.has_groups.load(Ordering::Relaxed) {
             // The level of the leader includes its groups. With a full disk, calls go to other
             // replicas, and the catalogue uses the reserve.
-            (status.leader_says, status.disk_short) = (None, false);
+            status.leader_says = None;
+            status.disk_short = false;
             drops_entries = space.is_some_and(FreeSpace::is_exhausted);
         }
+
         let mut alarms = self.alarms(&status);
         alarms.retain(|alarm| alarm.kind != Kind::GroupsUnavailable);
         let health = status.health_for(Audience::Program, &alarms);
         let is_behind = lock(&self.replicas).is_catching_up
             || self.alarms.groups_behind.load(Ordering::Relaxed);
+
         let reason = match health.level {
             _ if drops_entries => "the disk of this node is full: free some space".to_owned(),
             Level::Unavailable => health.summary,
@@ -163,11 +168,14 @@ impl ReplicaHandle {
         self.with_raised(status, of_node)
     }
 
+    /// Adds the driver's alarms to those of the node. An alarm of the driver replaces one of its
+    /// kind.
     pub(super) fn with_raised(&self, status: &Status, mut all: Vec<Alarm>) -> Vec<Alarm> {
         let alarm = |kind, detail: &str| Alarm { kind, node: status.id, detail: detail.to_owned() };
         let raised = lock(&self.alarms.raised);
         all.retain(|alarm| !raised.contains_key(&alarm.kind));
         all.extend(raised.iter().map(|(kind, detail)| alarm(*kind, detail)));
+
         let is_starved = all.iter().any(|alarm| alarm.kind == Kind::SnapshotWithheld);
         let no_quorum =
             self.instead_of_recovery(status).filter(|_| !is_starved && lacks_quorum(status));
@@ -198,6 +206,7 @@ impl ReplicaHandle {
             Some(detail) => lock(&self.alarms.raised).insert(kind, detail),
             None => lock(&self.alarms.raised).remove(&kind),
         };
+
         match (&before, &detail) {
             _ if before == detail => return,
             (None, Some(reason)) if OFTEN_BRIEF.contains(&kind) => {
@@ -227,7 +236,9 @@ impl ReplicaHandle {
         let mut lasting = Vec::new();
         lock(&self.alarms.unwarned).retain(|kind, since| {
             let is_due = since.elapsed() > BRIEF_OUTAGE;
-            lasting.extend(is_due.then_some(*kind));
+            if is_due {
+                lasting.push(*kind);
+            }
             !is_due
         });
         lasting.into_iter().filter_map(|kind| Some((kind, self.alarm(kind)?))).collect()

@@ -12,7 +12,7 @@ use crate::consensus::replica::skip::Skips;
 use crate::consensus::replica::skip::refusal::Decisions;
 use crate::types::{Index, Membership, NodeId, RaftId};
 
-/// After this many changes of the members behind an entry, it is no longer refused.
+/// How many memberships are remembered. An entry whose members are forgotten cannot be refused.
 const MAX_MEMBERSHIPS: usize = 16;
 
 #[derive(Default)]
@@ -24,7 +24,10 @@ pub(crate) struct FailureFacts {
     pub(crate) wait: Mutex<Option<(Index, String)>>,
     /// The entries that the operator wants to skip, while the Store is stuck at one of them.
     #[cfg(feature = "groups")]
-    requested: (Mutex<Vec<Index>>, tokio::sync::Notify),
+    requested_skips: Mutex<Vec<Index>>,
+    /// Notified when `requested_skips` has been set.
+    #[cfg(feature = "groups")]
+    on_skip_request: tokio::sync::Notify,
 }
 
 /// What the node has found in the committed log, ahead of the Store.
@@ -32,7 +35,7 @@ pub(crate) struct FailureFacts {
 pub(crate) struct LogFacts {
     pub(crate) decisions: Decisions,
     pub(crate) compacted: Index,
-    /// The members, and an index from which on they are.
+    /// The recent sets of members, oldest first, each with an index from which on it is in effect.
     members: VecDeque<(Index, Vec<(RaftId, NodeId)>)>,
 }
 
@@ -52,7 +55,7 @@ impl LogFacts {
         self.decisions.forget_through(through);
     }
 
-    /// None if this run has begun with a later membership.
+    /// The members at the entry with this index. None if only later memberships are known.
     pub(crate) fn members_at(&self, index: Index) -> Option<Vec<(RaftId, NodeId)>> {
         self.members.iter().rfind(|(since, _)| *since <= index).map(|(_, ids)| ids.clone())
     }
@@ -73,13 +76,14 @@ impl ReplicaHandle {
         if skip.is_empty() {
             return self.database.schema().is_some_and(|schema| schema.allow_retry());
         }
+
         let stuck = lock(&self.failures.wait).as_ref().map(|(index, _)| *index);
         #[cfg(feature = "sqlite")]
         let stuck = stuck.or_else(|| Some(self.database.calls()?.running()?.command?.0));
         let is_listed = stuck.is_some_and(|index| skip.contains(&index));
         if is_listed {
-            *lock(&self.failures.requested.0) = skip.to_vec();
-            self.failures.requested.1.notify_one();
+            *lock(&self.failures.requested_skips) = skip.to_vec();
+            self.failures.on_skip_request.notify_one();
         }
         is_listed
     }
@@ -87,7 +91,7 @@ impl ReplicaHandle {
     /// Waits until the replica is to start again, and returns the entries that it may skip then.
     #[cfg(feature = "groups")]
     pub(crate) async fn skip_requested(&self) -> Vec<Index> {
-        self.failures.requested.1.notified().await;
-        lock(&self.failures.requested.0).clone()
+        self.failures.on_skip_request.notified().await;
+        lock(&self.failures.requested_skips).clone()
     }
 }

@@ -1,5 +1,5 @@
-//! The queries that read a state in memory, and whose callers still wait. A leader whose apply waits
-//! for one of them keeps leading (R39).
+//! Counts the *loans* of a state in memory: the queries that read it, and whose callers still wait.
+//! A leader whose apply waits for such a query keeps leading (R39).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
@@ -11,7 +11,7 @@ pub(crate) struct Loans {
     clients: Arc<()>,
     /// The program's own queries run in their caller's task, so no deadline ends them.
     own: AtomicUsize,
-    /// The longest timeout of those, in milliseconds.
+    /// The longest timeout of the program's own queries, in milliseconds.
     timeout_millis: AtomicU64,
 }
 

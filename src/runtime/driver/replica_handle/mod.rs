@@ -97,7 +97,7 @@ pub(crate) struct ReplicaHandle {
     pub(crate) staging: Staging,
     #[cfg(feature = "archive")]
     pub(crate) archive: OnceLock<Arc<dyn archiving::Archiving>>,
-    /// As in a `HealthReport`; 0: none.
+    /// `HealthReport::restorable_until_ms`, with 0 for None.
     pub(crate) restorable_until: AtomicU64,
     #[cfg(feature = "sqlite")]
     pub(crate) database: database::Database,
@@ -175,7 +175,8 @@ impl ReplicaHandle {
     ) -> (Arc<Self>, IdempotentStore<dyn Store>) {
         let store =
             IdempotentStore::new(store, self.feed.clone()).comparing(self.config.program_version);
-        (self.check_snapshot, self.key_tracking) = (check_snapshot, KeyTracking::of(&store));
+        self.check_snapshot = check_snapshot;
+        self.key_tracking = KeyTracking::of(&store);
         self.staging.store_takes_it = store.restores_at_any_index();
         (Arc::new(self), store)
     }
@@ -239,7 +240,7 @@ impl ReplicaHandle {
         self.status.borrow().role == Role::Leader
     }
 
-    /// For a call that another replica can take.
+    /// Checks that this replica may serve a call which another replica could take instead.
     ///
     /// # Errors
     /// `NotReady` if this one differs from the majority (R49).
@@ -247,10 +248,10 @@ impl ReplicaHandle {
         self.refuse_if(|replicas| replicas.is_avoided)
     }
 
-    /// For a call that only this replica can take.
+    /// Checks that this replica may serve a call which no other replica can take.
     ///
     /// # Errors
-    /// `NotReady` if it is isolated.
+    /// `NotReady` if this replica is isolated because its state has diverged.
     #[cfg(feature = "typed")]
     pub(crate) fn check_not_isolated_as_diverged(&self) -> Result<()> {
         self.refuse_if(|replicas| replicas.is_isolated_as_diverged)
@@ -290,7 +291,8 @@ impl ReplicaHandle {
     /// concurrent updates by other tasks are not lost.
     pub(crate) fn publish(&self, Condition { facts, alarms }: Condition) {
         self.status.send_modify(|status| {
-            (*status, *lock(&self.alarms.of_node)) = (facts, alarms);
+            *status = facts;
+            *lock(&self.alarms.of_node) = alarms;
             self.complete(status);
             status.describe_with(&self.alarms(status), self.caveats(status));
         });
@@ -398,6 +400,7 @@ impl ReplicaHandle {
             });
             return call.await.map_err(|_| Error::unknown("this node has stopped"))?;
         }
+
         let mut answer = caller.send(&to.addr, cluster, request.clone(), timeout).await;
         let is_elsewhere = match &answer {
             Ok(Some(Answer::Refused(refused))) => refused.code() == Code::WrongCluster,
@@ -480,8 +483,10 @@ pub(crate) struct Lifetime {
 impl Drop for Lifetime {
     fn drop(&mut self) {
         self.replica.inbox.close();
-        self.replica.set_status(|s| {
-            (s.role, s.leader_id, s.leader_addr) = (Role::Stopped, 0, String::new())
+        self.replica.set_status(|status| {
+            status.role = Role::Stopped;
+            status.leader_id = 0;
+            status.leader_addr = String::new();
         });
         self.replica.enter(Phase::Ended);
     }

@@ -61,6 +61,7 @@ pub(crate) struct Outcomes {
     term: Mutex<Term>,
 }
 
+/// Adds a failure to a streak, or begins a streak with it.
 fn extend(streak: &mut Option<Streak>, began: Instant, reason: String) {
     let (since, count) = streak.as_ref().map_or((began, 0), |s| (s.since, s.count));
     *streak = Some(Streak { since, until: Instant::now(), count: count.saturating_add(1), reason });
@@ -124,7 +125,9 @@ impl Outcomes {
             for record in &self.records {
                 record.change(|streaks| {
                     streaks.calls = None;
-                    streaks.probes.take_if(|streak| !streak.lasts(period));
+                    if streaks.probes.as_ref().is_some_and(|streak| !streak.lasts(period)) {
+                        streaks.probes = None;
+                    }
                 });
             }
         }
@@ -137,6 +140,7 @@ impl Outcomes {
         self.records.iter().any(|record| record.failed.load(Relaxed))
     }
 
+    /// Whether the probes on this path have failed for a whole period.
     pub(crate) fn probe_fails(&self, path: Path, period: Duration) -> bool {
         lock(&self.record(path).streaks).probes.as_ref().is_some_and(|streak| streak.lasts(period))
     }

@@ -49,6 +49,7 @@ impl Incoming {
     pub(super) async fn expire(self: Arc<Self>) {
         loop {
             self.kept.notified().await;
+            // Each further file that is kept restarts the wait.
             while timeout(RESUME_WITHIN, self.kept.notified()).await.is_ok() {}
             self.discard().await;
         }
@@ -95,7 +96,9 @@ impl Slot {
             this.transfer.open(|meta| reported(&this.inbox, snapshots.receive(meta))).map(|()| this)
         };
         self = self.on_disk(open).await?;
-        let (mut body, mut offset) = (pin!(body), self.transfer.resume.offset);
+
+        let mut body = pin!(body);
+        let mut offset = self.transfer.resume.offset;
         let stalled = |_| Refusal::Busy(format!("no progress within {STALL:?}"));
         while let Some(chunk) = timeout(STALL, body.next()).await.map_err(stalled)? {
             let chunk = match chunk {
@@ -110,6 +113,7 @@ impl Slot {
                 // The sender is about to retry, so free the slot without waiting for a thread.
                 Err(error) => return Err(self.transfer.interrupt(&error)),
             };
+
             let len = chunk.len() as u64;
             let write = move |mut this: Self| {
                 this.transfer
@@ -119,6 +123,7 @@ impl Slot {
             self = self.on_disk(write).await?;
             offset += len;
         }
+
         self.on_disk(|mut this| this.transfer.finish(|file| reported(&this.inbox, file.finish())))
             .await
     }
@@ -158,6 +163,7 @@ impl Drop for Slot {
         if lock(&self.incoming.receiver).release(&mut self.transfer) {
             self.incoming.kept.notify_one();
         }
+
         // This may be the thread of the event loop, and the removal of a large file takes seconds.
         let large = self.transfer.file.take_if(|file| file.held().bytes > LARGE);
         if let (Some(file), Ok(runtime)) = (large, Handle::try_current()) {

@@ -5,8 +5,8 @@
 //! Raft retries; it does not stop the node.
 //!
 //! Invariants:
-//! - every [`Snapshotter::send`] produces exactly one `SnapshotSent`, however the transfer ends
-//!   (H7). The event distinguishes an unreadable local file from other failures;
+//! - every [`Snapshotter::send`] produces exactly one `SnapshotEvent::Sent`, however the transfer
+//!   ends (H7). The event distinguishes an unreadable local file from other failures;
 //! - a transfer without progress ends after [`STALL`], in either direction;
 //! - a file that is being sent, or is queued for it, is not removed.
 
@@ -43,7 +43,8 @@ const MAX_SENDING: usize = 2;
 /// the end.
 const STALL: Duration = Duration::from_secs(60);
 
-/// Bounds the outgoing transfers. A transfer opens its file only once it has a turn.
+/// Bounds the outgoing transfers. A *turn* is a permit of one of these semaphores, and a transfer
+/// opens its file only once it has a turn.
 #[derive(Debug)]
 pub(crate) struct Turns {
     files: Semaphore,
@@ -54,7 +55,8 @@ pub(crate) struct Turns {
 
 impl Turns {
     pub(crate) fn new(small_size: u64, small: usize) -> Arc<Self> {
-        let (files, small) = (Semaphore::new(MAX_SENDING), Semaphore::new(small));
+        let files = Semaphore::new(MAX_SENDING);
+        let small = Semaphore::new(small);
         Arc::new(Self { files, small, small_size })
     }
 
@@ -64,6 +66,7 @@ impl Turns {
     }
 }
 
+/// Runs the snapshot transfers of one replica, and removes its obsolete snapshot files.
 #[derive(Debug)]
 pub(crate) struct Snapshotter {
     replica: Arc<ReplicaHandle>,
@@ -86,23 +89,35 @@ impl Snapshotter {
         link: Arc<dyn Link>,
         turns: Arc<Turns>,
     ) -> Arc<Self> {
-        let ((in_use, incoming, tasks), expiry) = (Default::default(), Once::new());
-        Arc::new(Self { replica, snapshots, link, turns, in_use, incoming, expiry, tasks })
+        Arc::new(Self {
+            replica,
+            snapshots,
+            link,
+            turns,
+            in_use: Mutex::default(),
+            incoming: Arc::default(),
+            expiry: Once::new(),
+            tasks: Mutex::default(),
+        })
     }
 
-    /// Streams a `MsgSnapshot` and the file it names to a peer, then posts `SnapshotSent`. Never
-    /// blocks; must be called in the node's runtime.
+    /// Streams a `MsgSnapshot` and the file it names to a peer, then posts `SnapshotEvent::Sent`.
+    /// Never blocks; must be called in the node's runtime.
     pub(crate) fn send(self: &Arc<Self>, to: RaftId, message: Message) {
         let Some(meta) = message.snapshot.as_deref() else {
             warn!(self.replica.logger, "dropped a snapshot message that names no snapshot");
-            return self
-                .replica
-                .inbox
-                .complete(Event::Snapshot(SnapshotEvent::Sent { to, how: Transferred::Broken }));
+            let broken = SnapshotEvent::Sent { to, how: Transferred::Broken };
+            return self.replica.inbox.complete(Event::Snapshot(broken));
         };
+
         lock(&self.in_use).push(meta.position.index);
-        let (snapshotter, node, position) = (self.clone(), node_of(meta, to), meta.position);
-        let sending = Sending { snapshotter, to, node, position, how: Transferred::Broken };
+        let sending = Sending {
+            snapshotter: self.clone(),
+            to,
+            node: node_of(meta, to),
+            position: meta.position,
+            how: Transferred::Broken,
+        };
         self.tasks().spawn(sending.run(message).boxed());
     }
 
@@ -133,6 +148,7 @@ impl Snapshotter {
         let slot =
             Slot { incoming: self.incoming.clone(), inbox: self.replica.inbox.clone(), transfer };
         self.expiry.call_once(|| drop(self.tasks().spawn(self.incoming.clone().expire().boxed())));
+
         let SnapshotMeta { position, size, .. } = slot.transfer.meta;
         let sender = node_of(&slot.transfer.meta, from);
         let is_long = size >= 100 * CHUNK as u64;
@@ -145,6 +161,7 @@ impl Snapshotter {
                 percent: Some(percent),
             }));
         });
+
         let stored = slot.store(self.snapshots.clone(), displaced, body).await;
         let message = stored.inspect_err(|refusal| {
             warn!(self.replica.logger, "failed to receive a snapshot"; "from" => sender,
@@ -152,6 +169,7 @@ impl Snapshotter {
         })?;
         info!(self.replica.logger, "snapshot received"; "from" => sender,
             "index" => position.index, "term" => position.term, "bytes" => size);
+
         if self.replica.inbox.deliver(from, &mut vec![message]) {
             Ok(())
         } else {
@@ -167,7 +185,8 @@ impl Snapshotter {
     /// Schedules the same removal, and returns the work. It blocks if the files are on a disk.
     pub(crate) fn removal(self: &Arc<Self>, obsolete: Obsolete) -> impl FnOnce() + Send + use<> {
         let Obsolete { below: keep, kept, spare } = obsolete;
-        let (removal, this) = (self.snapshots.schedule_removal(), self.clone());
+        let removal = self.snapshots.schedule_removal();
+        let this = self.clone();
         move || {
             let needed = |index| kept.contains(&index) || lock(&this.in_use).contains(&index);
             if let Err(error) = removal.run(keep, spare, needed) {
@@ -224,6 +243,7 @@ struct Sending {
 impl Drop for Sending {
     fn drop(&mut self) {
         let Snapshotter { replica, in_use, .. } = &*self.snapshotter;
+        // Only one occurrence is removed, because another transfer may send the same file.
         lock(in_use).extract_if(.., |index| *index == self.position.index).next();
         replica.inbox.complete(Event::Snapshot(SnapshotEvent::Sent { to: self.to, how: self.how }));
     }
@@ -257,10 +277,15 @@ impl Sending {
     async fn send(&self, mut message: Message, reading: &Arc<Reading>) -> Result<u64, String> {
         let Snapshotter { replica, snapshots, link, .. } = &*self.snapshotter;
         let pace = &replica.host.rates.sending;
-        let (snapshots, position, to) = (snapshots.clone(), self.position, self.to);
+        let snapshots = snapshots.clone();
+        let position = self.position;
+        let to = self.to;
+
         let opened = blocking(move || snapshots.open_numbered(position)).await?;
         let (mut reader, file) = opened.map_err(|e| reading.fail(position, &e))?;
-        let (size, chunk) = (reader.meta().size, pace.chunk(CHUNK));
+        let size = reader.meta().size;
+        let chunk = pace.chunk(CHUNK);
+
         let send = async {
             if transfer::offer(&mut message, reader.meta(), file, chunk as u64) {
                 let held = link.snapshot_held(to, file).await?;
@@ -270,7 +295,9 @@ impl Sending {
                     reader.skip(held.bytes, held.crc32);
                 }
             }
-            let (offset, inbox) = (message.resume.offset, replica.inbox.clone());
+
+            let offset = message.resume.offset;
+            let inbox = replica.inbox.clone();
             let report = move |percent| {
                 inbox.complete(Event::Snapshot(SnapshotEvent::Progress { to, percent }))
             };
@@ -278,6 +305,7 @@ impl Sending {
             let body = with_progress(body, offset, size, report).boxed();
             link.send_snapshot(message, body).await.map(|()| size - offset)
         };
+
         tokio::select! {
             biased;
             sent = send => sent.map_err(|e| e.to_string()),

@@ -74,7 +74,8 @@ impl State {
         Ok(self.partial.is_none())
     }
 
-    /// Executes one step of the upload.
+    /// Executes one step of the upload. The partial file is taken out of `self` for the step, so a
+    /// step that fails or cancels drops the file.
     pub(crate) fn take(
         &mut self,
         scope: &Scope,
@@ -88,6 +89,7 @@ impl State {
         let is_late =
             || scope.view().membership.as_ref().is_some_and(|m| m.index > backup.membership);
         let is_finished = self.finished.as_ref().is_some_and(|f| f.backup == backup);
+
         let own = self.partial.take_if(|(id, ..)| *id == backup).map(|(_, writer, _)| writer);
         let writer = match (step, own) {
             (Step::Begin(_), Some(writer)) => writer,
@@ -115,11 +117,13 @@ impl State {
             }
             (Step::Cancel(_) | Step::Commit(_), _) => return Ok(()),
         };
+
         self.partial = Some((backup, writer, Time::now()));
         Ok(())
     }
 }
 
+/// Computes [`Finished::term`] (R61).
 fn least_term(scope: &Scope, backup: &SnapshotMeta) -> Term {
     match scope.view().cluster() {
         Some((own, _)) if own == backup.membership.cluster_id => backup.position.term,

@@ -40,14 +40,17 @@ impl Trial {
         let (done, result) = watch::channel(None);
         tasks::thread("raftline-trial", move || {
             let checked = dir.open_backup(backup).map_err(Error::from).and_then(|reader| {
-                let (position, size) = (reader.meta().position, reader.meta().size);
+                let position = reader.meta().position;
+                let size = reader.meta().size;
                 let snapshot = Snapshot::new(position.index, size, reader.into_body());
                 check(&mut snapshot.beside(&dir.path(position)))
             });
-            done.send_replace(Some(checked.map_err(|error| match OutOfSpace::find(&error) {
+
+            let outcome = checked.map_err(|error| match OutOfSpace::find(&error) {
                 Some(_) => Failure::NoSpace,
                 None => Failure::Unreadable(reason_of(error)),
-            })));
+            });
+            done.send_replace(Some(outcome));
         })?;
         Ok(Self(result))
     }

@@ -113,12 +113,19 @@ impl fmt::Display for Standing {
             ("lists-sender", self.lists_sender),
         ];
         let Self { own, initial, listed, .. } = self;
+
         write!(f, "{PREFIX} listed={listed}")?;
-        flags
-            .iter()
-            .filter(|(_, is_set)| *is_set)
-            .try_for_each(|(name, _)| write!(f, " {name}=true"))?;
-        own.iter().try_for_each(|own| write!(f, " own={own}"))?;
-        initial.iter().try_for_each(|initial| write!(f, " initial={initial}"))
+        for (name, is_set) in flags {
+            if is_set {
+                write!(f, " {name}=true")?;
+            }
+        }
+        if let Some(own) = own {
+            write!(f, " own={own}")?;
+        }
+        if let Some(initial) = initial {
+            write!(f, " initial={initial}")?;
+        }
+        Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! Names the command at which a state in SQLite hangs, in the health and in the data directory.
 //!
-//! The note is that of a failure at this command. So however the run ends, the next one can skip
-//! exactly that command, if a quorum has hung at it and no member has applied it (R35).
+//! A hang is recorded as a `Note::Failed` at that command. So however the run ends, the next run
+//! can skip exactly that command, if a quorum has hung at it and no member has applied it (R35).
 //!
 //! Invariant: if the command ends after all, its note is removed before it counts as applied.
 
@@ -36,6 +36,7 @@ impl Applier {
         self.replica.config.election_timeout().max(LEAST_PATIENCE)
     }
 
+    /// The running call, if it has taken longer than [`Applier::patience`].
     fn hanging(&self) -> Option<Call> {
         self.replica
             .database
@@ -44,11 +45,14 @@ impl Applier {
             .filter(|call| call.began.elapsed() > self.patience())
     }
 
-    /// Never blocks; must be called in the node's runtime.
+    /// Starts a report on a blocking thread if a hang has begun or ended. Never blocks; must be
+    /// called in the node's runtime.
     pub(crate) fn check_hang(self: &Arc<Self>) {
+        // If the lock is held, a report is being written, and a later tick checks again.
         let Ok(reported) = self.watchdog.hangs.reported.try_lock().map(|call| *call) else {
             return;
         };
+
         if reported != self.hanging()
             && !self.watchdog.hangs.is_report_queued.swap(true, Ordering::AcqRel)
         {
@@ -61,7 +65,7 @@ impl Applier {
         }
     }
 
-    /// The replica stops, so it does not wait for a call that hangs.
+    /// Interrupts a call that hangs, now or later. Call it when the replica stops.
     pub(crate) fn interrupt_hang(&self) {
         if let Some(calls) = self.replica.database.calls() {
             calls.stop(self.patience());
@@ -71,7 +75,7 @@ impl Applier {
     /// Call it on the thread of the Store, after each batch, sync and restore.
     ///
     /// # Errors
-    /// `ShuttingDown` if that was interrupted.
+    /// `ShuttingDown` if that call of the Store was interrupted.
     pub(crate) fn settle_hang(&self) -> Result<()> {
         let Some(calls) = self.replica.database.calls() else { return Ok(()) };
         self.report_hang();
@@ -86,6 +90,7 @@ impl Applier {
         if before == hanging {
             return;
         }
+
         let add = hanging.and_then(note);
         let remove = before.and_then(note);
         if let Some(notes) = self.watchdog.hangs.notes.get().filter(|_| add != remove)
@@ -94,6 +99,7 @@ impl Applier {
             warn!(self.replica.logger, "cannot record in the data directory which command hangs, \
                 so this node may not count towards the quorum for a skip"; "error" => %error);
         }
+
         self.replica.set_alarm(Kind::CommandHangs, hanging.map(|call| self.describe(call)));
     }
 
@@ -102,9 +108,11 @@ impl Applier {
             return "wake or next_wake has not returned. If it is endless, start a fixed program"
                 .to_owned();
         };
-        let way = match self.replica.is_hosted() {
-            true => format!("run `raftctl retry --group KIND/NAME --skip {index}`"),
-            false => format!("restart every node with {index} in Config::skip_apply"),
+
+        let way = if self.replica.is_hosted() {
+            format!("run `raftctl retry --group KIND/NAME --skip {index}`")
+        } else {
+            format!("restart every node with {index} in Config::skip_apply")
         };
         format!("command {position} of entry {index} has not returned. If it is endless, {way}")
     }

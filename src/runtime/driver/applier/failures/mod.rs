@@ -14,6 +14,10 @@
 //! | `hangs` | names a command that does not return |
 //!
 //! The decisions themselves need no IO, and are in [`Skips`] and [`Suspects`].
+//!
+//! A command is *skipped* if the Store fails at it and the operator lists its entry in
+//! `Config::skip_apply`. It is *refused* if it fits on no replica. In both cases the command is
+//! *withheld*: the Store does not run it.
 
 #[cfg(feature = "sqlite")]
 mod hangs;
@@ -124,10 +128,12 @@ impl Failures {
         // The rare steps are boxed, so that they do not enlarge the future of every apply task.
         while let Some(first) = entries.first_mut() {
             let index = first.index;
+            // An entry that has lacked space first waits for room or for a refusal (R58).
             let has_lacked = self.skips.refusals.lack(index).is_some();
             if has_lacked {
                 Box::pin(self.await_decision(index, first.protocol, reader)).await?;
             }
+
             if self.shared.queue.covers(index) {
                 if has_lacked {
                     // A snapshot does not show which commands were refused.
@@ -135,6 +141,7 @@ impl Failures {
                 }
                 break;
             }
+
             if self.skips.concerns(index)
                 && !Box::pin(self.settle(index, first.protocol < SKIPS_BY_COMMAND)).await?
             {
@@ -144,6 +151,9 @@ impl Failures {
             if has_lacked {
                 self.forget_lacks(index).await?;
             }
+
+            // An entry goes alone if the Store holds a part of it, or to find the entry that does
+            // not fit (R58, step 1).
             let is_alone = resumes(&**reader.store) || index <= self.space.tight_through;
             let most = if is_alone { 1 } else { self.suspects.batch_len(entries).min(MAX_BATCH) };
             return Ok(Some(self.skips.batch_len(entries.get(..most).unwrap_or_default())));
@@ -163,6 +173,7 @@ impl Failures {
         let is_split = resumes(store) || self.suspects.splits(first) || is_on_trial;
         let refused = self.skips.refusals.refused(first);
         let skipped = self.skips.recorded(first);
+
         batch.mark(&skipped, is_split);
         batch.refuse(&refused);
         Exceptions {
@@ -180,7 +191,8 @@ impl Failures {
         self.forget_lacks(index).await
     }
 
-    /// Call it before the state may come to include this entry.
+    /// Durably removes the notes about lacks of space up to this index. Call it before the state
+    /// may come to include that entry, because the notes claim that it was never applied.
     async fn forget_lacks(&mut self, index: Index) -> Result<()> {
         let outdated = self.skips.refusals.take_outdated(index);
         if outdated.is_empty() { Ok(()) } else { self.write_notes(Vec::new(), outdated).await }

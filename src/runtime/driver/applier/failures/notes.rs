@@ -54,11 +54,14 @@ impl Note {
         }
     }
 
+    /// The inverse of [`Note::name`]. It builds every note that the numbers in the name could stand
+    /// for, and returns the note with exactly this name.
     fn parse(name: &str) -> Option<Self> {
         // Every candidate below has one of these prefixes. This saves formatting them for other files.
         if !name.starts_with("skip") && !name.starts_with("apply") {
             return None;
         }
+
         let numbers: Vec<Index> = name.split('-').filter_map(|part| part.parse().ok()).collect();
         let [first, last, third, fourth] = [0, 1, 2, 3].map(|at| numbers.get(at).map_or(0, |n| *n));
         let failed = |culprit| Self::Failed { first, last, unapplied: third, culprit };
@@ -68,6 +71,7 @@ impl Note {
             is_unapplied: !name.ends_with("-unsure"),
             round: numbers.get(3).map(|round| *round as u32),
         };
+
         // A number that is too large for a position changes the name, and so matches no note.
         let candidates = [
             Self::Skipped(first),
@@ -192,6 +196,7 @@ pub(crate) fn skipped(notes: &[Note]) -> BTreeSet<Index> {
     notes.iter().filter_map(index).collect()
 }
 
+/// Treats an error of the kind `harmless` as success.
 fn unless(result: io::Result<()>, harmless: ErrorKind) -> io::Result<()> {
     result.or_else(|e| if e.kind() == harmless { Ok(()) } else { Err(e) })
 }

@@ -1,4 +1,12 @@
-//! Writes the [`Note`]s about calls of the Store: a replay before it, and a failure after it.
+//! Writes the [`Note`]s from which the next run learns at which entries the Store has failed.
+//!
+//! 1. During the replay after a start, `Note::Applying` names the entries *before* each call of the
+//!    Store, because a process that aborts in the call can write nothing afterwards.
+//! 2. If a call fails, `Note::Failed` takes its place, with the command's position if it is known.
+//! 3. Once the Store has applied those entries, the notes are removed.
+//!
+//! The next run uses the notes to narrow the failure down to one command (`Suspects::new`), and as
+//! this node's evidence when the members decide on a skip (`Skips::new`, R35).
 
 use std::io::ErrorKind::{QuotaExceeded, StorageFull};
 
@@ -30,8 +38,8 @@ impl Failures {
         }
     }
 
-    /// Before the Store is called with these entries, records in the data directory that they are
-    /// being applied, if that is needed.
+    /// Call it before the Store gets these entries. During a replay, it records them in the data
+    /// directory. It also removes the notes of an earlier failure at these entries.
     pub(crate) async fn note_call(&mut self, first: Index, last: Index) {
         if let Some(wanted) = self.suspects.during(first, last) {
             self.replace_notes(wanted).await;
@@ -43,6 +51,7 @@ impl Failures {
         if self.suspects.is_cleared_at(applied) {
             self.replace_notes(Vec::new()).await;
         }
+
         let settled = self.skips.take_settled(applied);
         if settled.is_empty() {
             return;
@@ -59,16 +68,24 @@ impl Failures {
     pub(crate) async fn note_failure(&mut self, mut failure: Failure) -> Option<&'static str> {
         let notes = self.notes.clone();
         let low = self.shared.replica.config.disk_reserve.max(LOW_SPACE);
-        if matches!(on_disk(move || Ok(notes.free_space())).await, Ok(Some(free)) if free < low) {
+        let is_disk_low =
+            matches!(on_disk(move || Ok(notes.free_space())).await, Ok(Some(free)) if free < low);
+        if is_disk_low {
             failure.cause = Cause::Resource;
         }
+
         let (note, remedy) = self.suspects.failed(failure, self.is_durable);
         self.replace_notes(vec![note]).await;
         remedy
     }
 
-    /// Replaces the notes in the data directory by `wanted`. A failure is only logged, because
-    /// these notes merely improve an error message.
+    /// Replaces the `Applying` and `Failed` notes in the data directory by `wanted`.
+    ///
+    /// An error of the disk is only logged, although the next run relies on these notes. If a note
+    /// is missing, that run does not know of the failure or of the command's position, so the node
+    /// may not count towards the quorum for a skip (R35) until it has failed again and recorded
+    /// that. The record of a skip itself must be durable, and goes through
+    /// [`Failures::write_notes`] (R32).
     async fn replace_notes(&mut self, wanted: Vec<Note>) {
         let old = std::mem::replace(&mut self.suspects.notes, wanted.clone());
         let notes = self.notes.clone();
@@ -82,6 +99,7 @@ impl Failures {
             }
             added
         });
+
         if let Err(error) = written.await
             && self.note_warnings.admit().is_some()
         {
@@ -113,6 +131,7 @@ fn is_shortage(error: &StorageError) -> bool {
     error.is_out_of_files() || matches!(source.kind(), StorageFull | QuotaExceeded)
 }
 
+/// Runs work on a blocking thread, once. A panic becomes an `Internal` error.
 pub(super) async fn on_disk<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, StorageError> + Send + 'static,
 ) -> Result<T> {

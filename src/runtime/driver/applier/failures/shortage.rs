@@ -1,7 +1,12 @@
-//! Waits while the disk of the Store has no space for a write (R58).
+//! Waits while the disk of the Store has no space for a write, and answers reads meanwhile (R58).
 //!
-//! Invariant: meanwhile a read is answered only if it accepts the state as it is. Any other one waits
-//! for as long as a refusal takes, and then fails with the cause.
+//! A [`Shortage`] describes the write that has not fitted, and [`Applier::has_room`] decides when
+//! another attempt is worthwhile. For an entry, `refusing` drives the wait, because the members may
+//! refuse its command. A restore is never refused, and waits in [`Failures::await_room`].
+//!
+//! Invariant: during the wait, a read is answered only if it accepts the state as it is. Any other
+//! read is *deferred*. It waits for up to an election timeout, which leaves time for a refusal, and
+//! then fails with the cause.
 
 use std::mem;
 use std::pin::pin;
@@ -27,20 +32,24 @@ use crate::types::Index;
 
 /// A write is repeated at once if the disk has gained this many bytes, and has what it asked for.
 const LEAST_GAIN: u64 = 1 << 20;
-/// Otherwise it is repeated after this multiple of its duration, and this many election timeouts. The
-/// free space does not show a quota, or a reader that has kept the WAL from being reused.
+/// Without such a gain, a write is repeated after `PAUSE_FACTOR` times its duration plus
+/// `PAUSE_TIMEOUTS` election timeouts. It may fit by then, because the free space does not show a
+/// quota, or a reader that has kept the WAL from being reused.
 const PAUSE_FACTOR: u32 = 10;
 const PAUSE_TIMEOUTS: u32 = 3;
 
-/// A write that has not fitted. The default stands for one of an earlier run, which is repeated at once.
+/// A write that has not fitted. The default value stands for a write of an earlier run, which is
+/// repeated at once.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Shortage {
-    /// The bytes that it was expected to write.
+    /// The bytes that the write was expected to take. Only a predicted shortage has them.
     expected: u64,
-    /// The free bytes that it needs at least, and those that were left after it.
+    /// The write needs at least this many free bytes.
     pub(super) needed: u64,
+    /// The bytes that were free when the shortage was found.
     pub(super) free: u64,
-    /// None if it was not attempted, because `expected` did not fit.
+    /// When the write is repeated even without more free space. None if the shortage was predicted,
+    /// so that the write was never attempted.
     retry_at: Option<Instant>,
 }
 
@@ -50,17 +59,18 @@ pub(super) struct Space {
     pub(super) shortage: Shortage,
     /// The entries up to this index are applied one at a time, to find the one that does not fit.
     pub(super) tight_through: Index,
-    /// An entry that cannot be refused, so that it may use the reserve.
+    /// The index of an entry that cannot be refused, and may therefore use the disk reserve.
     pub(super) obligatory: Index,
     /// Since when the Store has made no progress.
     since: Option<Instant>,
+    /// What the node was last told about the wait.
     reported: StoreWait,
     /// The reads that need a later state.
     deferred: Vec<Read>,
 }
 
-/// The lack of space in an error of this Store, if the call can be repeated. Only a Store with marks
-/// shows how far a call has come.
+/// The lack of space in an error of this Store, if the call can be repeated. That needs a Store
+/// which records how many commands of an entry it has applied (`Store::applied_commands`).
 pub(crate) fn lack_in<'a>(store: &impl Store, error: &'a Error) -> Option<&'a OutOfSpace> {
     OutOfSpace::find(error).filter(|_| store.applied_commands().is_some())
 }
@@ -76,20 +86,21 @@ impl Applier {
         Some(Shortage { expected, needed, free: self.free_space(), retry_at: None })
     }
 
-    /// The shortage of an attempt that has failed after this time.
+    /// The shortage of an attempt that has run for `took`, and then failed for lack of space.
     pub(crate) fn shortage_after(&self, took: Duration, needed: u64) -> Shortage {
         let pause = took * PAUSE_FACTOR + self.replica.config.election_timeout() * PAUSE_TIMEOUTS;
         let retry_at = Some(Instant::now() + pause);
         Shortage { expected: 0, needed, free: self.free_space(), retry_at }
     }
 
+    /// Whether another attempt at the write may succeed (R58, steps 2 and 5).
     pub(super) fn has_room(&self, shortage: Shortage) -> bool {
         let Shortage { expected, needed, free, retry_at } = shortage;
         match retry_at {
             None => needed == 0 || self.disk.needed_for(expected).is_none(),
             Some(at) => {
-                at <= Instant::now()
-                    || self.free_space() >= needed.max(free.saturating_add(LEAST_GAIN))
+                let wanted = needed.max(free.saturating_add(LEAST_GAIN));
+                at <= Instant::now() || self.free_space() >= wanted
             }
         }
     }
@@ -128,6 +139,8 @@ impl Failures {
         Ok(())
     }
 
+    /// Ends a wait for space. The deferred reads go back into the queue, behind the jobs that they
+    /// need. The running queries finish, because the next write needs the Store for itself.
     pub(super) async fn end_overtaking(&mut self, reader: &mut Reader<'_, impl Store>) {
         self.shared.queue.end_overtaking(Job::Query(mem::take(&mut self.space.deferred)));
         self.set_wait(StoreWait { has_reported: false, ..self.space.reported });
@@ -158,6 +171,7 @@ impl Failures {
                 Either::Right((Some(Job::Query(reads)), _)) => reads,
                 Either::Right(_) => return Err(Error::ShuttingDown),
             };
+
             let (possible, later): (Vec<_>, Vec<_>) =
                 reads.into_iter().partition(|read| match read.freshness {
                     Freshness::Stale => true,
@@ -165,14 +179,17 @@ impl Failures {
                     Freshness::Linearizable => false,
                 });
             self.space.deferred.extend(later);
+
             // If space is back, the cause is out of date, and the next check decides.
             if !shared.has_room(self.space.shortage) {
                 self.fail_deferred();
             }
+
             reader.query(possible).await;
         }
     }
 
+    /// Fails the deferred reads with the cause of the wait. Does nothing until the wait is overdue.
     fn fail_deferred(&mut self) {
         let Some((_, reason)) = lock(&self.shared.replica.failures.wait).clone() else { return };
         for read in self.space.deferred.drain(..) {
@@ -180,7 +197,9 @@ impl Failures {
         }
     }
 
-    /// Reports the wait to the node, and after an election timeout also to the health and to readers.
+    /// Reports the wait to the node. After an election timeout the wait is *overdue*: it raises an
+    /// alarm, and fails the deferred reads. With `has_reported`, the node takes entries beyond
+    /// `Config::max_apply_lag`, because the decision is among them (R58, step 6).
     pub(super) fn report_wait(&mut self, index: Index, has_reported: bool, cause: &str) {
         let Applier { replica, disk, .. } = &*self.shared;
         let since = *self.space.since.get_or_insert_with(Instant::now);
@@ -191,15 +210,17 @@ impl Failures {
             replica.set_alarm(Kind::StoreDiskFull, Some(reason));
             self.fail_deferred();
         }
+
         self.set_wait(StoreWait { has_reported, is_overdue });
     }
 
-    /// Call it whenever the Store has made progress.
+    /// Clears the wait and its alarm. Call it whenever the Store has made progress.
     #[inline]
     pub(crate) fn end_wait(&mut self) {
         if self.space.since.take().is_none() {
             return;
         }
+
         self.set_wait(StoreWait::default());
         if lock(&self.shared.replica.failures.wait).take().is_some() {
             self.shared.replica.set_alarm(Kind::StoreDiskFull, None);

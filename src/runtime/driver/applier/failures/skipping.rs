@@ -47,13 +47,15 @@ pub(crate) fn answer(
     if let Some(decision) = proposed {
         replica.propose_decision(decision);
     }
+
     // The index is read first: a skip is published before the Store moves past its entry.
     let applied = replica.status.borrow().applied;
     let standing = lock(&replica.failures.skips).as_ref()?.standing(index, applied);
     Some(peer_request::reply(index, standing.encode_to_vec().into()))
 }
 
-/// None if the member does not answer, or runs an older release.
+/// Asks one member what it knows about the entry at `index`. None if the member does not answer, or
+/// runs an older release.
 pub(super) async fn ask(
     replica: &ReplicaHandle,
     member: &Member,
@@ -74,16 +76,22 @@ async fn poll(replica: &ReplicaHandle, skips: &Skips, index: Index, is_patient: 
     let Some(membership) = &view.membership else {
         return Poll { own, voters: vec![own], ..Poll::default() };
     };
+
     let votes = |m: &&Member| membership.role(m.raft_id) == Some(MemberRole::Voter);
     let voters = membership.members.iter().filter(votes).map(|m| m.node_id).collect();
     let others: Vec<&Member> =
         membership.members.iter().filter(|m| m.node_id != own && m.has_joined()).collect();
+
     // A member that is down must not delay each entry of a batch by an election timeout.
-    let timeout = |other: &Member| match skips.awaits(index, other.node_id) {
-        true => replica.config.election_timeout(),
-        false => replica.config.heartbeat,
+    let timeout = |other: &Member| {
+        if skips.awaits(index, other.node_id) {
+            replica.config.election_timeout()
+        } else {
+            replica.config.heartbeat
+        }
     };
     let asked: Vec<_> = others.iter().map(|m| ask(replica, m, index, None, timeout(m))).collect();
+
     let mut poll = Poll { own, voters, ..Poll::default() };
     for (other, answer) in others.iter().zip(join_all(asked).await) {
         match answer {
@@ -96,7 +104,7 @@ async fn poll(replica: &ReplicaHandle, skips: &Skips, index: Index, is_patient: 
     poll
 }
 
-/// A position, for the log.
+/// The position of a command, as log lines show it.
 pub(super) fn name_of(position: u32) -> String {
     match position {
         ALL => "all".to_owned(),
@@ -123,12 +131,18 @@ impl Failures {
         self.shared.watchdog.is_asking.store(false, Ordering::Relaxed);
         self.shared.replica.set_alarm(Kind::CommandHangs, None);
         let Some(positions) = verdict? else { return Ok(false) };
+
         let new = &positions - &self.skips.recorded(index);
-        let note = |position: &u32| match is_whole || zoo::has(Bug::NeighboursSkipped) {
-            true => Note::Skipped(index),
-            false => Note::SkippedCommand { index, position: *position },
+        let note = |position: &u32| {
+            if is_whole || zoo::has(Bug::NeighboursSkipped) {
+                Note::Skipped(index)
+            } else {
+                Note::SkippedCommand { index, position: *position }
+            }
         };
         if positions.is_empty() && self.skips.is_listed(index) {
+            // The entry is listed, but no command is known to fail. In a *trial*, the Store gets
+            // the entry, to find out whether and where it fails.
             self.skips.begin_trial(index);
             self.publish_skips();
             // If the Store applies the entry, the next start must refuse the setting.
@@ -140,6 +154,7 @@ impl Failures {
             new.iter().for_each(|position| self.skips.record(note(position)));
             self.publish_skips();
         }
+
         for position in positions {
             let command = name_of(position);
             warn!(self.shared.replica.logger, "a command is skipped by Config::skip_apply, now and at every later start";
@@ -148,10 +163,13 @@ impl Failures {
         Ok(true)
     }
 
+    /// Asks the members until the positions to skip are decided. None if a snapshot covers the
+    /// entry. `is_whole` means that the entry cannot be skipped in part.
     async fn verdict(&mut self, index: Index, is_whole: bool) -> Result<Option<Positions>> {
         if let Some(positions) = self.skips.settled(index) {
             return Ok(Some(positions));
         }
+
         let Applier { replica, queue, .. } = &*self.shared;
         let config = &replica.config;
         let deadline = Instant::now() + config.election_timeout() * PATIENCE;
@@ -166,6 +184,7 @@ impl Failures {
                 Verdict::Wait(_) if queue.is_closed() => return Err(Error::ShuttingDown),
                 Verdict::Wait(reason) => reason,
             };
+
             if logged.as_ref() != Some(&reason) {
                 self.report_verdict_wait(index, &reason);
                 logged = Some(reason);
@@ -175,8 +194,9 @@ impl Failures {
         Ok(None)
     }
 
-    /// Mentions the setting only if it lists the entry. Any other may be an acknowledged write, at
-    /// which a kill or a power cut has interrupted the last run.
+    /// Logs why the verdict waits. It mentions `Config::skip_apply` only if that lists the entry.
+    /// Any other entry may be an acknowledged write, at which a kill or a power cut has interrupted
+    /// the last run.
     fn report_verdict_wait(&self, index: Index, reason: &str) {
         let replica = &self.shared.replica;
         if self.skips.is_listed(index) {
@@ -194,6 +214,7 @@ impl Failures {
         }
     }
 
+    /// Adds and removes notes durably. It waits while disk space or file descriptors are lacking.
     pub(super) async fn write_notes(&self, add: Vec<Note>, remove: Vec<Note>) -> Result<()> {
         let notes = self.notes.clone();
         self.shared.on_disk_with_retry(move || notes.change(&add, &remove)).await

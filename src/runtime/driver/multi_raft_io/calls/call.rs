@@ -17,7 +17,8 @@ use crate::transport::Refusal;
 use crate::transport::wire::Frame;
 use crate::types::{Message, RaftId};
 
-/// The number beside a chunk. Release 0.3 takes every other number than 0 for `READ_INDEX`.
+/// The number beside a `Frame::Chunk`, which says what kind of request the chunk is. Release 0.3
+/// takes every number other than 0 for `READ_INDEX`.
 const QUERY: u64 = 0;
 const READ_INDEX: u64 = 1;
 const CHANGES: u64 = 2;
@@ -70,7 +71,9 @@ impl Call {
             Self::Request(request, gate) => {
                 let millis = gate.and_then(|gate| u64::try_from(gate.patience?.as_millis()).ok());
                 let patience = millis.into_iter().flat_map(u64::to_le_bytes).collect();
-                (gate.map_or(0, |g| u64::from(g.program) + 1), Frame::Request(request), patience)
+                // The number 0 stands for a request without a gate.
+                let number = gate.map_or(0, |gate| u64::from(gate.program) + 1);
+                (number, Frame::Request(request), patience)
             }
             Self::Query(query, freshness, timeout) => {
                 let mut bytes = match freshness {
@@ -144,6 +147,7 @@ fn is_cancel(frame: &Frame) -> bool {
     matches!(frame, Frame::Held(_))
 }
 
+/// Encodes the three parts of a request, in the layout that the head of this module describes.
 pub(super) fn join(number: u64, frame: Frame, bytes: &[u8]) -> Bytes {
     let frame = frame.encode();
     let mut body = Vec::with_capacity(12 + frame.len() + bytes.len());
@@ -154,6 +158,7 @@ pub(super) fn join(number: u64, frame: Frame, bytes: &[u8]) -> Bytes {
     body.into()
 }
 
+/// The inverse of [`join`].
 pub(super) fn split(mut body: Bytes) -> Result<(u64, Frame, Bytes), Refusal> {
     let number = body.try_get_u64_le().map_err(|_| truncated())?;
     let length = body.try_get_u32_le().map_err(|_| truncated())? as usize;

@@ -1,6 +1,8 @@
 //! Sends a request through a third node if the link to its receiver is broken.
 //!
-//! Leadership moves away from a broken link between two replicas. This is for a caller without one.
+//! Leadership moves away from a broken link between two replicas. A detour is for a caller whose
+//! node has no replica of the group. The third node is the *relay*.
+//!
 //! Invariant: a request is relayed once at most, and its outcome never becomes more certain.
 
 use std::sync::PoisonError;
@@ -53,6 +55,8 @@ impl Attempts<'_> {
     ) -> Result<Frame, TransportError> {
         let hub = self.hub;
         let lasts = hub.host.config.election_timeout() * DETOUR_TIMEOUTS;
+
+        // After a failure, the relays take turns in the order of their raft ids.
         let failed = lock(&hub.calls).failed_ways.get(&node).copied();
         let relay = match failed {
             _ if !hub.hears(node) => {
@@ -61,6 +65,7 @@ impl Attempts<'_> {
             Some((way, at)) if at.elapsed() < lasts => hub.relay(node, way),
             Some(_) | None => None,
         };
+
         let response = match relay {
             Some(relay) => self.call(relay, group, Call::Relay(node, call.encode())).await,
             None => self.call(node, group, call).await,
@@ -86,6 +91,7 @@ pub(super) async fn pass_on(
     {
         return Err(unknown_kind());
     }
+
     // The limit only frees this task if the response is lost, so it outlasts the caller.
     let margin = hub.host.config.request_timeout * 2;
     let limit = match &call {
@@ -95,6 +101,7 @@ pub(super) async fn pass_on(
         _ if call.can_be_cancelled(group) => super::LONGEST_QUERY.max(margin),
         _ => margin,
     };
+
     let reason = match clock::timeout(limit, hub.call(to, group, call)).await {
         Some(Ok(frame)) => return Ok(frame),
         Some(Err(TransportError::Refused(refusal))) => return Err(refusal),

@@ -44,7 +44,8 @@ pub(crate) const LONGEST_QUERY: Duration = Duration::from_secs(60);
 /// The requests that wait for their responses, with the node that each was sent to.
 #[derive(Debug)]
 pub(super) struct Pending {
-    /// It begins at a random number, so that a response to an earlier run matches nothing.
+    /// The id of the last request. The ids begin at a random number, so that a response to an
+    /// earlier run matches no request.
     last_id: u64,
     waiting: BTreeMap<u64, (RaftId, oneshot::Sender<Bytes>)>,
     /// The requests that have failed with `Lost`, and their responses, until their callers have gone.
@@ -82,22 +83,29 @@ impl Pending {
     }
 }
 
-/// Forgets a request whose caller has gone away. For a query it has the group, and cancels it.
-struct Forget<'a>(&'a Hub, u64, Option<GroupId>);
+/// A request that was sent. Dropping it removes the request from [`Pending`], and cancels a query
+/// that still waits for its response.
+struct RequestGuard<'a> {
+    hub: &'a Hub,
+    id: u64,
+    /// The group of a query that can be cancelled. None for any other request.
+    queried: Option<GroupId>,
+}
 
-impl Drop for Forget<'_> {
+impl Drop for RequestGuard<'_> {
     fn drop(&mut self) {
-        let mut calls = lock(&self.0.calls);
-        calls.lost.remove(&self.1);
-        if let Some(((node, _), group)) = calls.waiting.remove(&self.1).zip(self.2) {
+        let mut calls = lock(&self.hub.calls);
+        calls.lost.remove(&self.id);
+        if let Some(((node, _), group)) = calls.waiting.remove(&self.id).zip(self.queried) {
             calls.last_id = calls.last_id.wrapping_add(1);
-            let cancel = Rpc::Call { id: calls.last_id, body: Call::Cancel(self.1).encode() };
-            self.0.order(HubOrder::Send(node, group, cancel));
+            let cancel = Rpc::Call { id: calls.last_id, body: Call::Cancel(self.id).encode() };
+            self.hub.order(HubOrder::Send(node, group, cancel));
         }
     }
 }
 
 impl Hub {
+    /// Whether a response is small enough for a bundle.
     fn fits(&self, response: &[u8]) -> bool {
         response.len() as u64 <= self.host.config.message_size() - super::BUNDLE_OVERHEAD / 2
     }
@@ -120,7 +128,7 @@ impl Hub {
 /// The requests of one caller. It holds those that were lost, one for each failed attempt.
 pub(crate) struct Attempts<'a> {
     hub: &'a Hub,
-    lost: Vec<Forget<'a>>,
+    lost: Vec<RequestGuard<'a>>,
 }
 
 impl<'a> Attempts<'a> {
@@ -130,7 +138,7 @@ impl<'a> Attempts<'a> {
 
     /// Takes the responses that have arrived after their requests failed with `Lost`.
     pub(crate) fn late_responses(&self) -> impl Iterator<Item = Frame> {
-        self.lost.iter().filter_map(|Forget(hub, id, _)| {
+        self.lost.iter().filter_map(|RequestGuard { hub, id, .. }| {
             let body = lock(&hub.calls).lost.get_mut(id)?.1.take()?;
             Frame::decode(body).ok()
         })
@@ -148,6 +156,7 @@ impl<'a> Attempts<'a> {
         let queried = call.can_be_cancelled(group).then_some(group);
         let (give, response) = oneshot::channel();
         let body = call.encode();
+
         let id = {
             let mut calls = lock(&hub.calls);
             // Under the lock, so that the news of a silent node finds this request.
@@ -162,10 +171,11 @@ impl<'a> Attempts<'a> {
             hub.order(HubOrder::Send(node, group, Rpc::Call { id, body }));
             id
         };
-        let forget = Forget(hub, id, queried);
+        let guard = RequestGuard { hub, id, queried };
+
         let lost = |reason: String| TransportError::Lost { addr: addr(), reason };
         let Ok(body) = response.await else {
-            self.lost.push(forget);
+            self.lost.push(guard);
             return Err(lost("it went silent, or has restarted".to_owned()));
         };
         match Frame::decode(body).map_err(|error| lost(error.to_string()))? {
@@ -181,11 +191,9 @@ pub(super) fn receive(hub: &Arc<Hub>, node: RaftId, group: GroupId, rpc: Rpc) {
         Rpc::Return { id, body } => {
             let mut calls = lock(&hub.calls);
             if calls.waiting.get(&id).is_some_and(|(to, _)| *to == node) {
-                calls
-                    .waiting
-                    .remove(&id)
-                    .into_iter()
-                    .for_each(|(_, give)| drop(give.send(body.clone())));
+                if let Some((_, give)) = calls.waiting.remove(&id) {
+                    let _ = give.send(body.clone());
+                }
             } else if let Some((_, late)) = calls.lost.get_mut(&id).filter(|(to, _)| *to == node) {
                 *late = Some(body);
             }
@@ -193,8 +201,10 @@ pub(super) fn receive(hub: &Arc<Hub>, node: RaftId, group: GroupId, rpc: Rpc) {
         Rpc::Call { id, body } => {
             let call = Call::decode(body);
             if let Ok(Call::Cancel(query)) = call {
-                return drop(lock(&hub.calls).queries.remove(&(node, query)));
+                lock(&hub.calls).queries.remove(&(node, query));
+                return;
             }
+
             let is_query = call.as_ref().is_ok_and(|call| call.can_be_cancelled(group));
             let query = is_query.then(|| hub.clone());
             let hub = hub.clone();
@@ -206,6 +216,7 @@ pub(super) fn receive(hub: &Arc<Hub>, node: RaftId, group: GroupId, rpc: Rpc) {
                     Ok(call) if group == 0 => answer_for_node(&hub, call).await,
                     Ok(call) => answer(&hub, group, node, call).await,
                 };
+
                 let mut body = response.unwrap_or_else(Frame::Refused).encode();
                 // The lane would drop it, and the caller would wait in vain.
                 if !hub.fits(&body) {
@@ -216,6 +227,8 @@ pub(super) fn receive(hub: &Arc<Hub>, node: RaftId, group: GroupId, rpc: Rpc) {
                 }
                 hub.order(HubOrder::Send(node, group, Rpc::Return { id, body }));
             };
+
+            // Only a query can be cancelled. Its task ends when its entry in `queries` is removed.
             let Some(hub) = query else { return drop(tasks::spawn(respond)) };
             let (cancel, cancelled) = oneshot::channel();
             lock(&hub.calls).queries.insert((node, id), cancel);
@@ -230,12 +243,14 @@ pub(super) fn receive(hub: &Arc<Hub>, node: RaftId, group: GroupId, rpc: Rpc) {
     }
 }
 
+/// Answers a request to group 0, which is a question about the replicas on this node.
 async fn answer_for_node(hub: &Hub, call: Call) -> Result<Frame, Refusal> {
     let Call::Query(question, ..) = call else { return Err(unknown_kind()) };
     let answer = hub.operations().ok_or_else(no_replica)?.answer(question).await;
     answer.map(Frame::Chunk).map_err(|error| Refusal::Busy(error.to_string()))
 }
 
+/// Passes a request of `node` to the local replica of a group.
 async fn answer(hub: &Hub, group: GroupId, node: RaftId, call: Call) -> Result<Frame, Refusal> {
     // An empty replica takes only a snapshot, and a removed one nothing. Callers must not wait.
     let is_transfer = matches!(call, Call::Snapshot(..) | Call::AskHeld { .. });
@@ -244,6 +259,7 @@ async fn answer(hub: &Hub, group: GroupId, node: RaftId, call: Call) -> Result<F
         is_transfer || members.as_ref().is_some_and(|m| !m.was_removed(hosted.raft_id))
     };
     let hosted = hub.hosted(group).filter(serves).ok_or_else(no_replica)?;
+
     match call {
         Call::Request(request, gate) => {
             if let (Some(Gate { program, patience }), Some(Kind::Propose(propose))) =
@@ -284,6 +300,7 @@ async fn answer(hub: &Hub, group: GroupId, node: RaftId, call: Call) -> Result<F
     }
 }
 
+/// Answers a [`Call::Changes`].
 async fn changes(hub: &Hub, hosted: &Hosted, after: Cursor) -> Result<Bytes, Refusal> {
     let retracts = || hosted.replica.retracts(after.index());
     if retracts() {
@@ -295,6 +312,7 @@ async fn changes(hub: &Hub, hosted: &Hosted, after: Cursor) -> Result<Bytes, Ref
         Err(ChangesError::Missed(missed)) => return Ok(encode_changes(Polled::Missed(missed))),
         Err(ChangesError::Failed(error)) => return Err(Refusal::Busy(error.to_string())),
     };
+
     let through = batch.position.parse().map_or(0, Cursor::index);
     // A change that fits into no message would end every stream at this position.
     let body = Some(encode_changes(Polled::Changes(batch))).filter(|body| hub.fits(body));

@@ -43,7 +43,8 @@ impl Drop for Running {
 }
 
 impl Calls {
-    /// `command` is None for `wake` and `next_wake`.
+    /// Shows a call as running until the guard is dropped. `command` is None for `wake` and
+    /// `next_wake`.
     pub(crate) fn begin(self: &Arc<Self>, command: Option<&Context>) -> Running {
         let command = command.map(|context| (context.index, context.offset));
         *lock(&self.running) = Some(Call { command, began: Instant::now() });
@@ -65,7 +66,11 @@ impl Calls {
     pub(crate) fn interrupts(&self) -> bool {
         let Some(limit) = self.limit.get() else { return false };
         let overdue = lock(&self.running).filter(|call| call.began.elapsed() > *limit);
-        overdue.inspect(|call| _ = self.interrupted.set(*call)).is_some()
+        let Some(call) = overdue else { return false };
+
+        // Only the first interrupted call is recorded.
+        let _ = self.interrupted.set(call);
+        true
     }
 
     /// Sleeps while the process lacks a resource. The running call then counts as just begun, so that

@@ -29,7 +29,8 @@ use crate::transport::TransportError;
 #[derive(Debug)]
 pub(crate) struct Forwarder {
     route: Route,
-    /// That of the last leader. The open requests to an earlier one must not delay commands.
+    /// The queue for the last leader. Each leader gets a new queue, because the open requests to an
+    /// earlier leader must not delay commands.
     queue: Option<Arc<Queue>>,
 }
 
@@ -61,8 +62,11 @@ impl Forwarder {
         match work {
             // The requests of hosted groups share the bundle of their turn, and need no stream.
             Forward::Propose(proposals) if !route.replica.is_hosted() && may_share(&proposals) => {
-                queue.take_if(|queue| queue.leader != *leader);
+                if queue.as_ref().is_some_and(|queue| queue.leader != *leader) {
+                    *queue = None;
+                }
                 let queue = queue.get_or_insert_with(|| Arc::new(Queue::new(leader.clone())));
+
                 let is_first = lock(&queue.batches).push(proposals);
                 if is_first {
                     tasks::spawn(route.clone().send_batch(queue.clone()));
@@ -111,16 +115,18 @@ impl Route {
         let batch = queue.next_batch().await;
         let commands = batch.len();
         let mut forwardings = self.plan(&queue.leader, Forward::Propose(batch));
-        // Nearly every batch is one request, so the first one stands for it.
+        // Nearly every batch is one request, so the batch counts as done when its first request is.
         if let Some(first) = forwardings.next() {
             forwardings.for_each(|forwarding| self.spawn(forwarding));
             self.run(first).await;
         }
+
         if lock(&queue.batches).close(commands) {
             queue.may_be_due.notify_one();
         }
     }
 
+    /// Sends the request, and repeats it for as long as [`Forwarding::finish`] asks for that.
     async fn run(self, mut forwarding: Forwarding) {
         loop {
             self.replica.locate(forwarding.leader.id, &mut forwarding.leader.addr);
@@ -135,6 +141,7 @@ impl Route {
             } else {
                 Err(Error::NoLeader)
             };
+
             let view = self.replica.view();
             let limit = self.replica.config.max_entry_size;
             match forwarding.finish(response, view.membership.as_ref(), limit) {
@@ -145,6 +152,7 @@ impl Route {
         }
     }
 
+    /// Waits for a connection to the leader. Returns false if that fails, or another node leads.
     async fn connect(&self, leader: &Leader) -> bool {
         let began = Instant::now();
         let reached = self.link.reach(leader, self.replica.config.request_timeout);
@@ -167,6 +175,7 @@ impl Route {
         let request = pb::Request { cluster_id, kind: Some(kind), order, ..pb::Request::default() };
         let began = Instant::now();
         let response = self.link.call(leader, request, LONGEST_TIMEOUT).await;
+
         match &response {
             // The health probe decides whether refusals are a problem.
             Ok(pb::Response { kind: Some(Answer::Refused(_)) }) => {}
@@ -192,6 +201,7 @@ impl Route {
                 }
                 () = sleep(replica.config.request_timeout) => {}
             }
+
             if !forwarding.is_awaited(self.is_served_by(leader)) {
                 let reason = format!("no answer within {:.1?}", began.elapsed());
                 let error = TransportError::Lost { addr: leader.addr.clone(), reason };

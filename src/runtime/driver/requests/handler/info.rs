@@ -28,6 +28,8 @@ impl PeerHandler {
         self.replica.host.bootstrap.ask(found).await.unwrap_or_else(|| self.describe(false))
     }
 
+    /// Builds the answer from this node's view. `lists_sender` is whether the sender is among the
+    /// seeds.
     fn describe(&self, lists_sender: bool) -> pb::InfoAnswer {
         let view = self.replica.view();
         let entering = &view.entering;
@@ -39,11 +41,13 @@ impl PeerHandler {
             Some(identity) => node_answer(identity.node_id, identity.boot, addr, standing),
             None => unopened_answer(entering.may_hold_data, addr, standing),
         };
+
         let Some((cluster, raft_id)) = view.cluster() else {
             let info = if entering.claims { with_claim(info) } else { info };
             let places = [&view.seeds[..], &entering.joins, &entering.met].concat();
             return pb::InfoAnswer { places, ..info };
         };
+
         let (leader_id, leader_addr) =
             self.replica.leader().map(|leader| (leader.id, leader.addr)).unwrap_or_default();
         pb::InfoAnswer {

@@ -1,7 +1,7 @@
 //! Follows a member to a new address, unless it still answers at its old one (R56).
 //!
-//! A copy of a data directory has a higher boot counter than the running original, so only that
-//! question distinguishes it from a member that has moved.
+//! A copy of a data directory has a higher boot counter than the running original, just as a member
+//! that has restarted elsewhere. Only an *inquiry*, a request to the old address, tells them apart.
 
 use std::sync::Arc;
 
@@ -26,10 +26,12 @@ pub(super) fn admit(replica: &Arc<ReplicaHandle>, hello: &pb::Hello) -> Result<(
     let Some((old, caller)) = old.map_err(Refusal::Sender)?.zip(replica.host.caller()) else {
         return record(replica, hello);
     };
+
     let last = replica.host.boot_counters().begin_inquiry(hello.from);
-    let refusal = match last.has_answered {
-        true => Refusal::Sender(is_a_copy(hello.from_node, &old, &hello.from_addr)),
-        false => Refusal::Busy(format!("checking that the sender has left {old}")),
+    let refusal = if last.has_answered {
+        Refusal::Sender(is_a_copy(hello.from_node, &old, &hello.from_addr))
+    } else {
+        Refusal::Busy(format!("checking that the sender has left {old}"))
     };
     if !last.is_running {
         caller.detach(inquire(replica.clone(), hello.clone(), old));
@@ -37,6 +39,7 @@ pub(super) fn admit(replica: &Arc<ReplicaHandle>, hello: &pb::Hello) -> Result<(
     Err(refusal)
 }
 
+/// Asks the old address of the sender, and records the new address if the member does not answer.
 async fn inquire(replica: Arc<ReplicaHandle>, hello: pb::Hello, old: String) {
     let has_answered = replica.host.answers_at(hello.from, &old, &hello.from_addr).await;
     if !has_answered {
@@ -59,6 +62,7 @@ pub(super) async fn check_change(
     if view.identity.is_some_and(|own| own.incarnation == *incarnation) && *addr != view.addr {
         return refusal(&view.addr);
     }
+
     let member = view.membership.as_ref().and_then(|m| m.by_incarnation(*node_id, *incarnation));
     let Some(member) = member.filter(|_| boot != 0) else { return Ok(()) };
     match old_addr(replica, member.raft_id, boot, addr).map_err(Error::Membership)? {
@@ -118,6 +122,7 @@ fn note_address(replica: &ReplicaHandle, hello: &pb::Hello, fresh: bool) {
         return;
     }
     let view = replica.view();
+
     let peer = sender_of(hello, incarnation);
     let mut news = false;
     // The address is usually unchanged, so try it on a copy first to avoid the write lock.
@@ -127,6 +132,7 @@ fn note_address(replica: &ReplicaHandle, hello: &pb::Hello, fresh: bool) {
             news = view.addresses.heard(view.membership.as_ref(), peer, fresh);
         });
     }
+
     if !news {
         return;
     }

@@ -21,11 +21,14 @@ use crate::types::deadline::Deadline;
 const HELD_TIMEOUTS: u32 = 6;
 
 impl PeerHandler {
+    /// Posts the commands to the inbox, and responds with their outcomes. `order` holds the encoded
+    /// deadlines of their callers.
     pub(super) async fn propose(&self, propose: pb::Propose, order: &[u8]) -> Answer {
         // A request without commands is a probe.
         if propose.commands.is_empty() {
             return Answer::Proposed(pb::Proposed::default());
         }
+
         let origin = propose.session.as_ref().map_or(0, |session| session.origin);
         let mut permit = self.replica.admission.empty_permit();
         let deadlines = deadlines::decode(order, self.replica.host.uptime());
@@ -34,6 +37,7 @@ impl PeerHandler {
         let (proposals, waiter) = commands::unpack(propose, deadlines.clone(), admit);
         waiter.hold(permit);
         self.replica.inbox.request(Event::ProposeAll(proposals));
+
         let span = spans::lead(&self.replica, origin);
         let mut outcomes = self.await_outcomes(waiter, deadlines).await;
         for outcome in &mut outcomes {
@@ -62,8 +66,10 @@ impl PeerHandler {
             if let Some(outcomes) = clock::timeout(period, waiter.wait()).await {
                 return outcomes;
             }
+
             timeouts = timeouts.saturating_add(1);
-            // The callers may have gone long ago. If one still waits, its node sends it again.
+            // The callers may have gone long ago. If a caller still waits, its node repeats the
+            // command.
             if !waiter.has_begun() && !self.may_be_held(deadlines.clone(), timeouts) {
                 return waiter.give_up("the command was appended as its request ended");
             }
