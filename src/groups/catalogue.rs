@@ -36,7 +36,7 @@ impl LocalCatalogue {
         self.catalogue.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Its value changes after the catalogue has.
+    /// Subscribes to the version of the catalogue, which is sent after each change is visible.
     pub(super) fn watch(&self) -> watch::Receiver<u64> {
         self.version.subscribe()
     }
@@ -59,22 +59,28 @@ impl LocalCatalogue {
         let view = root.replica.view();
         let known = self.read().membership();
         // While a directory is being replaced, both the old and the new one are members.
-        let Some(m) = view.membership.as_ref().filter(|m| m.index > known && !m.is_joint()) else {
+        let Some(membership) =
+            view.membership.as_ref().filter(|m| m.index > known && !m.is_joint())
+        else {
             return Ok(());
         };
+
         let record = |member: &Member| NodeRecord {
             raft_id: member.raft_id,
             node_id: member.node_id,
             incarnation: member.incarnation.to_bytes().to_vec(),
-            is_voter: m.conf_state.voters.contains(&member.raft_id),
+            is_voter: membership.conf_state.voters.contains(&member.raft_id),
             ..NodeRecord::default()
         };
-        let nodes = m.members.iter().filter(|member| member.has_joined()).map(record).collect();
-        propose(root, Command::Nodes(Nodes { membership: m.index, nodes })).await.map(drop)
+        let joined = membership.members.iter().filter(|member| member.has_joined());
+        let nodes = joined.map(record).collect();
+        propose(root, Command::Nodes(Nodes { membership: membership.index, nodes })).await.map(drop)
     }
 }
 
 /// Applies a command to the catalogue. Returns why it was refused, if it was.
+///
+/// A lost reply also returns None, so a caller that depends on the effect must read the catalogue.
 pub(super) async fn propose(root: &Mailbox, command: Command) -> Result<Option<Refusal>> {
     let encoded = Proposal { command: Some(command) }.encode_to_vec();
     match root.propose([MAGIC, &encoded].concat()).await {

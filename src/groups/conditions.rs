@@ -1,7 +1,9 @@
-//! Turns the pulses of the nodes into the conditions that the planner works with.
+//! Turns the pulses of the nodes into the conditions that the planner works with. A *pulse* is the
+//! sign of life that each node sends to every other one on each tick (R43).
 //!
-//! Every node keeps them, so that a new leader of the catalogue knows how long a node has been
-//! silent. Time is counted in calls, so that a pause of this process makes no node lost (H15).
+//! Every node tracks the conditions, so that a new leader of the catalogue knows how long a node
+//! has been silent. Time advances by a fixed amount with each update, and not by the clock, so that
+//! a pause of this process does not make other nodes count as lost (H15).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -13,20 +15,23 @@ use crate::consensus::multi_raft::pulses::Readiness;
 use crate::storage::log::shared::GroupId;
 use crate::types::RaftId;
 
-/// How long a node must be heard to be steady, and silent to be lost. A node stays full for the
-/// second time, too, or each replica that leaves it would make room for another one.
+/// How long a node must be heard to count as steady, and be silent to count as lost.
+///
+/// A node also counts as full for `repair_after` after its disk was last full. Otherwise each
+/// replica that leaves the node would make room for another one.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Patience {
     pub(super) steady_after: Duration,
     pub(super) repair_after: Duration,
 }
 
+/// What the pulses of one node have shown so far.
 #[derive(Clone, Copy, Debug, Default)]
 struct Watched {
     is_heard: bool,
-    /// For how long it has been heard, or silent.
+    /// For how long the node has been heard, or silent.
     lasted: Duration,
-    /// For how much longer it counts as full.
+    /// For how much longer the node counts as full.
     full_for: Option<Duration>,
 }
 
@@ -58,24 +63,30 @@ impl Conditions {
                 true => Some(repair_after),
                 false => before.full_for.and_then(|left| left.checked_sub(passed)),
             };
-            let condition = match () {
-                () if !is_heard && lasted >= repair_after => Condition::Lost,
-                () if !is_heard => Condition::Silent,
-                () if full_for.is_some() => Condition::Full,
-                () if lasted < steady_after => Condition::Fresh,
-                () => Condition::Steady,
+
+            let condition = if !is_heard && lasted >= repair_after {
+                Condition::Lost
+            } else if !is_heard {
+                Condition::Silent
+            } else if full_for.is_some() {
+                Condition::Full
+            } else if lasted < steady_after {
+                Condition::Fresh
+            } else {
+                Condition::Steady
             };
             (node, (Watched { is_heard, lasted, full_for }, condition))
         };
         *all = members.map(next).collect();
-        // A node that restarts may come back with a fix.
+
+        // A node that restarts may come back with a fix, so its silence ends the shunning.
         lock(&self.shunned).retain(|(_, node), left| {
             *left = left.saturating_sub(passed);
             !left.is_zero() && all.get(node).is_some_and(|(watched, _)| watched.is_heard)
         });
     }
 
-    /// A new replica of this group has failed on this node.
+    /// Keeps new replicas of this group off this node for a time, because one has failed there.
     pub(super) fn shun(&self, group: GroupId, node: RaftId, time: Duration) {
         lock(&self.shunned).insert((group, node), time);
     }

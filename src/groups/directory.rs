@@ -41,14 +41,20 @@ impl Directory<'_> {
             let entry = catalogue.find(self.kind, name).filter(|entry| entry.draft.is_none());
             entry.map(|entry| (entry.id, entry.is_deleting))
         };
-        let Some((id, true)) = found else { return Ok(found.map(|(id, _)| id)) };
+        let Some((id, is_deleting)) = found else { return Ok(None) };
+        if !is_deleting {
+            return Ok(Some(id));
+        }
+
+        // The name is gone only once the deletion is complete (R50).
         let timeout = self.timeout.saturating_sub(began.elapsed());
         Self { timeout, ..*self }.await_deleted(id).await.map(|()| None)
     }
 
     /// Waits until this node's catalogue no longer lists a group that is being deleted.
     pub(super) async fn await_deleted(&self, id: GroupId) -> Result<()> {
-        let (catalogue, mut versions) = (&self.shared.catalogue, self.shared.catalogue.watch());
+        let catalogue = &self.shared.catalogue;
+        let mut versions = self.shared.catalogue.watch();
         let is_listed =
             || catalogue.read().group(id).is_some() && !zoo::has(Bug::GoneWhileDeleting);
         let gone = async { while is_listed() && versions.changed().await.is_ok() {} };
@@ -66,6 +72,8 @@ impl Directory<'_> {
         let pause = self.shared.config.heartbeat / 4;
         let mut retry = Retry::on_any_executor(pause).within(self.timeout);
         let call = draft.as_ref().map(|draft| draft.call);
+
+        // The group that has the name now, or the reason why the caller cannot use that group.
         let holder = || {
             let catalogue = self.shared.catalogue.read();
             catalogue.find(self.kind, name).map(|entry| match entry.draft {
@@ -74,15 +82,18 @@ impl Directory<'_> {
                 Some(_) | None => Ok(entry.id),
             })
         };
-        let mut last = None::<String>;
+
+        let mut last_reason = None::<String>;
         loop {
             let root = self.shared.root.with_timeout(retry.remaining());
             // The members are known once this node has caught up.
-            match (root.read_index().await, last) {
+            match (root.read_index().await, last_reason) {
                 (Err(Error::Timeout), Some(reason)) => return Err(not_ready(reason)),
                 (read, _) => read?,
             };
-            let (mut refusal, mut objection) = (None, None);
+
+            let mut refusal = None;
+            let mut objection = None;
             let is_free = holder().is_none();
             if is_free {
                 self.shared.catalogue.record_nodes(&root).await?;
@@ -90,16 +101,20 @@ impl Directory<'_> {
                 clock::timeout(retry.remaining() / 2, self.shared.record_programs()).await;
                 objection = self.shared.objection_to_kind(self.kind);
             }
+
             if is_free && objection.is_none() {
                 self.shared.await_first_version(retry.remaining() / 2).await;
                 self.await_zones(retry.remaining() / 2).await;
                 clock::timeout(retry.remaining() / 2, self.shared.await_floor()).await;
+
                 let create = Create { draft: draft.clone(), ..self.creation(name, shards)? };
                 clock::timeout(retry.remaining() / 2, self.shared.await_first_term(&create)).await;
                 refusal = propose(&root, Command::Create(create)).await?;
-                // Its heartbeats also tell the other nodes at once that the entry is committed.
+
+                // The heartbeats of this read also inform the other nodes at once of the commit.
                 root.read_index().await?;
             }
+
             let reason = match (holder(), refusal) {
                 (Some(Ok(id)), _) => return Ok(id),
                 (Some(Err(reason)), _) => reason,
@@ -110,8 +125,9 @@ impl Directory<'_> {
                 }
                 (None, Some(Refusal::BeingDeleted) | None) => BEING_DELETED,
             };
+
             let reason = objection.unwrap_or_else(|| reason.to_owned());
-            last = Some(reason.clone());
+            last_reason = Some(reason.clone());
             if !retry.wait().await {
                 return Err(not_ready(reason));
             }
@@ -124,16 +140,20 @@ impl Directory<'_> {
         let GroupsState { hub, catalogue, settings, config, .. } = self.shared;
         if settings.get().is_some_and(|settings| !settings.zone.is_empty()) {
             let is_due = |node: &NodeRecord| node.zone.is_none() && hub.hears(node.raft_id);
-            let (waits, mut versions) =
-                (|| catalogue.read().nodes().any(is_due), catalogue.watch());
-            let known = async { while waits() && versions.changed().await.is_ok() {} };
+            let lacks_zone = || catalogue.read().nodes().any(is_due);
+            let mut versions = catalogue.watch();
+            let known = async { while lacks_zone() && versions.changed().await.is_ok() {} };
             clock::timeout(longest.min(config.election_timeout()), known).await;
         }
     }
 
+    /// Builds the command that creates a group. Its field `silent` lists the nodes that are silent
+    /// or have a full disk.
     fn creation(&self, name: &str, shards: u32) -> Result<Create> {
         let GroupsState { hub, settings, .. } = self.shared;
-        let (settings, view) = (settings.get().ok_or(Error::ShuttingDown)?, hub.host.view());
+        let settings = settings.get().ok_or(Error::ShuttingDown)?;
+        let view = hub.host.view();
+
         let others = view.peers().into_iter().flat_map(|peers| peers.others);
         let nodes = others.map(|peer| peer.raft_id).chain([self.shared.node()]);
         let is_unfit = |node: &RaftId| match hub.readiness(*node) {
@@ -141,12 +161,15 @@ impl Directory<'_> {
             None => *node != self.shared.node(),
         };
         let silent: Vec<RaftId> = nodes.filter(is_unfit).collect();
+
         // The catalogue would take the command, but its reserve is for deletes.
         let own = self.shared.root.replica.status.borrow();
         if own.disk_short && silent.len() >= own.members.len() {
-            let (free, reserve) = (own.disk_free.unwrap_or(0), self.shared.config.disk_reserve);
+            let free = own.disk_free.unwrap_or(0);
+            let reserve = self.shared.config.disk_reserve;
             return Err(Error::DiskFull { node: own.id, free, reserve });
         }
+
         let (clock_term, begins_at_clock) = self.shared.clock_term();
         Ok(Create {
             kind: self.kind.to_owned(),

@@ -1,5 +1,7 @@
-//! What a call of `create_from` shares with the replica that founds its draft.
-//! `from_backup` lists the steps.
+//! Passes a backup from a call of `create_from` to the replica that begins with it.
+//!
+//! A *draft* is a group that the catalogue lists, but that no caller reaches yet. Its *founder* is
+//! its first replica, on the node of the call. `from_backup` lists the steps.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -19,7 +21,7 @@ use crate::types::{Position, Term};
 pub(super) struct Drafts(Mutex<BTreeMap<u64, Job>>);
 
 struct Job {
-    /// None once the founder has taken it.
+    /// None once the founder has taken the backup.
     backup: Option<Backup>,
     position: Position,
     term: Term,
@@ -46,7 +48,9 @@ impl Drafts {
 
     /// Ends a running call with this error, unless it has an earlier one.
     pub(super) fn fail(&self, call: u64, error: Error) {
-        lock(&self.0).get(&call).inspect(|job| drop(job.caller.try_send(error)));
+        if let Some(job) = lock(&self.0).get(&call) {
+            drop(job.caller.try_send(error));
+        }
     }
 }
 
@@ -62,9 +66,11 @@ pub(super) struct Founding<'a> {
 
 impl<'a> Founding<'a> {
     pub(super) fn begin(drafts: &'a Drafts, backup: Backup, term: Term) -> Result<Self> {
-        let (call, (caller, failures)) = (random_number()?, mpsc::channel(1));
+        let call = random_number()?;
+        let (caller, failures) = mpsc::channel(1);
         let index = numbering::index_above(backup.meta.position.index, wall_clock());
         let position = Position { index, ..backup.meta.position };
+
         lock(&drafts.0).insert(call, Job { backup: Some(backup), position, term, caller });
         Ok(Self { drafts, call, position, failures })
     }

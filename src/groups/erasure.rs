@@ -19,7 +19,8 @@ use crate::runtime::driver::data_dir::blocking;
 use crate::runtime::driver::multi_raft_io::files::Files;
 use crate::storage::log::shared::ReplicaId;
 
-/// The shortest `erase_within`, in election timeouts. An idle log begins to carry once in each.
+/// The shortest `erase_within`, in election timeouts. An idle log begins to copy its live records
+/// only once in each election timeout.
 const MIN_TIMEOUTS: u32 = 4;
 
 impl Groups {
@@ -52,6 +53,7 @@ pub(super) async fn run(shared: &GroupsState, settings: &Settings, dir: &Path) -
                 the damaged file if the health says so, and otherwise raise `erase_within`"
             );
         }
+
         if let Err(Error::Storage(error)) = remove_leftovers(shared, settings, dir).await {
             warn!(logger, "the files of a deleted group cannot be removed; it will be tried again";
                 "error" => %error);
@@ -61,12 +63,14 @@ pub(super) async fn run(shared: &GroupsState, settings: &Settings, dir: &Path) -
 
 /// Removes the directories of deleted groups that belong to no replica in the log.
 async fn remove_leftovers(shared: &GroupsState, settings: &Settings, dir: &Path) -> Result<()> {
-    let (vfs, parent) = (settings.vfs.clone(), dir.join(ReplicaId::DIRS));
+    let vfs = settings.vfs.clone();
+    let parent = dir.join(ReplicaId::DIRS);
     let names = blocking(move || match vfs.list_dirs(&parent) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
         listed => Ok(listed.map_err(StorageError::io("list", &parent))?),
     });
     let mut left: Vec<_> = names.await?.iter().filter_map(|name| ReplicaId::of_dir(name)).collect();
+
     left.retain(|id| {
         let catalogue = shared.catalogue.read();
         let is_gone = catalogue.group(id.group).is_none_or(|entry| entry.is_deleting);
@@ -75,18 +79,24 @@ async fn remove_leftovers(shared: &GroupsState, settings: &Settings, dir: &Path)
     if left.is_empty() {
         return Ok(());
     }
+
     // A replica in the log removes its own directory, once its Store is closed.
     let held = shared.hub.read(|log| Ok(log.listing())).await?.replicas;
     left.retain(|id| held.binary_search_by_key(id, |listed| listed.replica).is_err());
-    let (vfs, attached) = (settings.vfs.clone(), shared.hub.attached().await);
+
+    let vfs = settings.vfs.clone();
+    let attached = shared.hub.attached().await;
     blocking(move || {
-        // The node counts as ended only after all of `attached` is dropped.
-        let (attached, mut result) = (attached, Ok(()));
+        // The closure takes all of `attached`, because the node counts as ended once that is
+        // dropped.
+        let attachment = attached;
+        let dir = &attachment.dir;
+
+        // A failure does not keep the other directories from being removed.
+        let mut result = Ok(());
         for id in left {
-            let removed =
-                Files::open(vfs.clone(), &attached.dir, id).and_then(|f| f.destroy(false));
-            result =
-                result.and(removed.map_err(StorageError::io("remove", &id.dir(&attached.dir))));
+            let removed = Files::open(vfs.clone(), dir, id).and_then(|files| files.destroy(false));
+            result = result.and(removed.map_err(StorageError::io("remove", &id.dir(dir))));
         }
         Ok(result?)
     })

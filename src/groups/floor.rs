@@ -1,12 +1,19 @@
-//! Chooses the term with which a group begins or continues, so that no token repeats or falls (R61).
+//! Chooses the term with which a group begins or continues, so that no token repeats or falls
+//! (R61).
 //!
-//! A backup does not show the groups that were deleted or created since, so the terms come from the
-//! clock (`offline::numbering`). The catalogue holds one *floor*, below which no new group begins.
+//! A fencing token contains the Raft term. Suppose a backup ends in term 7, and its cluster reaches
+//! term 9 before it is lost. A group that continued from the backup in term 8 would repeat tokens.
+//! The backup shows neither those later terms, nor the groups that were deleted or created since.
+//! So terms are derived from the wall clock, at one term a second (`offline::numbering`).
+//!
+//! - The *floor* is a term in the catalogue, below which no new group begins.
+//! - A *jump* raises the term of a group without an election, at a restore, a refill or a recovery.
+//! - A *margin* is added to a known term, for the elections that may have followed it unseen.
 //!
 //! Invariants:
 //! - The catalogue records each jump of a term before the group makes it.
-//! - A correct clock has passed the term of a jump before a group uses it. So the next cluster,
-//!   which knows only the clock, begins above it.
+//! - A correct clock has passed the term of a jump before a group uses that term. So the next
+//!   cluster, which knows only the clock, begins above it.
 
 use std::time::Duration;
 
@@ -28,6 +35,7 @@ const SHARED_FOR: Term = LAG / 2;
 pub(crate) const MAX_AHEAD: Term = 256;
 
 impl GroupsState {
+    /// Whether the cluster has reached the protocol version that keeps a floor.
     fn has_floor(&self) -> bool {
         self.hub.host.view().protocol() >= TOKEN_FLOOR
     }
@@ -42,7 +50,8 @@ impl GroupsState {
         if self.has_floor() { (clock.saturating_sub(LAG), true) } else { (clock, false) }
     }
 
-    /// Waits until the clock is above the floor, which would otherwise take it for wrong.
+    /// Waits until the clock is above the floor. A clock that is behind the floor would count as
+    /// wrong.
     pub(super) async fn await_floor(&self) {
         let floor = self.catalogue.read().floor();
         if self.has_floor() {
@@ -58,18 +67,20 @@ impl GroupsState {
         }
     }
 
-    /// The least term of a group that begins with this backup. One of another cluster also raises
-    /// the floor, because its state can hold the tokens of any group there.
+    /// The least term of a group that begins with this backup. A backup of another cluster also
+    /// raises the floor, because its state can hold the tokens of any group of that cluster.
     pub(super) async fn first_term(&self, backup: &SnapshotMeta) -> Result<Term> {
         let source = backup.membership.cluster_id;
         let known = backup.position.term;
         let is_own = self.cluster_id() == Some(source);
+
         if !self.has_floor() || zoo::has(Bug::FloorNotRaised) {
             return Ok(match is_own && self.catalogue.read().is_upgraded() {
                 true => known.max(numbering::term_of(wall_clock())),
                 false => numbering::term_above(known, wall_clock()),
             });
         }
+
         // A value without an origin has the cluster id 0.
         if is_own || source == ClusterId::from_u128(0) {
             return Ok(known);
@@ -79,19 +90,26 @@ impl GroupsState {
 
     /// Returns a floor above all terms of a cluster that is known to have reached `known`.
     async fn raise_floor(&self, known: Term) -> Result<Term> {
-        // A short wait saves the margin.
+        // Once the clock is above `known`, the floor needs no margin, so a short wait is
+        // worthwhile.
         await_clock_above(known).await;
         let needed = floor_above(known, wall_clock());
+
+        // A floor that an earlier restore has just recorded is used again.
         let mut floor = self.catalogue.read().floor();
-        if floor <= known || floor.saturating_add(SHARED_FOR) <= needed {
+        let is_too_old = floor.saturating_add(SHARED_FOR) <= needed;
+        if floor <= known || is_too_old {
             floor = needed;
             self.record_term(0, floor).await?;
         }
+
         await_jump(floor).await;
         Ok(floor)
     }
 
-    /// Gives the backup `of_group` the term that the running `group` must reach to restore it.
+    /// Prepares a backup for a restore into the running `group`: sets the term that `group` must
+    /// reach, and records that term. `of_group` is the group from which the backup was taken. A
+    /// backup of `group` itself, from this cluster, needs no jump.
     pub(super) async fn adopt_backup(
         &self,
         group: GroupId,
@@ -102,21 +120,25 @@ impl GroupsState {
         let own = self.cluster_id().unwrap_or(source);
         if source != own {
             backup.position.term = self.first_term(backup).await?;
-            // So that the replicas do not read the clock again.
+
+            // With the id of this cluster, the replicas do not derive a term from the clock again.
             backup.membership.cluster_id = own;
         } else if of_group == group {
             return Ok(());
         }
+
         await_jump(backup.position.term).await;
         self.record_term(group, backup.position.term).await
     }
 
     /// A term above those of the lost replicas of a group that is known to have reached `known`.
+    /// The caller must record the term in the catalogue before the group uses it.
     pub(super) async fn term_after_loss(&self, group: GroupId, known: Term) -> Term {
         let known = known.max(self.catalogue.read().group(group).map_or(0, |entry| entry.term));
         if !self.has_floor() {
             return with_margin(known, wall_clock());
         }
+
         await_clock_above(known).await;
         continuation(known, wall_clock())
     }
@@ -127,6 +149,7 @@ impl GroupsState {
         if !self.has_floor() {
             return Ok(self.term_after_loss(group, first).await);
         }
+
         // A margin on top of the floor would add up over many refills.
         let term = first.max(self.term_after_loss(group, backup.position.term).await);
         self.lift_floor(term).await?;
@@ -139,8 +162,8 @@ impl GroupsState {
         self.record_term(group, term).await
     }
 
-    /// Makes new groups begin at least at this term, because they may be split from one that has it.
-    /// It first waits for the clock, so that they need not.
+    /// Makes new groups begin at least at this term, because they may be split from a group that
+    /// has the term. It first waits for the clock, so that the new groups need not wait.
     async fn lift_floor(&self, term: Term) -> Result<()> {
         if !self.has_floor() {
             return Ok(());
@@ -153,7 +176,7 @@ impl GroupsState {
         Ok(())
     }
 
-    /// Records the term that a group is about to jump to. That of group 0 is the floor.
+    /// Records the term that a group is about to jump to. With group 0, it records the floor.
     pub(super) async fn record_term(&self, group: GroupId, term: Term) -> Result<()> {
         // Release 0.3 does not know the command.
         if group == 0 || self.catalogue.read().is_upgraded() {
@@ -163,12 +186,15 @@ impl GroupsState {
     }
 }
 
-/// The term with which a group continues after a loss. It allows an election for each second but the
-/// last ones, in which the replicas were already lost. So it rarely needs a pause.
+/// The term with which a group continues after a loss. It allows for one election in each second up
+/// to now, except for the last seconds, in which the replicas were already lost. So the term is
+/// slightly behind the clock, and the group rarely has to wait.
 fn continuation(known: Term, now: Duration) -> Term {
     let clock = numbering::term_of(now);
-    terms::after_loss(known, clock)
-        .map_or_else(|| with_margin(known, now), |term| term.max(clock - PAUSE.as_secs()))
+    match terms::after_loss(known, clock) {
+        Some(term) => term.max(clock - PAUSE.as_secs()),
+        None => with_margin(known, now),
+    }
 }
 
 /// The term of the clock if that is above `known`, or else one with a margin.
@@ -180,13 +206,15 @@ fn floor_above(known: Term, now: Duration) -> Term {
 /// A term above the elections that may have followed `known`, and not behind the clock.
 fn with_margin(known: Term, now: Duration) -> Term {
     let clock = numbering::term_of(now);
-    match clock > 0 && known < clock + MAX_AHEAD {
+    let is_clock_plausible = clock > 0 && known < clock + MAX_AHEAD;
+    match is_clock_plausible {
         true => clock.max(known + UNSEEN_ELECTIONS),
         false => numbering::term_above(known, now),
     }
 }
 
-/// Whatever has become of the command, no state was replaced.
+/// The error after a failure to record a term. It never has an unknown outcome, because no state
+/// was replaced, whether the catalogue has applied the command or not.
 fn unrecorded(error: Error) -> Error {
     if error.outcome() == Outcome::NotApplied {
         return error;

@@ -33,7 +33,8 @@ use crate::storage::snapshot::sequential::BackupReader;
 use crate::types::{Index, RaftId, SnapshotMeta};
 
 /// The call gives up if the state reaches the other nodes more slowly than this, in bytes a second,
-/// or than half of `Config::snapshot_rate`. A replica that has failed looks no different.
+/// or than half of `Config::snapshot_rate`. The call cannot tell a slower transfer from a replica
+/// that has failed.
 const SLOWEST_RATE: u64 = 1 << 20;
 
 impl<T> Kind<T> {
@@ -67,7 +68,8 @@ impl<T> Kind<T> {
 }
 
 impl Untyped {
-    /// `open` may block. The name may be that of a shard.
+    /// Creates a group from the backup that `open` returns. `open` runs on a thread of its own, so
+    /// it may block. The name may be that of a shard.
     pub(super) async fn create_from(
         &self,
         name: &str,
@@ -99,8 +101,9 @@ impl Untyped {
         }
     }
 
-    /// Has a Store of this kind restore the backup, in a draft that is never published. That has a
-    /// name of its own, because a factory may choose the files of a Store by it.
+    /// Checks that a Store of this kind can restore the backup, in a draft that is never published.
+    /// The draft has a name of its own, because a factory may choose the files of a Store by the
+    /// name.
     pub(super) async fn try_out(&self, backup: Backup) -> Result<()> {
         let source = source_of(&backup);
         let term = backup.meta.position.term;
@@ -108,6 +111,7 @@ impl Untyped {
         let name = format!("trial-{:016x}", founding.call);
         let draft = Draft { founder: self.shared.node(), call: founding.call, source, term };
         let id = self.directory().create(&name, 0, Some(draft)).await?;
+
         let first = founding.position.index;
         tokio::select! {
             biased;
@@ -116,29 +120,41 @@ impl Untyped {
         }
     }
 
-    /// None if the name belongs to a group of another origin.
+    /// Creates a group from a backup, in the steps that the module lists. Returns None if the name
+    /// belongs to a group of another origin.
     pub(super) async fn try_create(&self, name: &str, backup: Backup) -> Result<Option<Target>> {
         let shards = names::check_restored(name)?;
-        let (meta, shared) = (backup.meta.clone(), &*self.shared);
+        let meta = backup.meta.clone();
+        let shared = &*self.shared;
         self.root().await_versions(meta.membership.protocol, 0).await?;
         // This node has its raft id once it has caught up.
         self.root().read_index().await?;
+
+        // Step 1: list the draft.
         let source = source_of(&backup);
         let term = shared.first_term(&meta).await?;
         let mut founding = Founding::begin(&shared.drafts, backup, term)?;
         let draft =
             Draft { founder: shared.node(), call: founding.call, source: source.clone(), term };
         let id = self.directory().create(name, shards, Some(draft)).await?;
-        let found = shared.catalogue.read().group(id).map(|e| (e.draft, e.source == source));
-        match found.ok_or_else(discarded)? {
-            (None, true) => return Ok(Some(self.target(id, name).await)),
-            (None, false) => return Ok(None),
-            (Some(_), _) => {}
+
+        // If the name belongs to a published group, this call is either a repeat or a conflict.
+        let found =
+            shared.catalogue.read().group(id).map(|e| (e.draft.is_some(), e.source == source));
+        let (is_draft, is_same_backup) = found.ok_or_else(discarded)?;
+        if !is_draft {
+            if !is_same_backup {
+                return Ok(None);
+            }
+            return Ok(Some(self.target(id, name).await));
         }
+
+        // Steps 2 and 3: wait for the founder, and then for the other replicas.
         let first = founding.position.index;
         let filled = async {
             let began = Time::now();
             let founder = self.restored(id, first).await;
+
             let rate = Some(shared.config.snapshot_rate / 2).filter(|rate| *rate > 0);
             let seconds = meta.size / rate.unwrap_or(u64::MAX).min(SLOWEST_RATE);
             // The calls on this node share its rate.
@@ -151,6 +167,8 @@ impl Untyped {
             error = self.failure(id, &mut founding) => return Err(error),
             filled = filled => filled?,
         }
+
+        // Step 4: make the group visible.
         self.publish(id).await?;
         Ok(Some(self.target(id, name).await))
     }
@@ -185,37 +203,45 @@ impl Untyped {
         }
     }
 
-    /// Waits until a majority of the replicas has restored the state and votes, and for a while also
-    /// for the others that are heard. A transfer is `allowed` this time beyond the timeout.
+    /// Waits until a majority of the replicas has restored the state and votes, and for a while
+    /// also for the other replicas whose nodes are heard. A transfer may exceed the timeout by
+    /// `allowed`.
     async fn spread(&self, draft: &Target, founder: &Mailbox, allowed: Duration) -> Result<()> {
-        let (shared, began) = (&self.shared, Time::now());
-        // When a majority was ready first, and when one could last be reached.
-        let (mut reached, mut hoped) = (None, Duration::ZERO);
+        let shared = &self.shared;
+        let began = Time::now();
+        // When a majority was first ready, and when a majority was last ready or heard.
+        let mut first_ready_at = None;
+        let mut last_reachable_at = Duration::ZERO;
         let mut ready = vec![shared.node()];
         loop {
-            // Before the reads, so that one which hangs does not use up the time of a later voter.
+            // Taken before the reads, so that a read which hangs does not use up the time of a
+            // later voter.
             let now = began.elapsed();
+
             let members = founder.replica.view().membership.clone();
             let mut voters = members.map(|m| m.conf_state.voters).unwrap_or_default();
             voters.retain(|id| !ready.contains(id));
             // A replica votes once it has stored the snapshot, which its Store may still refuse.
             let served = join_all(voters.iter().map(|id| draft.is_served_by(node_of(*id)))).await;
-            ready.extend(voters.into_iter().zip(served).filter_map(|(id, is)| is.then_some(id)));
+            let answered = voters.into_iter().zip(served).filter(|(_, is_served)| *is_served);
+            ready.extend(answered.map(|(id, _)| id));
+
             let listed = shared.catalogue.read().group(draft.id).map(|e| e.replicas.clone());
             let listed = listed.ok_or_else(discarded)?;
             let lacking: Vec<RaftId> =
                 listed.iter().copied().filter(|id| !ready.contains(id)).collect();
             let silent = lacking.iter().filter(|id| !shared.hub.hears(node_of(**id))).count();
             let is_minority = |count: usize| 2 * count < listed.len();
+
             if is_minority(silent) {
-                hoped = now;
+                last_reachable_at = now;
             }
             if is_minority(lacking.len()) {
-                let took = *reached.get_or_insert(now);
+                let took = *first_ready_at.get_or_insert(now);
                 if silent == lacking.len() || now > took * 2 + self.timeout {
                     return Ok(());
                 }
-            } else if now > hoped.min(allowed) + self.timeout {
+            } else if now > last_reachable_at.min(allowed) + self.timeout {
                 let members = shared.catalogue.read().members(&lacking);
                 let nodes: Vec<_> = members.iter().map(|member| member.node_id).collect();
                 return Err(not_ready(format!(
@@ -235,6 +261,7 @@ impl Untyped {
                 "the new group is unconfirmed ({error}): call create_from again"
             ))
         })?;
+
         let gone = "the new group was deleted, or removed before it was finished: call create_from \
                     again if it is still needed";
         if self.shared.exists(id) { Ok(()) } else { Err(Error::unknown(gone)) }
@@ -252,11 +279,13 @@ fn discarded() -> Error {
     )
 }
 
-/// The bytes that tell this backup from others.
+/// The bytes that identify a backup, by which a repeated call recognises its group.
 fn source_of(Backup { meta, label, .. }: &Backup) -> Vec<u8> {
     let SnapshotMeta { position, membership, size, crc32 } = meta;
-    // The checksum is the same for all states that end with a CRC-32 of their own.
-    // Release 0.3 must compute the same bytes for a backup that it can read.
+
+    // The checksum is the same for all states that end with a CRC-32 of their own, so the id of the
+    // group is added. Only newer backups get it, because release 0.3 must compute the same bytes
+    // for a backup that it can read.
     let group =
         if membership.protocol < GROUP_IDENTITY { &[][..] } else { &label.group.to_le_bytes()[..] };
     let numbers = [position.index, position.term, *size, u64::from(*crc32)].map(u64::to_le_bytes);

@@ -46,8 +46,9 @@ pub fn read_backup_with_codec<T: Serialize + DeserializeOwned, C: Codec>(
     path: impl AsRef<Path>,
 ) -> Result<(T, Origin)> {
     // MessagePack might decode the reply of another codec as a wrong value.
-    let (state, origin) =
-        Origin::read(path.as_ref(), TypeId::of::<C>() == TypeId::of::<MessagePack>())?;
+    let keeps_replies = TypeId::of::<C>() == TypeId::of::<MessagePack>();
+    let (state, origin) = Origin::read(path.as_ref(), keeps_replies)?;
+
     let state = value::decode::<T, C>(&state).map_err(|reason| {
         Error::Invalid(format!(
             "the backup cannot be read as {} ({reason}): use the type of the state in memory that \
@@ -78,13 +79,12 @@ impl fmt::Debug for Origin {
 impl Origin {
     fn read(path: &Path, keeps_replies: bool) -> Result<(Vec<u8>, Self)> {
         let reader = BackupReader::open(path).map_err(|error| unreadable(&error))?;
-        let (meta, label) = (Some(reader.meta().clone()), reader.label().clone());
+        let meta = Some(reader.meta().clone());
+        let label = reader.label().clone();
         let (keys, state) = Carried::read(reader.into_body(), keeps_replies)
             .map_err(|error| Error::Invalid(format!("the backup cannot be read: {error}")))?;
-        Ok((
-            state,
-            Self { meta, label, keys: keys.into(), ..Self::default() }.assign_keys(|_| None),
-        ))
+        let origin = Self { meta, label, keys: keys.into(), ..Self::default() };
+        Ok((state, origin.assign_keys(|_| None)))
     }
 
     /// Gives each key only to the group whose name `owner` returns, or with None to every group.
@@ -99,16 +99,20 @@ impl Origin {
         self
     }
 
+    /// The numbers of the keys that go to the group with this name, in order.
     fn keys_of(&self, name: &str) -> Vec<usize> {
-        let lists = [None, Some(name.to_owned())].map(|owner| self.owners.get(&owner));
-        let mut numbers: Vec<usize> = lists.into_iter().flatten().flatten().copied().collect();
+        let of_all = self.owners.get(&None);
+        let of_group = self.owners.get(&Some(name.to_owned()));
+        let mut numbers: Vec<usize> =
+            of_all.into_iter().chain(of_group).flatten().copied().collect();
         numbers.sort_unstable();
         numbers
     }
 
-    /// `check` takes the place of the checksum, by which `create_from` recognises a repeated call.
+    /// Builds a backup in memory from an encoded state. `check` takes the place of the checksum, by
+    /// which `create_from` recognises a repeated call.
     fn backup(&self, mut body: Bytes, check: u32) -> Backup {
-        let none = || Membership {
+        let no_cluster = || Membership {
             cluster_id: ClusterId::from_u128(0),
             index: 1,
             conf_state: ConfState::default(),
@@ -118,9 +122,10 @@ impl Origin {
         };
         let (position, membership) = match self.meta.clone() {
             Some(meta) => (meta.position, meta.membership),
-            None => (Position { index: 1, term: 1 }, none()),
+            None => (Position { index: 1, term: 1 }, no_cluster()),
         };
         let meta = SnapshotMeta { position, membership, size: body.len() as u64, crc32: check };
+
         let next = move || (!body.is_empty()).then(|| Ok(body.split_to(body.len().min(CHUNK))));
         let label = self.label.clone();
         Backup { meta, label, chunks: Mutex::new(Box::new(std::iter::from_fn(next))) }
@@ -143,7 +148,9 @@ impl<M: StateMachine> Kind<M> {
     #[doc(alias = "split")]
     pub async fn create_with(&self, name: &str, state: M, origin: &Origin) -> Result<Group<M>> {
         names::check_restored(name)?;
-        let (keys, numbers) = (origin.keys.clone(), origin.keys_of(name));
+
+        let keys = origin.keys.clone();
+        let numbers = origin.keys_of(name);
         let encode = move || -> Result<(Vec<u8>, u32, u32), BoxError> {
             let mut body = Vec::new();
             keys.write(&numbers, &mut body)?;
@@ -155,6 +162,7 @@ impl<M: StateMachine> Kind<M> {
         let (body, check, needed) = encoded
             .unwrap_or_else(|panic| Err(panic.into()))
             .map_err(|reason| Error::Invalid(format!("no group was created: {reason}")))?;
+
         let mut backup = origin.backup(body.into(), check);
         backup.meta.membership.protocol = needed.max(backup.meta.membership.protocol);
         Box::pin(self.kind.create_with(name, backup)).await.map(Group::new)

@@ -203,7 +203,8 @@ impl Untyped {
         Directory { shared: &self.shared, kind: &self.name, timeout: self.timeout }
     }
 
-    /// The handle of a name that this node knows. `creates`: the call is `open`.
+    /// Looks a name up in this node's catalogue, which may be stale (`lookup`). `creates` is true
+    /// if the call is `open`.
     async fn known(&self, name: &str, creates: bool) -> Result<Option<Target>> {
         // No shard is ever deleted.
         let lookup =
@@ -229,7 +230,8 @@ impl Untyped {
         Ok(Some(self.target(id, name).await))
     }
 
-    /// Waits for a replica that is starting here. If that takes too long, calls go to the others.
+    /// The handle of a group. It waits for a replica that is starting on this node. If that takes
+    /// too long, the handle's calls go to other nodes.
     pub(super) async fn target(&self, id: GroupId, name: &str) -> Target {
         if let Some(arrival) = self.shared.arrival(id) {
             clock::timeout(self.timeout / 2, arrival).await;
@@ -255,30 +257,41 @@ impl Untyped {
         Ok(catalogue.find(&self.name, name).filter(|e| e.draft.is_none()).map(|entry| entry.id))
     }
 
-    /// With `only`, it deletes no other group than that one, and succeeds if that one is gone.
+    /// Deletes the group with this name. With `only`, it deletes no group with another id, and
+    /// succeeds if the group with that id is gone.
     pub(super) async fn delete(&self, name: &str, only: Option<GroupId>) -> Result<()> {
-        let (began, catalogue) = (clock::Time::now(), &self.shared.catalogue);
-        let left = || self.timeout.saturating_sub(began.elapsed());
-        let root = || self.shared.root.with_timeout(left());
+        let began = clock::Time::now();
+        let catalogue = &self.shared.catalogue;
+        let time_left = || self.timeout.saturating_sub(began.elapsed());
+        let root = || self.shared.root.with_timeout(time_left());
+
         let own_notice = self.shared.notices.receive();
         let id = self.find_to_delete(name).await?;
         if only.is_some() && id != only {
             return Ok(());
         }
         let id = id.ok_or_else(|| self.no_such_group(name))?;
-        // The handles that name the group by now must end with it, here and on the other nodes.
+
+        // The handles that have looked the group up so far must end with it. So this node and the
+        // others get a notice before the deletion begins (R50).
         self.shared.notices.confirm(id, own_notice);
         let notice = Question { deletes: id, ..Question::default() };
-        survey::ask(&self.shared, &notice, self.shared.config.election_timeout().min(left() / 4))
-            .await;
+        survey::ask(
+            &self.shared,
+            &notice,
+            self.shared.config.election_timeout().min(time_left() / 4),
+        )
+        .await;
+
         propose(&root(), Command::Delete(id)).await?;
         let mut versions = catalogue.watch();
         let gone = async {
-            // Its heartbeats tell the other nodes at once. Otherwise the next ones do.
+            // The heartbeats of this read inform the other nodes of the commit at once. If the read
+            // fails, the next regular heartbeats do.
             let _ = root().read_index().await;
             while catalogue.read().group(id).is_some() && versions.changed().await.is_ok() {}
         };
-        clock::timeout(left(), gone).await.ok_or_else(|| {
+        clock::timeout(time_left(), gone).await.ok_or_else(|| {
             Error::unknown(
                 "the group is being deleted, and a majority of its replicas has not stopped yet. \
                  The deletion goes on by itself",

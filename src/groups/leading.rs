@@ -104,16 +104,18 @@ impl Untyped {
         &self,
         task: &impl Fn(Target, Arc<Tenure>) -> F,
     ) -> Infallible {
-        // A tally needs the id of the node.
+        // Wait until the node has its id, which `tally` needs.
         drop(self.shared.hub.attached().await);
         let tenures = self.shared.tally(&self.name).counts.tenures.clone();
         let elected = tenures.subscribe();
-        let (mut running, mut tasks) = (BTreeSet::new(), FuturesUnordered::new());
+
+        let mut running = BTreeSet::new();
+        let mut tasks = FuturesUnordered::new();
         loop {
             let groups = tokio::select! {
                 biased;
                 groups = elected.take() => groups,
-                // Its next tenure may have begun already.
+                // The next leadership of this group may have begun already.
                 Some(group) = tasks.next() => running.take(&group).into_iter().collect(),
             };
             for group in groups {
@@ -126,7 +128,8 @@ impl Untyped {
         }
     }
 
-    /// Returns the group when the tenure is over, or the task is to start again.
+    /// Runs the task for one *tenure*, which is one leadership of this node. Returns the group when
+    /// the tenure is over, or when the task has panicked and is to start again.
     async fn lead<F: Future<Output = ()>>(
         &self,
         group: GroupId,
@@ -140,6 +143,7 @@ impl Untyped {
             let Err(panic) = AssertUnwindSafe(run).catch_unwind().await else {
                 return pending().await;
             };
+
             error!(self.shared.hub.host.logger, "a task of while_leading has panicked, and will \
                 start again"; "group" => self.shared.name_of(group), "panic" => panic_text(&*panic));
             Box::pin(clock::sleep(self.shared.config.election_timeout() * RESTART_TIMEOUTS)).await;

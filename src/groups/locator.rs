@@ -1,4 +1,6 @@
-//! The handles of many groups as a [`Locator`].
+//! Implements [`Locator`], which finds a handle by a name, for the two ways to address groups.
+//!
+//! For a [`Kind`], the name is that of a group. For [`Shards`], it is a key that selects a shard.
 
 use super::{Group, Kind, Shards};
 use crate::error::Result;
@@ -8,6 +10,7 @@ impl<M: Queryable<Command: Send, Reply: Send>> Locator for Kind<M> {
     type Handle = Group<M>;
 
     async fn open(&self, name: &str) -> Result<Group<M>> {
+        // This calls the inherent method of `Kind`, as does `get` below.
         Self::open(self, name).await
     }
 

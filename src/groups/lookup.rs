@@ -1,9 +1,11 @@
-//! Whether a handle from a local lookup may name a group that was deleted before that lookup (R50).
+//! Decides whether a handle may name a group that was deleted before the handle was opened (R50).
 //!
-//! This node's catalogue can be behind. Such a handle therefore looks its name up again if its
-//! group is gone, unless the group is known to have outlived the lookup:
-//! - It has answered a call of the handle.
-//! - Or this node has read it in the catalogue, linearizably, after the notice of its deletion.
+//! `open` and `get` look a name up in this node's catalogue, which can be behind. If the handle's
+//! group turns out to be gone, the handle therefore looks the name up again. It does not if the
+//! group is known to have existed after the lookup, which is so in two cases:
+//! - The group has answered a call of the handle.
+//! - This node has read the group in the catalogue, linearizably, after a later *notice*. The node
+//!   that deletes a group sends such a notice to the others before the deletion begins.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
@@ -13,15 +15,16 @@ use crate::base::lock::lock;
 use crate::call::reply::clock::Time;
 use crate::storage::log::shared::GroupId;
 
-/// The most notices that are remembered. An unused handle of an older one looks its name up again.
+/// The most notices that are remembered. If the notice of a group is forgotten, an unused handle of
+/// that group looks its name up again.
 const MAX_NOTICES: usize = 4096;
 
 /// One call of `open` or `get` that has not asked the catalogue's quorum.
 pub(super) struct Lookup {
-    /// Whether it was `open`.
+    /// Whether the call was `open`.
     pub(super) creates: bool,
     pub(super) began: Time,
-    /// How many notices this node had got before.
+    /// How many notices this node had received before the lookup.
     notices: u64,
     /// The group that the handle names for good.
     pub(super) group: OnceLock<GroupId>,
@@ -37,7 +40,8 @@ pub(super) struct Notices {
 
 impl Notices {
     pub(super) fn lookup(&self, creates: bool) -> Lookup {
-        let (began, notices) = (Time::now(), self.count.load(SeqCst));
+        let began = Time::now();
+        let notices = self.count.load(SeqCst);
         Lookup { creates, began, notices, group: OnceLock::new() }
     }
 
@@ -46,6 +50,7 @@ impl Notices {
         self.count.fetch_add(1, SeqCst)
     }
 
+    /// Records that a linearizable read, which began after this notice, has found the group.
     pub(super) fn confirm(&self, group: GroupId, notice: u64) {
         let mut confirmed = lock(&self.confirmed);
         confirmed.truncate(MAX_NOTICES - 1);

@@ -123,7 +123,7 @@ pub struct Groups {
     raft: Raft<CatalogueStore>,
     shared: Arc<GroupsState>,
     settings: Settings,
-    /// They close with the node, although handles outlive it.
+    /// The shared databases. The node closes them when it stops, although handles outlive the node.
     databases: Vec<Arc<database::Access>>,
     /// Shared by all replicas that have a database of their own.
     #[cfg(any(feature = "redb", feature = "sqlite"))]
@@ -182,9 +182,11 @@ impl Groups {
         catalogue: Arc<LocalCatalogue>,
         config: Config,
     ) -> Result<Self> {
-        let (root, token) = (raft.mailbox(), random_number()?);
+        let root = raft.mailbox();
+        let token = random_number()?;
         let hub = Hub::new(&root.replica, token);
         let shared = Arc::new(GroupsState::new(hub, root, catalogue, config, token));
+
         let settings = Settings::new(raft.vfs());
         Ok(Self {
             #[cfg(any(feature = "redb", feature = "sqlite"))]
@@ -288,6 +290,7 @@ impl Groups {
         Kind::new(self.shared.clone(), kind, check)
     }
 
+    /// Keeps the first mistake in the settings, which the start then returns.
     fn note(&mut self, mistake: Error) {
         self.mistake.get_or_insert(mistake);
     }
@@ -343,16 +346,20 @@ impl Groups {
         peers: Vec<String>,
     ) -> futures::future::BoxFuture<'static, Result<()>> {
         let Self { raft, shared, mut settings, databases, mistake, .. } = self;
-        // The pass of group 0 verifies the files of all groups, so no other has a schedule.
+
+        // Group 0 verifies the files of all groups in one pass, so no other group has a schedule.
         settings.checks = lock(&shared.root.replica.checks).scrub_every(None);
+
         let node = async move {
             if let Some(mistake) = mistake {
                 shared.root.shutdown().await?;
                 return Err(mistake);
             }
+
             shared.settings.get_or_init(|| settings);
             reconcile::prepare(&shared);
             let (ended, ()) = tokio::join!(biased; raft.start(id, peers), reconcile::run(&shared));
+
             database::close(databases, &shared.hub.host).await;
             ended
         };
@@ -386,6 +393,7 @@ fn check_supported(config: &Config) -> Result<()> {
         ("skip_apply", !config.skip_apply.is_empty()),
         ("max_protocol", config.newest_protocol() < protocol::GROUPS),
     ];
+
     let Some((field, _)) = unsupported.into_iter().find(|(_, is_set)| *is_set) else {
         return Ok(());
     };

@@ -83,9 +83,11 @@ pub(super) fn check_restored(name: &str) -> Result<u32> {
 pub(crate) fn shard_of(key: &[u8], count: u32) -> u32 {
     let mut hasher = fnv::FnvHasher::default();
     hasher.write(key);
-    let round = |hash: u64, factor: u64| (hash ^ (hash >> 33)).wrapping_mul(factor);
-    let hash =
-        [0xff51_afd7_ed55_8ccd, 0xc4ce_b9fe_1a85_ec53, 1].into_iter().fold(hasher.finish(), round);
+
+    let mut hash = hasher.finish();
+    hash = (hash ^ (hash >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
+    hash = (hash ^ (hash >> 33)).wrapping_mul(0xc4ce_b9fe_1a85_ec53);
+    hash ^= hash >> 33;
     u32::try_from(hash % u64::from(count.max(1))).unwrap_or(0)
 }
 
@@ -99,7 +101,9 @@ pub(super) fn split(full: &str) -> Result<(&str, &str)> {
     let shown: String = full.chars().take(MAX_NAME).collect();
     let reason = format!("a group is named with its kind, as in account/shop-17, not as {shown:?}");
     let (kind, name) = full.split_once('/').ok_or(Error::Invalid(reason))?;
-    check_plain("kind", kind).and_then(|()| check(name)).map(|()| (kind, name))
+    check_plain("kind", kind)?;
+    check(name)?;
+    Ok((kind, name))
 }
 
 #[cfg(test)]

@@ -1,4 +1,8 @@
-//! The last survey of the replicas, for the event loop, which cannot wait for one.
+//! Keeps the result of the last survey for the event loop, which cannot wait for a new one.
+//!
+//! A *survey* asks all nodes about their replicas (`survey`). A *flaw* makes a replica unsound: it
+//! has failed, is not ready, or differs (R49). A *lapse* is any other reason why a replica may not
+//! help a quorum, such as being behind (R62).
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -51,6 +55,7 @@ impl Surveyed {
     /// The name of a group whose voter on this node may have the only right state (R49).
     pub(super) fn irreplaceable_on(&self, catalogue: &Catalogue, node: RaftId) -> Option<String> {
         let Flaws { differing, disputed, .. } = &self.flaws;
+
         differing.iter().map(|(group, _)| group).chain(disputed).find_map(|group| {
             let entry = catalogue.group(*group).filter(|entry| entry.is_visible())?;
             let own = entry.replica_on(node).filter(|own| !entry.awaits(*own))?;

@@ -113,7 +113,8 @@ impl Untyped {
         Box::pin(self.restore(name, open, Consent { foreign, drop_failed: false })).await
     }
 
-    /// `open` may block.
+    /// Restores the backup that `open` returns. `open` runs on a thread of its own, so it may
+    /// block.
     pub(super) async fn restore(
         &self,
         name: &str,
@@ -133,12 +134,17 @@ impl Untyped {
     ) -> Result<Target> {
         let target = self.restore_once(name, backup, consent, None).await?;
         let target = target.ok_or_else(|| not_ready("the group was not restored: try again"))?;
+
         let record = Record { shared: self.shared.clone(), root: self.root() };
         record.keep(names::full(&self.name, name)).await?;
         Ok(target)
     }
 
-    /// None if the `run` leaves the group, because an earlier attempt or another call has restored it.
+    /// Makes one attempt to restore a group: creates it, refills it, or replaces its state.
+    ///
+    /// `run` is the restore of many groups to which the attempt belongs, if any. The group is then
+    /// claimed before it changes (R60). Returns None if that restore must leave the group as it is,
+    /// because an earlier attempt or another call has restored it.
     pub(super) async fn restore_once(
         &self,
         name: &str,
@@ -148,14 +154,18 @@ impl Untyped {
     ) -> Result<Option<Target>> {
         let mut found = self.examine(name, &backup, consent).await?;
         if consent.drop_failed && matches!(found, Some((_, None))) {
-            // The failed replicas may have the only state that a Store can read (R60).
+            // The failed replicas may have the only state that a Store can read. So the backup is
+            // tried out before they are dropped (R60).
             let staged = self.stage(backup).await?;
             self.try_out(staged.read().await?).await?;
             backup = staged.read().await?;
             found = self.examine(name, &backup, consent).await?;
         }
+
         let mut claim =
             RestoreClaim { name: names::full(&self.name, name), ..RestoreClaim::default() };
+
+        // A group that does not exist is created.
         let Some((entry, members)) = found else {
             if let Some(run) = run
                 && !run.claim(claim).await?
@@ -167,24 +177,31 @@ impl Untyped {
             let created = self.try_create(name, backup).await?;
             return created.ok_or_else(|| not_ready(raced)).map(Some);
         };
+
         let target = self.target(entry.id, name).await;
         claim.group = entry.id;
+
+        // If no replica has a state, the group is refilled.
         let Some(members) = members else {
             let is_filled = self.refill(&entry, backup, run.map(|run| (run, claim))).await?;
             return Ok(is_filled.then_some(target));
         };
+
         if let Some(run) = run {
             if members.protocol < RESTORE_RECORDS {
-                // It might forget this restore. Once it is awake, its leader raises the version.
+                // A group of an older version might forget this restore. The read wakes the group,
+                // and its leader then raises the version.
                 target.read(None, Consistency::Linearizable).await?;
                 return Err(not_ready("the group has not changed to protocol version 5 yet"));
             }
+
             claim.membership = Some(members.index);
             // An attempt that commits after this check ends `members`, so this one then fails (R27).
             if run.has_restored(&entry, &target).await? || !run.claim(claim).await? {
                 return Ok(None);
             }
         }
+
         self.replace(&target, members, backup).await?;
         Ok(Some(target))
     }
@@ -215,7 +232,8 @@ impl Untyped {
         Staged::write(vfs, folder, self.shared.config.disk_reserve, backup, check).await
     }
 
-    /// Checks the origin of a backup. Returns the group and its [`members`], if it exists.
+    /// Checks the origin of a backup. Returns None if the group does not exist. Otherwise it
+    /// returns the group and its [`members`], which are None if no replica has a state.
     async fn examine(
         &self,
         name: &str,
@@ -228,14 +246,17 @@ impl Untyped {
         if !foreign && !zoo::has(Bug::OriginUnchecked) {
             root.check_origin(backup, &names::full(&self.name, name))?;
         }
+
         let id = self.directory().find(name).await?;
         let entry = id.and_then(|id| shared.catalogue.read().group(id).cloned());
         let Some(entry) = entry else { return Ok(None) };
+
         let reports = shared.survey_members(entry.id, self.timeout).await;
         let members = members(&shared.catalogue.read(), &entry, &reports, drop_failed)?;
         Ok(Some((entry, members)))
     }
 
+    /// Replaces the state of a running group (R27), and waits until the group answers again.
     async fn replace(
         &self,
         target: &Target,
@@ -243,9 +264,11 @@ impl Untyped {
         mut backup: Backup,
     ) -> Result<()> {
         self.shared.adopt_backup(target.id, backup.label.group, &mut backup.meta).await?;
+
         let began = Time::now();
         let restore = self.shared.coordinator(target.id, members)?;
         let index = self.root().coordinate(restore, target.id, backup).await?;
+
         let allowed = self.timeout + began.elapsed() * (1 + RESTORE_FACTOR);
         loop {
             match target.read(None, Consistency::Linearizable).await {
@@ -264,17 +287,23 @@ impl Untyped {
         }
     }
 
-    /// Returns false if the claim is refused.
+    /// Begins a group again with one new replica on this node, which takes its state from the
+    /// backup. Returns false if the claim is refused.
     async fn refill(
         &self,
         entry: &Entry,
         backup: Backup,
         claim: Option<(&Run, RestoreClaim)>,
     ) -> Result<bool> {
-        let (shared, root, group) = (&*self.shared, self.root(), entry.id);
+        let shared = &*self.shared;
+        let root = self.root();
+        let group = entry.id;
         let term = shared.refill_term(group, &backup.meta).await?;
         let mut founding = Founding::begin(&shared.drafts, backup, term)?;
-        let (call, first, founder) = (founding.call, founding.position.index, shared.node());
+        let call = founding.call;
+        let first = founding.position.index;
+        let founder = shared.node();
+
         let next_raft_id = entry.next_raft_id();
         let mut refill = Refill { group, next_raft_id, founder, call, term, restore: 0 };
         if let Some((run, claim)) = claim {
@@ -283,9 +312,11 @@ impl Untyped {
             }
             refill.restore = run.id;
         }
+
         propose(&root, Command::Refill(refill)).await?;
         let unconfirmed = |error| Error::unknown(format!("{error}: restore the backup again"));
         root.read_index().await.map_err(unconfirmed)?;
+
         let replaced = async {
             while shared.catalogue.read().group(group).is_some_and(|e| e.refill == Some(call)) {
                 self.pause().await;
@@ -303,6 +334,7 @@ impl Untyped {
 }
 
 impl GroupsState {
+    /// Asks all nodes for the membership that their replica of this group knows.
     pub(super) async fn survey_members(&self, group: u64, limit: Duration) -> Reports {
         let question = Question { groups: vec![group], lists_members: true, ..Question::default() };
         survey::ask(self, &question, limit).await

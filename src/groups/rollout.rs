@@ -1,8 +1,14 @@
 //! Records the programs of the nodes in the catalogue, and passes the versions that all nodes have
 //! reached to the replicas (R51).
 //!
-//! `Config::program_version` and the protocol version are those of group 0, whose members are the
-//! nodes. The catalogue adds the kinds and their migrations.
+//! During a rollout the nodes run different programs, and no group may use what only some of them
+//! know. The protocol version and `Config::program_version` come from group 0, whose members are
+//! the nodes. The kinds and their migrations come from the catalogue, in three steps:
+//!
+//! 1. A node asks all nodes for their *program*: its kinds, each with its last migration.
+//! 2. The catalogue records the answers. Only if all nodes have answered does it compute a new
+//!    *agreement*: the kinds and migrations that groups may use.
+//! 3. Each node passes the agreed versions to its replicas.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -24,7 +30,7 @@ use crate::{
     runtime::driver::replica_handle::database::Allowed,
 };
 
-/// The most replicas that get new versions in one heartbeat. Each leader among them wakes.
+/// The most replicas that get new versions in one heartbeat. Each leader among them wakes up.
 const RAISED_AT_ONCE: usize = 250;
 
 /// A node offers its version only once it has loaded its replicas. In a new cluster, the leader
@@ -32,6 +38,7 @@ const RAISED_AT_ONCE: usize = 250;
 const LOADING_HEARTBEATS: u32 = 4;
 
 impl Settings {
+    /// The kinds that this node has registered, each with its last migration.
     pub(super) fn program(&self) -> Program {
         let kinds =
             self.kinds.iter().map(|(kind, opener)| (kind.clone(), opener.program_version()));
@@ -40,29 +47,33 @@ impl Settings {
 }
 
 impl GroupsState {
+    /// Whether the cluster has reached the protocol version that records programs.
     fn records_programs(&self) -> bool {
         self.hub.host.view().protocol() >= GROUP_IDENTITY
     }
 
-    /// Whether an agreement needs this node. One that has never reported may never run.
-    fn has_a_say(&self, node: &NodeRecord) -> bool {
+    /// Whether an agreement needs the answer of this node. A silent node that has never reported
+    /// its zone or its program is left out, because it may never run.
+    fn must_answer(&self, node: &NodeRecord) -> bool {
         node.zone.is_some() || node.program.is_some() || self.hub.hears(node.raft_id)
     }
 
-    /// Whether the catalogue lists this node without its present program.
+    /// Whether the catalogue lists the local node, but not the program that the node runs now.
     pub(super) fn is_unrecorded(&self, catalogue: &Catalogue) -> bool {
-        let (node, own) = (self.node(), self.settings.get().map(Settings::program));
+        let node = self.node();
+        let own_program = self.settings.get().map(Settings::program);
         self.records_programs()
             && catalogue.is_member(node)
-            && catalogue.program_of(node) != own.as_ref()
+            && catalogue.program_of(node) != own_program.as_ref()
     }
 
     /// Whether a survey would change the catalogue.
     fn needs_survey(&self) -> bool {
-        let (catalogue, hears) =
-            (self.catalogue.read(), |n: &NodeRecord| self.hub.hears(n.raft_id));
-        let is_new = |node: &NodeRecord| node.program.is_none() && hears(node);
-        let may_agree = catalogue.nodes().all(|node| hears(node) || !self.has_a_say(node));
+        let catalogue = self.catalogue.read();
+        let is_heard = |node: &NodeRecord| self.hub.hears(node.raft_id);
+        let is_new = |node: &NodeRecord| node.program.is_none() && is_heard(node);
+        let may_agree = catalogue.nodes().all(|node| is_heard(node) || !self.must_answer(node));
+
         self.records_programs()
             && (self.is_unrecorded(&catalogue)
                 || catalogue.nodes().any(is_new)
@@ -75,33 +86,48 @@ impl GroupsState {
         if !self.needs_survey() {
             return Ok(());
         }
+
         let limit = self.config.election_timeout() * PATIENCE;
         let reports = survey::ask(self, &Question::default(), limit).await;
         let nodes = reports.into_iter().filter_map(|(node, report)| Some((node, report.program?)));
         let mut programs = Programs { nodes: nodes.collect(), whole_at: None };
+
         self.root.read_index().await?;
-        let is_news = {
-            let (catalogue, answers) = (self.catalogue.read(), &programs.nodes);
-            let is_mute = |n: &NodeRecord| !answers.contains_key(&n.raft_id) && self.has_a_say(n);
-            programs.whole_at = (!catalogue.nodes().any(is_mute)).then_some(catalogue.membership());
-            answers.iter().any(|(node, program)| catalogue.program_of(*node) != Some(program))
-                || (programs.whole_at.is_some() && catalogue.agreement() != *catalogue.agreed())
+        let changes_catalogue = {
+            let catalogue = self.catalogue.read();
+            let answers = &programs.nodes;
+            let is_missing =
+                |node: &NodeRecord| !answers.contains_key(&node.raft_id) && self.must_answer(node);
+            let have_all_answered = !catalogue.nodes().any(is_missing);
+
+            // The catalogue computes a new agreement only if it still has this membership when it
+            // applies the command.
+            programs.whole_at = have_all_answered.then_some(catalogue.membership());
+
+            let has_new_program =
+                answers.iter().any(|(node, program)| catalogue.program_of(*node) != Some(program));
+            has_new_program || (have_all_answered && catalogue.agreement() != *catalogue.agreed())
         };
-        if is_news {
+
+        if changes_catalogue {
             propose(&self.root, Command::Programs(programs)).await?;
             self.root.read_index().await?;
         }
         Ok(())
     }
 
-    /// Why no group of this kind can be created yet, if none can.
+    /// Returns the reason if no group of this kind can be created yet. The first group of a kind
+    /// needs the agreement of all nodes (R51).
     pub(super) fn objection_to_kind(&self, kind: &str) -> Option<String> {
         let catalogue = self.catalogue.read();
         if !self.records_programs() || (catalogue.is_upgraded() && catalogue.admits(kind)) {
             return None;
         }
-        let is_awaited = |n: &&NodeRecord| {
-            n.program.is_none() || catalogue.lacks(n.raft_id, kind) || !self.hub.hears(n.raft_id)
+
+        let is_awaited = |node: &&NodeRecord| {
+            node.program.is_none()
+                || catalogue.lacks(node.raft_id, kind)
+                || !self.hub.hears(node.raft_id)
         };
         let nodes: Vec<_> = catalogue.nodes().filter(is_awaited).map(|n| n.node_id).collect();
         Some(format!(
@@ -110,55 +136,62 @@ impl GroupsState {
         ))
     }
 
-    /// Gives a new cluster an election timeout to agree on the version of the program, so that its
-    /// first group begins with that.
+    /// Gives a new cluster about an election timeout to agree on the version of the program, so
+    /// that its first group begins with that version. It waits at most for `longest`.
     pub(super) async fn await_first_version(&self, longest: Duration) {
         let config = &self.config;
         if config.program_version == 0 || self.catalogue.read().last_group() > 0 {
             return;
         }
+
         let patience = config.election_timeout() + config.heartbeat * LOADING_HEARTBEATS;
         let root = self.root.with_timeout(patience.min(longest));
-        // With a node that is silent or has no version, the group begins at 0.
+        // If a node is silent or has no version, the wait times out and the group begins at 0.
         _ = root.wait_for(|status| status.program_version > 0).await;
     }
 
-    /// The versions of the protocol and the program that all nodes have reached, whatever the kind.
+    /// The protocol version and the program version that all nodes have reached. Both hold for
+    /// every kind.
     fn agreed_versions(&self) -> (u32, u32) {
         // A group must not use the new protocol before the catalogue does.
-        let is_known = !self.records_programs() || self.catalogue.read().is_upgraded();
-        (
-            if is_known { self.hub.host.view().protocol() } else { 0 },
-            self.root.replica.status.borrow().program_version,
-        )
+        let is_catalogue_ready = !self.records_programs() || self.catalogue.read().is_upgraded();
+        let protocol = if is_catalogue_ready { self.hub.host.view().protocol() } else { 0 };
+        let program = self.root.replica.status.borrow().program_version;
+        (protocol, program)
     }
 
     /// Passes the agreed versions to the replica of this group.
     pub(super) fn pass_versions(&self, group: GroupId) {
         let (protocol, program) = self.agreed_versions();
         let kind = self.catalogue.read().group(group).map(|entry| entry.kind.clone());
-        let agreed = |kind: &String| self.catalogue.read().agreed().get(kind).copied();
-        let migration = kind.as_ref().and_then(agreed).unwrap_or(0);
+        let agreed_migration = |kind: &String| self.catalogue.read().agreed().get(kind).copied();
+        let migration = kind.as_ref().and_then(agreed_migration).unwrap_or(0);
+
         #[cfg(feature = "sqlite")]
         if let Some(hosted) = self.hub.hosted(group) {
-            // The catalogue does not know the migrations of a `StoreFactory`.
+            // The catalogue does not know the migrations of a `StoreFactory`, so the members of
+            // such a group must confirm them.
             let opener = kind.and_then(|kind| self.settings.get()?.kinds.get(&kind));
             let is_known =
                 self.records_programs() && opener.is_none_or(|o| o.program_version() > 0);
             let allowed = if is_known { Allowed::UpTo(migration) } else { Allowed::Confirmed };
             hosted.replica.allow_migrations(allowed);
         }
+
         self.hub.set_agreed(group, (protocol, program.max(migration)));
     }
 }
 
+/// Keeps the programs in the catalogue current, for as long as the node runs.
 pub(super) async fn record(shared: &GroupsState) -> Infallible {
-    // Only the kinds in SQLite have migrations.
+    // If a kind has migrations, group 0 gets the version of the SQLite library. Only the kinds in
+    // SQLite have migrations.
     #[cfg(feature = "sqlite")]
     if shared.settings.get().is_some_and(|all| all.program().kinds.values().any(|last| *last > 0)) {
         let database = Database { sqlite: crate::state::sqlite::version(), ..Database::default() };
         shared.root.replica.inbox.complete(Event::Database(database));
     }
+
     loop {
         if let Err(error) = shared.record_programs().await {
             debug!(shared.hub.host.logger, "the programs are not recorded yet"; "reason" => %error);
@@ -167,20 +200,26 @@ pub(super) async fn record(shared: &GroupsState) -> Infallible {
     }
 }
 
-/// Passes on each change of the agreed versions. Call it once the catalogue lists every replica of
-/// the log. A replica that starts later takes the versions by itself.
+/// Passes each change of the agreed versions to the replicas that run on this node. Call it only
+/// once the catalogue lists every replica of the log. A replica that starts later takes the
+/// versions by itself.
 pub(super) async fn spread(shared: &GroupsState) -> Infallible {
     let mut passed = None;
     loop {
-        let now = Some((shared.agreed_versions(), shared.catalogue.read().agreed().clone()));
-        if now != passed {
+        let versions = shared.agreed_versions();
+        let migrations = shared.catalogue.read().agreed().clone();
+        let current = Some((versions, migrations));
+
+        if current != passed {
             let mut groups: Vec<GroupId> = shared.catalogue.read().ids().collect();
             groups.retain(|group| shared.hub.hosted(*group).is_some());
-            for some in groups.chunks(RAISED_AT_ONCE) {
-                some.iter().for_each(|group| shared.pass_versions(*group));
+            for batch in groups.chunks(RAISED_AT_ONCE) {
+                for group in batch {
+                    shared.pass_versions(*group);
+                }
                 sleep(shared.config.heartbeat).await;
             }
-            passed = now;
+            passed = current;
         }
         sleep(shared.config.heartbeat).await;
     }

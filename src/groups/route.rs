@@ -17,8 +17,9 @@ pub(super) struct Route {
 
 #[derive(Debug, Default)]
 pub(super) struct State {
+    /// The sequence number of the last command (R23).
     pub(super) last_number: u64,
-    /// The numbers that may still be sent.
+    /// The sequence numbers of the commands that may still be sent.
     pub(super) open: BTreeSet<u64>,
     /// The node that is asked next. 0: the first replica.
     pub(super) next: RaftId,

@@ -74,8 +74,10 @@ impl ServedKind {
     /// The id of the group that a handle's name has now. A client keeps it, so it must not be stale.
     /// The group confirms it, or else the catalogue, so one of the two may lack a quorum.
     pub(crate) async fn confirmed(&self, group: &Group<Raw>) -> Result<GroupId> {
-        let (kind, target) = (&self.kind.kind, &group.target);
+        let kind = &self.kind.kind;
+        let target = &group.target;
         let Some(lookup) = &target.lookup else { return Ok(target.id) };
+
         let by_catalogue = async {
             clock::sleep(kind.shared.config.heartbeat).await;
             match kind.directory().find(&target.name).await? {
@@ -83,6 +85,7 @@ impl ServedKind {
                 found => found.ok_or_else(|| target.no_such_group()),
             }
         };
+
         tokio::select! {
             biased;
             Ok(_) = target.read(None, Consistency::Linearizable) => Ok(group.id()),
@@ -90,7 +93,8 @@ impl ServedKind {
         }
     }
 
-    /// What a client keeps of the local lookup of a handle (R50). None if it must be confirmed.
+    /// The number of notices before the local lookup of a handle, which a client keeps in place of
+    /// the lookup (R50). None if the id of the group must be confirmed instead.
     pub(crate) fn notices_before(&self, group: &Group<Raw>) -> Option<u64> {
         let target = &group.target;
         // A node without a leader may be cut off, and have missed a deletion.
@@ -100,12 +104,12 @@ impl ServedKind {
         target.shared.notices.unannounced(target.id, target.lookup.as_deref()?)
     }
 
-    /// Whether a group is known to have existed after such a lookup.
+    /// Whether a group is known to have existed after a lookup that followed this many notices.
     pub(crate) fn has_outlived(&self, id: GroupId, notices: u64) -> bool {
         self.kind.kind.shared.notices.has_outlived_notices(id, notices)
     }
 
-    /// For how long such a lookup may be repeated.
+    /// For how long a local lookup may be repeated if its group is gone.
     pub(crate) fn lookup_lifetime(&self) -> Duration {
         self.kind.kind.shared.config.request_timeout
     }
@@ -123,13 +127,16 @@ impl ServedKind {
     /// The group with this id, with the rest of the timeout. It must be of this kind, so an id gives
     /// no access to a kind that is not served.
     pub(crate) async fn group(&self, name: &str, id: GroupId) -> Result<ServedGroup> {
-        let (kind, began) = (&self.kind.kind, Time::now());
+        let kind = &self.kind.kind;
+        let began = Time::now();
         if kind.find(name) != Some(id) {
             names::check(name)?;
-            // The client may have it from a node that is further ahead.
+
+            // The client may have the id from a node whose catalogue is further ahead.
             let found = kind.directory().find(name).await?;
             found.filter(|found| *found == id).ok_or_else(|| kind.no_such_group(name))?;
         }
+
         let target = kind.target(id, name).await;
         Ok(ServedGroup(Target { timeout: kind.timeout.saturating_sub(began.elapsed()), ..target }))
     }

@@ -58,7 +58,7 @@ impl Settings {
     }
 }
 
-/// The callers that wait until a replica has started here.
+/// The replicas on this node that do not run: the callers that wait for a start, and the failures.
 #[derive(Default)]
 struct Arrivals {
     waiting: BTreeMap<GroupId, Vec<oneshot::Sender<()>>>,
@@ -66,6 +66,7 @@ struct Arrivals {
     failed: BTreeMap<GroupId, (RaftId, oneshot::Sender<Vec<Index>>)>,
 }
 
+/// The state of a node with many groups. Every handle and every background task holds it.
 pub(super) struct GroupsState {
     pub(super) hub: Arc<Hub>,
     /// The handle of group 0.
@@ -77,7 +78,7 @@ pub(super) struct GroupsState {
     pub(super) settings: OnceLock<Settings>,
     /// A random number for this run.
     pub(super) token: u64,
-    /// For each group that was called without a replica here.
+    /// The routing state of each group that was called while no replica of it served on this node.
     pub(super) routes: Mutex<BTreeMap<GroupId, Arc<Route>>>,
     pub(super) drafts: Drafts,
     pub(super) restores: Restores,
@@ -87,7 +88,7 @@ pub(super) struct GroupsState {
     pub(super) surveyed: Recent,
     /// The backups that raftctl downloads and uploads.
     pub(super) transfers: Transfers,
-    /// Held while this node surveys the programs of all.
+    /// Held while this node asks all nodes for their programs, and records the answers.
     pub(super) recording: tokio::sync::Mutex<()>,
     /// Held while a group migrates without a call, so that a rollout occupies one Store at a time.
     #[cfg(feature = "sqlite")]
@@ -105,32 +106,38 @@ impl GroupsState {
         config: Config,
         token: u64,
     ) -> Self {
-        let (data_dir, advertise_addr, peers, tls, bootstrap_expect) = Default::default();
-        let of_node = Config { data_dir, advertise_addr, peers, tls, bootstrap_expect, ..config };
-        let config = Arc::new(Config { min_members: 0, ..of_node }.effective());
-        let (settings, shard_counts, routes, drafts, arrivals) = Default::default();
-        let ((conditions, tallies), transfers) =
-            (Default::default(), Transfers::new(MAX_TRANSFERS));
+        // The settings that concern the node as a whole are reset for the hosted groups.
+        let config = Config {
+            data_dir: Default::default(),
+            advertise_addr: Default::default(),
+            peers: Default::default(),
+            tls: Default::default(),
+            bootstrap_expect: Default::default(),
+            min_members: 0,
+            ..config
+        };
+        let config = Arc::new(config.effective());
+
         Self {
             hub,
             root,
             catalogue,
             config,
-            settings,
+            settings: OnceLock::new(),
             token,
-            shard_counts,
-            routes,
-            drafts,
+            shard_counts: Mutex::default(),
+            routes: Mutex::default(),
+            drafts: Drafts::default(),
             restores: Restores::default(),
-            conditions,
+            conditions: Conditions::default(),
             surveyed: Recent::default(),
-            transfers,
+            transfers: Transfers::new(MAX_TRANSFERS),
             recording: tokio::sync::Mutex::default(),
             #[cfg(feature = "sqlite")]
             migrating: tokio::sync::Mutex::default(),
             notices: Notices::default(),
-            tallies,
-            arrivals,
+            tallies: Mutex::default(),
+            arrivals: Mutex::default(),
         }
     }
 
@@ -148,8 +155,8 @@ impl GroupsState {
     pub(super) fn kind(&self, kind: &str) -> Result<&dyn Opener> {
         let kinds = &self.settings.get().ok_or(Error::ShuttingDown)?.kinds;
         kinds.get(kind).map(|opener| &**opener).ok_or_else(|| {
-            let (shown, known): (String, Vec<_>) =
-                (kind.chars().take(64).collect(), kinds.keys().collect());
+            let shown: String = kind.chars().take(64).collect();
+            let known: Vec<_> = kinds.keys().collect();
             Error::Invalid(format!("this program has no kind {shown:?}, only {known:?}"))
         })
     }
@@ -175,7 +182,8 @@ impl GroupsState {
         lock(&self.tallies).values().map(|tally| tally.counts.leaders.load(Relaxed)).sum()
     }
 
-    /// The number of its call, if this entry is a draft that this node founds.
+    /// If this entry is a draft that this node founds, returns the number of the call that fills
+    /// it.
     pub(super) fn own_draft(&self, entry: &Entry) -> Option<u64> {
         entry.draft.filter(|_| entry.founders == [self.node()])
     }
@@ -185,7 +193,8 @@ impl GroupsState {
         self.catalogue.read().group(group).is_some_and(|entry| !entry.is_deleting)
     }
 
-    /// This group is about to be deleted. The handles that name it by now must end with it.
+    /// Handles the notice that this group is about to be deleted. If the group still exists, the
+    /// handles that have looked it up so far were not stale, and must end with the group (R50).
     pub(super) async fn confirm_lookups(&self, group: GroupId) -> Result<()> {
         let notice = self.notices.receive();
         self.root.read_index().await?;
@@ -201,18 +210,20 @@ impl GroupsState {
         name.unwrap_or_else(|| format!("with id {group}"))
     }
 
-    /// If a replica of this group is about to start here, a receiver that closes when it has, or has
-    /// failed to.
+    /// If a replica of this group is about to start on this node, returns a receiver that closes
+    /// when the replica has started or failed.
     pub(super) fn arrival(&self, group: GroupId) -> Option<oneshot::Receiver<()>> {
         if self.hub.hosted(group).is_some() {
             return None;
         }
+
         let mut arrivals = lock(&self.arrivals);
         let is_own = |entry: &Entry| !entry.is_deleting && self.own_replica(entry).is_some();
         let is_listed = self.catalogue.read().group(group).is_some_and(is_own);
         if !is_listed || arrivals.failed.contains_key(&group) || self.hub.hosted(group).is_some() {
             return None;
         }
+
         let (arrived, arrival) = oneshot::channel();
         let waiting = arrivals.waiting.entry(group).or_default();
         waiting.retain(|caller| !caller.is_closed());
@@ -220,14 +231,15 @@ impl GroupsState {
         Some(arrival)
     }
 
-    /// The replica of this group has started, or is gone.
+    /// Releases the callers that wait for the replica of this group, which has started or is gone.
     pub(super) fn settle(&self, group: GroupId) {
         let mut arrivals = lock(&self.arrivals);
         arrivals.failed.remove(&group);
         arrivals.waiting.remove(&group);
     }
 
-    /// This replica has failed. Returns the way in which [`GroupsState::retry`] reaches it.
+    /// Records that this replica has failed. The receiver gets the entries to skip when
+    /// [`GroupsState::retry`] is called.
     pub(super) fn give_up(
         &self,
         ReplicaId { group, raft_id }: ReplicaId,
@@ -246,11 +258,9 @@ impl GroupsState {
 
     /// Starts the replica of this group again, if it has failed.
     pub(super) fn retry(&self, group: GroupId, skip: &[Index]) {
-        // The replica may be being dropped, and no longer listen.
-        lock(&self.arrivals)
-            .failed
-            .remove(&group)
-            .into_iter()
-            .for_each(|(_, r)| _ = r.send(skip.into()));
+        if let Some((_, retry)) = lock(&self.arrivals).failed.remove(&group) {
+            // The replica may be being dropped, and no longer listen.
+            _ = retry.send(skip.into());
+        }
     }
 }

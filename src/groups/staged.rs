@@ -1,6 +1,6 @@
 //! Keeps checked backups in the data directory until a restore uses them.
 //!
-//! Invariant: a file lasts as long as its value. The next start removes those that a crash has left.
+//! Invariant: a file lasts as long as its [`Staged`]. The next start removes what a crash has left.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -22,8 +22,8 @@ use crate::store::SnapshotCheck;
 use crate::store::stream::Snapshot;
 use crate::types::{Position, SnapshotMeta};
 
-/// The folder of the files in the data directory. Each start empties it, so no operator must be
-/// likely to choose this name.
+/// The folder of the files in the data directory. Each start empties the folder, so its name must
+/// be one that an operator is unlikely to choose.
 const FOLDER: &str = "raftline-staged";
 
 /// What a restore may do that is refused by default.
@@ -38,7 +38,9 @@ pub(super) struct Consent {
 /// The part that this node has in restores of many groups, by their ids.
 #[derive(Default)]
 pub(super) struct Restores {
+    /// The restores on which this node is working.
     pub(super) running: Mutex<BTreeSet<u64>>,
+    /// The uploaded backups of the restores that have not begun on this node.
     pub(super) waiting: Mutex<BTreeMap<u64, Batch>>,
     folder: OnceCell<PathBuf>,
 }
@@ -90,11 +92,13 @@ impl Staged {
             meta: backup.meta.clone(),
             label: backup.label.clone(),
         });
+
         let write = move || {
             let created = staged.vfs.create_dir_all(&folder);
             created.map_err(StorageError::io("create directory", &folder))?;
             Ok(staged.fill(backup, check).map(|()| staged))
         };
+
         let written = on_thread("copy", write).await?.unwrap_or_else(|error| Err(error.into()));
         written.map_err(|error| match error {
             Error::Storage(error) => Error::NotReady {
@@ -104,12 +108,14 @@ impl Staged {
         })
     }
 
+    /// Copies the backup into the file, which is finished only if `check` can read it back.
     fn fill(&self, backup: Backup, check: SnapshotCheck) -> Result<()> {
         let mut writer = self.files.create(self.place, self.meta.membership.clone())?;
         writer.require_space(self.meta.size)?;
         for chunk in backup.into_chunks() {
             writer.write(&chunk.map_err(|error| unreadable(&error))?)?;
         }
+
         let body = writer.read_back()?.into_body();
         let snapshot = Snapshot::new(self.place.index, self.meta.size, body);
         check(&mut snapshot.beside(&self.files.path(self.place))).map_err(|error| {
@@ -126,6 +132,8 @@ impl Staged {
             let meta = staged.meta.clone();
             let label = staged.label.clone();
             let chunks = staged.files.open_snapshot(staged.place)?.chunks();
+
+            // The iterator owns `staged`, so the file stays until the iterator is dropped.
             let chunks = chunks.inspect(move |_| _ = &staged);
             Ok(Backup { meta, label, chunks: Mutex::new(Box::new(chunks)) })
         })

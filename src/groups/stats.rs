@@ -1,4 +1,4 @@
-//! The counts of a node with many groups.
+//! Gives a program the counts of replicas and of log bytes on a node with many groups.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -16,22 +16,24 @@ impl Stats {
         self.0.counts.replicas.load(Relaxed)
     }
 
-    /// How many of them are awake. The others cost no processor time and send nothing.
+    /// How many replicas on this node are awake. The others cost no processor time and send
+    /// nothing.
     pub fn awake(&self) -> u64 {
         self.0.counts.awake.load(Relaxed)
     }
 
-    /// The size of the log of all groups, in bytes.
+    /// The size of the log that all groups on this node share, in bytes.
     pub fn log_bytes(&self) -> u64 {
         self.0.counts.log_bytes.load(Relaxed)
     }
 
-    /// The part of the log that a start needs, in bytes.
+    /// The part of the log that a restart of this node needs, in bytes.
     pub fn live_log_bytes(&self) -> u64 {
         self.0.counts.live_bytes.load(Relaxed)
     }
 
-    /// How many bytes the log has copied from its oldest segment to its end since the start.
+    /// How many bytes the log has copied from its oldest segment to its end since this node
+    /// started.
     pub fn carried_bytes(&self) -> u64 {
         self.0.counts.carried_bytes.load(Relaxed)
     }

@@ -28,15 +28,18 @@ use crate::types::RaftId;
 const OVERDUE_TIMEOUTS: u32 = 60;
 /// A node on which a new replica has failed is not tried again for this many election timeouts.
 const SHUN_TIMEOUTS: u32 = 300;
-/// The same if it differs, for which its source is the more likely cause.
+/// The same for a new replica that differs. The time is shorter, because the source of its snapshot
+/// is a more likely cause than its node.
 const DOUBT_TIMEOUTS: u32 = 30;
 
 impl GroupsState {
     /// The input of the planner on this node, without the flaws of the replicas.
     pub(super) fn situation(&self) -> Situation {
         let max_replicas = self.settings.get().map_or(0, |settings| settings.max_replicas);
-        let (nodes, overdue) = (self.conditions.get(), self.conditions.overdue());
-        let (flaws, shunned) = (Flaws::default(), self.conditions.shunned());
+        let nodes = self.conditions.get();
+        let overdue = self.conditions.overdue();
+        let flaws = Flaws::default();
+        let shunned = self.conditions.shunned();
         let cancels_removals = self.hub.host.view().protocol() >= protocol::CANCELLED_REMOVALS;
         Situation { nodes, max_replicas, overdue, flaws, shunned, cancels_removals }
     }
@@ -44,6 +47,8 @@ impl GroupsState {
     /// The whole input of the planner. A node that has not reported its replicas counts as silent.
     pub(super) async fn survey_situation(&self) -> Situation {
         let Surveyed { nodes, flaws, .. } = survey::ask_flaws(self).await;
+
+        // A node on which the new replica of a move is broken is not chosen again for a while.
         for entry in self.catalogue.read().moving() {
             let new = entry.moving.as_ref().map(|moving| moving.to);
             if let Some(new) = new.filter(|new| flaws.is_broken(entry.id, *new)) {
@@ -53,14 +58,19 @@ impl GroupsState {
                 self.conditions.shun(entry.id, node_of(new), time);
             }
         }
+
         let mut situation = Situation { flaws, ..self.situation() };
-        let mute = situation.nodes.iter_mut().filter(|(node, _)| !nodes.contains(node));
-        mute.for_each(|(_, condition)| *condition = Condition::Silent.max(*condition));
+        for (node, condition) in &mut situation.nodes {
+            if !nodes.contains(node) {
+                *condition = Condition::Silent.max(*condition);
+            }
+        }
         situation
     }
 }
 
-/// A problem of a group that none of its replicas reports. `nodes`: how many may have replicas.
+/// A problem of a group that none of its replicas reports. `nodes` is the number of nodes that may
+/// have replicas.
 pub(super) fn unreported(
     entry: &Entry,
     situation: &Situation,
@@ -69,6 +79,7 @@ pub(super) fn unreported(
     let count = entry.replicas.len();
     let lacks_quorum =
         |all: &[RaftId]| 2 * all.iter().filter(|id| situation.hears(**id)).count() <= all.len();
+
     if !entry.is_visible() {
         None
     } else if !entry.replicas.iter().any(|replica| situation.hears(*replica)) {
@@ -102,6 +113,7 @@ async fn survey_on_demand(shared: &GroupsState) -> Infallible {
     }
 }
 
+/// Keeps the conditions of the nodes, and the ages of the moves, current.
 async fn watch_nodes(shared: &GroupsState, settings: &Settings) -> Infallible {
     let GroupsState { hub, catalogue, config, conditions, .. } = shared;
     let steady_after = config.election_timeout() * STEADY_TIMEOUTS;
@@ -111,14 +123,17 @@ async fn watch_nodes(shared: &GroupsState, settings: &Settings) -> Infallible {
         let catalogue = catalogue.read();
         let members = catalogue.nodes().map(|node| (node.raft_id, hub.readiness(node.raft_id)));
         conditions.update(members, config.heartbeat * 2, patience);
+
         let moves =
             catalogue.moving().filter_map(|e| e.moving.as_ref().map(|m| (e.id, m.from.max(m.to))));
         conditions.age(moves, config.heartbeat * 2, config.election_timeout() * OVERDUE_TIMEOUTS);
     }
 }
 
+/// Records the zone of this node in the catalogue.
 async fn report_zone(shared: &GroupsState, settings: &Settings) -> Infallible {
-    let (node, mut versions) = (shared.node(), shared.catalogue.watch());
+    let node = shared.node();
+    let mut versions = shared.catalogue.watch();
     let is_due = |catalogue: &Catalogue| {
         // The planner uses a node once it has a zone, and must know its kinds by then.
         catalogue.nodes().any(|n| n.raft_id == node && n.zone.as_ref() != Some(&settings.zone))
@@ -138,23 +153,28 @@ async fn report_zone(shared: &GroupsState, settings: &Settings) -> Infallible {
     }
 }
 
+/// Runs the planner while this node leads the catalogue.
 async fn lead(shared: &Arc<GroupsState>) -> Infallible {
     let GroupsState { hub, root, catalogue, config, .. } = &**shared;
-    // The last input, and when it must be surveyed again although it has not changed.
-    let (mut planned, mut again) = (None, None::<Instant>);
+    // The last input of the planner, and when the planner runs again although that has not changed.
+    let mut planned = None;
+    let mut replan_at = None::<Instant>;
     loop {
         if root.replica.leads() {
             let recorded = catalogue.record_nodes(root).await;
             let input = Some((catalogue.read().version(), shared.situation()));
+
             let mut steered = Ok(());
-            if input != planned || again.is_some_and(|at| at <= Instant::now()) {
+            if input != planned || replan_at.is_some_and(|at| at <= Instant::now()) {
                 let situation = shared.survey_situation().await;
-                let is_whole = input.iter().all(|(_, heard)| heard.nodes == situation.nodes);
-                let is_calm = is_whole && situation.flaws.is_empty();
-                let rests = is_calm && catalogue.read().moving().next().is_none();
-                again = (!rests).then(|| Instant::now() + config.election_timeout());
+                let have_all_answered =
+                    input.iter().all(|(_, heard)| heard.nodes == situation.nodes);
+                let is_calm = have_all_answered && situation.flaws.is_empty();
+                let is_at_rest = is_calm && catalogue.read().moving().next().is_none();
+                replan_at = (!is_at_rest).then(|| Instant::now() + config.election_timeout());
                 steered = steer(shared, situation).await;
             }
+
             match recorded.and(steered) {
                 Ok(()) => planned = input,
                 Err(error) => {
@@ -172,7 +192,7 @@ async fn lead(shared: &Arc<GroupsState>) -> Infallible {
 /// Runs the planner once, and proposes its steps.
 async fn steer(shared: &Arc<GroupsState>, situation: Situation) -> Result<()> {
     let local = shared.catalogue.clone();
-    // It visits every group, which takes too long for an async task.
+    // The planner visits every group, which takes too long for an async task.
     let (plan, problems) = blocking(move || {
         let catalogue = local.read();
         let nodes = catalogue.active().count();
@@ -182,9 +202,11 @@ async fn steer(shared: &Arc<GroupsState>, situation: Situation) -> Result<()> {
     })
     .await?;
     shared.hub.census.set_unreported(problems);
+
     let Some(plan) = plan else { return Ok(()) };
-    let (moves, cancels, leaders) =
-        (plan.moves.len() + plan.repairs.len(), plan.cancels.len(), plan.leaders.len());
+    let moves = plan.moves.len() + plan.repairs.len();
+    let cancels = plan.cancels.len();
+    let leaders = plan.leaders.len();
     if propose(&shared.root, Command::Plan(plan)).await?.is_none() {
         info!(shared.hub.host.logger, "the planner is placing groups"; "moves" => moves,
             "cancelled" => cancels, "leaders" => leaders);

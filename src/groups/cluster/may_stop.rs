@@ -45,16 +45,18 @@ impl Cluster {
             let catalogue = self.shared.catalogue.read();
             surveyed.lapses.running.extend(catalogue.nodes().map(|node| node.raft_id));
         }
+
         let quorums = Quorums::new(&self.shared, &surveyed);
         let conf = self.shared.hub.host.view().membership.as_ref().map(|m| m.conf_state.clone());
         let conf = conf.unwrap_or_default();
         let known = lock(&self.shared.root.replica.replicas).clone();
         let catalogue = self.shared.catalogue.read();
 
+        // A wipe must not destroy a state that may be the only right one (R49).
         let is_disputed = known.difference.is_some_and(|d| d.majority.is_empty());
-        let own =
-            (is_disputed || known.minority.contains(&raft_id)).then(|| "the catalogue".into());
-        let irreplaceable = surveyed.irreplaceable_on(&catalogue, raft_id).or(own);
+        let catalogue_differs = is_disputed || known.minority.contains(&raft_id);
+        let of_catalogue = catalogue_differs.then(|| "the catalogue".into());
+        let irreplaceable = surveyed.irreplaceable_on(&catalogue, raft_id).or(of_catalogue);
         if let Some(group) = irreplaceable.filter(|_| stop == Stop::Wipe) {
             return Err(not_ready(format!(
                 "the replicas of {group} differ, and node {node} may have the only right state: \
@@ -68,6 +70,7 @@ impl Cluster {
             .entries()
             .filter(|entry| entry.is_visible() && !allows(entry, stop))
             .collect();
+
         let name = |entry: &Entry| names::full(&entry.kind, &entry.name);
         let what = match stranded[..] {
             // The catalogue has just answered, so it is not down.
@@ -76,6 +79,7 @@ impl Cluster {
             [only] => format!("the group {}", name(only)),
             [first, ..] => format!("{} groups, such as {},", stranded.len(), name(first)),
         };
+
         let advice = match stranded.iter().find(|entry| allows(entry, Stop::Restart)) {
             Some(down) => format!("The group {} is already down. {FOR_RESTART}", name(down)),
             None => {

@@ -119,7 +119,8 @@ impl Cluster {
     /// `Membership` if it is no member; those of [`Mailbox::propose`].
     #[doc(alias = "uncordon")]
     pub async fn undrain(&self, node: NodeId) -> Result<()> {
-        self.set_duty(node, self.member(node).await?.0, Duty::Active).await
+        let (raft_id, _) = self.member(node).await?;
+        self.set_duty(node, raft_id, Duty::Active).await
     }
 
     /// Sets how many replicas the groups of a kind have, from 1 to 9: those that exist, and new ones.
@@ -147,15 +148,20 @@ impl Cluster {
     /// `NoSuchGroup`; `Membership` if `from` has no replica or turns out to differ, or `to` cannot
     /// take one; `NotReady` if the group is still moving at the deadline. Those of [`Mailbox::propose`].
     pub async fn move_replica(&self, group: &str, from: NodeId, to: NodeId) -> Result<()> {
-        let (mut retry, mut has_begun) = (self.retry_loop(), false);
-        let (source, target) = (self.member(from).await?.0, self.member(to).await?);
-        let gives_up = self.is_irreplaceable(&self.entry(group)?, source).await;
+        let mut retry = self.retry_loop();
+        let mut has_begun = false;
+        let (source, _) = self.member(from).await?;
+        let (target, target_duty) = self.member(to).await?;
+        // A replica that is known to differ before the move is given up, as documented above.
+        let gives_up_source = self.is_irreplaceable(&self.entry(group)?, source).await;
+
         loop {
             let entry = self.entry(group)?;
             let refuse = |why: String| Err(Error::Membership(why));
-            match (entry.replica_on(source), entry.replica_on(target.0)) {
+            match (entry.replica_on(source), entry.replica_on(target)) {
+                // The requested move is in progress.
                 (Some(old), Some(new)) if entry.leaving() == old && entry.moves(new) => {
-                    if gives_up {
+                    if gives_up_source {
                         self.release(&entry, old).await;
                     } else if self.is_irreplaceable(&entry, source).await {
                         return refuse(format!(
@@ -164,11 +170,11 @@ impl Cluster {
                         ));
                     }
                 }
-                _ if entry.moving.is_some() => {}
+                _ if entry.moving.is_some() => {} // Another move must end first.
                 (None, Some(_)) => return Ok(()),
                 (None, None) => return refuse(format!("node {from} has no replica of {group}")),
                 (Some(_), Some(_)) => return refuse(format!("node {to} has a replica of {group}")),
-                (Some(_), None) if has_begun || !self.takes_replicas(target) => {
+                (Some(_), None) if has_begun || !self.takes_replicas(target, target_duty) => {
                     return refuse(format!(
                         "node {to} is draining or silent, its disk has recently been full, or the new replica \
                          has failed there or was copied from one that differs: see its log and \
@@ -176,10 +182,11 @@ impl Cluster {
                     ));
                 }
                 (Some(replica), None) => {
-                    let order = Order { group: entry.id, from: replica, to: target.0 };
+                    let order = Order { group: entry.id, from: replica, to: target };
                     has_begun = self.order(Command::Pin(Pin { order, leader: 0 })).await?.is_none();
                 }
             }
+
             if !retry.wait().await {
                 return Err(not_ready(format!(
                     "{group} is still moving: repeat the call to wait for it. `raftctl status --group` \
@@ -189,7 +196,7 @@ impl Cluster {
         }
     }
 
-    fn takes_replicas(&self, (node, duty): (RaftId, Duty)) -> bool {
+    fn takes_replicas(&self, node: RaftId, duty: Duty) -> bool {
         let is_full = self.shared.situation().of(node) == Condition::Full;
         duty == Duty::Active
             && !is_full
@@ -202,11 +209,16 @@ impl Cluster {
     /// # Errors
     /// `NoSuchGroup`; `Membership` if the node has no replica; those of [`Mailbox::propose`].
     pub async fn prefer_leader(&self, group: &str, node: NodeId) -> Result<()> {
-        let (raft_id, entry) = (self.member(node).await?.0, self.entry(group)?);
+        let raft_id = self.member(node).await?.0;
+        let entry = self.entry(group)?;
         let lacks = || Error::Membership(format!("node {node} has no replica of {group}"));
         let leader = entry.replica_on(raft_id).ok_or_else(lacks)?;
+
         let order = Order { group: entry.id, from: 0, to: 0 };
-        self.order(Command::Pin(Pin { order, leader })).await?.map_or(Ok(()), |_| Err(lacks()))
+        match self.order(Command::Pin(Pin { order, leader })).await? {
+            None => Ok(()),
+            Some(_) => Err(lacks()),
+        }
     }
 
     /// Returns a group that was placed by hand to the planner.
@@ -274,7 +286,8 @@ impl Cluster {
 
     /// Looks a group up in this node's catalogue.
     pub(super) fn entry(&self, group: &str) -> Result<Entry> {
-        let (catalogue, (kind, name)) = (self.shared.catalogue.read(), names::split(group)?);
+        let catalogue = self.shared.catalogue.read();
+        let (kind, name) = names::split(group)?;
         let entry = catalogue.find(kind, name).filter(|entry| entry.is_visible());
         entry.cloned().ok_or_else(|| Error::NoSuchGroup { name: group.to_owned() })
     }

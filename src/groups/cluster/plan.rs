@@ -13,11 +13,11 @@ pub struct Plan {
     pub moving: Vec<Step>,
     /// The next steps, the most urgent first.
     pub steps: Vec<Step>,
-    /// For each reason why steps are not taken, a sentence.
+    /// One sentence for each reason why the planner holds steps back.
     pub waiting: Vec<String>,
 }
 
-/// One step for one group.
+/// A change to one group: a replica is moved, added or removed, or the leadership is moved.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Step {
@@ -25,8 +25,8 @@ pub struct Step {
     pub group: String,
     /// The node that loses the replica or the leadership. None if a replica is only added.
     pub from: Option<NodeId>,
-    /// The node that gets it. None if a replica is only removed.
+    /// The node that gets the replica or the leadership. None if a replica is only removed.
     pub to: Option<NodeId>,
-    /// Why, in a few words.
+    /// The reason for the step, in a few words. For a move that has begun, its state.
     pub reason: &'static str,
 }

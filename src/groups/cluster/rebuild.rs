@@ -20,7 +20,8 @@ use crate::types::{Index, NodeId, RaftId};
 const MAX_SURVEYS: usize = 5;
 
 impl Cluster {
-    /// As `Operations::rebuild`.
+    /// Replaces the replica on `node` if it has failed or is damaged. Returns the applied index
+    /// of the new replica, and the node of its source. Returns None if no replica needs a rebuild.
     pub(in crate::groups) async fn rebuild(
         &self,
         group: GroupId,
@@ -30,9 +31,12 @@ impl Cluster {
         let Some((old, row)) = own.and_then(|id| Some((id, row_of(&reports, &entry, id)?))) else {
             return Ok(None);
         };
-        if !(row.has_failed || (row.is_damaged && self.is_still_broken(&entry, old).await?)) {
+        let is_broken =
+            row.has_failed || (row.is_damaged && self.is_still_broken(&entry, old).await?);
+        if !is_broken {
             return Ok(None);
         }
+
         self.check_others(&entry, &reports, old)?;
         self.remove_replica(group, old).await?;
         self.add_replica(group, node_of(old), entry.next_raft_id()).await.map(Some)
@@ -83,7 +87,8 @@ impl Cluster {
         }
     }
 
-    /// Lets a move remove this replica although it differs. The replicas keep that only in memory.
+    /// Lets a move remove this replica although it differs. The replicas keep this permission only
+    /// in memory, so the caller repeats the call until the move has ended.
     pub(super) async fn release(&self, entry: &Entry, replica: RaftId) {
         self.ask(Question { groups: vec![entry.id], releases: replica, ..Question::default() })
             .await;
@@ -111,6 +116,7 @@ impl Cluster {
         if others().any(|id| surveyed.flaws.is_irreplaceable(entry.id, id)) {
             return Err(not_ready("the other replicas differ from each other: resync them first"));
         }
+
         let sound = others().filter(|id| surveyed.is_sound(entry.id, *id)).count();
         if 2 * sound <= others().count() + 1 {
             return Err(not_ready(
@@ -148,29 +154,31 @@ impl Cluster {
         }
     }
 
-    /// Waits for as long as the new replica restores its state. The planner cancels its move if it
-    /// fails, or its node does. It may also come first, and choose another node: every replica from
-    /// the raft id `next` on is new.
+    /// Adds a replica on `node`, and waits for as long as that replica restores its state. The
+    /// planner cancels the move if the replica or its node fails. The planner may also act first,
+    /// and choose another node: every replica from the raft id `next` on counts as the new one.
     async fn add_replica(
         &self,
         group: GroupId,
         node: RaftId,
         next: RaftId,
     ) -> Result<(Index, NodeId)> {
-        let (mut retry, mut has_begun) = (self.retry_loop(), false);
+        let mut retry = self.retry_loop();
+        let mut has_begun = false;
         loop {
             let (entry, reports) = self.look_at(group).await?;
             let row = |id| row_of(&reports, &entry, id);
             let leader = entry.replicas.iter().max_by_key(|id| row(**id).map(|row| row.led_term));
-            let is_short = entry.replicas.len() < entry.wanted as usize;
+            let lacks_replica = entry.replicas.len() < entry.wanted as usize;
             let elsewhere = entry.staying().find(|id| *id >= next);
+
             match entry.replica_on(node).or(elsewhere) {
                 Some(new) if entry.moves(new) => has_begun = true,
                 Some(new) => {
                     let source = self.shared.catalogue.read().node_id_of(*leader.unwrap_or(&new));
                     return Ok((row(new).map_or(0, |row| row.applied), source));
                 }
-                None if is_short && !has_begun && retry.wait().await => {
+                None if lacks_replica && !has_begun && retry.wait().await => {
                     self.begin(Order { group, from: 0, to: node }).await?;
                     continue;
                 }

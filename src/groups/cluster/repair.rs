@@ -25,6 +25,7 @@ impl Cluster {
         let entry = self.entry(group)?;
         let question = Question { groups: vec![entry.id], retries: true, ..Question::default() };
         let reports = self.ask(Question { skip: skip.to_vec(), ..question }).await;
+
         let has_failed =
             |id: &&RaftId| row_of(&reports, &entry, **id).is_some_and(|r| r.has_failed);
         let catalogue = self.shared.catalogue.read();
@@ -92,20 +93,24 @@ fn survivor(catalogue: &Catalogue, entry: &Entry, reports: &Reports) -> Result<O
     let members = || entry.replicas.iter().copied().filter(|id| catalogue.is_member(*id));
     let rows: Vec<(RaftId, &Row)> =
         members().filter_map(|id| Some((id, row_of(reports, entry, id)?))).collect();
+
     let runs = |id: &&RaftId| rows.iter().any(|(_, row)| row.replica == **id);
     let has_quorum = |all: &[RaftId]| 2 * all.iter().filter(runs).count() > all.len();
-    let is_led = |row: &Row| {
+    let voters_run = |row: &Row| {
         has_quorum(&row.voters) && (row.outgoing.is_empty() || has_quorum(&row.outgoing))
     };
+
     // A replica that is behind may have a membership that no longer holds, and cannot be elected.
     let position = |row: &Row| (row.last_term, row.last_index);
     let newest = rows.iter().map(|(_, row)| position(row)).max();
-    if rows
+    let has_leader_candidate = rows
         .iter()
-        .any(|(_, row)| is_led(row) && (Some(position(row)) == newest || row.led_term > 0))
-    {
+        .any(|(_, row)| voters_run(row) && (Some(position(row)) == newest || row.led_term > 0));
+    if has_leader_candidate {
         return Ok(None);
     }
+
+    // Every replica on a member must have reported before the survivor is chosen (R46).
     for id in members() {
         let node = catalogue.node_id_of(id);
         if !reports.contains_key(&crate::consensus::multi_raft::node_of(id)) {
@@ -118,8 +123,9 @@ fn survivor(catalogue: &Catalogue, entry: &Entry, reports: &Reports) -> Result<O
             return Err(not_ready(format!("the replica on node {node} is starting: try again")));
         }
     }
+
     let survivors = rows.iter().filter(|(_, row)| !row.voters.is_empty());
-    // Its longer log does not make up for a wrong state (R49).
+    // A replica that differs is chosen last: a longer log does not make up for a wrong state (R49).
     let differs = |id| rows.iter().any(|(_, row)| row.differing.contains(id));
     let best = match zoo::has(Bug::RecoveryDropsTail) {
         false => survivors.max_by_key(|(id, row)| (!differs(id), position(row))),

@@ -52,8 +52,8 @@ impl Cluster {
     /// # Errors
     /// `NotReady` if no thread can be started.
     pub async fn plan(&self) -> Result<Plan> {
-        let (local, situation) =
-            (self.shared.catalogue.clone(), self.shared.survey_situation().await);
+        let local = self.shared.catalogue.clone();
+        let situation = self.shared.survey_situation().await;
         Ok(on_thread("plan", move || Ok(plan(&local.read(), &situation))).await??)
     }
 
@@ -64,10 +64,12 @@ impl Cluster {
     }
 
     pub(in crate::groups) fn nodes_in(&self, reports: &Reports) -> Vec<NodeStatus> {
-        let (situation, view) = (self.shared.situation(), self.shared.hub.host.view());
+        let situation = self.shared.situation();
+        let view = self.shared.hub.host.view();
         let catalogue = self.shared.catalogue.read();
         let status = |node: &NodeRecord| {
-            let (raft_id, report) = (node.raft_id, reports.get(&node.raft_id));
+            let raft_id = node.raft_id;
+            let report = reports.get(&node.raft_id);
             let leaving = catalogue.moving().filter(|e| node_of(e.leaving()) == raft_id).count();
             let member = view.membership.as_ref().and_then(|m| m.by_raft(raft_id));
             NodeStatus {
@@ -94,13 +96,16 @@ impl Cluster {
         reports: &Reports,
         after: &str,
     ) -> Vec<GroupId> {
-        let (catalogue, situation) = (self.shared.catalogue.read(), situation_in(reports));
+        let catalogue = self.shared.catalogue.read();
+        let situation = situation_in(reports);
+
         let after = after.split_once('/').unwrap_or((after, ""));
         let kinds = catalogue.kinds().filter(|(kind, _)| *kind >= after.0);
         let all = kinds.flat_map(|(kind, _)| catalogue.of_kind(kind));
         let is_shown =
             |e: &Entry| e.is_visible() || (e.is_deleting && which == Selection::Unhealthy);
         let all = all.filter(|e| is_shown(e) && (&*e.kind, &*e.name) > after);
+
         let id = |entry: &Entry| entry.id;
         match which {
             Selection::All => all.map(id).collect(),
@@ -131,7 +136,8 @@ impl Cluster {
     /// The statuses of those of these groups that still exist.
     pub(in crate::groups) async fn describe(&self, groups: Vec<GroupId>) -> Vec<GroupStatus> {
         let reports = self.ask(Question { groups: groups.clone(), ..Question::default() }).await;
-        let (catalogue, situation) = (self.shared.catalogue.read(), situation_in(&reports));
+        let catalogue = self.shared.catalogue.read();
+        let situation = situation_in(&reports);
         let entries =
             groups.iter().filter_map(|id| catalogue.group(*id)).filter(|e| e.draft.is_none());
         entries.map(|e| if_deleting(status(&catalogue, e, &reports, &situation))).collect()
@@ -150,6 +156,7 @@ pub(super) fn row_of<'a>(reports: &'a Reports, entry: &Entry, replica: RaftId) -
     row.filter(|row| row.is_of(replica))
 }
 
+/// Combines what the nodes have reported about the replicas of a group into its status.
 fn status(
     catalogue: &Catalogue,
     entry: &Entry,
@@ -160,23 +167,32 @@ fn status(
     let replica = |id: &RaftId| {
         let differs = rows().any(|(_, row)| row.differing.contains(id));
         let row = row_of(reports, entry, *id).cloned().unwrap_or_default();
-        let state = match () {
-            () if !situation.hears(*id) => ReplicaState::Silent,
-            () if row.has_failed => ReplicaState::Failed,
-            () if *id == entry.leaving() => ReplicaState::Leaving,
-            () if entry.awaits(*id) => ReplicaState::Joining,
-            () if row.replica == 0 => ReplicaState::Starting,
-            () => ReplicaState::Voter,
+        let state = if !situation.hears(*id) {
+            ReplicaState::Silent
+        } else if row.has_failed {
+            ReplicaState::Failed
+        } else if *id == entry.leaving() {
+            ReplicaState::Leaving
+        } else if entry.awaits(*id) {
+            ReplicaState::Joining
+        } else if row.replica == 0 {
+            ReplicaState::Starting
+        } else {
+            ReplicaState::Voter
         };
         let Row { applied, last_index, .. } = row;
         ReplicaStatus { node: catalogue.node_id_of(*id), state, differs, applied, last_index }
     };
     let mut replicas: Vec<ReplicaStatus> = entry.replicas.iter().map(replica).collect();
     replicas.order_by_key(|replica| replica.node);
+
     let compared = rows().map(|(_, row)| (row.compared_at, row.is_partial)).max();
     let is_disputed = rows().any(|(_, row)| row.is_disputed);
     let leader = rows().filter(|(_, row)| row.led_term > 0).max_by_key(|(_, row)| row.led_term);
     let serves = leader.is_some_and(|(_, leader)| takes_calls(entry, reports, leader));
+
+    // The worst problem gives the level and the cause. Among problems of one level, a root cause
+    // wins.
     let reported = rows().map(|(id, row)| {
         let is_root_cause = row.has_failed || row.withheld_from != 0;
         ((row.level(), is_root_cause), format!("node {}: {}", catalogue.node_id_of(id), row.cause))
@@ -186,18 +202,23 @@ fn status(
     let listed = unreported(entry, situation, catalogue.active().count());
     let listed = listed.map(|(level, cause)| ((level, false), cause.to_owned()));
     let worst = silent.into_iter().chain(reported).chain(listed).max_by_key(|(rank, _)| *rank);
-    let (level, cause) = worst
-        .filter(|((level, _), _)| *level > Level::Healthy)
-        .map_or((Level::Healthy, String::new()), |((level, _), cause)| (level, cause));
+    let (level, cause) = match worst {
+        Some(((level, _), cause)) if level > Level::Healthy => (level, cause),
+        Some(_) | None => (Level::Healthy, String::new()),
+    };
     // A replica that is unavailable does not make its group so.
     let level = if serves { level.min(Level::AtRisk) } else { level };
+
     let name = names::full(&entry.kind, &entry.name);
     let remedy = if level == Level::Healthy { "" } else { remedy(&replicas, level, is_disputed) };
-    let starved = leader.filter(|(_, row)| row.withheld_from != 0).map(|(id, row)| {
+    let withheld_remedy = leader.filter(|(_, row)| row.withheld_from != 0).map(|(id, row)| {
         Audience::Operator.instead_of_snapshot(row.withheld_from, catalogue.node_id_of(id), GROUP)
     });
-    let remedy = starved.as_deref().unwrap_or(remedy);
-    let [cause, remedy] = [&cause, remedy].map(|text| text.replace("KIND/NAME", &quoted(&name)));
+    let remedy = withheld_remedy.as_deref().unwrap_or(remedy);
+    let quoted_name = quoted(&name);
+    let cause = cause.replace("KIND/NAME", &quoted_name);
+    let remedy = remedy.replace("KIND/NAME", &quoted_name);
+
     GroupStatus {
         name,
         id: entry.id,
@@ -241,11 +262,13 @@ fn takes_calls(entry: &Entry, reports: &Reports, leader: &Row) -> bool {
     works(replica) && is_quorum(voters) && (outgoing.is_empty() || is_quorum(outgoing))
 }
 
-/// The caller replaces `KIND/NAME`.
+/// What an operator can do about an unhealthy group. The caller must replace `KIND/NAME` in the
+/// text by the name of the group.
 fn remedy(replicas: &[ReplicaStatus], level: Level, is_disputed: bool) -> &'static str {
     let count = |state| replicas.iter().filter(|replica| replica.state == state).count();
     let has_quorum =
         2 * (count(ReplicaState::Voter) + count(ReplicaState::Leaving)) > replicas.len();
+
     if count(ReplicaState::Failed) > 0 {
         "fix the cause, then run `raftctl retry --group KIND/NAME`. If only the data of one \
          replica is corrupt, `raftctl resync NODE --group KIND/NAME` rebuilds that replica"
@@ -275,10 +298,12 @@ fn plan(catalogue: &Catalogue, situation: &Situation) -> Plan {
         to: node(to),
         reason,
     };
+
     let moving = catalogue.moving().filter_map(|entry| Some((entry.id, entry.moving.as_deref()?)));
     let moving = moving.map(|(group, m)| {
         step(group, m.from, m.to, if m.is_cancelled { "being cancelled" } else { "in progress" })
     });
+
     let planned = planner::plan(catalogue, situation, usize::MAX);
     let steps = planned.steps.iter().map(|s| step(s.group, s.from, s.to, describe(s)));
     let waiting = planned.waiting.iter().map(|(obstacle, groups)| match groups[..] {

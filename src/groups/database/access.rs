@@ -67,6 +67,8 @@ impl Access {
             let _holds = holds;
             guard.call(read)
         };
+
+        // A slow read gives up its permit, and goes on.
         let mut reading = pin!(tasks::blocking(read));
         if let Ok(read) = timeout(SLOW_READ, &mut reading).await {
             return read.map_err(internal);
@@ -75,23 +77,27 @@ impl Access {
         reading.await.map_err(internal)
     }
 
-    /// Makes a call that replaces or removes the rows of a group, and returns `lent`. It may take
-    /// long, so it gets its own thread: one of the runtime would keep the program from exiting.
+    /// Makes a call that replaces or removes the rows of a group. The call borrows `lent`, which is
+    /// returned with the result. The call may take long, so it gets its own thread: a blocking
+    /// thread of the runtime would keep the program from exiting.
     pub(super) async fn replace<L: Send + 'static>(
         &self,
         mut lent: L,
         call: impl FnOnce(&dyn SharedDatabase, &mut L) -> Result<(), BoxError> + Send + 'static,
     ) -> Result<(L, Called<()>)> {
         let permit = self.replacements.clone().acquire_owned().await.map_err(internal)?;
-        let (guard, runtime, (give, done)) =
-            (self.guard.clone(), Handle::current(), oneshot::channel());
+        let guard = self.guard.clone();
+        let runtime = Handle::current();
+        let (reply, done) = oneshot::channel();
+
         let work = move || {
             let _runtime = runtime.enter();
             let called = guard.call(|database| call(database, &mut lent));
-            // The caller may be the last thing that a stopping node waits for.
+            // Released before the reply, because a stopping node may wait only for the caller.
             drop((guard, permit));
-            drop(give.send((lent, called)));
+            drop(reply.send((lent, called)));
         };
+
         tasks::thread("raftline-rows", work).map_err(internal)?;
         done.await.map_err(internal)
     }

@@ -36,12 +36,14 @@ impl<T> Called<T> {
     }
 }
 
+/// A shared database, which refuses all calls once a sync has failed.
 pub(super) struct Guard {
-    /// Use it directly only for its settings.
+    /// Read only the settings of the database through this field. Other calls go through
+    /// [`Guard::call`].
     pub(super) database: Box<dyn SharedDatabase>,
     /// Why a sync has failed.
     broken: OnceLock<String>,
-    /// Nothing is ever sent. It is dropped after the database.
+    /// Closes once the database is dropped, so it must stay the later field. Nothing is ever sent.
     pub(super) open: watch::Sender<()>,
 }
 
@@ -74,7 +76,7 @@ impl Guard {
 
     pub(super) fn check_intact(&self) -> Result<(), BoxError> {
         let Some(reason) = self.broken.get() else { return Ok(()) };
-        // As an error of IO, it is not blamed on a command.
+        // The error is an `io::Error`, so that it is not blamed on a command.
         Err(Box::new(io::Error::other(format!(
             "a sync of the shared database has failed ({reason}): check its disk, and restart \
              this node"

@@ -35,7 +35,8 @@ pub(super) struct Member<D> {
 impl<D> Member<D> {
     pub(super) async fn open(access: Arc<Access>, group: u64) -> Result<Self> {
         let stored = access.read((), move |database| database.mark(group)).await?.raise()?;
-        let (marks, reads) = (Marks::new(stored), Arc::new(Semaphore::new(MAX_READS_OF_A_GROUP)));
+        let marks = Marks::new(stored);
+        let reads = Arc::new(Semaphore::new(MAX_READS_OF_A_GROUP));
         Ok(Self { access, group, marks, stored, reads, database: PhantomData })
     }
 
@@ -64,7 +65,11 @@ impl<D> Member<D> {
 #[async_trait]
 impl<D: SharedDatabase> Store for Member<D> {
     async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
-        match async { self.write(batch, self.marks.after(batch)?, false).await }.await {
+        let written = match self.marks.after(batch) {
+            Ok(mark) => self.write(batch, mark, false).await,
+            Err(error) => Err(error),
+        };
+        match written {
             Ok(replies) => replies.into_iter().map(|r| r.map_err(Error::Rejected)).collect(),
             Err(error) => vec![Err(error)],
         }
@@ -90,12 +95,15 @@ impl<D: SharedDatabase> Store for Member<D> {
     }
 
     async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
-        let (group, mark) = (self.group, self.marks.of_snapshot(snapshot));
+        let group = self.group;
+        let mark = self.marks.of_snapshot(snapshot);
         let lent = mem::replace(snapshot, Snapshot::new(mark.index(), 0, io::empty()));
         let restore = self.access.replace(lent, move |db, lent| db.restore(group, lent, mark));
-        let restored;
-        // The caller asks the snapshot whether a read has failed.
-        (*snapshot, restored) = restore.await?;
+        let (lent, restored) = restore.await?;
+
+        // The snapshot goes back even after an error, because the caller asks it whether a read has
+        // failed.
+        *snapshot = lent;
         restored.raise()?;
         self.on_written(mark);
         Ok(())
@@ -103,7 +111,9 @@ impl<D: SharedDatabase> Store for Member<D> {
 
     async fn sync_through(&mut self, index: Index) -> Result<bool> {
         self.write(&[], self.marks.through(index), true).await?;
-        // The caller finds out if `apply` has skipped the mark of a batch without commands.
+
+        // The mark is read back, so that the caller finds out if `apply` has skipped the mark of a
+        // batch without commands.
         let stored = self.read(|database, group| database.mark(group)).await?.raise()?;
         self.marks.applied = stored.map_or(0, Mark::index);
         Ok(true)

@@ -73,7 +73,8 @@ impl<R: Request> Plan<R> {
     }
 
     fn take_writes(&mut self) -> Vec<R> {
-        let (mut writes, mut total) = (Vec::new(), Size::default());
+        let mut writes = Vec::new();
+        let mut total = Size::default();
         while total.commands < MAX_COMMANDS
             && total.bytes < MAX_BYTES
             && let Some(request) = self.waiting.pop_front()

@@ -30,7 +30,7 @@ pub(super) struct Write {
     mark: Mark,
     /// The data and the key of each command, one after the other.
     bytes: Vec<u8>,
-    /// Each command without those two, and their lengths.
+    /// Each command without its data and its key, followed by the lengths of those two.
     commands: Vec<(Command<'static>, usize, Option<usize>)>,
 }
 
@@ -39,6 +39,7 @@ impl Write {
         let parts = || commands.iter().flat_map(|c| [c.data, c.key.unwrap_or_default()]);
         let mut bytes = Vec::with_capacity(parts().map(<[u8]>::len).sum());
         parts().for_each(|part| bytes.extend_from_slice(part));
+
         let strip = |c: &Command<'_>| {
             (Command { data: &[], key: None, ..*c }, c.data.len(), c.key.map(<[u8]>::len))
         };
@@ -78,7 +79,8 @@ type Answers = Vec<(Job, Called<Replies>)>;
 
 /// Starts the thread, in the context of the current runtime. It ends with the returned sender.
 pub(super) fn start(guard: Weak<Guard>) -> io::Result<mpsc::Sender<Job>> {
-    let ((jobs, queue), runtime) = (mpsc::channel(), Handle::current());
+    let (jobs, queue) = mpsc::channel();
+    let runtime = Handle::current();
     tasks::service_thread("raftline-database", move || {
         let _runtime = runtime.enter();
         run(&guard, &queue);
@@ -95,6 +97,7 @@ fn run(guard: &Weak<Guard>, queue: &mpsc::Receiver<Job>) {
             plan.push(job);
             continue;
         };
+
         let Some(guard) = guard.upgrade() else { return };
         let answers = match step {
             Step::Apply(jobs) => apply(&guard, &mut plan, jobs),
@@ -104,12 +107,16 @@ fn run(guard: &Weak<Guard>, queue: &mpsc::Receiver<Job>) {
                 jobs.into_iter().map(|job| (job, result())).collect()
             }
         };
+
         drop(guard);
         // The replica may have ended with its runtime.
-        answers.into_iter().for_each(|(job, answer)| drop(job.reply.send(answer)));
+        for (job, answer) in answers {
+            drop(job.reply.send(answer));
+        }
     }
 }
 
+/// Runs one transaction. Returns the jobs that are finished, each with its answer.
 fn apply(guard: &Guard, plan: &mut Plan<Job>, jobs: Vec<Job>) -> Answers {
     let writes = || jobs.iter().filter_map(|job| job.write.as_ref());
     let commands: Vec<_> = writes().map(Write::commands).collect();
@@ -117,11 +124,14 @@ fn apply(guard: &Guard, plan: &mut Plan<Job>, jobs: Vec<Job>) -> Answers {
         .zip(&commands)
         .map(|(w, commands)| Batch::new(w.group, commands, w.mark))
         .collect();
+
     let failure = match guard.call(|database| database.apply(&batches)) {
         Called::Returned(Ok(replies)) => return on_committed(plan, jobs, replies),
         Called::Returned(Err(error)) => Called::Returned(Err(error)),
         Called::Panicked(panic) => Called::Panicked(panic),
     };
+
+    // The plan tries the jobs again in halves, except those whose write may have taken effect.
     let mut answers = Vec::new();
     let culprit = plan.on_failed(jobs, |job| {
         let Some(reason) = job.write.as_ref().and_then(|write| why_not_again(guard, write)) else {
@@ -135,7 +145,8 @@ fn apply(guard: &Guard, plan: &mut Plan<Job>, jobs: Vec<Job>) -> Answers {
 }
 
 fn on_committed(plan: &mut Plan<Job>, jobs: Vec<Job>, replies: Vec<Replies>) -> Answers {
-    let (given, asked) = (replies.len(), jobs.len());
+    let given = replies.len();
+    let asked = jobs.len();
     if given != asked {
         let reason = format!("apply has returned {given} lists of replies for {asked} batches");
         let failed = |job| (job, Called::Returned(Err(reason.clone().into())));

@@ -1,4 +1,4 @@
-//! What a response means for the callers of routed commands.
+//! Interprets the responses to commands that this node has routed to another node.
 
 use crate::base::pb::{self, refused::Code::UnknownOutcome, response::Kind as Answer};
 use crate::consensus::node::event::Proposal;
@@ -26,7 +26,8 @@ pub(super) fn is_undecided(response: &Answer) -> bool {
 
 /// Ends proposals whose last attempt had no effect.
 pub(super) fn fail(proposals: Vec<Proposal>, error: impl Fn() -> Error) {
-    // Dropping one tells its caller that an earlier attempt may have been applied.
+    // A proposal in doubt is only dropped. Its caller then gets an unknown outcome, because an
+    // earlier attempt may have been applied.
     let certain = proposals.into_iter().filter(|proposal| !proposal.reply.is_in_doubt());
     certain.for_each(|proposal| proposal.reply.send(Err(error())));
 }

@@ -1,4 +1,7 @@
-//! One call of a handle, which goes on with the name if the handle's lookup was stale (R50).
+//! The attempts of one call of a handle.
+//!
+//! A handle from a stale lookup can name a group that was deleted earlier. The call then looks the
+//! name up again, and goes on with the group that has the name now (R50).
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -99,6 +102,7 @@ impl Attempts<'_> {
         let old = self.target.id;
         let name = &*self.target.name;
         self.directory().await_deleted(old).await?;
+
         let Some(lookup) = &self.target.lookup else { return Err(self.target.no_such_group()) };
         let found = match self.may_be_stale(lookup) {
             true if lookup.creates && self.may_create => {
@@ -107,16 +111,20 @@ impl Attempts<'_> {
             true => self.directory().find(name).await?.unwrap_or(old),
             false => old,
         };
+
+        // Clones of the handle share the lookup, so the first result counts for all of them.
         let id = *lookup.group.get_or_init(|| found);
         if id == old {
             return Err(self.target.no_such_group());
         }
+
         let timeout = self.directory().timeout;
         self.target = Cow::Owned(Target { id, timeout, ..Target::clone(&self.target) });
         Ok(())
     }
 
-    /// A handle that has lain unused must not bring a tenant back.
+    /// Whether the group may have been deleted before this lookup. Only a recent lookup counts,
+    /// because a handle that has long been unused must not create a deleted group again.
     fn may_be_stale(&self, lookup: &Lookup) -> bool {
         let Target { shared, id, .. } = &*self.target;
         let age = self.began.saturating_duration_since(lookup.began);
@@ -132,7 +140,8 @@ impl Attempts<'_> {
     }
 }
 
-/// Whatever became of the creation, the caller's command was not sent.
+/// The error after a failed creation. Whether the group was created or not, the caller's command
+/// was not sent, so the outcome must not be unknown.
 fn unsent(error: Error) -> Error {
     if error.outcome() == Outcome::NotApplied { error } else { Error::Timeout }
 }

@@ -18,16 +18,18 @@ struct Refusals {
     reason: Option<String>,
     /// Whether the last follower that was asked knew no leader.
     lacks_leader: bool,
-    /// Why the last node that was asked in vain has not passed the call to a replica.
+    /// Why the last node that could not serve the call has not passed it to a replica.
     absence: Option<String>,
 }
 
 impl Cause {
+    /// Notes the reason if this response of a node is a refusal.
     pub(super) fn record(&self, target: &Target, node: RaftId, response: &Result<Answer>) {
         let describe = |why: &str| {
             let node = target.shared.catalogue.read().node_id_of(node);
             Some(format!("node {node} has not served the call: {why}"))
         };
+
         let refused = match response {
             Ok(Answer::Refused(refused)) => refused,
             Ok(Answer::Proposed(all)) => match all.outcomes.last().and_then(|o| o.kind.as_ref()) {
@@ -40,6 +42,7 @@ impl Cause {
             }
             Ok(_) | Err(_) => return,
         };
+
         match refused.code() {
             Code::NotLeader => lock(&self.0).lacks_leader = refused.leader_id == 0,
             Code::Timeout | Code::UnknownOutcome => {}

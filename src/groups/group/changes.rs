@@ -28,7 +28,7 @@ const PATIENCE: u32 = 3;
 
 pub(crate) struct Poller {
     target: Target,
-    /// The first node to ask, or else the next higher one.
+    /// The node to ask first. If it has no replica, the node with the next higher id is asked.
     node: RaftId,
     /// The nodes whose changes the stream has delivered.
     sources: Vec<RaftId>,
@@ -38,7 +38,10 @@ pub(crate) struct Poller {
 
 impl Poller {
     pub(in crate::groups) fn new(target: Target, after: Cursor) -> Self {
-        target.shared.hub.hosted(target.id).inspect(|hosted| hosted.replica.feed.enable());
+        if let Some(hosted) = target.shared.hub.hosted(target.id) {
+            hosted.replica.feed.enable();
+        }
+
         let node = target.shared.node();
         let sources = Vec::new();
         let mut poller = Self { node, target, sources, reminded: Time::now() };
@@ -62,10 +65,12 @@ impl Poller {
         if shared.hub.host.phase() >= Phase::Stopping {
             return Err(Error::ShuttingDown);
         }
+
         let catalogue = shared.catalogue.read();
         let entry = catalogue.group(self.target.id).filter(|entry| !entry.is_deleting);
         let replicas = entry.ok_or_else(|| self.target.no_such_group())?.replicas.iter();
         let mut nodes: Vec<_> = replicas.map(|id| node_of(*id)).collect();
+
         if nodes.iter().any(|node| shared.hub.hears(*node)) {
             nodes.retain(|node| shared.hub.hears(*node));
         }
@@ -73,6 +78,8 @@ impl Poller {
         Ok(nodes)
     }
 
+    /// Polls the replica on `node`.
+    ///
     /// # Errors
     /// Why that node has not served the poll.
     async fn ask(&self, node: RaftId, after: Cursor) -> Result<Polled, String> {
@@ -117,9 +124,11 @@ impl Poller {
                 match self.ask(node, after).await {
                     Ok(Polled::Changes(batch)) => {
                         let is_idle = batch.changes.is_empty();
-                        self.node = node + RaftId::from(is_idle);
-                        self.sources
-                            .extend((!is_idle && !self.sources.contains(&node)).then_some(node));
+                        // After a poll without changes, the next replica is asked.
+                        self.node = if is_idle { node + 1 } else { node };
+                        if !is_idle && !self.sources.contains(&node) {
+                            self.sources.push(node);
+                        }
                         if !is_idle && self.reminded.elapsed() >= config.election_timeout() {
                             self.remind(after);
                         }
@@ -133,6 +142,7 @@ impl Poller {
                     Err(reason) => failure = Some(reason),
                 }
             }
+
             // A replica that has not answered may be starting, and have the changes.
             let grace = config.election_timeout() * PATIENCE;
             match missed {

@@ -174,9 +174,10 @@ impl<M: Queryable> Group<M> {
                 Ok(answer) => return answer.ok_or(Error::ShuttingDown),
                 Err(error) => error,
             };
-            // The query is used up, so the caller must repeat it in any case.
+            // The query has been consumed, so the caller must repeat it, even for a new group.
             return call.recover(error).await.and(Err(Error::Dropped));
         }
+
         let query = encode_value::<_, MessagePack>("query", query)?;
         let answer = Box::pin(call.read_elsewhere(query.into(), consistency)).await?;
         Ok((decode_value::<_, MessagePack>("answer", &answer.data)?, answer.index))

@@ -41,30 +41,39 @@ const OF_NODE: RaftId = 1 << 61;
 /// cause is then the query, and not the disk of one node.
 const MAX_STORE_ERRORS: u32 = 3;
 
-/// A command ends with an unknown outcome once leaders have reported that this often. After a skip
-/// or a refusal (R58) they do so for every repeat, and each repeat takes an entry of the log.
+/// A command ends with an unknown outcome once leaders have reported an unknown outcome this often.
+/// After a skip or a refusal (R58) they report one for every repeat, and each repeat takes an entry
+/// of the log.
 const MAX_UNDECIDED: u32 = 3;
 
 /// The most time that is set aside for the way to a node and back.
 const MAX_ROUND_TRIP: Duration = Duration::from_millis(500);
 
-/// A sequence number, which is settled when this is dropped.
-struct Number<'a>(&'a Route, u64);
+/// The sequence number of a command in flight. Dropping it *settles* the number: the command is not
+/// sent again.
+struct SequenceNumber<'a> {
+    route: &'a Route,
+    value: u64,
+}
 
-impl Drop for Number<'_> {
+impl Drop for SequenceNumber<'_> {
     fn drop(&mut self) {
-        lock(&self.0.state).open.remove(&self.1);
+        lock(&self.route.state).open.remove(&self.value);
     }
 }
 
 /// A request to a node. If its caller gives up first, the next call begins with another node,
 /// because this one may hang.
-struct Unanswered<'a>(&'a Route, Option<RaftId>);
+struct Unanswered<'a> {
+    route: &'a Route,
+    /// None once the request has ended.
+    node: Option<RaftId>,
+}
 
 impl Drop for Unanswered<'_> {
     fn drop(&mut self) {
-        if let Some(node) = self.1 {
-            lock(&self.0.state).next = node + 1;
+        if let Some(node) = self.node {
+            lock(&self.route.state).next = node + 1;
         }
     }
 }
@@ -77,9 +86,9 @@ impl Route {
         node: RaftId,
         call: Call,
     ) -> Result<Answer> {
-        let mut unanswered = Unanswered(self, Some(node));
+        let mut unanswered = Unanswered { route: self, node: Some(node) };
         let response = ask(target, attempts, node, call).await;
-        unanswered.1.take();
+        unanswered.node.take();
         response
     }
 
@@ -90,6 +99,7 @@ impl Route {
         if !shared.exists(target.id) {
             return Err(target.no_such_group());
         }
+
         let new = || Self {
             admission: shared.hub.admission.for_group(),
             tally: shared.tally(&target.kind),
@@ -107,38 +117,44 @@ impl Route {
         Ok(reply(Some(self.admission.admit(size)?)))
     }
 
-    fn number(&self) -> Number<'_> {
+    fn number(&self) -> SequenceNumber<'_> {
         let mut state = lock(&self.state);
         state.last_number += 1;
         let number = state.last_number;
         state.open.insert(number);
-        Number(self, number)
+        SequenceNumber { route: self, value: number }
     }
 
-    /// The node to ask now. A silent one is asked, through a third node, only if it is said to lead or
-    /// if no other is heard.
+    /// The node to ask now. A silent node is asked, through a third node, only if a hint has named
+    /// it as the leader, or if no other node is heard.
     fn choose(&self, target: &Target) -> Result<Option<RaftId>> {
         let shared = &target.shared;
         if shared.hub.host.phase() >= Phase::Stopping {
             return Err(Error::ShuttingDown);
         }
+
         let catalogue = shared.catalogue.read();
         let entry = catalogue.group(target.id).filter(|entry| !entry.is_deleting);
         let entry = entry.ok_or_else(|| target.no_such_group())?;
         let State { next, leader, .. } = *lock(&self.state);
+
         // A replica that is being removed may never answer, so only a leader's hint leads to it.
-        let is_last = !entry.staying().any(|id| !entry.awaits(id));
-        let stays = |id: &&RaftId| **id != entry.leaving() || node_of(**id) == next || is_last;
+        let no_voter_stays = !entry.staying().any(|id| !entry.awaits(id));
+        let stays =
+            |id: &&RaftId| **id != entry.leaving() || node_of(**id) == next || no_voter_stays;
         let nodes = || entry.replicas.iter().filter(stays).map(|id| node_of(*id));
-        let is_near = |node| shared.hub.hears(node) || (node == next && node == leader);
-        let is_any_near = nodes().any(is_near);
-        let heard = || nodes().filter(|node| is_near(*node) || !is_any_near);
+
+        let is_reachable = |node| shared.hub.hears(node) || (node == next && node == leader);
+        let is_any_reachable = nodes().any(is_reachable);
+        let candidates = || nodes().filter(|node| is_reachable(*node) || !is_any_reachable);
+
         // The nodes take turns in the order of their ids.
-        let later = heard().filter(|node| *node >= next).min().or_else(|| heard().min());
-        Ok(if next == 0 { heard().next() } else { later })
+        let later = candidates().filter(|node| *node >= next).min().or_else(|| candidates().min());
+        Ok(if next == 0 { candidates().next() } else { later })
     }
 
-    /// The node `asked` has not served the call. Returns whether it has named another as the leader.
+    /// Chooses the next node after `asked` has not served the call. Returns whether `hint` names
+    /// another node as the leader.
     fn move_on(&self, target: &Target, asked: RaftId, hint: NodeId) -> bool {
         let view = target.shared.hub.host.view();
         let leader = view.membership.as_ref().and_then(|m| m.by_node(hint)).map(|m| m.raft_id);
@@ -161,11 +177,14 @@ pub(super) async fn propose(
     let Some((key, since)) = key else {
         return propose_numbered(target, command, false, program).await;
     };
+
     let data = envelope::with_key(key, since, &command).map_err(Error::Invalid)?;
     let began = clock::Time::now();
     let first = propose_numbered(target, data.clone(), true, program).await;
     let Err(Error::ReplyLost) = first else { return first.map_err(legacy::keyed_error) };
-    // The group remembers the reply under the key.
+
+    // The command was applied, and the group remembers its reply under the key. A repeat fetches
+    // that reply.
     let rest = Target { timeout: target.timeout.saturating_sub(began.elapsed()), ..target.clone() };
     propose_numbered(&rest, data, true, program).await.map_err(|error| {
         match legacy::keyed_error(error) {
@@ -186,8 +205,9 @@ async fn propose_numbered(
     let number = route.number();
     let deadline = target.shared.hub.host.deadline(target.timeout);
     let proposal = Proposal { data, keyed, reply, again: Again::Never, deadline };
+
     let cause = Cause::default();
-    let sending = send(target, (&route, &cause), Some(number.1), vec![proposal], program);
+    let sending = send(target, (&route, &cause), Some(number.value), vec![proposal], program);
     let result = cause.explain(beside(sending, waiter.wait(target.timeout)).await);
     route.tally.metrics.proposal_ended(result.as_ref().err());
     result
@@ -202,6 +222,7 @@ pub(super) async fn propose_many(target: &Target, commands: &[Bytes], program: u
     let admit = |data: &Bytes| {
         shared.root.check_with(target.check, data).and_then(|()| route.admit(target, data))
     };
+
     let mut call = InOrder::new(commands, target.timeout, &shared.hub.host);
     while let Some(part) = call.next_part(shared.config.max_entry_size, &admit) {
         let rest = Target { timeout: call.left(), ..target.clone() };
@@ -239,6 +260,7 @@ async fn send(
     let view = target.shared.hub.host.view();
     let Some((identity, (cluster, own))) = view.identity.zip(view.cluster()) else { return };
     let session = SessionId { origin: OF_NODE | own, start: identity.boot, token: shared.token };
+
     let began = clock::Time::now();
     let mut followed_hint = false;
     let mut undecided = 0;
@@ -247,6 +269,7 @@ async fn send(
         let Ok(node) = route.choose(target) else {
             return fail(proposals, || route.choose(target).err().unwrap_or(Error::Dropped));
         };
+
         if let Some(node) = node {
             proposals.retain(|proposal| proposal.reply.begin());
             let Some(first) = proposals.first_mut() else { return };
@@ -260,12 +283,14 @@ async fn send(
                 order: deadlines::encode(&proposals, shared.hub.host.uptime()),
                 ..pb::Request::default()
             };
+
             let patience = Some(patience(target.timeout.saturating_sub(began.elapsed())));
             let call = Call::Request(request, Some(Gate { program, patience }));
             let asked = clock::Time::now();
             let response = route.ask(target, &mut attempts, node, call).await;
             // A leader of release 0.5 also reports an unknown outcome if its Store is only slow.
             let is_prompt = asked.elapsed() < shared.config.request_timeout / 2;
+
             // Only the attempt that was applied gets the reply. A retry would end in `ReplyLost`.
             let mut late = attempts.late_responses().find_map(with_replies);
             let is_lost = late.is_none() && response.as_ref().is_err_and(Error::outcome_unknown);
@@ -273,13 +298,16 @@ async fn send(
                 late = Box::pin(await_replies(target, route, &attempts)).await;
             }
             let response = late.map_or(response, Ok);
+
             if let Err(Error::NotReady { reason }) = &response {
                 proposals.iter().for_each(|proposal| proposal.reply.retract());
                 return fail(proposals, || Error::NotReady { reason: reason.clone() });
             }
+
             cause.record(target, node, &response);
             let hint = if let Ok(Answer::Refused(r)) = &response { r.leader_id } else { 0 };
             undecided += u32::from(is_prompt && response.as_ref().is_ok_and(is_undecided));
+
             let limit = shared.config.max_entry_size;
             proposals = match number {
                 Some(_) => forward::finish_unordered(proposals, response, limit).collect(),
@@ -289,6 +317,7 @@ async fn send(
             if proposals.is_empty() || undecided == MAX_UNDECIDED {
                 return;
             }
+
             // Two nodes may name each other, so only every second hint is followed without a pause.
             followed_hint = route.move_on(target, node, hint) && !followed_hint;
             if followed_hint {
@@ -299,7 +328,8 @@ async fn send(
     }
 }
 
-/// How long a command may wait at a closed gate, so that the reason arrives before the deadline.
+/// How long the remote node may hold a command until the group has the version that the command
+/// needs. The rest of the time is for the refusal to arrive before the deadline.
 fn patience(left: Duration) -> Duration {
     left - (left / 4).min(MAX_ROUND_TRIP)
 }
@@ -337,8 +367,10 @@ pub(super) async fn query(
     if size > limit {
         return Err(Error::TooLarge { size, limit });
     }
+
     let route = Route::of(target)?;
     let _permit = route.admission.admit_read(size)?;
+
     let cause = Cause::default();
     let began = clock::Time::now();
     let attempts = async {
@@ -353,6 +385,7 @@ pub(super) async fn query(
                 let response =
                     route.ask(target, &mut Attempts::new(&target.shared.hub), node, call).await;
                 cause.record(target, node, &response);
+
                 let has_run = query.is_some() && matches!(response, Ok(Answer::Proposed(_)));
                 match response.and_then(answer_of) {
                     Err(Error::Unknown { reason }) if has_run => {
@@ -363,7 +396,7 @@ pub(super) async fn query(
                             ));
                         }
                     }
-                    Err(error) if is_passing(&error) => {}
+                    Err(error) if is_transient(&error) => {}
                     Err(error) if is_shed_early(target, began, &error) => {}
                     result => return result,
                 }
@@ -372,6 +405,7 @@ pub(super) async fn query(
             pause(target).await;
         }
     };
+
     let result = clock::timeout(target.timeout, attempts).await;
     let result = cause.explain(result.unwrap_or(Err(Error::Timeout)));
     route.tally.metrics.read_ended(result.as_ref().err());
@@ -387,7 +421,7 @@ pub(super) async fn probe(target: &Target, node: RaftId) -> bool {
 }
 
 /// Whether another replica may answer a query that has failed with this error.
-fn is_passing(error: &Error) -> bool {
+fn is_transient(error: &Error) -> bool {
     error.outcome_unknown() || (error.is_retryable() && !matches!(error, Error::Overloaded { .. }))
 }
 

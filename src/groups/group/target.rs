@@ -39,8 +39,8 @@ impl Target {
         hosted.replica.view().membership.is_some().then_some(hosted)
     }
 
-    /// That replica, unless it differs, hangs, may miss entries for lack of space, or a move may remove
-    /// it before a call has its answer.
+    /// The replica on this node, if it can serve calls. It cannot if it differs, hangs, may miss
+    /// entries for lack of space, or if a move may remove it before a call has its answer.
     pub(super) fn serving(&self) -> Option<Arc<Hosted>> {
         let stays = |hosted: &Arc<Hosted>| !hosted.is_moving.load(Ordering::Relaxed);
         let is_full = self.shared.hub.disks.is_full();
@@ -70,8 +70,8 @@ impl Target {
         }
     }
 
-    /// Takes the result of a call to the replica on this node. None if the call had no effect
-    /// because that replica has stopped, so that another one should be asked.
+    /// Interprets the result of a call to the replica on this node. Returns None if the call had no
+    /// effect because that replica has stopped, so that the caller should ask another replica.
     pub(super) fn settle<T>(&self, result: Result<T>) -> Result<Option<T>> {
         match result {
             Err(e) if e.outcome() == Outcome::NotApplied && !self.shared.exists(self.id) => {
@@ -102,6 +102,7 @@ impl Target {
         if let Some(hosted) = self.reading(consistency) {
             let read = hosted.read(query.clone(), consistency.into(), Some(self.timeout));
             let read = clock::timeout(self.timeout, read).await;
+
             // A replica that is behind or leaderless gives up after `request_timeout`. A caller with
             // more time goes on with all replicas.
             let is_early =
@@ -114,6 +115,7 @@ impl Target {
                 Err(error) => return Err(error),
             }
         }
+
         let rest = Self { timeout: self.timeout.saturating_sub(began.elapsed()), ..self.clone() };
         router::query(&rest, query, consistency.into()).await.map(Answer::from)
     }
@@ -158,6 +160,7 @@ impl Target {
                 return Ok(reply);
             }
         }
+
         let routed = async {
             let target = self.gated_for_routing(versions.0).await?;
             router::propose(&target, key, data.clone(), versions.1).await
@@ -171,9 +174,11 @@ impl Target {
         let needed = remote::needed(&commands);
         let commands: Vec<Bytes> =
             commands.into_iter().map(|c| c.for_log(&self.shared.root)).collect();
+
         let is_gone = |reply: &Result<_>| matches!(reply, Err(Error::NoSuchGroup { .. }));
         loop {
             let mut replies = call.target.try_propose_many(&commands, &needed, versions).await;
+
             let is_sent =
                 |r: &Result<_>| !r.as_ref().is_err_and(|e| e.outcome() == Outcome::NotApplied);
             let may_repeat = !replies.iter().any(is_sent);
@@ -183,6 +188,9 @@ impl Target {
             if !replies.iter().any(is_gone) {
                 return replies;
             }
+
+            // The commands go to a new group of this name only if none of them may have been
+            // applied.
             let mut error = match Box::pin(call.look_again()).await {
                 Ok(()) if may_repeat => continue,
                 Err(Error::NoSuchGroup { .. }) => return replies,
@@ -209,15 +217,20 @@ impl Target {
             Ok(local) => local,
             Err(error) => return remote::none_sent(needed, error),
         };
+
         let mut replies = Vec::with_capacity(commands.len());
         if let Some(mailbox) = local {
             replies = mailbox.propose_many(commands.to_vec()).await;
-            // What a replica has refused because it stopped goes to the others, if the order allows.
+
+            // The commands that the replica has refused because it stopped go to other nodes,
+            // unless an unknown outcome could break their order.
             let has_stopped = |r: &Result<_>| matches!(r, Err(Error::ShuttingDown));
-            if !replies.iter().any(|r| r.as_ref().is_err_and(Error::outcome_unknown)) {
+            let is_in_doubt = replies.iter().any(|r| r.as_ref().is_err_and(Error::outcome_unknown));
+            if !is_in_doubt {
                 while replies.pop_if(|reply| has_stopped(reply)).is_some() {}
             }
         }
+
         let rest = commands.get(replies.len()..).unwrap_or_default();
         let needed = needed.get(replies.len()..).unwrap_or_default();
         let routed = async {

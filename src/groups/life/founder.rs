@@ -1,7 +1,8 @@
-//! Fills the founder of a draft or a refill from its backup.
+//! Gives the first replica of a group from a backup its state. That replica is the *founder*, of a
+//! new group (`from_backup`) or of one that has lost all replicas (`restore`).
 //!
 //! Invariant: the founder's log is empty until its snapshot is durable and has passed the Store's
-//! check (R1). So it leads with the state of the backup, or never.
+//! check (R1). So the founder leads with the state of the backup, or never.
 
 use std::sync::Arc;
 
@@ -31,17 +32,19 @@ pub(super) async fn fill(
     files: &Arc<Files>,
     check: SnapshotCheck,
 ) -> Result<Option<Loaded>> {
-    let (shared, replica) = (life.shared(), life.id);
+    let shared = life.shared();
+    let replica = life.id;
     let founder = || {
         let catalogue = shared.catalogue.read();
         let entry = catalogue.group(replica.group)?;
         let members = catalogue.members(&[replica.raft_id]);
         Some((call_of(shared, entry, replica)?, members, entry.protocol, entry.term))
     };
-    let Some((call, members, protocol, least)) = founder() else { return Ok(None) };
+    let Some((call, members, protocol, least_term)) = founder() else { return Ok(None) };
     let Some((backup, position, term, caller)) = shared.drafts.take(call) else { return Ok(None) };
     info!(shared.hub.host.logger, "creating a group from a backup"; "group" => life.name(),
         "bytes" => backup.meta.size);
+
     let membership = Membership {
         cluster_id: shared.hub.host.view().cluster().ok_or(Error::ShuttingDown)?.0,
         index: position.index,
@@ -50,7 +53,7 @@ pub(super) async fn fill(
         conf_state: ConfState { voters: vec![replica.raft_id], ..ConfState::default() },
         protocol,
     };
-    let term = term.max(least);
+    let term = term.max(least_term);
     let batch = LogBatch {
         reset: Some(position),
         hard_state: Some(HardState { term, vote: 0, commit: position.index }),
@@ -58,19 +61,22 @@ pub(super) async fn fill(
         snapshot: Some(SnapshotRecord { position, installing: true }),
         ..LogBatch::default()
     };
+
     let dir =
         SnapshotDir::peek(files.clone(), files.path()).with_reserve(shared.config.disk_reserve);
-    let (path, waiting) = (dir.path(position), caller.clone());
+    let path = dir.path(position);
+    let waiting = caller.clone();
     let write = move || {
         let check = |snapshot: Snapshot| check(&mut snapshot.beside(&dir.path(position)));
         Ok(copy(backup, dir.create(position, membership)?, position, check, &waiting))
     };
     tokio::select! {
         biased;
-        // The thread may hang in a read of a pipe. It writes nothing after that.
+        // The thread is not awaited: it may hang in a read of a pipe, and writes nothing more.
         () = caller.closed() => return Err(given_up()),
         written = on_thread("copy", write) => written???,
     }
+
     let file = files.in_memory(&path);
     shared.hub.write(vec![Record::Append { replica, batch, file }]).await?;
     shared.hub.read(move |log| log.load_replica(replica)).await.map(Some)
@@ -93,12 +99,14 @@ fn copy(
 ) -> Result<()> {
     let size = backup.meta.size;
     let is_wanted = || if caller.is_closed() { Err(given_up()) } else { Ok(()) };
+
     writer.require_space(size)?;
     for chunk in backup.into_chunks() {
         let chunk = chunk.map_err(|e| unreadable(&e))?;
         is_wanted()?;
         writer.write(&chunk)?;
     }
+
     let snapshot = Snapshot::new(position.index, size, writer.read_back()?.into_body());
     check(snapshot).map_err(|error| match OutOfSpace::find(&error) {
         Some(_) => Error::NotReady { reason: "the disk has no space to check the backup".into() },
@@ -127,6 +135,7 @@ pub(super) fn take_failure(shared: &GroupsState, replica: ReplicaId, error: &Err
         .group(replica.group)
         .and_then(|entry| call_of(shared, entry, replica));
     let Some(call) = call else { return false };
+
     let error = match error {
         Error::Invalid(reason) => Error::Invalid(reason.clone()),
         Error::StoreFailed { reason, .. } => foreign(reason),

@@ -56,16 +56,18 @@ const START_TIMEOUTS: u32 = 10;
 pub(super) struct Place {
     pub(super) shared: Arc<GroupsState>,
     pub(super) attached: Attached,
+    /// Limits how many replicas start, or remove their files, at a time.
     pub(super) starts: Semaphore,
 }
 
 /// What the catalogue wants of a replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Wanted {
-    /// It runs. There is no placement while the group is as it was founded, or is not known yet.
-    /// Unless `recovery` is 0, it makes itself the only voter, with that as the next raft id.
+    /// The replica runs. There is no placement while the group is as it was founded, or is not
+    /// known yet. Unless `recovery` is 0, the replica makes itself the only voter, with `recovery`
+    /// as the next raft id.
     Run { placement: Option<Box<Placement>>, recovery: RaftId },
-    /// This version of the catalogue no longer lists it, or deletes its group.
+    /// This version of the catalogue no longer lists the replica, or deletes its group.
     Drop { catalogue: u64 },
 }
 
@@ -76,10 +78,13 @@ impl Wanted {
     pub(super) fn of(catalogue: &Catalogue, entry: &Entry, own: RaftId) -> Self {
         let Move { from, to, is_cancelled, .. } =
             entry.moving.as_deref().cloned().unwrap_or_default();
-        let (members, next_raft_id) = (catalogue.members(&entry.replicas), entry.next_raft_id());
-        let (leader, is_from_lost) = (entry.leader, from != 0 && !catalogue.is_member(from));
+        let members = catalogue.members(&entry.replicas);
+        let next_raft_id = entry.next_raft_id();
+        let leader = entry.leader;
+        let is_from_lost = from != 0 && !catalogue.is_member(from);
         let placement =
             Placement { members, next_raft_id, leader, from, to, is_cancelled, is_from_lost };
+
         let recovery = entry.recovery.filter(|recovery| recovery.survivor == own);
         Self::Run {
             placement: Some(placement.into()),
@@ -90,7 +95,8 @@ impl Wanted {
 
 impl About {
     pub(super) fn of(entry: &Entry) -> Self {
-        let (kind, name) = (entry.kind.clone(), entry.name.clone());
+        let kind = entry.kind.clone();
+        let name = entry.name.clone();
         Self { kind, name, first: entry.leader, is_void: entry.is_deleting }
     }
 
@@ -111,13 +117,14 @@ pub(super) struct Life {
     pub(super) place: Arc<Place>,
     pub(super) id: ReplicaId,
     pub(super) about: About,
-    /// The record that creates it, until that is written.
+    /// The record that creates the replica, until the log has it.
     creation: Option<Box<Record>>,
     is_dropping: bool,
-    /// This run of the node has created it.
+    /// Whether this run of the node has created the replica.
     is_new: bool,
-    /// How often it has started in this process, and the entries that the last retry may skip.
+    /// How often the replica has started in this process.
     starts: u64,
+    /// The entries that the last retry allows the replica to skip.
     skip: Vec<Index>,
 }
 
@@ -182,6 +189,7 @@ impl Life {
         {
             return;
         }
+
         let mut remains = Remains::of(None);
         remains.term = (self.is_new || self.about.is_void).then_some(0);
         while !self.is_dropping && !self.about.is_void {
@@ -196,6 +204,7 @@ impl Life {
                 }
                 Err(error) => (None, Stop::Failed(Box::new(error))),
             };
+
             let last = Remains::of(running);
             remains = Remains { term: last.term.max(remains.term), ..last };
             let Some(skip) = self.await_restart(stop, &mut remains, &mut wanted).boxed().await
@@ -212,6 +221,7 @@ impl Life {
         let shared = self.shared();
         let is_dropped = || matches!(*wanted.borrow(), Wanted::Drop { .. });
         let mut start = std::pin::pin!(start::start(self, recovery, is_dropped));
+
         let patience = shared.config.election_timeout() * START_TIMEOUTS;
         if let Ok(started) = tokio::time::timeout(patience, &mut start).await {
             return started;
@@ -223,7 +233,7 @@ impl Life {
     }
 
     /// Waits until the Store is dropped and the replica is to start again. Returns the entries that
-    /// it may skip then. None if it is to be dropped, or the node stops.
+    /// the replica may skip then. Returns None if the replica is to be dropped, or the node stops.
     async fn await_restart(
         &self,
         stop: Stop,
@@ -235,6 +245,7 @@ impl Life {
             Stop::Restarts { skip } => (None, skip),
             Stop::Failed(error) => (Some(self.fail(*error)?), Vec::new()),
         };
+
         let restart = async {
             let (skip, ()) = tokio::join!(biased; OptionFuture::from(retried), &mut remains.closed);
             skip.map_or(Some(listed), Result::ok)
@@ -244,9 +255,11 @@ impl Life {
             _ = wanted.wait_for(|wanted| matches!(wanted, Wanted::Drop { .. })) => None,
             skip = restart => skip,
         };
-        skip.inspect(|_| {
-            self.shared().hub.census.report(self.id.group, Level::Unavailable, STARTING.into())
-        })
+
+        if skip.is_some() {
+            self.shared().hub.census.report(self.id.group, Level::Unavailable, STARTING.into());
+        }
+        skip
     }
 
     pub(super) fn shared(&self) -> &GroupsState {
@@ -271,8 +284,9 @@ impl Life {
     pub(super) fn replica(&self) -> Replica {
         let dir = Files::path_of(&self.place.attached.dir, self.id).join(STORE);
         let node = self.shared().hub.host.view().identity.map(|node| node.incarnation.to_bytes());
-        // It differs for each directory, group and raft id, so the remains of another replica are
-        // never taken for this one's.
+
+        // The id differs for each directory, group and raft id, so a Store never takes the remains
+        // of another replica for its own.
         let replica = u128::from(self.id.group) << 64 | u128::from(self.id.raft_id);
         let directory = Incarnation::from_u128(node.map_or(0, u128::from_be_bytes) ^ replica);
         Replica { name: self.about.name.clone(), group: self.id.group, dir, directory }
@@ -282,17 +296,20 @@ impl Life {
         names::full(&self.about.kind, &self.about.name)
     }
 
-    /// Reports a failure. Returns the way in which a retry arrives; None if the node must stop.
+    /// Reports a failure. Returns the receiver on which a retry arrives, or None if the node must
+    /// stop.
     fn fail(&self, error: Error) -> Option<oneshot::Receiver<Vec<Index>>> {
-        let (shared, group) = (self.shared(), self.id.group);
+        let shared = self.shared();
+        let group = self.id.group;
         // Acknowledged entries are lost, so no vote in this log can be trusted either (H10).
         if matches!(error, Error::Storage(StorageError::Contract(_))) {
             shared.hub.host.fatal.report(error);
             return None;
         }
+
         if shared.hub.host.phase() < Phase::Stopping && !zoo::has(Bug::FailureUnreported) {
             let cause = cause_of(&error, &quoted(&self.name()));
-            // Also for a draft, which may be published before its call has seen the failure.
+            // A draft is reported too: it may be published before its call has seen the failure.
             shared.hub.census.report(group, Level::Unavailable, cause.clone());
             if !founder::take_failure(shared, self.id, &error) {
                 error!(shared.hub.host.logger, "a replica has stopped until `raftctl retry`, or a \
@@ -313,6 +330,7 @@ impl Life {
             // A Store that hangs must not delay the report.
             let (_, retired) = tokio::join!(biased; closed, self.retire(wanted, &voters, term));
             retired?;
+
             let erased = async {
                 self.erase_with_retry().await;
                 self.await_kind().await;
@@ -320,6 +338,7 @@ impl Life {
             };
             until_closed(&mut stopping, erased).await?
         };
+
         if drop_replica.await.is_some() {
             self.shared().hub.census.forget(self.id.group);
             self.shared().settle(self.id.group);
@@ -336,12 +355,14 @@ impl Life {
     ) -> Option<()> {
         let GroupsState { hub, catalogue: local, .. } = self.shared();
         let replica @ ReplicaId { group, raft_id } = self.id;
+
         let order =
             wanted.wait_for(|wanted| matches!(wanted, Wanted::Drop { .. })).await.ok()?.clone();
         if let (Wanted::Drop { catalogue }, false) = (order, self.is_dropping) {
             hub.write(vec![Record::Dropping { replica, catalogue }]).await.ok()?;
         }
         hub.census.forget(group);
+
         let is_due = |e: &Entry| {
             e.is_deleting && e.replicas.contains(&raft_id) && !e.stopped.contains(&raft_id)
         };
@@ -351,8 +372,10 @@ impl Life {
             };
             let all_vote = |entry: &Entry| entry.configurations().iter().any(are_voters);
             let is_placed = local.read().group(group).is_some_and(all_vote);
-            // A successor has a higher id, so its first election may reach the same term. Otherwise
-            // frequent deletes would put the floor ahead of the clock (R61).
+
+            // One term less is reported. A successor has a higher group id, so its first election
+            // may reach the same term. Otherwise frequent deletes would put the floor ahead of the
+            // clock (R61).
             let term = term.map(|term| term.saturating_sub(1));
             let stopped = Stopped { group, replica: raft_id, is_placed, term };
             self.insist(Command::Stopped(stopped), is_due).await;
@@ -361,7 +384,8 @@ impl Life {
     }
 
     async fn erase_with_retry(&self) {
-        let (hub, mut retry) = (&self.shared().hub, Retry::with_backoff());
+        let hub = &self.shared().hub;
+        let mut retry = Retry::with_backoff();
         while let Err(error) = self.erase().await {
             warn!(hub.host.logger, "the data of a dropped replica cannot be removed; it will be \
                 tried again"; "group" => self.name(), "error" => %error);
@@ -393,13 +417,16 @@ impl Life {
             let deleted = AssertUnwindSafe(opener.delete(&replica)).catch_unwind().await;
             deleted.map_err(|panic| Error::fatal(panicked("delete", &*panic)))??;
         }
-        let (vfs, dir, id) =
-            (self.settings()?.vfs.clone(), self.place.attached.dir.clone(), self.id);
+
+        let vfs = self.settings()?.vfs.clone();
+        let dir = self.place.attached.dir.clone();
+        let id = self.id;
         let is_deleted = {
             let catalogue = self.shared().catalogue.read();
             let is_gone = catalogue.group(id.group).is_none_or(|entry| entry.is_deleting);
             is_gone && id.group <= catalogue.last_group()
         };
+
         let _turn = self.place.starts.acquire().await;
         blocking(move || {
             let failed = |path| StorageError::io("remove", path);

@@ -27,7 +27,9 @@ pub(super) fn is_due(replica: &ReplicaHandle, next_raft_id: RaftId) -> bool {
 
 /// Writes the recovery unless it is done, and returns the state after it.
 pub(super) async fn apply(life: &Life, loaded: Loaded, next_raft_id: RaftId) -> Result<Loaded> {
-    let (shared, replica, log) = (life.shared(), life.id, &loaded.recovered);
+    let shared = life.shared();
+    let replica = life.id;
+    let log = &loaded.recovered;
     let Some(record) = log.membership.clone().filter(|_| next_raft_id > 0) else {
         return Ok(loaded);
     };
@@ -35,19 +37,23 @@ pub(super) async fn apply(life: &Life, loaded: Loaded, next_raft_id: RaftId) -> 
     if old.next_raft_id >= next_raft_id {
         return Ok(loaded);
     }
-    let (begin, last) = (log.compacted.index, log.last_position());
+
+    let begin = log.compacted.index;
+    let last = log.last_position();
     let sessions = sessions::recorded(record.clone(), begin).map_err(Error::fatal)?;
-    // The survivor may have missed the raise, and its tokens would then fall (R50).
-    let least = if shared.catalogue.read().is_upgraded() { GROUP_IDENTITY } else { 0 };
+    // The survivor may have missed a raise of the protocol version, and its tokens would fall (R50).
+    let least_protocol = if shared.catalogue.read().is_upgraded() { GROUP_IDENTITY } else { 0 };
     let membership = Membership {
-        // So that no membership change in the log is applied again.
+        // With the last index, no membership change in the log is applied again.
         index: last.index,
         conf_state: ConfState { voters: vec![replica.raft_id], ..ConfState::default() },
         members: shared.catalogue.read().members(&[replica.raft_id]),
         next_raft_id,
-        protocol: old.protocol.max(least),
+        protocol: old.protocol.max(least_protocol),
         ..old
     };
+
+    // The catalogue must record the jump of the term before the group makes it (R61).
     let term = shared.term_after_loss(replica.group, log.hard_state.term.max(last.term)).await;
     while let Err(error) = shared.record_recovery(replica.group, term).await {
         if shared.hub.host.phase() >= Phase::Stopping {
@@ -57,6 +63,7 @@ pub(super) async fn apply(life: &Life, loaded: Loaded, next_raft_id: RaftId) -> 
             "group" => life.name(), "reason" => %error);
         tokio::time::sleep(shared.config.election_timeout()).await;
     }
+
     let new = sessions::record(&membership, [(begin, &sessions)]);
     let batch = LogBatch {
         hard_state: Some(HardState { term, vote: 0, commit: last.index }),

@@ -40,8 +40,8 @@ use crate::types::{Identity, Incarnation, Index, RaftId};
 /// start needs a higher one, because it names the session of its commands (R23).
 const START_BITS: u32 = 16;
 
-/// Starts the replica, once it is its turn. `recovery` is that of `Wanted::Run`. It waits for
-/// disk space (R58), unless a caller waits for its backup to be read.
+/// Starts the replica, once it is its turn. `recovery` is that of `Wanted::Run`. A start that lacks
+/// disk space is repeated (R58), unless it has taken the backup for which a caller waits.
 pub(super) async fn start(
     life: &Life,
     recovery: RaftId,
@@ -54,6 +54,7 @@ pub(super) async fn start(
             Err(error) if lacks_space(&error) && !took_backup => error,
             started => return started,
         };
+
         let cause = format!("it starts once its disk has space ({error})");
         shared.hub.census.report(life.id.group, Level::Unavailable, cause);
         sleep(shared.config.election_timeout()).await;
@@ -68,6 +69,7 @@ async fn start_in_turn(life: &Life, recovery: RaftId, took_backup: &mut bool) ->
     let starting = AssertUnwindSafe(start_now(life, recovery, took_backup)).catch_unwind();
     let contain = |panic: Box<_>| Err(Error::fatal(panicked("start", &*panic)));
     let mut starting = pin!(starting.map(|started| started.unwrap_or_else(contain)));
+
     // A Store that is slow to open must not keep the others from starting.
     if let Ok(started) = timeout(life.shared().config.slow_apply, &mut starting).await {
         return started;
@@ -77,15 +79,19 @@ async fn start_in_turn(life: &Life, recovery: RaftId, took_backup: &mut bool) ->
 }
 
 async fn start_now(life: &Life, recovery: RaftId, took_backup: &mut bool) -> Result<Running> {
-    let (shared, id, opener) = (life.shared(), life.id, life.opener()?);
+    let shared = life.shared();
+    let id = life.id;
+    let opener = life.opener()?;
     let (files, loaded) = load(life).await?;
     let OpenedStore { store, check_snapshot, serve } = open_store(life, &files).await?;
+
     let filled = founder::fill(life, &files, check_snapshot).await;
     *took_backup = !matches!(filled, Ok(None));
     let loaded = filled?.unwrap_or(loaded);
     let loaded = recovery::apply(life, loaded, recovery).await?;
 
-    let (mut config, tally) = (shared.config.clone(), shared.tally(&life.about.kind));
+    let mut config = shared.config.clone();
+    let tally = shared.tally(&life.about.kind);
     // A replica that has got its state after a skip never sees that entry.
     let is_ahead = |index: &Index| *index > loaded.recovered.compacted.index;
     if !life.skip.is_empty() || opener.program_version() > config.program_version {
@@ -93,7 +99,9 @@ async fn start_now(life: &Life, recovery: RaftId, took_backup: &mut bool) -> Res
         config.skip_apply = life.skip.iter().copied().filter(is_ahead).collect();
         config.program_version = config.program_version.max(opener.program_version());
     }
-    let (host, admission) = (shared.hub.host.clone(), shared.hub.admission.for_group());
+
+    let host = shared.hub.host.clone();
+    let admission = shared.hub.admission.for_group();
     let scope = Scope::new(config, logger::for_group(&host.logger, life.name()));
     let mut replica = ReplicaHandle::of(id.group, scope, host, admission, opener.check());
     replica.name = life.name().into();
@@ -109,33 +117,42 @@ async fn start_now(life: &Life, recovery: RaftId, took_backup: &mut bool) -> Res
     let node = shared.hub.host.view().identity.ok_or(Error::ShuttingDown)?;
     let cluster = node.cluster.map(|(cluster, _)| (cluster, id.raft_id));
     let identity = Identity { cluster, boot: (node.boot << START_BITS) + life.starts, ..node };
-    let (applied, of_replica, handle) = (store.applied(), files.clone(), replica.clone());
-    let (last, directory) = (loaded.recovered.last_position().index, life.replica().directory);
-    let read = move || read_state(&handle, of_replica, loaded, identity, applied);
+
+    let applied = store.applied();
+    let replica_files = files.clone();
+    let handle = replica.clone();
+    let last_index = loaded.recovered.last_position().index;
+    let directory = life.replica().directory;
+    let read = move || read_state(&handle, replica_files, loaded, identity, applied);
     let state = if files.has_directory() { blocking(read).await } else { read() };
     let (boot, storage, origin) = match state {
-        Err(error) if last > 0 && applied > Some(last) => {
+        Err(error) if last_index > 0 && applied > Some(last_index) => {
             return Err(explain_ahead(store, directory, error).await);
         }
         state => state?,
     };
+
     // The snapshot of the initial state has no record in the log, so it must be a real file.
     let on_disk = SnapshotDir::peek(life.settings()?.vfs.clone(), files.path());
     let kept =
         || kept_state::Start::new(&boot, (files.path(), &on_disk), directory, &replica.logger);
     let store =
         start::prepare(&replica, store, &origin, opener.may_keep_state().then(kept), ()).await?;
+
     let mailbox = Mailbox::new(replica.clone());
     let service = serve(mailbox.clone());
     let admin = Box::new(Remote::new(mailbox, false));
-    let (first, counts) = (life.about.first, tally.counts.clone());
+    let first = life.about.first;
+    let counts = tally.counts.clone();
     let placed = Placed { id, first, replica, service, admin, files, counts };
     shared.hub.start(&life.place.attached, placed, Start { store, boot, storage, origin })
 }
 
 /// Reads the replica from the log, and looks for its directory.
 async fn load(life: &Life) -> Result<(Arc<Files>, Loaded)> {
-    let (vfs, dir, id) = (life.settings()?.vfs.clone(), life.place.attached.dir.clone(), life.id);
+    let vfs = life.settings()?.vfs.clone();
+    let dir = life.place.attached.dir.clone();
+    let id = life.id;
     let read = life.shared().hub.read(move |log| {
         let files = Files::open(vfs, &dir, id);
         let files = files.map_err(|e| StorageError::io("list", &Files::path_of(&dir, id))(e))?;
@@ -145,16 +162,20 @@ async fn load(life: &Life) -> Result<(Arc<Files>, Loaded)> {
 }
 
 async fn open_store(life: &Life, files: &Arc<Files>) -> Result<OpenedStore> {
-    let (opener, replica) = (life.opener()?, life.replica());
+    let opener = life.opener()?;
+    let replica = life.replica();
     if opener.shares_database() {
         // As a real file, the marker would cost each group a directory and three syncs.
         files.put(files.path().join(SnapshotDir::IN_STORE), Bytes::new());
     } else if opener.may_keep_state() {
-        let (vfs, files, dir) = (life.settings()?.vfs.clone(), files.clone(), replica.dir.clone());
+        let vfs = life.settings()?.vfs.clone();
+        let files = files.clone();
+        let dir = replica.dir.clone();
         let create = move || files.create().and_then(|()| vfs.create_dir_all(&dir));
         let dir = replica.dir.clone();
         blocking(move || Ok(create().map_err(StorageError::io("create directory", &dir))?)).await?;
     }
+
     let opened = AssertUnwindSafe(opener.open(&replica)).catch_unwind().await;
     opened.map_err(|panic| Error::fatal(panicked("open", &*panic)))?
 }
@@ -172,6 +193,7 @@ fn read_state(
     if let Some((record, file)) = recovered.snapshot.zip(file) {
         files.put(snapshots.path(record.position), file);
     }
+
     // The log has been read, and is written through the hub.
     let storage = Storage { log: Box::new(MemoryLog::new()), snapshots, dir };
     let mut opened = Opened::of(storage, recovered, identity);

@@ -52,6 +52,7 @@ impl Life {
             #[cfg(not(feature = "sqlite"))]
             Stop::Restarts { skip: replica.skip_requested().await }
         });
+
         let stop = loop {
             let placement = match wanted.borrow_and_update().clone() {
                 Wanted::Drop { .. } => break Stop::Ended,
@@ -60,7 +61,10 @@ impl Life {
                 }
                 Wanted::Run { placement, .. } => placement,
             };
-            placement.iter().for_each(|placement| self.place(placement));
+            if let Some(placement) = &placement {
+                self.place(placement);
+            }
+
             tokio::select! {
                 biased;
                 failure = running.ended() => break ended(failure),
@@ -74,28 +78,34 @@ impl Life {
                 }
             }
         };
+
         running.stop().await;
         self.shared().hub.census.forget(self.id.group);
         stop
     }
 
     fn place(&self, placement: &Placement) {
-        let (hub, ReplicaId { group, raft_id }) = (&self.shared().hub, self.id);
+        let hub = &self.shared().hub;
+        let ReplicaId { group, raft_id } = self.id;
         let is_moving = [placement.from, placement.to].contains(&raft_id);
-        hub.hosted(group).inspect(|hosted| hosted.is_moving.store(is_moving, Relaxed));
+        if let Some(hosted) = hub.hosted(group) {
+            hosted.is_moving.store(is_moving, Relaxed);
+        }
         hub.census.set_moving(group, is_moving.then_some(placement.to == raft_id));
         hub.place(group, placement.clone());
     }
 
+    /// Reports the changes of the group's membership that the catalogue waits for.
     async fn report(&self, replica: &ReplicaHandle, placement: Option<&Placement>) -> Infallible {
         if let Some(placement) = placement {
-            let (vote, end) = (self.report_vote(replica), self.report_move(replica, placement));
+            let vote = self.report_vote(replica);
+            let end = self.report_move(replica, placement);
             Box::pin(async { tokio::join!(biased; vote, end, self.report_purges(replica)) }).await;
         }
         pending().await
     }
 
-    /// Reports once a replica that has begun empty votes.
+    /// If this replica has begun empty, reports to the catalogue once it votes.
     async fn report_vote(&self, replica: &ReplicaHandle) {
         let ReplicaId { group, raft_id } = self.id;
         let is_due = |entry: &Entry| entry.awaits(raft_id);
@@ -110,8 +120,8 @@ impl Life {
 
     /// Reports once this replica votes in a membership in which the move has ended.
     async fn report_move(&self, replica: &ReplicaHandle, placement: &Placement) {
-        let (&Placement { from, to, next_raft_id, .. }, ReplicaId { group, raft_id }) =
-            (placement, self.id);
+        let &Placement { from, to, next_raft_id, .. } = placement;
+        let ReplicaId { group, raft_id } = self.id;
         let outcome = || {
             // The view has a membership only once that is durable (R7).
             let view = replica.view();
@@ -119,6 +129,7 @@ impl Life {
                 view.membership.as_ref().filter(|m| m.conf_state.voters.contains(&raft_id));
             placement.outcome(members?)
         };
+
         if (from, to) == (0, 0) {
             return;
         }
@@ -134,7 +145,8 @@ impl Life {
 
     /// Reports once the group has removed each voter whose node was removed by force.
     async fn report_purges(&self, replica: &ReplicaHandle) {
-        let (GroupsState { catalogue, config, .. }, group) = (self.shared(), self.id.group);
+        let GroupsState { catalogue, config, .. } = self.shared();
+        let group = self.id.group;
         let lost = catalogue.read().group(group).map(|entry| entry.lost.clone());
         for id in lost.unwrap_or_default() {
             while !replica.view().membership.as_ref().is_some_and(|m| m.was_removed(id)) {
@@ -145,10 +157,11 @@ impl Life {
         }
     }
 
-    /// Proposes a command to the catalogue, until that has it or no longer needs it.
+    /// Proposes a command to the catalogue, until that succeeds or `is_due` returns false for the
+    /// group.
     pub(super) async fn insist(&self, command: Command, is_due: impl Fn(&Entry) -> bool) {
-        let (GroupsState { root, catalogue, .. }, mut retry) =
-            (self.shared(), Retry::with_backoff());
+        let GroupsState { root, catalogue, .. } = self.shared();
+        let mut retry = Retry::with_backoff();
         let is_due = || catalogue.read().group(self.id.group).is_some_and(&is_due);
         while is_due() && propose(root, command.clone()).await.is_err() {
             retry.wait().await;

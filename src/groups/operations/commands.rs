@@ -27,8 +27,9 @@ use crate::storage::log::shared::GroupId;
 use crate::storage::snapshot::sequential::BackupReader;
 use crate::types::{Index, NodeId};
 
-/// The most groups in one answer, and in each list of the summary.
+/// The most groups in one answer.
 const MAX_PAGE: u64 = 5000;
+/// The most groups in each list of the summary.
 const SHOWN: usize = 10;
 
 /// A group that only the logs of the nodes know, because this node's catalogue is behind. raftctl
@@ -49,10 +50,12 @@ struct Survivor {
 
 pub(super) async fn execute(cluster: &Cluster, command: OnGroups) -> Result<Bytes> {
     use OnGroups as C;
-    let (shared, done) = (&cluster.shared, |()| json(&true));
+    let shared = &cluster.shared;
+    let done = |()| json(&true);
     let on_state = |command, replica| {
         state::execute(command, replica, cluster.timeout, &shared.root, &shared.transfers)
     };
+
     Ok(Bytes::from(match command {
         C::Summary => json(&summary(cluster).await),
         C::List(which, limit, after) => json(&list(cluster, which, &after, limit).await),
@@ -116,12 +119,14 @@ async fn summary(cluster: &Cluster) -> Summary {
     let reports = cluster.ask(Question::default()).await;
     let selected = [Selection::Unhealthy, Selection::Moving, Selection::Busiest]
         .map(|which| cluster.select(which, &reports, ""));
+
     let shown = selected.iter().flat_map(|groups| groups.iter().take(SHOWN)).copied();
     let statuses = cluster.describe(shown.collect()).await;
     let [unhealthy, moving, busiest] = selected.map(|ids| {
         let status = |id: &GroupId| statuses.iter().find(|status| status.id == *id).cloned();
         Page { count: ids.len(), groups: ids.iter().take(SHOWN).filter_map(status).collect() }
     });
+
     let groups = cluster.shared.catalogue.read().entries().filter(|e| e.is_visible()).count();
     Summary { nodes: cluster.nodes_in(&reports), groups, unhealthy, moving, busiest }
 }
@@ -135,7 +140,8 @@ async fn list(cluster: &Cluster, which: Selection, after: &str, limit: u64) -> P
     Page { count: groups.len() + further, groups }
 }
 
-/// The groups that a list may lack without a quorum. Fails unless all nodes that are heard answer.
+/// The groups that this node's catalogue may lack while it has no quorum. Fails unless all nodes
+/// that are heard answer.
 async fn newer(cluster: &Cluster) -> Result<Vec<Newer>> {
     let shared = &cluster.shared;
     // This returns once the node has replayed its log.
@@ -143,15 +149,18 @@ async fn newer(cluster: &Cluster) -> Result<Vec<Newer>> {
     if !shared.catalogue.read().is_member(shared.node()) {
         return Err(not_ready("this node has no catalogue: name one that has its data with --at"));
     }
+
     let ask = async |question| {
         let reports = survey::ask(shared, &question, cluster.timeout).await;
         let is_mute =
             |n: &&NodeRecord| shared.hub.hears(n.raft_id) && !reports.contains_key(&n.raft_id);
         let mute = shared.catalogue.read().nodes().find(is_mute).map(|node| node.node_id);
-        mute.map_or(Ok(reports), |id| {
-            Err(not_ready(format!("node {id} is still starting: try again")))
-        })
+        match mute {
+            None => Ok(reports),
+            Some(id) => Err(not_ready(format!("node {id} is still starting: try again"))),
+        }
     };
+
     let (last_group, mut names) = {
         let catalogue = shared.catalogue.read();
         // A draft may have been published.
@@ -162,6 +171,7 @@ async fn newer(cluster: &Cluster) -> Result<Vec<Newer>> {
     names.extend(reports.into_values().flat_map(|report| report.newer));
     let reports =
         ask(Question { groups: names.keys().copied().collect(), ..Question::default() }).await?;
+
     let catalogue = cluster.shared.catalogue.read();
     let newer = |(id, name)| {
         let rows = reports.iter().filter_map(|(node, report)| Some((*node, report.rows.get(&id)?)));
@@ -180,6 +190,7 @@ async fn newer(cluster: &Cluster) -> Result<Vec<Newer>> {
 async fn longest_log(cluster: &Cluster, group: GroupId) -> Result<NodeId> {
     let question = Question { groups: vec![group], reads_log: true, ..Question::default() };
     let reports = cluster.ask(question).await;
+
     let rows = reports.iter().filter_map(|(node, report)| Some((*node, report.rows.get(&group)?)));
     let differs = |id| rows.clone().any(|(_, row)| row.differing.contains(&id));
     let best = rows

@@ -57,7 +57,8 @@ pub(super) fn prepare(shared: &Arc<GroupsState>) {
 
 /// Runs until the node stops, and then waits for the Stores to be dropped.
 pub(super) async fn run(shared: &Arc<GroupsState>) {
-    let (host, mut lives) = (&shared.hub.host, Lives::default());
+    let host = &shared.hub.host;
+    let mut lives = Lives::default();
     tokio::select! {
         biased;
         () = host.reached(Phase::Stopping) => {}
@@ -68,6 +69,8 @@ pub(super) async fn run(shared: &Arc<GroupsState>) {
         }
         never = watch_node(shared) => match never {},
     }
+
+    // Closing the channels makes the task of each replica end.
     lives.wanted.clear();
     // A start may have failed because the runtime has no timers.
     if lives.tasks.is_empty() {
@@ -98,7 +101,8 @@ async fn watch_node(shared: &Arc<GroupsState>) -> Infallible {
 /// Records for `raftctl inspect` which kinds need the directories of their replicas.
 async fn record_kinds(shared: &GroupsState, settings: &Settings, dir: PathBuf) {
     let kinds = settings.kinds.iter().filter(|(_, opener)| !opener.shares_database());
-    let (kinds, vfs) = (Vec::from_iter(kinds.map(|(kind, _)| kind.clone())), settings.vfs.clone());
+    let kinds = Vec::from_iter(kinds.map(|(kind, _)| kind.clone()));
+    let vfs = settings.vfs.clone();
     // The log's thread holds the lock of the directory.
     let written = shared.hub.read(move |_| offline::groups::record_kinds(&*vfs, &dir, &kinds));
     if let Err(Error::Storage(error)) = written.await {
@@ -115,10 +119,12 @@ struct Lives {
 }
 
 impl Lives {
+    /// Starts the replicas that the log holds, and then follows the changes of the catalogue.
     async fn follow(&mut self, shared: &Arc<GroupsState>) -> Result<Infallible> {
         let attached = shared.hub.attached().await;
         let starts = Semaphore::new(MAX_STARTING);
         let place = Arc::new(Place { shared: shared.clone(), attached, starts });
+
         let Listing { catalogue: seen, replicas } =
             shared.hub.read(|log| Ok(log.listing())).await?;
         for listed in replicas {
@@ -127,10 +133,13 @@ impl Lives {
             shared.hub.census.report(listed.replica.group, Level::Unavailable, loading);
             self.spawn(Life::found(place.clone(), listed.replica, about, listed.is_dropping));
         }
+
+        // An older catalogue than the log has seen could bring a dropped replica back (R42).
         let seen = if zoo::has(Bug::StaleCatalogue) { 0 } else { seen };
         let mut versions = shared.catalogue.watch();
         // The sender lives in `shared`, so neither wait can fail.
         let _ = versions.wait_for(|version| *version >= seen).await.map(drop);
+
         let mut changed: Vec<GroupId> = self.wanted.keys().copied().collect();
         let mut spread = pin!(rollout::spread(shared));
         loop {
@@ -138,10 +147,13 @@ impl Lives {
             changed.extend(shared.catalogue.take_changed());
             changed.sort_unstable();
             changed.dedup();
-            changed.drain(..).for_each(|group| self.reconcile(&place, group));
+            for group in changed.drain(..) {
+                self.reconcile(&place, group);
+            }
             if is_listed {
                 shared.hub.census.forget(census::ALL);
             }
+
             tokio::select! {
                 biased;
                 never = &mut spread => match never {},
@@ -160,11 +172,15 @@ impl Lives {
         }
     }
 
+    /// Creates the replica of this group if the catalogue lists a new one on this node, and passes
+    /// the catalogue's orders to the task of the replica.
     fn reconcile(&mut self, place: &Arc<Place>, group: GroupId) {
         let shared = &place.shared;
         let catalogue = shared.catalogue.read();
-        let (entry, version) = (catalogue.group(group), catalogue.version());
+        let entry = catalogue.group(group);
+        let version = catalogue.version();
         let own = entry.and_then(|entry| Some((entry, shared.own_replica(entry)?)));
+
         let is_new = |(entry, id): &(&Entry, RaftId)| !entry.stopped.contains(id);
         if let Some((entry, raft_id)) =
             own.filter(|o| !self.wanted.contains_key(&group) && is_new(o))
@@ -177,6 +193,7 @@ impl Lives {
             let id = ReplicaId { group, raft_id };
             self.spawn(Life::new(place.clone(), id, About::of(entry), version, first));
         }
+
         if let Some((raft_id, wanted)) = self.wanted.get(&group) {
             match own.filter(|(entry, id)| id == raft_id && !entry.is_deleting) {
                 Some((entry, _)) if entry.is_as_founded() && *wanted.borrow() == Wanted::RUN => {}
@@ -187,6 +204,7 @@ impl Lives {
                 None => _ = wanted.send_replace(Wanted::Drop { catalogue: version }),
             }
         }
+
         let is_deleted = entry.is_none_or(|entry| entry.is_deleting);
         drop(catalogue);
         if is_deleted {
@@ -196,14 +214,15 @@ impl Lives {
     }
 
     fn spawn(&mut self, life: Life) {
-        let (ReplicaId { group, raft_id }, (wanted, orders)) =
-            (life.id, watch::channel(Wanted::RUN));
+        let ReplicaId { group, raft_id } = life.id;
+        let (wanted, orders) = watch::channel(Wanted::RUN);
         self.wanted.insert(group, (raft_id, wanted));
         self.tasks.spawn(life.run(orders).map(move |()| group).boxed());
     }
 }
 
-/// The state with which a replica begins. Only a founder has any, and that of a backup gets it later.
+/// The state with which a replica begins. Only a founder has a state. The founder of a group from a
+/// backup gets its state later (`life::founder`).
 fn first_batch(
     shared: &GroupsState,
     catalogue: &Catalogue,
@@ -214,6 +233,7 @@ fn first_batch(
     let Some((cluster_id, _)) = shared.hub.host.view().cluster().filter(|_| is_founder) else {
         return LogBatch::default();
     };
+
     let mut voters = entry.founders.clone();
     voters.sort_unstable();
     let mut batch = bootstrap_batch(&Membership {
@@ -224,6 +244,8 @@ fn first_batch(
         conf_state: ConfState { voters, ..ConfState::default() },
         protocol: entry.protocol,
     });
-    batch.hard_state.iter_mut().for_each(|state| state.term = state.term.max(entry.term));
+    if let Some(hard_state) = &mut batch.hard_state {
+        hard_state.term = hard_state.term.max(entry.term);
+    }
     batch
 }

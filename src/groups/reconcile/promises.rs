@@ -1,4 +1,5 @@
-//! Keeps "ready" and "may fail" of a node true for its groups (R62). It wakes none.
+//! Makes two promises in the health of a node hold for its groups too (R62): that the node is
+//! ready, and how many nodes may fail without the loss of a quorum. No group is woken for this.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -44,12 +45,14 @@ impl CatchUp {
             self.progressed = Instant::now();
             return;
         }
+
         let behind = self.behind.get_or_insert_with(|| hub.census.troubled());
         let before = behind.len();
         behind.retain(|group| hub.census.is_behind(*group));
         if behind.len() < before {
             self.progressed = Instant::now();
         }
+
         let is_working = behind.iter().filter_map(|group| hub.hosted(*group)).any(|hosted| {
             let status = hosted.replica.status.borrow();
             let is_busy = matches!(status.store, StoreState::Restoring | StoreState::Replaying);
@@ -82,14 +85,18 @@ impl Spare {
             // A new leader promises nothing before its first survey.
             return root.set_groups_spare(Some(0));
         }
+
         let readiness = |node| Some((node, shared.hub.readiness(node)?));
         let heard = shared.catalogue.read().nodes().filter_map(|n| readiness(n.raft_id)).collect();
-        let mut has_news = std::mem::replace(&mut self.heard, heard) != self.heard;
+        let previously_heard = std::mem::replace(&mut self.heard, heard);
+        let mut has_news = previously_heard != self.heard;
         if let Some(new) = shared.surveyed.get(self.max_age(shared)) {
-            has_news |=
-                self.surveyed.replace(new.clone()).is_none_or(|old| !Arc::ptr_eq(&old, &new));
+            let previous = self.surveyed.replace(new.clone());
+            has_news |= previous.is_none_or(|old| !Arc::ptr_eq(&old, &new));
         }
-        // It visits every group, and the catalogue changes all the time while groups are created.
+
+        // `limit_spare` visits every group, and the catalogue changes all the time while groups are
+        // created. So a new version counts only once in each election timeout.
         let version = shared.catalogue.read().version();
         let is_outdated = self.computed.is_none_or(|(at, known)| {
             known != version && at.elapsed() >= shared.config.election_timeout()

@@ -24,87 +24,136 @@ const MANY_UNHEALTHY: usize = 1000;
 /// election timeouts. Their Stores may hang.
 const LOADING_TIMEOUTS: u32 = 10;
 
-/// Ends the start of the node. `last`: how many replicas were starting, and since when.
-fn watch_loading(shared: &GroupsState, last: &mut (usize, Instant)) {
-    let (host, census) = (&shared.hub.host, &shared.hub.census);
-    if host.is_loading.load(Relaxed) {
-        let (knows_all, left) = (census.count(super::STARTING) == 0, census.count(life::STARTING));
-        if left != last.0 || !knows_all {
-            *last = (left, Instant::now());
-        }
-        let is_stuck = last.1.elapsed() >= shared.config.election_timeout() * LOADING_TIMEOUTS;
-        host.is_loading.store(!(knows_all && (left == 0 || is_stuck)), Release);
+/// How many replicas were starting when last counted, and since when that number is unchanged.
+struct Loading {
+    starting: usize,
+    since: Instant,
+}
+
+/// Ends the loading of the node once all its replicas have started, or the rest seem to hang.
+fn watch_loading(shared: &GroupsState, loading: &mut Loading) {
+    let host = &shared.hub.host;
+    if !host.is_loading.load(Relaxed) {
+        return;
     }
+
+    let census = &shared.hub.census;
+    let knows_all = census.count(super::STARTING) == 0;
+    let starting = census.count(life::STARTING);
+    if starting != loading.starting || !knows_all {
+        *loading = Loading { starting, since: Instant::now() };
+    }
+
+    let is_stuck = loading.since.elapsed() >= shared.config.election_timeout() * LOADING_TIMEOUTS;
+    let is_loaded = knows_all && (starting == 0 || is_stuck);
+    host.is_loading.store(!is_loaded, Release);
 }
 
 pub(super) async fn run(shared: &GroupsState, settings: &Settings) -> Infallible {
     let GroupsState { hub, root, catalogue, config, .. } = shared;
-    let (of_node, grace) = (root.replica.metrics().node_gauges(), config.election_timeout());
+    let node_gauges = root.replica.metrics().node_gauges();
+    let grace = config.election_timeout();
     let tallies = settings.kinds.keys().map(|kind| (kind.as_str(), shared.tally(kind)));
     let kinds: Vec<_> = tallies.map(|(kind, t)| (kind, t.metrics.kind_gauges(), t)).collect();
     let mut ledgers: Vec<_> =
         kinds.iter().map(|(.., t)| (LedgerGauges::new(&t.metrics), &t.counts.ledger)).collect();
-    let (mut version, mut sums, mut has_many) = (None, BTreeMap::new(), false);
-    let (mut loading, mut summed) = ((0, Instant::now()), Instant::now());
+
+    let mut version = None;
+    let mut sums = BTreeMap::new();
+    let mut has_many_unhealthy = false;
+    let mut loading = Loading { starting: 0, since: Instant::now() };
+    let mut ledgers_shown_at = Instant::now();
     let mut catch_up = CatchUp::begin(shared);
     let mut spare = Spare::default();
     loop {
-        sleep(if has_many { grace } else { config.heartbeat * 2 }).await;
+        sleep(if has_many_unhealthy { grace } else { config.heartbeat * 2 }).await;
         watch_loading(shared, &mut loading);
         catch_up.watch(shared);
         spare.watch(shared);
+
         let failed: BTreeMap<&str, String> = shared.failed_kinds().collect();
         for cause in failed.values() {
             hub.census.report(census::ALL, Level::Unavailable, cause.clone());
         }
-        let now = Some(catalogue.read().version());
-        if hub.census.take_news(grace) || version != now {
+
+        let current = Some(catalogue.read().version());
+        if hub.census.take_news(grace) || version != current {
             let drafts: Vec<GroupId> = catalogue.read().drafts().map(|entry| entry.id).collect();
             let alarms = hub.census.alarms(grace, &drafts, |id| shared.name_of(id));
-            alarms.into_iter().for_each(|(kind, detail)| root.replica.set_alarm(kind, detail));
+            for (kind, detail) in alarms {
+                root.replica.set_alarm(kind, detail);
+            }
+
             let unhealthy = hub.census.unhealthy(grace);
-            has_many = unhealthy.len() >= MANY_UNHEALTHY;
+            has_many_unhealthy = unhealthy.len() >= MANY_UNHEALTHY;
             let mut stopped = unhealthy.clone();
             stopped.retain(|id| shared.failed(*id).is_some());
-            (version, sums) = (now, sum_by_kind(&catalogue.read(), &unhealthy, &stopped));
+            sums = sum_by_kind(&catalogue.read(), &unhealthy, &stopped);
+            version = current;
         }
 
-        if summed.elapsed() >= grace {
-            summed = Instant::now();
+        if ledgers_shown_at.elapsed() >= grace {
+            ledgers_shown_at = Instant::now();
             ledgers.iter_mut().for_each(|(gauges, ledger)| gauges.show(ledger));
         }
+
         let counts = &hub.counts;
-        let [total, live, carried] =
-            [&counts.log_bytes, &counts.live_bytes, &counts.carried_bytes].map(|n| n.load(Relaxed));
+        let total = counts.log_bytes.load(Relaxed);
+        let live = counts.live_bytes.load(Relaxed);
+        let carried = counts.carried_bytes.load(Relaxed);
         let is_full = root.replica.alarm(Kind::StoreDiskLow).is_some();
-        of_node.show([root.replica.ready().is_ok().into(), is_full.into(), total, live, carried]);
+        node_gauges.show([
+            root.replica.ready().is_ok().into(),
+            is_full.into(),
+            total,
+            live,
+            carried,
+        ]);
+
         for (kind, gauges, tally) in &kinds {
-            let own = [&tally.counts.replicas, &tally.counts.awake, &tally.counts.leaders];
-            let [replicas, awake, leaders] = own.map(|count| count.load(Relaxed));
-            let [unhealthy, stopped, groups, moving] = sums.get(*kind).copied().unwrap_or_default();
-            let [unhealthy, stopped] = if failed.contains_key(kind) {
-                [replicas + stopped; 2]
-            } else {
-                [unhealthy, stopped]
-            };
+            let replicas = tally.counts.replicas.load(Relaxed);
+            let awake = tally.counts.awake.load(Relaxed);
+            let leaders = tally.counts.leaders.load(Relaxed);
+            let KindSums { mut unhealthy, mut stopped, groups, moving } =
+                sums.get(*kind).copied().unwrap_or_default();
+            // If the shared database of a kind has failed, all its replicas count as stopped.
+            if failed.contains_key(kind) {
+                stopped += replicas;
+                unhealthy = stopped;
+            }
             gauges.show([replicas, awake, leaders, unhealthy, stopped, groups, moving]);
         }
     }
 }
 
-/// For each kind: how many of its groups are among `unhealthy` and `failed`, exist, and move.
+/// How many groups of one kind are unhealthy here, have stopped here, exist, and are moving.
+#[derive(Clone, Copy, Default)]
+struct KindSums {
+    unhealthy: u64,
+    stopped: u64,
+    groups: u64,
+    moving: u64,
+}
+
 fn sum_by_kind(
     catalogue: &Catalogue,
     unhealthy: &[GroupId],
-    failed: &[GroupId],
-) -> BTreeMap<String, [u64; 4]> {
-    let mut sums: BTreeMap<&str, [u64; 4]> =
-        catalogue.kinds().map(|(kind, groups)| (kind, [0, 0, groups as u64, 0])).collect();
-    let unhealthy = unhealthy.iter().filter_map(|id| Some((catalogue.group(*id)?, 0)));
-    let failed = failed.iter().filter_map(|id| Some((catalogue.group(*id)?, 1)));
-    for (entry, column) in unhealthy.chain(failed).chain(catalogue.moving().map(|entry| (entry, 3)))
-    {
-        sums.entry(&entry.kind).or_default()[column] += 1;
+    stopped: &[GroupId],
+) -> BTreeMap<String, KindSums> {
+    let mut sums: BTreeMap<&str, KindSums> = catalogue
+        .kinds()
+        .map(|(kind, groups)| (kind, KindSums { groups: groups as u64, ..KindSums::default() }))
+        .collect();
+
+    for entry in unhealthy.iter().filter_map(|id| catalogue.group(*id)) {
+        sums.entry(&entry.kind).or_default().unhealthy += 1;
     }
+    for entry in stopped.iter().filter_map(|id| catalogue.group(*id)) {
+        sums.entry(&entry.kind).or_default().stopped += 1;
+    }
+    for entry in catalogue.moving() {
+        sums.entry(&entry.kind).or_default().moving += 1;
+    }
+
     sums.into_iter().map(|(kind, sums)| (kind.to_owned(), sums)).collect()
 }

@@ -23,16 +23,23 @@ pub(super) async fn run(shared: &GroupsState) -> Infallible {
     let mut silent_since: BTreeMap<GroupId, Instant> = BTreeMap::new();
     loop {
         sleep(config.heartbeat * 2).await;
-        let (before, mut due) = (std::mem::take(&mut silent_since), Vec::new());
+
+        let before = std::mem::take(&mut silent_since);
+        let mut due = Vec::new();
         for entry in shared.catalogue.read().drafts() {
             if let Some(call) = shared.own_draft(entry) {
-                due.extend((!shared.drafts.is_running(call)).then_some(entry.id));
+                if !shared.drafts.is_running(call) {
+                    due.push(entry.id);
+                }
             } else if root.replica.leads() && !entry.founders.iter().any(|node| hub.hears(*node)) {
                 let since = before.get(&entry.id).copied().unwrap_or_else(Instant::now);
                 silent_since.insert(entry.id, since);
-                due.extend((since.elapsed() >= patience).then_some(entry.id));
+                if since.elapsed() >= patience {
+                    due.push(entry.id);
+                }
             }
         }
+
         for group in due {
             if let Err(error) = propose(root, Command::Discard(group)).await {
                 debug!(hub.host.logger, "an unfinished group is not removed yet"; "reason" => %error);

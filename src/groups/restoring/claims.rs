@@ -1,9 +1,15 @@
 //! Makes a restore of many groups change each group at most once, whichever nodes run it.
 //!
+//! A node can crash after it has replaced a group, and before it has reported that. A resume must
+//! not replace the group again, because clients may have written to it since. So a node first
+//! writes a *claim* into the restore record of the catalogue, which says what it is about to
+//! change. To *fence* a restore is to make sure that none of its claims takes effect later.
+//!
 //! Invariants (R60):
-//! - A node changes a group only after the record has its *claim*, which a resume inherits.
+//! - A node changes a group only after the record has its claim, which a resume inherits.
 //! - The group itself shows whether a claim has taken effect, so a lost report does no harm.
-//! - A claim to replace a state holds for one membership. Each restore entry ends that one (R27).
+//! - A claim to replace a state holds for one membership. Each restore entry ends that membership
+//!   (R27).
 
 use slog::warn;
 use tokio::time::timeout;
@@ -22,12 +28,15 @@ use crate::mailbox::Consistency;
 use crate::types::Membership;
 
 impl Run {
-    /// Returns false if the group was restored alone meanwhile. Fails if no further group may begin.
+    /// Records a claim. The caller may change the group only if this returns true. It returns false
+    /// if the group was restored alone meanwhile, and fails if the restore may begin no further
+    /// group.
     pub(in crate::groups) async fn claim(&self, claim: RestoreClaim) -> Result<bool> {
         let name = claim.name.clone();
         let claimed = self.record.step(self.id, Step::Claim(claim)).await;
         claimed.map_err(|error| not_ready(format!("the catalogue does not answer: {error}")))?;
         self.confirm().await?;
+
         let catalogue = self.record.shared.catalogue.read();
         Ok(catalogue.last_restore().is_some_and(|record| !record.kept.contains(&name)))
     }
@@ -43,12 +52,20 @@ impl Run {
         let claim =
             shared.catalogue.read().last_restore().and_then(|r| r.claims.get(&name).cloned());
         let Some(claim) = claim else { return Ok(false) };
+
+        // A claim without a group id was for a creation, which has happened if the group is from a
+        // backup.
         if claim.group != entry.id {
             return Ok(claim.group == 0 && !entry.source.is_empty());
         }
-        // After this, a replica has applied every committed restore. So each must answer.
+
+        // After this read, at least one replica has applied every committed restore. It may be any
+        // replica, so `members` checks below that each one has answered.
         target.read(None, Consistency::Linearizable).await?;
+
+        // A claim without a membership was for a refill.
         let Some(membership) = claim.membership else { return Ok(entry.refill == claim.refill) };
+
         let reports = shared.survey_members(entry.id, root.timeout()).await;
         members(&shared.catalogue.read(), entry, &reports, false)?;
         let mut rows = reports.values().filter_map(|report| report.rows.get(&entry.id));
@@ -61,6 +78,7 @@ impl Record {
     pub(in crate::groups) async fn fence(&self, id: u64) -> Result<()> {
         self.stop(id).await?;
         let claims = self.read(|_, r| (r.id == id).then(|| r.claims.clone())).await?;
+
         let mut revocations = Vec::new();
         for (name, claim) in claims.flatten().unwrap_or_default() {
             revocations.push(async move {
@@ -84,27 +102,34 @@ impl Record {
         }
     }
 
-    /// The catalogue itself refuses a late refill, and a late creation undoes no write.
+    /// Keeps a claim from replacing a state later, by ending the membership for which it holds.
+    /// Other claims need nothing: the catalogue itself refuses a late refill, and a late creation
+    /// undoes no write.
     async fn revoke(&self, claim: &RestoreClaim) -> Result<()> {
         let Self { shared, root } = self;
         let entry = shared.catalogue.read().group(claim.group).filter(|e| e.is_visible()).cloned();
         let Some((entry, index)) = entry.zip(claim.membership) else { return Ok(()) };
+
         let reports = shared.survey_members(entry.id, root.timeout()).await;
         let mut known = Vec::new();
         for row in reports.values().filter_map(|report| report.rows.get(&entry.id)) {
             if !row.has_failed && !row.membership.is_empty() {
-                known
-                    .push(Membership::decode(row.membership.clone().into()).map_err(Error::fatal)?);
+                let membership =
+                    Membership::decode(row.membership.clone().into()).map_err(Error::fatal)?;
+                known.push(membership);
             }
         }
         let Some(newest) = known.into_iter().max_by_key(|members| members.index) else {
             // If all replicas have failed or are lost, none can append the entry.
             return members(&shared.catalogue.read(), &entry, &reports, true).map(drop);
         };
+
         if newest.index <= index {
             shared.coordinator(entry.id, Membership { index, ..newest })?.fence().await?;
         }
-        // If the entry was committed first, an undo finds it in the archive only once it is applied.
+
+        // The restore entry may have been committed before the fence. An undo finds that entry in
+        // the archive only once it is applied, which the read waits for.
         let (kind, name) = Untyped::of(shared, &claim.name, root.timeout())?;
         let target = kind.target(entry.id, name).await;
         target.read(None, Consistency::Linearizable).await.map(drop)

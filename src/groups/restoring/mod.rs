@@ -38,7 +38,8 @@ const MAX_CAUSE: usize = 1000;
 /// [`BRIEF_OUTAGE`], reports the record that it has.
 const LEADERLESS_TIMEOUTS: u32 = 3;
 
-/// The record, as this node reads and changes it.
+/// This node's access to the *restore record*: the catalogue's entry for the last restore of many
+/// groups, which says which nodes run the restore and which groups are done.
 #[derive(Clone)]
 pub(super) struct Record {
     pub(super) shared: Arc<GroupsState>,
@@ -61,6 +62,7 @@ impl Record {
         Ok(catalogue.unfinished_restore().map(|record| read(&catalogue, record)))
     }
 
+    /// Whether a node that the record lists for the restore is heard.
     pub(super) fn is_running(&self, record: &Restoring) -> bool {
         record.nodes.iter().any(|node| self.shared.hub.hears(*node))
     }
@@ -72,6 +74,7 @@ impl Record {
             true => (format!("to {point}"), "--resume".to_owned()),
             false => ("from a backup".to_owned(), format!("{arguments} --resume")),
         };
+
         let done = format!("{} of {total} groups", total.saturating_sub(*left));
         let undo = match record.undo_after {
             Some(_) => "`raftctl restore --undo` gives the replaced groups their former states",
@@ -79,6 +82,7 @@ impl Record {
                 "Without an archive, only `raftctl restore --replace` of a newer backup undoes it"
             }
         };
+
         if self.is_running(record) {
             return format!("the restore {source} is running, and has done {done}. {undo}");
         }
@@ -94,13 +98,15 @@ impl Record {
         propose(&self.root, Command::Restore(step)).await.map(drop)
     }
 
-    /// Records a restore. Its nodes must have a [`Run`] or a batch with this id.
+    /// Records a restore. Each of its nodes must already have a [`Run`] or an uploaded batch with
+    /// this id, or the node reports that it has lost the restore.
     pub(super) async fn begin(&self, id: u64, begin: RestoreBegin) -> Result<()> {
         self.root.await_versions(RESTORE_RECORDS, 0).await?;
         self.step(id, Step::Begin(begin)).await?;
         self.root.read_index().await.map_err(|error| {
             Error::unknown(format!("the restore may have begun ({error}): see `raftctl status`"))
         })?;
+
         match self.shared.catalogue.read().last_restore() {
             Some(record) if record.id == id => Ok(()),
             _ => Err(not_ready(
@@ -118,6 +124,7 @@ impl Record {
     /// Stops this restore, and waits for the groups that it has begun.
     pub(super) async fn halt(&self, id: u64) -> Result<()> {
         self.stop(id).await?;
+
         let mut retry = Retry::every(self.shared.config.heartbeat).within(self.root.timeout());
         // A member that is not heard may still be uploading a backup, and would commit it later.
         let is_busy = |catalogue: &Catalogue, record: &Restoring| {
@@ -139,7 +146,8 @@ impl Record {
         let id = self.read(|_, record| record.id).await?;
         let id = id.ok_or_else(|| Error::Invalid("no restore is unfinished".to_owned()))?;
         self.halt(id).await?;
-        // This is the last way out, so a group that does not answer must not block it.
+        // Abandoning is the operator's last resort, so a group that does not answer must not block
+        // it.
         self.try_fence(id).await;
         self.step(id, Step::Abandon(true)).await
     }
@@ -168,17 +176,21 @@ impl Run {
     /// Fails if no further group may begin.
     async fn confirm(&self) -> Result<()> {
         let goes_on = self.record.read(|catalogue, _| catalogue.may_restore(self.id)).await?;
-        let halted = || Error::Invalid("the restore was halted".to_owned());
-        (goes_on == Some(true)).then_some(()).ok_or_else(halted)
+        if goes_on != Some(true) {
+            return Err(Error::Invalid("the restore was halted".to_owned()));
+        }
+        Ok(())
     }
 
+    /// Records that this group is restored.
     pub(super) async fn done(&self, group: &str) -> Result<()> {
         self.record.step(self.id, Step::Done(group.to_owned())).await.map_err(|error| {
             Error::unknown(format!("it is restored, but the catalogue may lack that ({error})"))
         })
     }
 
-    /// `cause` is empty if this node has done all its groups.
+    /// Records that this node no longer works on the restore. `cause` is empty if the node has done
+    /// all its groups.
     pub(super) async fn end(&self, cause: &str) {
         let cause = cause.chars().take(MAX_CAUSE).collect();
         let stop = RestoreStop { node: self.record.shared.node(), cause };
@@ -217,15 +229,18 @@ pub(super) async fn watch(shared: &Arc<GroupsState>) -> Infallible {
     }
 }
 
-/// After a start, the catalogue may lack a restore, or replay one that has finished. So the alarm and
-/// readiness wait for a linearizable read. Without a leader the alarm is raised anyway, because a
-/// backup of the survivors warns of it.
+/// Keeps the alarm for an unfinished restore current.
+///
+/// After a start, this node's catalogue may lack a restore, or replay one that has finished. So the
+/// alarm and readiness wait for a linearizable read. Without a leader the alarm is raised anyway,
+/// because a backup of the surviving nodes warns of an unfinished restore.
 async fn report(record: &Record, pause: Duration) -> Infallible {
     let Record { shared, root } = record;
     let update = || {
         let detail = shared.catalogue.read().unfinished_restore().map(|r| record.describe(r));
         root.replica.set_alarm(Kind::RestoreUnfinished, detail);
     };
+
     let began = Instant::now();
     let patience = shared.config.election_timeout() * LEADERLESS_TIMEOUTS;
     loop {
@@ -238,6 +253,7 @@ async fn report(record: &Record, pause: Duration) -> Infallible {
         }
         sleep(shared.config.heartbeat).await;
     }
+
     let mut versions = shared.catalogue.watch();
     update();
     root.replica.set_knows_restores();
@@ -248,6 +264,8 @@ async fn report(record: &Record, pause: Duration) -> Infallible {
     }
 }
 
+/// If the record lists this node and no [`Run`] exists, restores the batch that was uploaded to
+/// this node. Without a batch, it records that the node has lost its part of the restore.
 async fn take_part(record: &Record) {
     let shared = &record.shared;
     let is_due = |restore: &&Restoring| {
@@ -256,6 +274,7 @@ async fn take_part(record: &Record) {
     };
     let due = shared.catalogue.read().unfinished_restore().filter(is_due).map(|r| r.id);
     let Some(id) = due else { return };
+
     let run = Run::new(record.clone(), id);
     let batch = lock(&shared.restores.waiting).remove(&id);
     let cause = match batch {

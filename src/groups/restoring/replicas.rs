@@ -17,7 +17,8 @@ use crate::types::Membership;
 /// The most groups in one question to the nodes.
 const MAX_SURVEYED: usize = 256;
 
-/// Fails unless every replica of those of these groups that exist can take a backup (R60).
+/// Fails unless every replica of these groups can take a backup (R60). A group that does not exist
+/// is ignored.
 pub(super) async fn check_replicas(
     shared: &GroupsState,
     root: &Mailbox,
@@ -42,16 +43,19 @@ pub(in crate::groups) async fn unfit_groups(
 ) -> Result<Vec<(String, String)>> {
     root.await_versions(GROUP_IDENTITY, 0).await?;
     root.read_index().await?;
+
     let find = |group: &String| {
         let (kind, name) = names::split(group).ok()?;
         shared.catalogue.read().find(kind, name).filter(|entry| entry.is_visible()).cloned()
     };
     let entries: Vec<Entry> = groups.iter().filter_map(find).collect();
+
     let mut failed = Vec::new();
     for entries in entries.chunks(MAX_SURVEYED) {
         let groups = entries.iter().map(|entry| entry.id).collect();
         let question = Question { groups, lists_members: true, ..Question::default() };
         let reports = survey::ask(shared, &question, root.timeout()).await;
+
         let catalogue = shared.catalogue.read();
         for entry in entries {
             let is_full = |id: &_| shared.hub.readiness(node_of(*id)) == Some(Readiness::Full);
@@ -70,14 +74,19 @@ pub(in crate::groups) async fn unfit_groups(
     Ok(failed)
 }
 
-/// The newest membership that a replica knows. None if no replica has a state, or can get one.
+/// The newest membership that a replica of this group knows. None if no replica has a state, or can
+/// get one, so that the group must be refilled (R52).
+///
+/// Fails if a replica on a member cannot take a backup. With `drop_failed`, replicas that have
+/// failed are ignored, but only if no other replica has a state.
 pub(in crate::groups) fn members(
     catalogue: &Catalogue,
     entry: &Entry,
     reports: &Reports,
     drop_failed: bool,
 ) -> Result<Option<Membership>> {
-    let (mut known, mut failed) = (Vec::new(), None);
+    let mut known = Vec::new();
+    let mut failed = None;
     for id in entry.replicas.iter().copied().filter(|id| catalogue.is_member(*id)) {
         let row = reports.get(&node_of(id)).and_then(|report| report.rows.get(&entry.id));
         let node = catalogue.node_id_of(id);
@@ -93,14 +102,20 @@ pub(in crate::groups) fn members(
                  cluster: see Store::restores_at_any_index"
             )));
         }
-        // Its data may be intact, and it may run again. That of an earlier refill never had any.
+
+        // A replica that has failed may have intact data, and may run again. The exception is the
+        // founder of an earlier refill, which never had any data.
         let is_unfilled = entry.replicas == [id] && entry.refill.is_some() && entry.awaits(id);
-        failed = failed.or((row.has_failed && !is_unfilled).then_some(node));
+        if row.has_failed && !is_unfilled && failed.is_none() {
+            failed = Some(node);
+        }
         if !row.membership.is_empty() {
             known.push(Membership::decode(row.membership.clone().into()).map_err(Error::fatal)?);
         }
     }
-    if let Some(node) = failed.filter(|_| !(drop_failed && known.is_empty())) {
+
+    let may_drop_failed = drop_failed && known.is_empty();
+    if !may_drop_failed && let Some(node) = failed {
         let group = quoted(&names::full(&entry.kind, &entry.name));
         return Err(not_ready(format!(
             "every replica needs the backup, and the one on node {node} has failed: `raftctl status \
@@ -108,6 +123,7 @@ pub(in crate::groups) fn members(
              --drop-failed` replaces them"
         )));
     }
+
     let newest = known.into_iter().max_by_key(|members| members.index);
     if newest.as_ref().is_some_and(|members| members.protocol < GROUP_IDENTITY) {
         return Err(not_ready("the group has not changed to protocol version 4 yet: try again"));

@@ -37,7 +37,7 @@ const CONCURRENCY: usize = 8;
 /// A batch whose restore has not begun is deleted once raftctl has been silent for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Returns the answer as JSON.
+/// Executes one step of raftctl's restore, and returns the answer as JSON.
 pub(in crate::groups) async fn execute(record: Record, command: OnRestore) -> Result<String> {
     let waiting = &record.shared.restores.waiting;
     match command {
@@ -55,7 +55,11 @@ pub(in crate::groups) async fn execute(record: Record, command: OnRestore) -> Re
             let stage = move |file| stage(record, id, replace, group.into(), file);
             return Ok(json(&shared.transfers.begin(&shared.root, |all| upload(stage, all))?));
         }
-        OnRestore::Hold(id) => _ = lock(waiting).entry(id).and_modify(|b| b.held = Time::now()),
+        OnRestore::Hold(id) => {
+            if let Some(batch) = lock(waiting).get_mut(&id) {
+                batch.held = Time::now();
+            }
+        }
         OnRestore::Discard(id) => _ = lock(waiting).remove(&id),
         OnRestore::Confirm(id, count) => confirm(&record, id, count).await?,
         OnRestore::Begin(id, follows, resumes, left, point, nodes, arguments) => {
@@ -70,8 +74,9 @@ pub(in crate::groups) async fn execute(record: Record, command: OnRestore) -> Re
                 undo_after: record.root.history().last_undo().await,
                 ..Restoring::default()
             };
+
             if resumes {
-                // Only the groups that --force leaves out need it.
+                // A resume needs the fence only for the groups that --force leaves out.
                 record.try_fence(follows).await;
             } else if follows != 0 {
                 Box::pin(record.fence(follows)).await?;
@@ -107,11 +112,13 @@ async fn stage(
     let open = move || BackupReader::new(file, Path::new(STREAM)).map(Backup::of);
     let backup = on_thread("read", open).await?.map_err(|error| unreadable(&error))?;
     let staged = kind.prepare(name, backup, replace).await?;
+
     let new = || Batch { backups: BTreeMap::new(), replace, held: Time::now() };
     lock(&shared.restores.waiting).entry(id).or_insert_with(new).backups.insert(group, staged);
     Ok(1)
 }
 
+/// Checks that this node still has `count` backups, and that their groups can take them.
 async fn confirm(record: &Record, id: u64, count: u64) -> Result<()> {
     let (groups, replace) = match lock(&record.shared.restores.waiting).get(&id) {
         Some(batch) if batch.backups.len() as u64 == count => {
@@ -123,11 +130,12 @@ async fn confirm(record: &Record, id: u64, count: u64) -> Result<()> {
     check_replicas(&record.shared, &record.root, &groups, drop_failed).await
 }
 
+/// Deletes the batches that raftctl has given up.
 pub(super) fn expire(shared: &GroupsState) {
     lock(&shared.restores.waiting).retain(|_, batch| batch.held.elapsed() < IDLE_TIMEOUT);
 }
 
-/// Returns the first failure. No group begins after it.
+/// Restores the groups of a batch. Returns the first failure, after which no further group begins.
 pub(super) async fn restore(run: &Run, Batch { backups, replace, .. }: Batch) -> Option<String> {
     let failure = &OnceLock::new();
     let restore = |(group, staged): (String, Arc<Staged>)| async move {

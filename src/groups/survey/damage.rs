@@ -1,7 +1,8 @@
-//! Whether the Store of a running replica cannot give its state.
+//! Finds out whether a running replica is *damaged*, which means that its Store cannot take a
+//! snapshot.
 //!
-//! A resync deletes such a replica without a backup (R49). So neither an old failure is enough, nor
-//! one of the disk that takes the snapshot.
+//! A resync deletes a damaged replica without a backup (R49). So an old failure is not enough
+//! evidence, and neither is a failure of the disk to which the snapshot is written.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -14,12 +15,12 @@ use crate::status::Status;
 use crate::storage::log::shared::GroupId;
 
 pub(super) fn is_suspected(replica: &ReplicaHandle, status: &Status) -> bool {
-    (!status.snapshot_failure.is_empty() || is_unkept(replica, status)) && !status.disk_short
+    (!status.snapshot_failure.is_empty() || fails_to_back_up(replica, status)) && !status.disk_short
 }
 
 /// Whether the replica refuses the snapshots of its leader for lack of a backup. Each of them causes
 /// another attempt, so that failure is recent.
-fn is_unkept(replica: &ReplicaHandle, status: &Status) -> bool {
+fn fails_to_back_up(replica: &ReplicaHandle, status: &Status) -> bool {
     replica.unkept_at.load(Relaxed) == status.applied.max(1)
 }
 
@@ -29,9 +30,10 @@ pub(super) async fn probe(shared: &GroupsState, group: GroupId, row: &mut Row) {
         row.is_probing = true;
         return;
     };
-    if is_unkept(&replica, &replica.status.borrow()) {
+    if fails_to_back_up(&replica, &replica.status.borrow()) {
         return;
     }
+
     replica.capture_failed.store(false, Relaxed);
     let mailbox = Mailbox::new(replica.clone()).with_timeout(shared.config.election_timeout());
     match mailbox.snapshot_now().await {

@@ -1,26 +1,34 @@
-//! Asks one node of any release for its replicas that are not sound (R49).
+//! Asks one node for its *flaws*: the replicas that have failed, are not ready, or differ (R49).
+//!
+//! A node of release 0.3.0 ignores that part of a question. This module then asks it about each of
+//! its unhealthy replicas, so that the caller gets the rows from a node of any release.
 
 use super::{Question, Report};
 use crate::status::Level;
 
-/// How many rows one question asks for. Each has a cause, and the report must fit into a message.
-const ROWS: usize = 256;
+/// The most rows that one question asks for. Each row has the text of a cause, and the report must
+/// fit into a message.
+const MAX_ROWS: usize = 256;
 
-/// The report of a node, with a row for each flaw if the question asks for that.
-/// None unless it answers every question.
+/// Returns the report of a node, with a row for each flaw if the question asks for flaws.
+/// `ask_node` sends one question to that node. Returns None unless the node answers each of them.
 pub(super) async fn ask<F: Future<Output = Option<Report>>>(
     question: &Question,
-    node: impl Fn(Question) -> F,
+    ask_node: impl Fn(Question) -> F,
 ) -> Option<Report> {
-    let mut report = node(question.clone()).await?;
+    let mut report = ask_node(question.clone()).await?;
     if report.lists_flaws || !question.lists_flaws {
         return Some(report);
     }
-    // Release 0.3.0 describes only the groups that a question names, and lacks `is_unready`.
-    for groups in report.unhealthy.chunks(ROWS) {
+
+    // Release 0.3.0 describes only the groups that a question names.
+    for groups in report.unhealthy.chunks(MAX_ROWS) {
         let question = Question { groups: groups.to_vec(), ..Question::default() };
-        report.rows.append(&mut node(question).await?.rows);
+        let mut rows = ask_node(question).await?.rows;
+        report.rows.append(&mut rows);
     }
+
+    // That release does not set `is_unready`, so the field is derived from the rest of the row.
     for row in report.rows.values_mut().filter(|row| !row.has_failed) {
         row.is_unready = row.voters.is_empty() || row.level() == Level::Unavailable;
     }

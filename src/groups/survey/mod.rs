@@ -1,5 +1,9 @@
-//! Asks the nodes about their replicas, and answers them. No question wakes a group: the answers come
-//! from the last published statuses, the census and the log.
+//! Asks the nodes about their replicas, and answers such questions for this node.
+//!
+//! A *survey* sends one [`Question`] to all nodes. Each responds with a [`Report`], which has a
+//! [`Row`] for each replica that it describes. No question wakes a group: the answers come from the
+//! last published statuses, the log, and the *census*, which lists the problems of a node's
+//! replicas.
 
 mod damage;
 mod flaws;
@@ -43,7 +47,8 @@ impl Row {
         LEVELS.get(self.level as usize).copied().unwrap_or(Level::Unavailable)
     }
 
-    /// Whether it is not about an earlier replica of the same node, which is being dropped.
+    /// Whether the row can be about this replica. It may instead be about an earlier replica of the
+    /// group on the same node, which is being dropped.
     pub(super) fn is_of(&self, replica: RaftId) -> bool {
         [0, replica].contains(&self.replica) && [0, replica].contains(&self.failed)
     }
@@ -69,6 +74,7 @@ pub(super) async fn ask(shared: &GroupsState, question: &Question, limit: Durati
         let Frame::Chunk(report) = clock::timeout(limit, call).await?.ok()? else { return None };
         Report::decode(report).ok()
     };
+
     let ask = async |node: RaftId| Some((node, flaws::ask(question, |q| call(node, q)).await?));
     join_all(nodes.into_iter().map(ask).collect::<Vec<_>>()).await.into_iter().flatten().collect()
 }
@@ -84,26 +90,41 @@ pub(super) async fn ask_flaws(shared: &GroupsState) -> Surveyed {
 pub(super) fn flaws_in(catalogue: &Catalogue, reports: &Reports) -> Surveyed {
     let Surveyed { mut nodes, mut flaws, .. } = Surveyed::default();
     for (node, report) in reports {
-        nodes.extend((!report.rows.contains_key(&ALL)).then_some(*node));
+        // A row for `ALL` means that the node does not know its replicas yet.
+        if !report.rows.contains_key(&ALL) {
+            nodes.insert(*node);
+        }
+
         for (group, row) in report.rows.iter().filter(|_| !zoo::has(Bug::FlawsUnasked)) {
             let Some(entry) = catalogue.group(*group) else { continue };
             let Some(own) = entry.replica_on(*node).filter(|id| row.is_of(*id)) else { continue };
-            flaws.failed.extend(row.has_failed.then_some((*group, own)));
-            flaws.unready.extend(row.is_unready.then_some((*group, own)));
+
+            if row.has_failed {
+                flaws.failed.insert((*group, own));
+            }
+            if row.is_unready {
+                flaws.unready.insert((*group, own));
+            }
             let differing = row.differing.iter().filter(|id| entry.replicas.contains(id));
             flaws.differing.extend(differing.map(|id| (*group, *id)));
-            flaws.disputed.extend(row.is_disputed.then_some(*group));
+            if row.is_disputed {
+                flaws.disputed.insert(*group);
+            }
         }
     }
     Surveyed { nodes, flaws, lapses: quorums::lapses_in(catalogue, reports) }
 }
 
+/// Answers a question about the replicas of this node. Some questions also carry an order, such as
+/// to retry a replica that has failed.
 pub(super) async fn answer(shared: &GroupsState, question: Bytes) -> Result<Bytes> {
     let question = Question::decode(question).map_err(|e| Error::Invalid(e.to_string()))?;
     if question.deletes != 0 {
         return shared.confirm_lookups(question.deletes).await.map(|()| Bytes::new());
     }
-    let (hub, grace) = (&shared.hub, shared.config.election_timeout());
+
+    let hub = &shared.hub;
+    let grace = shared.config.election_timeout();
     let mut report = Report {
         replicas: hub.counts.replicas.load(Relaxed),
         awake: hub.counts.awake.load(Relaxed),
@@ -115,17 +136,21 @@ pub(super) async fn answer(shared: &GroupsState, question: Bytes) -> Result<Byte
     };
     report.silent.extend(shared.catalogue.read().nodes().map(|node| node.raft_id));
     report.silent.retain(|node| !hub.hears(*node));
+
+    // The sleeping replicas of a kind do not notice that its shared database has failed.
     let failed: BTreeMap<&str, String> = shared.failed_kinds().collect();
     for kind in failed.keys() {
         let catalogue = shared.catalogue.read();
         let own = catalogue.of_kind(kind).filter(|entry| shared.own_replica(entry).is_some());
         report.unhealthy.extend(own.map(|entry| entry.id));
     }
+
     if question.lists_flaws {
         report.lists_flaws = true;
         report.rows = flawed_rows(shared, &failed, &report.unhealthy);
         report.catalogue = Some(catalogue_row(shared));
     }
+
     if let Some(last) = question.last_group {
         let listing = hub.read(|log| Ok(log.listing())).await?.replicas.into_iter();
         for listed in listing.filter(|listed| listed.replica.group > last && !listed.is_dropping) {
@@ -133,23 +158,28 @@ pub(super) async fn answer(shared: &GroupsState, question: Bytes) -> Result<Byte
             report.newer.insert(listed.replica.group, names::full(&about.kind, &about.name));
         }
     }
+
     for group in question.groups {
         let Some(mut row) = row(shared, group, grace) else { continue };
         if let Some(cause) = shared.catalogue.read().group(group).and_then(|e| failed.get(&*e.kind))
         {
-            (row.level, row.cause) = (Level::Unavailable as u32, cause.clone());
+            row.level = Level::Unavailable as u32;
+            row.cause = cause.clone();
         }
+
         if question.reads_log && row.replica != 0 {
             let id = ReplicaId { group, raft_id: row.replica };
             let last =
                 hub.read(move |log| Ok(log.load_replica(id)?.recovered.last_position())).await?;
-            (row.last_term, row.last_index) = (last.term, last.index);
+            row.last_term = last.term;
+            row.last_index = last.index;
         }
         if let Some(hosted) = hub.hosted(group).filter(|_| question.lists_members) {
             row.refuses_backups = !hosted.replica.staging.store_takes_it;
             row.membership =
                 hosted.replica.view().membership.iter().flat_map(|m| m.encode()).collect();
         }
+
         if row.is_damaged && row.replica == question.probes {
             damage::probe(shared, group, &mut row).await;
         }
@@ -195,32 +225,40 @@ fn flawed_rows(
         };
         (row.has_flaw() || row.has_lapse()).then_some((group, row))
     };
+
     let mut groups = [&shared.hub.census.troubled(), unhealthy].concat();
     groups.retain(|group| *group != ALL || failed_kinds.is_empty());
     groups.into_iter().filter_map(flawed).collect()
 }
 
+/// Describes the replica of this group on this node. None if the node knows nothing about one.
 fn row(shared: &GroupsState, group: GroupId, grace: Duration) -> Option<Row> {
-    let (problem, hosted) = (shared.hub.census.problem(group, grace), shared.hub.hosted(group));
+    let problem = shared.hub.census.problem(group, grace);
+    let hosted = shared.hub.hosted(group);
     let failed = shared.failed(group);
-    let (has_failed, failed) = (failed.is_some(), failed.unwrap_or(0));
+    let has_failed = failed.is_some();
+    let failed = failed.unwrap_or(0);
     if problem.is_none() && hosted.is_none() && !has_failed {
         return None;
     }
+
     let (level, cause) = problem.unwrap_or((Level::Healthy, String::new()));
     let row = Row { has_failed, failed, level: level as u32, cause, ..Row::default() };
     let Some(hosted) = hosted else {
         let is_stuck = !shared.hub.host.is_loading.load(Relaxed);
         return Some(Row { is_unready: !has_failed, is_stuck, ..row });
     };
+
     let is_behind = shared.hub.census.is_behind(group);
     let cause = row.cause + &hosted.replica.database_details();
     let known = lock(&hosted.replica.replicas).clone();
     let conf = hosted.replica.view().membership.as_ref().map(|m| m.conf_state.clone());
-    let (conf, status) = (conf.unwrap_or_default(), hosted.replica.status.borrow());
+    let conf = conf.unwrap_or_default();
+    let status = hosted.replica.status.borrow();
     let Row { is_behind, is_stuck, lagging, .. } = progress(&status, is_behind);
     let alarms = hosted.replica.alarms(&status);
     let withheld = alarms.iter().find(|alarm| alarm.kind == AlarmKind::SnapshotWithheld);
+
     Some(Row {
         cause,
         is_behind,

@@ -20,6 +20,7 @@ pub(super) fn lapses_in(catalogue: &Catalogue, reports: &Reports) -> Lapses {
     for (node, report) in reports {
         let unheard = report.silent.iter().filter(|other| reports.contains_key(*other));
         lapses.broken.extend(unheard.map(|other| (*node, *other)));
+
         let rows = report.rows.iter().filter(|(group, row)| {
             let own = catalogue.group(**group).and_then(|entry| entry.replica_on(*node));
             own.is_some_and(|own| row.is_of(own))
@@ -28,12 +29,18 @@ pub(super) fn lapses_in(catalogue: &Catalogue, reports: &Reports) -> Lapses {
             let lagging = row.lagging.iter().filter_map(|id| Some(catalogue.node(*id)?.raft_id));
             let behind = lagging.chain(row.is_behind.then_some(*node));
             lapses.behind.extend(behind.map(|node| (*group, node)));
+
             // Only a replica that runs reports that it is behind.
             let hangs = row.is_stuck && row.is_behind && !row.has_failed;
-            lapses.hanging.extend(hangs.then_some((*group, *node)));
-            lapses.stuck.extend((row.is_stuck || row.has_failed).then_some((*group, *node)));
+            if hangs {
+                lapses.hanging.insert((*group, *node));
+            }
+            if row.is_stuck || row.has_failed {
+                lapses.stuck.insert((*group, *node));
+            }
         }
     }
+
     let is_heard = |node: &RaftId| {
         reports.is_empty() || reports.values().any(|report| !report.silent.contains(node))
     };
@@ -82,6 +89,7 @@ impl<'a> Quorums<'a> {
         self.quorum(CATALOGUE, halves, |id| !differing.contains(&id))
     }
 
+    /// Rates each voter of a group. `halves` has two lists of voters during a joint change.
     fn quorum(
         &self,
         group: GroupId,
@@ -91,16 +99,22 @@ impl<'a> Quorums<'a> {
         let Lapses { behind, hanging, stuck, running, broken } = &self.surveyed.lapses;
         let voter = |id: &RaftId| {
             let node = node_of(*id);
-            let fitness = match () {
-                () if hanging.contains(&(group, node)) => Fitness::Hanging,
-                () if !running.contains(&node) || stuck.contains(&(group, node)) => Fitness::Down,
-                () if behind.contains(&(group, node)) => Fitness::Doubtful,
-                () if self.ready.contains(&node) && is_sound(*id) => Fitness::Fit,
-                () if self.full.contains(&node) && is_sound(*id) => Fitness::Full,
-                () => Fitness::Doubtful,
+            let fitness = if hanging.contains(&(group, node)) {
+                Fitness::Hanging
+            } else if !running.contains(&node) || stuck.contains(&(group, node)) {
+                Fitness::Down
+            } else if behind.contains(&(group, node)) {
+                Fitness::Doubtful
+            } else if self.ready.contains(&node) && is_sound(*id) {
+                Fitness::Fit
+            } else if self.full.contains(&node) && is_sound(*id) {
+                Fitness::Full
+            } else {
+                Fitness::Doubtful
             };
             Voter { node, fitness }
         };
+
         let halves = halves.iter().filter(|half| !half.is_empty());
         Quorum { halves: halves.map(|half| half.iter().map(voter).collect()).collect(), broken }
     }
