@@ -6,6 +6,9 @@
 //! - Sending never blocks. A full queue drops messages and reports that to the handler.
 //! - The receiver verifies the sender's hello before it delivers the first message.
 //!
+//! A *lane* is one ordered stream of messages to a peer. The *hello* identifies the node that
+//! connects, and the *welcome* is the hello with which the other node responds.
+//!
 //! [`grpc`] is the default, and [`memory`] is for tests.
 //!
 #![doc = include_str!("protocol.md")]
@@ -92,6 +95,7 @@ pub fn check_welcome(ours: &pb::Hello, theirs: &pb::Hello) -> Result<(), Refusal
     }
     if theirs.cluster_id != ours.cluster_id {
         let hex = |id: &[u8]| id.iter().map(|b| format!("{b:02x}")).collect::<String>();
+        // A refusal is worded from the view of the peer, so `ours` is the peer's cluster.
         return Err(Refusal::Cluster {
             ours: hex(&theirs.cluster_id),
             theirs: hex(&ours.cluster_id),
@@ -197,7 +201,8 @@ impl Refusal {
     /// Remembers this refusal in `last`, and returns whether to report it: a removal is reported
     /// once, any other refusal each time.
     fn is_due(&self, last: &mut Option<Self>) -> bool {
-        last.replace(self.clone()).as_ref() != Some(self) || !matches!(self, Self::Removed(_))
+        let previous = last.replace(self.clone());
+        previous.as_ref() != Some(self) || !matches!(self, Self::Removed(_))
     }
 }
 

@@ -18,6 +18,12 @@ const COST_PER_BYTE: usize = 16;
 /// The size of a `Bytes` or `String` in memory.
 const FIELD_COST: usize = 32;
 
+// The wire types of protobuf. They are the low three bits of a tag, below the field number.
+const VARINT: u64 = 0;
+const FIXED_64: u64 = 1;
+const LENGTH_DELIMITED: u64 = 2;
+const FIXED_32: u64 = 5;
+
 /// Decodes a message within the memory limit.
 ///
 /// # Errors
@@ -71,14 +77,17 @@ impl Shaped for pb::Batch {
     }
 }
 
+/// The shape of a message without nested messages that need a shape.
 const fn leaf(size: usize) -> Shape {
     Shape { size, parts: &[] }
 }
 
+/// The shape of a message with these nested messages.
 const fn of(size: usize, parts: &'static [(u64, &'static Shape)]) -> Shape {
     Shape { size, parts }
 }
 
+// The field numbers are those of `proto/raft.proto` and `proto/internal.proto`.
 static HELLO: Shape = leaf(size_of::<pb::Hello>());
 static CONF_STATE: Shape = leaf(size_of::<pb::ConfState>() * 3);
 static MEMBER: Shape = leaf(size_of::<pb::Member>() * 2);
@@ -148,13 +157,13 @@ fn walk(mut wire: &[u8], shape: &'static Shape, left: &mut usize) -> Option<()> 
     while !wire.is_empty() {
         let tag = varint(&mut wire)?;
         match tag & 7 {
-            0 => {
+            VARINT => {
                 varint(&mut wire)?;
                 // Charge for one `u64`, because the field may be an element of a repeated field.
                 *left = left.checked_sub(size_of::<u64>())?;
             }
-            1 => wire = wire.get(8..)?,
-            2 => {
+            FIXED_64 => wire = wire.get(8..)?,
+            LENGTH_DELIMITED => {
                 let len = usize::try_from(varint(&mut wire)?).ok()?;
                 let (body, rest) = wire.split_at_checked(len)?;
                 wire = rest;
@@ -167,7 +176,7 @@ fn walk(mut wire: &[u8], shape: &'static Shape, left: &mut usize) -> Option<()> 
                     None => *left = left.checked_sub(FIELD_COST)?,
                 }
             }
-            5 => wire = wire.get(4..)?,
+            FIXED_32 => wire = wire.get(4..)?,
             _ => return None,
         }
     }

@@ -1,4 +1,7 @@
 //! Admission control: bounds the number and the size of the requests in flight.
+//!
+//! A request gets a [`Permit`] before it enters the node, and counts towards the limits until that
+//! permit is dropped. A request above a limit fails with `Overloaded`, and does not wait.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,7 +11,8 @@ use crate::error::{Error, Result};
 /// Extra slots for status and administrative requests, which remain available when proposals and
 /// reads have reached their limit.
 const RESERVED: u64 = 1024;
-/// Reads have one extra slot, and one extra byte, for this many of the limit.
+/// Reads may exceed each limit by the limit divided by this number. They take at most half of the
+/// [`RESERVED`] slots.
 const LIMIT_PER_EXTRA: u64 = 128;
 /// The unit of the upper half of [`AdmissionState::count`].
 const ABANDONED: u64 = 1 << 32;
@@ -21,8 +25,8 @@ pub(crate) struct Admission {
 
 #[derive(Debug, Default)]
 struct AdmissionState {
-    /// The requests in flight, and in the upper half those of them whose callers have gone away.
-    /// They share a word, so that one load sees both.
+    /// The lower half counts the requests in flight. The upper half counts the *abandoned* ones
+    /// among them, whose callers have gone away. The two share a word, so one load sees both.
     count: AtomicU64,
     bytes: AtomicU64,
     max_count: u64,
@@ -38,18 +42,23 @@ impl AdmissionState {
         (count, self.bytes.fetch_add(bytes, Ordering::AcqRel))
     }
 
-    /// Counts a request here and in the node, even if it exceeds one of these limits.
+    /// Counts a request here and in the node. The request is counted even if this returns an error,
+    /// so the caller must always call [`AdmissionState::leave`].
     #[inline]
     fn enter(&self, bytes: u64, max_count: u64, max_bytes: u64) -> Result<()> {
-        let (mut count, mut before) = self.add(bytes);
+        let (mut count_before, mut bytes_before) = self.add(bytes);
         if let Some(node) = &self.node {
-            let (all, all_bytes) = node.add(bytes);
-            (count, before) = (count + all, before + all_bytes);
+            // The group's requests count twice here. So a group can hold only as much as is still
+            // free in the node.
+            let (node_count, node_bytes) = node.add(bytes);
+            count_before += node_count;
+            bytes_before += node_bytes;
         }
-        if count >= max_count {
+
+        if count_before >= max_count {
             return Err(Error::Overloaded { what: "requests in flight", bound: max_count });
         }
-        if bytes > 0 && before > 0 && before + bytes > max_bytes {
+        if bytes > 0 && bytes_before > 0 && bytes_before + bytes > max_bytes {
             return Err(Error::Overloaded { what: "bytes in flight", bound: max_bytes });
         }
         Ok(())
@@ -73,7 +82,7 @@ impl AdmissionState {
 #[derive(Debug)]
 pub(crate) struct Permit {
     shared: Arc<AdmissionState>,
-    /// What it has added to [`AdmissionState::count`].
+    /// What this permit has added to [`AdmissionState::count`].
     count: u64,
     bytes: u64,
     /// The permit of the same request in a narrower [`Admission`].
@@ -86,8 +95,8 @@ impl Admission {
         Self { shared: Arc::new(AdmissionState { max_count, max_bytes, ..Default::default() }) }
     }
 
-    /// The limits of one of many groups. Its requests also count here, and it may hold no more than
-    /// is still free here: half at most.
+    /// Creates the limits of one of many groups. The group's requests also count in the node. A
+    /// group may hold no more than is still free in the node, which is half of the limit at most.
     #[cfg(feature = "groups")]
     pub(crate) fn for_group(&self) -> Self {
         let AdmissionState { max_count, max_bytes, .. } = *self.shared;
@@ -130,6 +139,7 @@ impl Admission {
         max_count: u64,
         max_bytes: u64,
     ) -> Result<Permit> {
+        // The permit comes first: if the request is refused, dropping the permit undoes the count.
         let permit = Permit { shared: self.shared.clone(), count: 1, bytes, share: None };
         self.shared.enter(bytes, max_count, max_bytes)?;
         Ok(permit)
@@ -157,8 +167,11 @@ impl Permit {
     /// As [`Admission::admit`], for one more request under this permit.
     pub(crate) fn extend(&mut self, bytes: u64) -> Result<()> {
         let shared = &self.shared;
-        let entered = shared.enter(bytes, shared.max_count, shared.max_bytes);
-        entered.inspect_err(|_| shared.leave(1, bytes))?;
+        if let Err(error) = shared.enter(bytes, shared.max_count, shared.max_bytes) {
+            shared.leave(1, bytes);
+            return Err(error);
+        }
+
         self.count += 1;
         self.bytes += bytes;
         Ok(())
@@ -166,6 +179,7 @@ impl Permit {
 
     /// The caller has gone away. The request still holds memory, so it still counts for the limits.
     pub(super) fn abandon(&mut self) {
+        // Copy the lower half of the count into the upper half.
         let abandoned = self.count % ABANDONED * ABANDONED;
         self.count += abandoned;
         for state in self.shared.node.iter().chain([&self.shared]) {

@@ -21,15 +21,17 @@ use crate::error::{Error, Result};
 /// Encodes an answer. It may take the bytes of a short one from the buffer.
 pub(crate) type Encode<T> = fn(Result<T>, &mut BytesMut) -> Outcome;
 
-/// The size of that buffer for each command, in bytes.
+/// The space for each command in the buffer of [`Encode`], in bytes.
 const REPLY_BYTES: usize = 16;
 
 /// The end that waits for all answers.
 #[derive(Debug)]
 pub(crate) struct BatchWaiter<T>(Arc<Batch<T>>);
 
+/// The state that all [`Reply`] handles of a batch share with their [`BatchWaiter`].
 #[derive(Debug)]
 pub(super) struct Batch<T> {
+    /// The fate of each command, at its place in the batch.
     pub(super) fates: SmallVec<[AtomicU8; 16]>,
     /// The waiter has gone away.
     pub(super) closed: AtomicBool,
@@ -62,6 +64,7 @@ pub(crate) fn replies<T>(
     };
     let fates = (0..count).map(|_| AtomicU8::new(WAITING)).collect();
     let batch = Arc::new(Batch { fates, closed: false.into(), encode, state: state.into() });
+
     let waiter = BatchWaiter(batch.clone());
     ((0..).take(count).map(move |place| Reply(To::Batch(batch.clone(), place))), waiter)
 }
@@ -73,18 +76,22 @@ impl<T> Batch<T> {
         let place = place as usize;
         let answer =
             answer.unwrap_or_else(|| Err(unanswered(self.fates[place].load(Ordering::Acquire))));
+
         let mut state = lock(&self.state);
         let State { outcomes, buffer, .. } = &mut *state;
         // A waiter that has given up has taken the outcomes.
         if let Some(outcome) = outcomes.get_mut(place) {
             *outcome = (self.encode)(answer, buffer);
         }
+
         state.open -= 1;
         if state.open == 0 {
             state.permit = None;
             let waker = state.waker.take();
             drop(state);
-            waker.into_iter().for_each(Waker::wake);
+            if let Some(waker) = waker {
+                waker.wake();
+            }
         }
     }
 }
@@ -106,8 +113,9 @@ impl<T> BatchWaiter<T> {
             if state.open == 0 {
                 return Poll::Ready(mem::take(&mut state.outcomes));
             }
-            let before = state.waker.replace(context.waker().clone());
-            drop((state, before));
+            let old_waker = state.waker.replace(context.waker().clone());
+            drop(state);
+            drop(old_waker);
             Poll::Pending
         });
         answers.await
@@ -124,12 +132,12 @@ impl<T> BatchWaiter<T> {
         self.0.fates.iter().any(|fate| fate.load(Ordering::Acquire) != WAITING)
     }
 
-    /// The answers that have arrived. Every other command ends with `Timeout` if it will never be
-    /// appended, and otherwise with an unknown outcome for this reason.
+    /// Returns the answers that have arrived. Every other command ends with `Timeout` if it will
+    /// never be appended, and otherwise with an unknown outcome for this reason.
     pub(crate) fn give_up(self, reason: &str) -> Vec<Outcome> {
         let mut outcomes = mem::take(&mut lock(&self.0.state).outcomes);
         let unanswered = outcomes.iter_mut().zip(&self.0.fates).filter(|(o, _)| o.kind.is_none());
-        // The last one first, so that no command is appended behind one that has timed out.
+        // Begin with the last command, so that none is appended behind one that has timed out.
         for (outcome, fate) in unanswered.rev() {
             let error = match change(fate, WAITING, ABANDONED) {
                 WAITING => Error::Timeout,

@@ -79,6 +79,7 @@ pub(crate) async fn with_timers<F: Future>(future: F) -> F::Output {
     .await
 }
 
+/// As [`timeout`], always on the clock of the process.
 async fn within<F: Future>(limit: Duration, future: F) -> Option<F::Output> {
     let mut future = pin!(future);
     let mut alarm = Alarm { at: Instant::now() + limit.min(LONGEST), set: None };
@@ -90,6 +91,7 @@ async fn within<F: Future>(limit: Duration, future: F) -> Option<F::Output> {
     .await
 }
 
+/// The timer thread: its tokio runtime, and the deadlines that it watches.
 struct Clock {
     runtime: Handle,
     alarms: Arc<Alarms>,
@@ -102,6 +104,7 @@ fn clock() -> Option<&'static Clock> {
     if let Some(clock) = CLOCK.get() {
         return Some(clock);
     }
+
     let _one_at_a_time = lock(&STARTING);
     if CLOCK.get().is_none() {
         // Cannot fail: it is not set yet, and the lock keeps other threads from setting it.
@@ -151,18 +154,22 @@ impl Alarms {
         }
     }
 
+    /// Wakes the waiters whose deadlines have passed, and sets the time of the next scan.
     fn wake(&self, now: Instant) {
         let mut state = self.lock();
         let mut due = Vec::new();
-        let mut until = None::<Instant>;
+        let mut next_deadline = None::<Instant>;
         for (_, (at, waker)) in &mut state.waiting {
-            match *at <= now {
-                true => due.extend(waker.take()),
-                false => until = Some(until.map_or(*at, |until| until.min(*at))),
+            if *at <= now {
+                due.extend(waker.take());
+            } else {
+                next_deadline = Some(next_deadline.map_or(*at, |next| next.min(*at)));
             }
         }
-        state.until = until;
+
+        state.until = next_deadline;
         drop(state);
+
         for waker in due {
             // The wakers belong to the callers' executors. If one panics, the other waits must
             // still end.
@@ -170,22 +177,25 @@ impl Alarms {
         }
     }
 
-    fn set(&self, at: Instant, number: Option<usize>, waker: Waker) -> usize {
+    /// Adds an alarm, or replaces the waker of the alarm with this key. Returns the key, with which
+    /// the caller must remove the alarm.
+    fn set(&self, at: Instant, key: Option<usize>, waker: Waker) -> usize {
         let mut state = self.lock();
-        let number = number.unwrap_or_else(|| state.waiting.insert((at, None)));
-        let before = state.waiting.get_mut(number).and_then(|(_, old)| old.replace(waker));
-        let earlier = state.until.is_none_or(|until| at < until);
-        if earlier {
+        let key = key.unwrap_or_else(|| state.waiting.insert((at, None)));
+        let old_waker = state.waiting.get_mut(key).and_then(|(_, old)| old.replace(waker));
+        let is_earliest = state.until.is_none_or(|until| at < until);
+        if is_earliest {
             state.until = Some(at);
         }
         drop(state);
+
         // Drop the old waker outside the lock. It may be the last reference to a task, and dropping
         // the task drops its other alarms, which take the same lock.
-        drop(before);
-        if earlier {
+        drop(old_waker);
+        if is_earliest {
             self.earlier.notify_one();
         }
-        number
+        key
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -196,6 +206,7 @@ impl Alarms {
 /// One wait. Dropping it removes its alarm.
 struct Alarm {
     at: Instant,
+    /// The clock and the alarm's key in [`State::waiting`]. None before the first poll.
     set: Option<(&'static Clock, usize)>,
 }
 
@@ -206,19 +217,21 @@ impl Alarm {
         if self.set.is_some() && Instant::now() >= self.at {
             return Poll::Ready(());
         }
+
         let Some(clock) = self.set.map(|(clock, _)| clock).or_else(clock) else {
             return Poll::Ready(());
         };
-        let number = self.set.map(|(_, number)| number);
-        self.set = Some((clock, clock.alarms.set(self.at, number, cx.waker().clone())));
+        let key = self.set.map(|(_, key)| key);
+        let key = clock.alarms.set(self.at, key, cx.waker().clone());
+        self.set = Some((clock, key));
         Poll::Pending
     }
 }
 
 impl Drop for Alarm {
     fn drop(&mut self) {
-        if let Some((clock, number)) = self.set {
-            let waker = clock.alarms.lock().waiting.try_remove(number);
+        if let Some((clock, key)) = self.set {
+            let waker = clock.alarms.lock().waiting.try_remove(key);
             // Drop the waker outside the lock. It may be the last reference to a task, and dropping
             // the task drops its other alarms, which take the same lock.
             drop(waker);

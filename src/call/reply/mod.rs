@@ -1,5 +1,9 @@
 //! One-shot reply channels that always deliver exactly one result.
 //!
+//! A [`Reply`] travels through the node with its request, and the caller keeps the [`Waiter`]. The
+//! two share the request's *fate*: how far the request has come. The fate decides which error the
+//! caller gets if no answer arrives.
+//!
 //! Invariants:
 //! - A [`Reply`] and its twins (copies for the same caller) together answer exactly once. If the
 //!   last one is dropped, it answers `ShuttingDown` if nothing was appended, `ReplyLost` if the
@@ -25,8 +29,12 @@ use crate::error::{Error, Result};
 use admission::Permit;
 use batch::Batch;
 
+// The fates of a request.
+/// Nothing has been appended or forwarded yet.
 const WAITING: u8 = 0;
+/// The request was appended or forwarded: see [`Reply::begin`].
 const APPENDED: u8 = 1;
+/// The caller gave up while the request was `WAITING`, so the request must never be appended.
 const ABANDONED: u8 = 2;
 /// The request was sent, and it is unknown whether it was appended.
 const IN_DOUBT: u8 = 3;
@@ -37,12 +45,15 @@ const APPLIED: u8 = 4;
 #[derive(Debug)]
 pub(crate) struct Reply<T>(To<T>);
 
+/// Where the answer goes.
 #[derive(Debug)]
 enum To<T> {
     /// There is no caller, or the answer was sent.
     Nobody,
+    /// A caller in this process.
     Caller {
         call: Arc<Call<T>>,
+        /// Whether another [`Reply`] was created for the same call.
         is_twin: bool,
     },
     /// This place in the response to another node.
@@ -92,9 +103,12 @@ impl<T> Call<T> {
         if slot.replies > 0 && answer.is_none() {
             return;
         }
-        (slot.replies, slot.permit) = (0, None);
+
+        slot.replies = 0;
+        slot.permit = None;
         slot.answer = answer.or_else(|| Some(Err(unanswered(self.fate.load(Ordering::Acquire)))));
         self.closed.store(true, Ordering::Release);
+
         let waker = slot.waker.take();
         drop(slot);
         if let Some(waker) = waker {
@@ -259,13 +273,15 @@ impl<T> Waiter<T> {
             if let Some(answer) = slot.answer.take() {
                 return Poll::Ready(answer);
             }
-            let before = slot.waker.replace(context.waker().clone());
-            drop((slot, before));
+            let old_waker = slot.waker.replace(context.waker().clone());
+            drop(slot);
+            drop(old_waker);
             Poll::Pending
         });
         let Some(answer) = clock::timeout(timeout, answer).await else {
             return self.give_up(timeout);
         };
+
         // Yield occasionally, so that a caller that retries on a stopped node does not monopolize
         // its thread.
         if matches!(answer, Err(Error::ShuttingDown)) {
@@ -281,11 +297,11 @@ impl<T> Waiter<T> {
 
     /// The result after the time has passed: the answer if it has just arrived, otherwise an error.
     pub(crate) fn give_up(mut self, timeout: Duration) -> Result<T> {
-        if change(&self.call.fate, WAITING, ABANDONED) == WAITING
-            || zoo::has(Bug::TimeoutMeansNever)
-        {
+        let was_waiting = change(&self.call.fate, WAITING, ABANDONED) == WAITING;
+        if was_waiting || zoo::has(Bug::TimeoutMeansNever) {
             return Err(Error::Timeout);
         }
+
         match self.answer() {
             Some(answer) => answer,
             None if self.call.fate.load(Ordering::Acquire) == APPLIED => Err(Error::ReplyLost),

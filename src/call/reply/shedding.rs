@@ -1,9 +1,9 @@
 //! Refuses queries that have waited long, once a Store gets more of them than it can answer (R70).
 //!
 //! A queue that grows serves each query just before its deadline, so the Store works only for
-//! callers that are about to leave. The first query that outlives its caller shows that. From then
-//! on, a query with a similar or shorter timeout is refused if it has used half of that timeout when
-//! its turn comes.
+//! callers that are about to leave. The first *loss*, a query that outlives its caller, shows that.
+//! From then on, a query with a similar or shorter timeout is refused if it has used half of that
+//! timeout when its turn comes.
 //!
 //! Invariant: while every caller gets its answer, no query is refused, however long it has waited.
 
@@ -71,7 +71,7 @@ impl QueryShedding {
         }
     }
 
-    /// Call it when the turn of a query has come.
+    /// Decides whether a query may run. Call it when the turn of the query has come.
     ///
     /// # Errors
     /// `Overloaded` if the query must not run.
@@ -86,12 +86,13 @@ impl QueryShedding {
         Ok(())
     }
 
-    /// The caller of a query has gone without its answer. One that leaves early has only lost
-    /// interest, and is no sign of overload.
+    /// Records that the caller of a query has gone without its answer. A caller that leaves before
+    /// half of its timeout has only lost interest, and is no sign of overload.
     pub(crate) fn outlived(&self, halfway: Halfway) {
         if !halfway.has_passed() {
             return;
         }
+
         let new = Loss { at: Time::now(), timeout: halfway.timeout };
         // An impatient caller must not end the shedding of the more patient ones.
         if self.recent_loss().is_none_or(|earlier| new.concerns(earlier.timeout)) {
@@ -108,14 +109,18 @@ impl QueryShedding {
         halfway: Halfway,
         query: impl Future<Output = Result<T>>,
     ) -> Result<T> {
-        struct Unanswered<'a>(&'a QueryShedding, Halfway);
+        /// Records a loss when it is dropped.
+        struct Unanswered<'a> {
+            shedding: &'a QueryShedding,
+            halfway: Halfway,
+        }
         impl Drop for Unanswered<'_> {
             fn drop(&mut self) {
-                self.0.outlived(self.1);
+                self.shedding.outlived(self.halfway);
             }
         }
 
-        let unanswered = Unanswered(self, halfway);
+        let unanswered = Unanswered { shedding: self, halfway };
         let result = query.await;
         if !matches!(result, Err(Error::Timeout)) {
             std::mem::forget(unanswered);
@@ -129,6 +134,7 @@ impl QueryShedding {
         lock(&self.last_refusal).is_some_and(|last| last.elapsed() / 2 <= self.period)
     }
 
+    /// The last loss, unless it is older than the period. An older loss ends the shedding.
     fn recent_loss(&self) -> Option<Loss> {
         if !self.is_active.load(Relaxed) {
             return None;

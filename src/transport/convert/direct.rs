@@ -1,8 +1,11 @@
 //! Writes messages as the bytes of a `pb::Batch`, and reads them back, without the generated types
-//! in between. Those cost more than the engine takes for a small message.
+//! in between. For a small message, those types cost more time than the engine does.
 //!
-//! It never refuses bytes. Whatever is not a plain batch of messages is left to the generated
-//! decoder, which finds the reason. Invariants:
+//! The field numbers are those of `proto/raft.proto`. Field 2 of a batch holds the messages, and
+//! field 4 their health data (`BatchExtension` in `proto/internal.proto`).
+//!
+//! This module never refuses bytes. Whatever is not a plain batch of messages is left to the
+//! generated decoder, which finds the reason. Invariants:
 //! - The bytes are those that the generated encoder writes.
 //! - If bytes are decoded here, the generated decoder gives the same messages.
 
@@ -13,7 +16,7 @@ use crate::types::fields::{Fields, Part, Sink};
 use crate::types::{Message, eraftpb};
 
 /// A batch with more messages and entries is left to the decoder that has a memory limit. This
-/// many stay far below it.
+/// many stay far below that limit.
 const MAX_PARTS: usize = 16 << 10;
 /// How many fields a message has, and how many each entry adds.
 const MESSAGE_FIELDS: usize = 17;
@@ -69,8 +72,9 @@ impl Part for eraftpb::Entry {
 /// The health data of the message at a position of the batch.
 impl Part for (u64, &Bytes) {
     fn write(&self, out: &mut impl Sink) {
-        out.number(1, self.0);
-        out.bytes(2, self.1);
+        let (position, vitals) = *self;
+        out.number(1, position);
+        out.bytes(2, vitals);
     }
 }
 
@@ -102,8 +106,8 @@ pub(crate) fn encode<'a>(messages: impl Iterator<Item = &'a Message>, out: &mut 
     }
 }
 
-/// The messages of a batch, which share its memory, in `messages`, which must be empty. None if the
-/// batch holds anything else, or is invalid or very large.
+/// Decodes a batch into `messages`, which must be empty. The messages share the memory of `wire`.
+/// Returns None if the batch holds anything else, or is invalid or very large.
 pub(crate) fn decode(wire: &Bytes, mut messages: Vec<Message>) -> Option<Vec<Message>> {
     let mut decoder = Decoder { wire, parts_left: MAX_PARTS };
     let mut rest = Fields(wire);
@@ -119,6 +123,7 @@ pub(crate) fn decode(wire: &Bytes, mut messages: Vec<Message>) -> Option<Vec<Mes
 
 struct Decoder<'a> {
     wire: &'a Bytes,
+    /// How many more messages and entries the batch may have.
     parts_left: usize,
 }
 
@@ -126,6 +131,7 @@ impl Decoder<'_> {
     fn message(&mut self, mut rest: Fields<'_>, message: &mut Message) -> Option<()> {
         self.parts_left = self.parts_left.checked_sub(1)?;
         let Message { inner, aside, .. } = message;
+
         inner.msg_type = message_type(rest.number(1)?.try_into().ok()?)?;
         inner.to = rest.number(2)?;
         inner.from = rest.number(3)?;
@@ -144,19 +150,23 @@ impl Decoder<'_> {
             inner.context = self.wire.slice_ref(context);
         }
         inner.priority = rest.number(15)? as i64;
+
         aside.applied = rest.number(16)?;
         aside.health = rest.number(17)?.try_into().ok()?;
         aside.protocol = rest.number(18)?.try_into().ok()?;
         aside.program = rest.number(19)?.try_into().ok()?;
+
         rest.end().filter(|()| inner.msg_type != eraftpb::MessageType::MsgSnapshot)
     }
 
     fn entry(&mut self, mut rest: Fields<'_>) -> Option<eraftpb::Entry> {
         self.parts_left = self.parts_left.checked_sub(1)?;
         let entry_type = entry_type(rest.number(1)?.try_into().ok()?)?;
-        let (term, index) = (rest.number(2)?, rest.number(3)?);
+        let term = rest.number(2)?;
+        let index = rest.number(3)?;
         let shared = |bytes: Option<&[u8]>| bytes.map_or(Bytes::new(), |b| self.wire.slice_ref(b));
-        let (data, context) = (shared(rest.bytes(4)?), shared(rest.bytes(5)?));
+        let data = shared(rest.bytes(4)?);
+        let context = shared(rest.bytes(5)?);
         rest.end()?;
         Some(eraftpb::Entry { entry_type, term, index, data, context, ..Default::default() })
     }
@@ -165,9 +175,10 @@ impl Decoder<'_> {
         let position = usize::try_from(rest.number(1)?).ok()?;
         let data = rest.bytes(2)?.unwrap_or_default();
         rest.end()?;
+
         let vitals = Box::new(self.wire.slice_ref(data));
-        let before = messages.get_mut(position)?.vitals.replace(vitals);
-        (before.is_none() && data.len() <= MAX_VITALS).then_some(())
+        let duplicate = messages.get_mut(position)?.vitals.replace(vitals);
+        (duplicate.is_none() && data.len() <= MAX_VITALS).then_some(())
     }
 }
 

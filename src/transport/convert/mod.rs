@@ -94,6 +94,7 @@ pub(crate) fn from_wire(mut wire: pb::Message) -> Result<Message, Refusal> {
         .ok_or_else(|| malformed(format!("message type {}", wire.msg_type)))?;
     let vitals = take_vitals(&mut wire).map(Box::new);
     let entries = wire.entries.into_iter().map(entry_from_wire).collect::<Result<Vec<_>, _>>()?;
+
     let mut inner = eraftpb::Message::default();
     inner.set_msg_type(msg_type);
     inner.to = wire.to;
@@ -109,6 +110,7 @@ pub(crate) fn from_wire(mut wire: pb::Message) -> Result<Message, Refusal> {
     inner.reject_hint = wire.reject_hint;
     inner.context = wire.context;
     inner.priority = wire.priority;
+
     let sessions = wire.snapshot.as_mut().and_then(|header| header.sessions.take());
     let sessions = sessions.map(Sessions::from_pb).transpose().map_err(Refusal::Malformed)?;
     let sessions = sessions.map(Box::new);
@@ -122,11 +124,13 @@ pub(crate) fn from_wire(mut wire: pb::Message) -> Result<Message, Refusal> {
         (true, None) => return Err(malformed("snapshot message without a header")),
         (false, Some(_)) => return Err(malformed("snapshot header on a non-snapshot message")),
     };
+
     let pb::Message { applied, health, protocol, program, .. } = wire;
     let aside = HeartbeatExtra { applied, health, protocol, program };
     Ok(Message { snapshot, sessions, aside, vitals, ..Message::new(inner) })
 }
 
+/// Removes the last entry and returns its data, if it is the pseudo entry of the type [`VITALS`].
 fn take_vitals(wire: &mut pb::Message) -> Option<Bytes> {
     let is_vitals = |entry: &mut pb::Entry| {
         entry.entry_type == VITALS

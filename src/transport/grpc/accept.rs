@@ -102,6 +102,7 @@ pub(super) async fn accept_all(
     let poll = |cx: &mut Context<'_>| {
         lock(&port).as_ref().map_or(Poll::Pending, |listener| listener.poll_accept(cx))
     };
+
     let accepting = async {
         while let Ok(permit) = permits.clone().acquire_owned().await {
             take(accept(poll, &options.logger, &mut throttle).await, permit);
@@ -114,6 +115,7 @@ pub(super) async fn accept_all(
     }
 }
 
+/// Accepts the next connection, and retries after every error.
 pub(super) async fn accept(
     poll: impl Fn(&mut Context<'_>) -> Poll<io::Result<(TcpStream, SocketAddr)>>,
     logger: &Logger,
@@ -150,13 +152,14 @@ pub(super) struct Activity {
 
 #[derive(Debug, Default)]
 struct Usage {
+    /// How many streams and requests have begun on the connection, and how many have ended.
     begun: AtomicUsize,
     ended: AtomicUsize,
     /// A newer connection has replaced this one, which closes as soon as it is idle.
-    over: AtomicBool,
+    is_replaced: AtomicBool,
     /// The connection closes even if it is in use.
     aborted: AtomicBool,
-    /// Wakes the connection when `over` or `aborted` is set.
+    /// Wakes the connection when `is_replaced` or `aborted` is set.
     waker: AtomicWaker,
 }
 
@@ -186,13 +189,14 @@ pub(super) struct HangUp(pub(super) Activity);
 impl Drop for HangUp {
     fn drop(&mut self) {
         let usage = &self.0.usage;
-        usage.over.store(true, Ordering::Release);
+        usage.is_replaced.store(true, Ordering::Release);
         usage.waker.wake();
     }
 }
 
 #[cfg(feature = "client")]
 impl Busy {
+    /// Closes the connection, even though it is in use.
     pub(super) fn abort(&self) {
         self.0.usage.aborted.store(true, Ordering::Release);
         self.0.usage.waker.wake();
@@ -212,16 +216,19 @@ pub(super) struct Connection {
     first: Option<u8>,
     activity: Activity,
     /// How many streams and requests had begun when the timer was set.
-    seen: usize,
+    begun_at_reset: usize,
+    /// Runs for the handshake timeout first, and then for one idle timeout after the other.
     timer: Pin<Box<Sleep>>,
-    idle: Duration,
+    idle_timeout: Duration,
     /// The last write blocked, because the client is not reading.
     blocked: bool,
     /// A blocked write has made progress since the timer was set.
     resumed: bool,
+    /// Ready once the transport closes.
     closed: BoxFuture<'static, ()>,
     /// The connection was replaced, and closes in the next poll.
     leaving: bool,
+    /// This connection's share of `max_connections`.
     permit: OwnedSemaphorePermit,
 }
 
@@ -242,13 +249,14 @@ impl Connection {
             () = &mut closed => return None,
             () = &mut timer => return None,
         };
+
         Some(Self {
             io,
             first: None,
             activity: Activity { usage: Arc::default(), shown },
-            seen: 0,
+            begun_at_reset: 0,
             timer,
-            idle: options.idle_timeout.min(LONGEST_TIMEOUT),
+            idle_timeout: options.idle_timeout.min(LONGEST_TIMEOUT),
             blocked: false,
             resumed: false,
             closed,
@@ -274,12 +282,13 @@ impl Connection {
         if self.closed.poll_unpin(cx).is_ready() {
             return aborted("closing");
         }
+
         let usage = &self.activity.usage;
         usage.waker.register(cx.waker());
         if usage.aborted.load(Ordering::Acquire) {
             return aborted("the client does not read its response");
         }
-        if usage.over.load(Ordering::Acquire) && !usage.busy() {
+        if usage.is_replaced.load(Ordering::Acquire) && !usage.busy() {
             if self.leaving {
                 return aborted("replaced by a newer connection");
             }
@@ -287,15 +296,16 @@ impl Connection {
             self.leaving = true;
             cx.waker().wake_by_ref();
         }
+
         while self.timer.as_mut().poll(cx).is_ready() {
             let begun = usage.begun.load(Ordering::Relaxed);
             // The client is still reading a long response over a slow link.
-            let taking = std::mem::take(&mut self.resumed) && begun > 0;
-            if begun == self.seen && !usage.busy() && !taking {
+            let is_reading = std::mem::take(&mut self.resumed) && begun > 0;
+            if begun == self.begun_at_reset && !usage.busy() && !is_reading {
                 return Poll::Ready(io::Error::new(io::ErrorKind::TimedOut, "an idle connection"));
             }
-            self.seen = begun;
-            self.timer.as_mut().reset(Instant::now() + self.idle);
+            self.begun_at_reset = begun;
+            self.timer.as_mut().reset(Instant::now() + self.idle_timeout);
         }
         Poll::Pending
     }

@@ -1,7 +1,8 @@
-//! Tells an answer from silence when a connection or a request fails, as `Transport::call` requires
-//! for probes.
+//! Distinguishes an answer from silence when a connection or a request fails. `Transport::call`
+//! requires that for *probes*, the requests that ask what is at an address, because a node may
+//! bootstrap a new cluster if its probes meet only silence.
 //!
-//! It never decides whether a request was processed. A proxy that reports its backend as
+//! This module never decides whether a request was processed. A proxy that reports its backend as
 //! unavailable counts as silence, because it does so for a node that has not started.
 
 use std::sync::{Arc, OnceLock};
@@ -48,7 +49,7 @@ impl Greeting {
     /// Only another protocol than HTTP/2 counts as an answer.
     pub(super) fn heard(&self) -> Heard {
         match &self.0[..] {
-            // SETTINGS come from a proxy without a backend, too.
+            // SETTINGS, or the start of them, come from a proxy without a backend, too.
             [] | [0] | [0, _] | [0, _, _] | [0, _, _, 4, ..] => Heard::Silence,
             // A TLS record: an alert, or a handshake.
             [0x15 | 0x16, ..] => Heard::Rejection,
@@ -78,6 +79,7 @@ impl HttpStatus {
     }
 }
 
+/// Classifies a response by its HTTP status.
 fn heard_in(status: StatusCode) -> Heard {
     match status.as_u16() {
         // A proxy lacks its backend.
@@ -90,12 +92,12 @@ fn heard_in(status: StatusCode) -> Heard {
 
 /// A channel that sets the [`HttpStatus`] of its requests, and adds the program's headers.
 #[derive(Clone, Debug)]
-pub(super) struct Recording {
+pub(super) struct RecordingChannel {
     pub(super) channel: Channel,
     pub(super) headers: PeerHeaders,
 }
 
-impl Service<Request<Body>> for Recording {
+impl Service<Request<Body>> for RecordingChannel {
     type Response = Response<Body>;
     type Error = tonic::transport::Error;
     type Future = BoxFuture<'static, Result<Self::Response, Self::Error>>;

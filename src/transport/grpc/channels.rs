@@ -53,6 +53,7 @@ struct Cache {
 struct Entry {
     attempt: Attempt,
     progress: Arc<Progress>,
+    /// Distinguishes this channel from earlier and later ones to the same address.
     number: u64,
     used: Instant,
 }
@@ -71,14 +72,21 @@ impl Channels {
         options: &Arc<GrpcOptions>,
         until: Instant,
     ) -> Result<(Dialled, u64), DialError> {
-        let (began, mut earlier) = (Instant::now(), None);
+        let began = Instant::now();
+        let mut earlier_failure = None;
         loop {
-            let (entry, begun) = self.attempt(addr, options);
+            let (entry, is_own_attempt) = self.attempt(addr, options);
             match timeout_at(until, entry.attempt).await {
                 Ok(Ok(dialled)) => return Ok((dialled, entry.number)),
-                Ok(Err(reason)) if begun || earlier.is_some() => return Err(reason),
-                Ok(Err(reason)) => earlier = Some(reason),
-                Err(_) => return Err(earlier.unwrap_or(entry.progress.timed_out(began.elapsed()))),
+                Ok(Err(reason)) if is_own_attempt || earlier_failure.is_some() => {
+                    return Err(reason);
+                }
+                // The attempt of another caller may have begun before the address was reachable.
+                Ok(Err(reason)) => earlier_failure = Some(reason),
+                Err(_) => {
+                    let timed_out = entry.progress.timed_out(began.elapsed());
+                    return Err(earlier_failure.unwrap_or(timed_out));
+                }
             }
         }
     }
@@ -104,9 +112,11 @@ impl Channels {
             entry.used = Instant::now();
             return (entry.clone(), false);
         }
+
         cache.last += 1;
         let entry = begin(addr, options, self.cache.clone(), cache.last);
         cache.by_addr.insert(addr.to_owned(), entry.clone());
+
         if cache.by_addr.len() > MAX_CHANNELS {
             let oldest = cache.by_addr.values().min_by_key(|entry| entry.used).map(|e| e.number);
             cache.by_addr.retain(|_, entry| Some(entry.number) != oldest);
@@ -130,9 +140,11 @@ impl Cache {
 
 /// Connects in a separate task, because the first caller may give up while others still wait.
 fn begin(addr: &str, options: &Arc<GrpcOptions>, cache: Arc<Mutex<Cache>>, number: u64) -> Entry {
-    let (addr, options) = (addr.to_owned(), options.clone());
+    let addr = addr.to_owned();
+    let options = options.clone();
     let progress = Arc::<Progress>::default();
     let reported = progress.clone();
+
     let (task, connecting) = tasks::with_result(async move {
         let to = Target { addr: &addr, node: None, traffic: Traffic::Light };
         match connect_with(to, &options, &reported).await {
@@ -147,6 +159,7 @@ fn begin(addr: &str, options: &Arc<GrpcOptions>, cache: Arc<Mutex<Cache>>, numbe
         }
     });
     tasks::spawn(task);
+
     let stopped = |_| Err(DialError::silent("this node is shutting down"));
     let attempt = connecting.map(move |done| done.unwrap_or_else(stopped)).boxed().shared();
     Entry { attempt, progress, number, used: Instant::now() }
@@ -161,13 +174,18 @@ async fn evict_when_stale(addr: String, cache: Weak<Mutex<Cache>>, number: u64, 
         let Some(used) = cache.upgrade().and_then(|cache| lock(&cache).used(&addr, number)) else {
             return;
         };
+
         let now = Instant::now();
         // An unused channel needs no DNS lookup.
         let has_moved =
             interval == RESOLVE_INTERVAL && used > resolved_at && !resolves_to(&addr, &[at]).await;
         if has_moved || used + MAX_IDLE <= now {
-            return cache.upgrade().map_or((), |cache| lock(&cache).forget(&addr, number));
+            if let Some(cache) = cache.upgrade() {
+                lock(&cache).forget(&addr, number);
+            }
+            return;
         }
+
         resolved_at = now;
         sleep_until((now + interval).min(used + MAX_IDLE)).await;
     }

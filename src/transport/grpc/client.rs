@@ -20,7 +20,6 @@
 //! - A lane reconnects shortly before a certificate of its connection expires.
 
 use std::future::poll_fn;
-use std::mem::replace;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -112,6 +111,7 @@ impl Link {
         let newest_boot = watch::Sender::new(0);
         let shared =
             Arc::new(LinkState { peer, options: options.clone(), handshake, status, newest_boot });
+
         let lanes = [Traffic::Bulk, Traffic::Light].map(|traffic| {
             let lane = Arc::new(Lane {
                 link: shared.clone(),
@@ -124,6 +124,7 @@ impl Link {
             });
             (lane.clone(), tasks::spawn(lane.run()))
         });
+
         let [_, (fast, _)] = &lanes;
         let exits = tasks::spawn(fast.clone().report_exits(service));
         Self { shared, lanes, exits }
@@ -162,10 +163,11 @@ impl Link {
     /// Called when the peer has connected to this node. A lane in backoff retries at once, and a
     /// lane to an earlier boot of the peer reconnects.
     pub(super) fn on_admitted(&self, boot: u64) {
-        let has_restarted = self
-            .shared
-            .newest_boot
-            .send_if_modified(|newest| replace(newest, boot.max(*newest)) < boot);
+        let has_restarted = self.shared.newest_boot.send_if_modified(|newest| {
+            let is_newer = boot > *newest;
+            *newest = boot.max(*newest);
+            is_newer
+        });
         for (lane, _) in &self.lanes {
             // `Notify` stores a notification, which would cut the next backoff of a healthy lane.
             if has_restarted || !lane.outbox.is_open() {
@@ -195,6 +197,7 @@ impl Lane {
             let was_open = self.outbox.is_open();
             // Raft sends again what the peer still needs, so a queue of stale messages is useless.
             self.outbox.reset();
+
             // Only a completed handshake resets the backoff. Otherwise a peer that accepts
             // connections and refuses the hello would be dialled at the highest rate.
             if was_open {
@@ -204,6 +207,7 @@ impl Lane {
                 }
             }
             self.link.status.down(end);
+
             let pause = delays.next().unwrap_or(self.link.options.backoff_max);
             tokio::select! {
                 () = sleep(pause) => {}
@@ -303,21 +307,23 @@ impl Lane {
             let offered = metadata.contains_key(frames::OFFER);
             Ok::<_, Status>((answers.message().await?, answers, offered))
         };
-        let (welcome, answers, offered) =
-            match timeout(self.link.options.handshake_timeout, welcome).await {
-                Ok(Ok(welcomed)) => welcomed,
-                Ok(Err(status)) => {
-                    // The error of the socket names the cause better than the gRPC status does.
-                    return match (End::of(&status), state.failure()) {
-                        (End::Lost(_), Some(reason)) => End::Lost(reason.to_owned()),
-                        (end, _) => end,
-                    };
-                }
-                Err(_) => return End::Lost("the handshake timed out".to_owned()),
-            };
+
+        let limit = self.link.options.handshake_timeout;
+        let (welcome, answers, offered) = match timeout(limit, welcome).await {
+            Ok(Ok(welcomed)) => welcomed,
+            Ok(Err(status)) => {
+                // The error of the socket names the cause better than the gRPC status does.
+                return match (End::of(&status), state.failure()) {
+                    (End::Lost(_), Some(reason)) => End::Lost(reason.to_owned()),
+                    (end, _) => end,
+                };
+            }
+            Err(_) => return End::Lost("the handshake timed out".to_owned()),
+        };
         if let Err(refusal) = self.accept_welcome(welcome) {
             return End::Refused(refusal);
         }
+
         let bare = if offered { self.dial_frames(at, began.elapsed()).await } else { None };
         let mut carrying = match bare {
             Some(frames) => {
@@ -327,9 +333,11 @@ impl Lane {
             }
             None => wait_for_end(answers).boxed(),
         };
+
         *lock(&self.last_addr) = Some(at);
         self.link.status.up();
         self.outbox.open();
+
         let mut broke = pin!(seldom(broke));
         loop {
             tokio::select! {
@@ -364,15 +372,11 @@ impl Lane {
         if !self.link.options.bare_lanes || self.frames_failed.swap(false, Ordering::Relaxed) {
             return None;
         }
+
         let dial = async {
             let Target { addr, node, traffic } = self.target();
-            let io = self
-                .link
-                .options
-                .security
-                .dial(at, addr, node)
-                .await
-                .map_err(|error| error.reason)?;
+            let security = &self.link.options.security;
+            let io = security.dial(at, addr, node).await.map_err(|error| error.reason)?;
             let mut frames = Frames::dialled(io, traffic.keepalive(&self.link.options));
             frames.push(self.hello());
             let welcome = frames.receive().await.map_err(|status| match status.code() {
@@ -383,6 +387,7 @@ impl Lane {
             self.accept_welcome(Some(welcome)).map_err(|refusal| refusal.to_string())?;
             Ok(frames)
         };
+
         // The lane sends nothing while it waits, and a proxy may never respond. The gRPC handshake
         // has shown how long this network needs.
         let reason: String = match timeout(3 * took + self.link.options.frames_within, dial).await {

@@ -57,7 +57,8 @@ impl<T, U: Shaped> Decoder for Codec<T, U> {
     fn decode(&mut self, buf: &mut DecodeBuf<'_>) -> Result<Option<U>, Status> {
         // `copy_to_bytes` does not copy here. Decoding from `DecodeBuf` itself would compile every
         // decoder a second time.
-        decode(buf.copy_to_bytes(buf.remaining())).map(Some).map_err(refuse)
+        let bytes = buf.copy_to_bytes(buf.remaining());
+        decode(bytes).map(Some).map_err(refuse)
     }
 
     fn buffer_settings(&self) -> BufferSettings {

@@ -1,4 +1,7 @@
 //! Resolves addresses and connects to other nodes.
+//!
+//! Lanes, requests, snapshots and clients all get their gRPC connections here. Such a connection
+//! never reconnects by itself: its owner dials again.
 
 use std::future::{Ready, ready};
 use std::net::SocketAddr;
@@ -15,7 +18,7 @@ use tonic::ConnectError;
 use tonic::codegen::Service;
 use tonic::transport::{Channel, Endpoint, Uri};
 
-use super::answers::{DialError, Recording};
+use super::answers::{DialError, RecordingChannel};
 use super::lookup::IfSlow;
 use super::state::{Observed, State};
 use super::status::chain;
@@ -52,10 +55,10 @@ pub(super) enum Traffic {
 
 impl Traffic {
     /// The keep-alive interval and timeout.
-    pub(super) fn keepalive(self, o: &GrpcOptions) -> (Duration, Duration) {
+    pub(super) fn keepalive(self, options: &GrpcOptions) -> (Duration, Duration) {
         let factor = if self == Self::Bulk { BULK_TIMEOUT_FACTOR } else { 1 };
-        let after = o.keepalive_timeout.saturating_mul(factor);
-        (o.keepalive_interval.min(LONGEST_TIMEOUT), after.min(LONGEST_TIMEOUT))
+        let ping_timeout = options.keepalive_timeout.saturating_mul(factor);
+        (options.keepalive_interval.min(LONGEST_TIMEOUT), ping_timeout.min(LONGEST_TIMEOUT))
     }
 }
 
@@ -71,7 +74,7 @@ pub(super) struct Target<'a> {
 /// An established connection.
 #[derive(Clone, Debug)]
 pub(super) struct Dialled {
-    pub(super) client: RaftClient<Recording>,
+    pub(super) client: RaftClient<RecordingChannel>,
     /// The connection of `client`, for other services.
     #[cfg(feature = "client")]
     pub(super) channel: Channel,
@@ -127,6 +130,7 @@ pub(super) async fn connect_with(
     let resolve = || names::resolve(to.addr, IfSlow::UsePrevious);
     let mut targets = resolve().await.map_err(DialError::silent)?;
     progress.resolved.store(true, Ordering::Relaxed);
+
     let attempt = async {
         loop {
             tokio::select! {
@@ -137,6 +141,7 @@ pub(super) async fn connect_with(
             targets = resolve().await.map_err(DialError::silent)?;
         }
     };
+
     let limit = options.connect_timeout;
     timeout(limit, attempt).await.map_err(|_| progress.timed_out(limit))?
 }
@@ -154,8 +159,8 @@ async fn address_changed(addr: &str, targets: &[SocketAddr]) {
 /// Whether the name resolves to one of these addresses. A DNS failure counts as yes, because it
 /// does not show that the node has moved.
 pub(super) async fn resolves_to(addr: &str, targets: &[SocketAddr]) -> bool {
-    let now = names::resolve(addr, IfSlow::UsePrevious).await.unwrap_or_default();
-    now.is_empty() || now.iter().any(|at| targets.contains(at))
+    let current = names::resolve(addr, IfSlow::UsePrevious).await.unwrap_or_default();
+    current.is_empty() || current.iter().any(|at| targets.contains(at))
 }
 
 /// Returns the first connection to any of these addresses. The attempts overlap, because an address
@@ -166,35 +171,47 @@ async fn first_of(
     options: &GrpcOptions,
     progress: &Progress,
 ) -> Result<Dialled, DialError> {
-    let (mut targets, mut attempts) = (targets.iter(), FuturesUnordered::new());
+    let mut targets = targets.iter();
+    let mut attempts = FuturesUnordered::new();
     loop {
         attempts.extend(targets.next().map(|at| connect_to(*at, to, options)));
         match timeout(NEXT_ADDRESS_DELAY, attempts.next()).await {
             Ok(Some(Ok(dialled))) => return Ok(dialled),
             Ok(Some(Err(error))) => progress.record(error),
+            // Every address has failed.
             Ok(None) => {
                 let failure = lock(&progress.failure).clone();
                 let none = || DialError::silent("the name resolves to no address");
                 return Err(failure.unwrap_or_else(none));
             }
+            // The running attempts are slow. They continue beside that of the next address.
             Err(_) => {}
         }
     }
 }
 
-async fn connect_to(at: SocketAddr, to: Target<'_>, o: &GrpcOptions) -> Result<Dialled, DialError> {
-    let endpoint = endpoint(at, to, o).map_err(DialError::silent)?;
-    let (io, state) = Observed::new(o.security.dial(at, to.addr, to.node).await?);
+/// Connects to one IP address: TCP, then TLS if it is configured, then HTTP/2.
+async fn connect_to(
+    at: SocketAddr,
+    to: Target<'_>,
+    options: &GrpcOptions,
+) -> Result<Dialled, DialError> {
+    let endpoint = endpoint(at, to, options).map_err(DialError::silent)?;
+    let (io, state) = Observed::new(options.security.dial(at, to.addr, to.node).await?);
+
     // `Endpoint::connect_with_connector` would make the compiler build the whole client twice.
-    let made = Channel::connect(Once(Some(io)), endpoint).await;
+    let made = Channel::connect(SingleUseConnector(Some(io)), endpoint).await;
     let channel = made.map_err(|error| DialError {
         reason: state.failure().map_or_else(|| chain(&error), str::to_owned),
         heard: state.answer(),
     })?;
-    let client =
-        RaftClient::new(Recording { channel: channel.clone(), headers: o.headers.clone() })
-            .max_decoding_message_size(o.message_size)
-            .max_encoding_message_size(o.message_size);
+
+    let client = RaftClient::new(RecordingChannel {
+        channel: channel.clone(),
+        headers: options.headers.clone(),
+    })
+    .max_decoding_message_size(options.message_size)
+    .max_encoding_message_size(options.message_size);
     Ok(Dialled {
         client,
         #[cfg(feature = "client")]
@@ -211,15 +228,16 @@ async fn connect_to(at: SocketAddr, to: Target<'_>, o: &GrpcOptions) -> Result<D
 pub(super) async fn bulk_client(
     peer: &Peer,
     options: &GrpcOptions,
-) -> Result<RaftClient<Recording>, TransportError> {
+) -> Result<RaftClient<RecordingChannel>, TransportError> {
     let addr = &peer.addr;
     let to = Target { addr, node: Some(peer.node_id), traffic: Traffic::Bulk };
     let dialled = connect(to, options).await;
     Ok(dialled.map_err(|reason| TransportError::unreachable(addr, reason))?.client)
 }
 
-fn endpoint(at: SocketAddr, to: Target<'_>, o: &GrpcOptions) -> Result<Endpoint, String> {
-    let (before_ping, after_ping) = to.traffic.keepalive(o);
+/// The HTTP/2 settings of a connection.
+fn endpoint(at: SocketAddr, to: Target<'_>, options: &GrpcOptions) -> Result<Endpoint, String> {
+    let (ping_interval, ping_timeout) = to.traffic.keepalive(options);
     // This becomes `:authority`, by which proxies route. An IPv6 address needs its brackets, and a
     // resolver may know names that no URI can hold.
     let name = Some(names::host(to.addr)).filter(|host| !host.contains(':'));
@@ -228,21 +246,22 @@ fn endpoint(at: SocketAddr, to: Target<'_>, o: &GrpcOptions) -> Result<Endpoint,
         Some(uri) => Endpoint::from(uri),
         None => Endpoint::from_shared(format!("http://{at}")).map_err(|error| chain(&error))?,
     };
+
     Ok(endpoint
-        .executor(Nearby)
+        .executor(TaskGroupExecutor)
         .initial_stream_window_size(super::STREAM_WINDOW)
         .initial_connection_window_size(super::CONNECTION_WINDOW)
         .max_frame_size(super::MAX_FRAME)
         .http2_max_header_list_size(super::MAX_HEADERS)
-        .http2_keep_alive_interval(before_ping)
-        .keep_alive_timeout(after_ping)
+        .http2_keep_alive_interval(ping_interval)
+        .keep_alive_timeout(ping_timeout)
         .keep_alive_while_idle(true))
 }
 
 /// Runs the tasks of a connection in the task group of its creator.
-struct Nearby;
+struct TaskGroupExecutor;
 
-impl hyper::rt::Executor<tasks::Task> for Nearby {
+impl hyper::rt::Executor<tasks::Task> for TaskGroupExecutor {
     fn execute(&self, task: tasks::Task) {
         tasks::spawn(task);
     }
@@ -251,9 +270,9 @@ impl hyper::rt::Executor<tasks::Task> for Nearby {
 /// A connector that returns its connection once, and fails afterwards. Otherwise the HTTP stack
 /// would reconnect in the middle of a request, and it would be unknown whether the request was
 /// sent.
-struct Once(Option<Observed>);
+struct SingleUseConnector(Option<Observed>);
 
-impl Service<Uri> for Once {
+impl Service<Uri> for SingleUseConnector {
     type Response = TokioIo<Observed>;
     /// `status::failure` concludes from this type that the request was not sent.
     type Error = ConnectError;

@@ -28,6 +28,7 @@ pub(super) async fn has_exited(at: SocketAddr, is_connected: impl Fn() -> bool) 
     probe(at, &is_connected).await
 }
 
+/// Whether the port refuses a connection, with no stream open before or after the attempt.
 async fn probe(at: SocketAddr, is_connected: impl Fn() -> bool) -> bool {
     if is_connected() {
         return false;

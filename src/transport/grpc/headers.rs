@@ -39,15 +39,18 @@ impl PeerHeaders {
         if RESERVED.contains(&text) || RESERVED_PREFIXES.iter().any(|p| text.starts_with(*p)) {
             return Err(format!("the name {name} is reserved: choose another one"));
         }
+
         let Ok(mut value) = HeaderValue::from_str(value.trim()) else {
             return Err(format!("the value of {name} has a control character"));
         };
         value.set_sensitive(true);
+
         let mut headers = lock(&self.0);
         if value.is_empty() {
             headers.remove(&name);
             return Ok(());
         }
+
         let all = headers.iter().filter(|(other, _)| **other != name).chain([(&name, &value)]);
         let bytes: usize = all.map(|(n, v)| n.as_str().len() + v.len() + OVERHEAD).sum();
         if bytes > MAX_BYTES {

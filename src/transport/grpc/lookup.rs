@@ -63,6 +63,7 @@ impl Lookup {
 /// The look-up continues, and the next caller can use it.
 pub(super) async fn find(addr: &str, if_slow: IfSlow) -> Found {
     let Lookup { began, result, previous } = start_or_join(addr)?;
+
     let current = result.map(|done| done.map_err(|_| "the look-up has panicked".to_owned())?.0);
     match previous.filter(|(found, at)| found.is_ok() || at.elapsed() < FAILURE_LIFETIME) {
         Some((previous, _)) if if_slow == IfSlow::UsePrevious => {
@@ -72,21 +73,28 @@ pub(super) async fn find(addr: &str, if_slow: IfSlow) -> Found {
     }
 }
 
+/// Returns the running look-up of `addr`, or starts a new one.
 fn start_or_join(addr: &str) -> Result<Lookup, String> {
     let mut names = lock(&NAMES);
     if let Some(running) = names.get(addr).filter(|lookup| !lookup.is_finished()) {
         return Ok(running.clone());
     }
+
     let previous = names.remove(addr).and_then(|last| last.result.peek()?.clone().ok());
     if names.len() >= MAX_NAMES {
         let finished = names.iter().filter(|(_, lookup)| lookup.is_finished());
         let oldest = finished.min_by_key(|(_, lookup)| lookup.began).map(|(name, _)| name.clone());
         names.remove(&oldest.ok_or_else(|| format!("{MAX_NAMES} look-ups are waiting for DNS"))?);
     }
+
     let (done, result) = oneshot::channel();
     let name = addr.to_owned();
-    let work = move || drop(done.send((ask_system(&name), Instant::now())));
+    let work = move || {
+        let found = ask_system(&name);
+        let _ = done.send((found, Instant::now()));
+    };
     tasks::thread("raftline-dns", work).map_err(|e| format!("cannot look up the name: {e}"))?;
+
     let lookup = Lookup { began: Instant::now(), result: result.shared(), previous };
     names.insert(addr.to_owned(), lookup.clone());
     Ok(lookup)

@@ -83,6 +83,7 @@ use crate::transport::{
 };
 use crate::types::{Message, RaftId};
 
+// The flow control windows of HTTP/2, in bytes.
 const STREAM_WINDOW: u32 = 8 << 20;
 const CONNECTION_WINDOW: u32 = 16 << 20;
 /// Maximum size of an HTTP/2 frame. A ping has to wait for the end of the current frame.
@@ -108,8 +109,8 @@ impl GrpcOptions {
 
     /// The keep-alive interval and timeout of an accepted connection.
     fn accepted_keepalive(&self) -> (Duration, Duration) {
-        let before = self.keepalive_interval.saturating_mul(ACCEPTED_KEEPALIVE);
-        (before.min(LONGEST_TIMEOUT), self.keepalive_timeout.min(LONGEST_TIMEOUT))
+        let ping_interval = self.keepalive_interval.saturating_mul(ACCEPTED_KEEPALIVE);
+        (ping_interval.min(LONGEST_TIMEOUT), self.keepalive_timeout.min(LONGEST_TIMEOUT))
     }
 }
 
@@ -123,10 +124,13 @@ pub struct GrpcTransport {
     service: RaftService,
     links: Arc<Mutex<Links>>,
     channels: Channels,
+    /// Sends the signal that [`Closing`] receives.
     closer: watch::Sender<bool>,
+    /// The task that accepts and serves connections, and the notice that it has ended.
     serving: Mutex<Option<(AbortHandle, oneshot::Receiver<()>)>>,
 }
 
+/// The outgoing links. None exists until both the peers and the handler are set.
 #[derive(Default)]
 struct Links {
     peers: Option<Peers>,
@@ -180,15 +184,17 @@ impl GrpcTransport {
         let options = Arc::new(GrpcOptions { headers: headers::PeerHeaders::default(), ..options });
         let closer = watch::Sender::new(false);
         let links = Arc::<Mutex<Links>>::default();
-        let on_admitted = Arc::downgrade(&links);
+
+        let weak_links = Arc::downgrade(&links);
         let on_admitted: server::OnAdmitted = Arc::new(move |hello| {
-            if let Some(links) = on_admitted.upgrade()
+            if let Some(links) = weak_links.upgrade()
                 && let Some(link) = lock(&links).by_raft.get(&hello.from)
             {
                 link.on_admitted(hello.from_boot);
             }
         });
         let service = RaftService::new(options.clone(), Closing(closer.subscribe()), on_admitted);
+
         let (listener, local_addr) = listener.unzip();
         Self {
             options,
@@ -220,17 +226,20 @@ impl GrpcTransport {
             .max_encoding_message_size(self.options.message_size)
     }
 
+    /// Spawns the accept loop, and the gRPC server to which it passes connections.
     fn serve(&self, listener: std::net::TcpListener) -> std::io::Result<()> {
-        let o = &self.options;
-        let (before_ping, after_ping) = o.accepted_keepalive();
+        let options = &self.options;
+        let (ping_interval, ping_timeout) = options.accepted_keepalive();
         let port = Arc::new(Mutex::new(Some(tokio::net::TcpListener::from_std(listener)?)));
         *lock(&self.port) = Arc::downgrade(&port);
+
         let (for_grpc, mut grpc_connections) = mpsc::unbounded_channel();
         let service = self.service.clone();
         let dispatch = move |socket, permit| {
-            drop(tasks::spawn(service.clone().dispatch(socket, permit, for_grpc.clone())))
+            tasks::spawn(service.clone().dispatch(socket, permit, for_grpc.clone()));
         };
-        let accepting = accept::accept_all(port, o.clone(), self.closing(), dispatch);
+        let accepting = accept::accept_all(port, options.clone(), self.closing(), dispatch);
+
         let connections =
             stream::poll_fn(move |cx| grpc_connections.poll_recv(cx)).map(std::io::Result::Ok);
         let service_for_checks = self.service.clone();
@@ -238,10 +247,10 @@ impl GrpcTransport {
             .initial_stream_window_size(STREAM_WINDOW)
             .initial_connection_window_size(CONNECTION_WINDOW)
             .max_frame_size(MAX_FRAME)
-            .max_concurrent_streams(o.max_streams)
+            .max_concurrent_streams(options.max_streams)
             .http2_max_header_list_size(MAX_HEADERS)
-            .http2_keepalive_interval(Some(before_ping))
-            .http2_keepalive_timeout(Some(after_ping))
+            .http2_keepalive_interval(Some(ping_interval))
+            .http2_keepalive_timeout(Some(ping_timeout))
             .serve_with_incoming_shutdown(
                 InterceptedService::new(self.service(), move |asked| {
                     service_for_checks.intercept(asked)
@@ -249,6 +258,7 @@ impl GrpcTransport {
                 connections,
                 self.closing().closed(),
             );
+
         // Both loops end only when the transport closes, and return no error.
         let (serving, ended) =
             tasks::with_result(async move { drop(tokio::join!(accepting, server)) });
@@ -298,10 +308,12 @@ impl Transport for GrpcTransport {
         links.handler = Some(handler);
         links.adjust(&self.options, &self.service);
         drop(links);
+
         if !self.options.security.is_off() {
             let reloading = self.closing().interrupt(self.options.security.clone().watch());
             tasks::spawn(reloading.map(drop));
         }
+
         let listener = lock(&self.listener).take();
         match listener {
             Some(listener) => self.serve(listener),
@@ -330,7 +342,8 @@ impl Transport for GrpcTransport {
             let to = message.to();
             // A snapshot needs its body, so it must go through `send_snapshot`.
             let link = links.by_raft.get(&to).filter(|_| message.snapshot.is_none());
-            if !link.is_some_and(|link| link.send(message)) && !lost.contains(&to) {
+            let must_report = !link.is_some_and(|link| link.send(message));
+            if must_report && !lost.contains(&to) {
                 lost.push(to);
             }
         }
@@ -388,13 +401,16 @@ impl Transport for GrpcTransport {
             let error = TransportError::unreachable(addr, reason);
             if is_probe { error.of_probe(heard) } else { error }
         };
+
         let mut attempts = 0;
         loop {
             let (Dialled { mut client, state, .. }, number) =
                 self.channel(addr, until).await.map_err(unconnected)?;
+
             let left = until.saturating_duration_since(Instant::now());
             let mut request = tonic::Request::new(request.clone());
             request.set_timeout(left);
+            // Only a probe has to distinguish an answer from silence.
             let http = is_probe.then(HttpStatus::default);
             if let Some(http) = &http {
                 request.extensions_mut().insert(http.clone());
@@ -402,6 +418,7 @@ impl Transport for GrpcTransport {
             let heard = |code| {
                 http.as_ref().map_or(Heard::Silence, |http| http.heard(code).max(state.answer()))
             };
+
             let status = match self.closing().interrupt(timeout(left, client.call(request))).await {
                 Some(Ok(Ok(response))) => return Ok(response.into_inner()),
                 Some(Ok(Err(status))) => status,
@@ -411,12 +428,14 @@ impl Transport for GrpcTransport {
                 }
                 None => return Err(closed(addr)),
             };
+
             let error = state.explain(status::failure(addr, &status));
             // If the peer refused only this stream, keep the connection: it now knows the peer's
             // stream limit, and a new one would exceed that limit again.
             if !matches!(error, TransportError::Refused(_)) && !status::is_refused_stream(&status) {
                 self.channels.forget(addr, number);
             }
+
             let error = error.of_probe(heard(status.code()));
             attempts += 1;
             if !matches!(error, TransportError::Unreachable { .. }) || attempts >= MAX_ATTEMPTS {

@@ -62,7 +62,8 @@ pub(super) async fn resolve(addr: &str, if_slow: IfSlow) -> Found {
 }
 
 /// If the name resolves to several machines, returns an address for each except this node, which
-/// listens on `listen`. One IPv4 and one IPv6 address count as one machine.
+/// listens on `listen`. Otherwise returns `addr` itself. One IPv4 and one IPv6 address count as one
+/// machine.
 pub(super) async fn places(addr: &str, listen: Option<SocketAddr>, if_slow: IfSlow) -> Vec<String> {
     let alone = || vec![addr.to_owned()];
     if let Some(name) = srv_name(addr) {
@@ -70,16 +71,20 @@ pub(super) async fn places(addr: &str, listen: Option<SocketAddr>, if_slow: IfSl
         let others = others_among(targets, listen, if_slow).await;
         return if others.is_empty() { alone() } else { others };
     }
+
     let Ok(mut all) = resolve(addr, if_slow).await else { return alone() };
     all.order();
     all.dedup();
-    let many = |v4: bool| all.iter().filter(|at| at.is_ipv4() == v4).count() > 1;
-    if !many(true) && !many(false) {
+
+    let has_several = |v4: bool| all.iter().filter(|at| at.is_ipv4() == v4).count() > 1;
+    if !has_several(true) && !has_several(false) {
         return alone();
     }
-    let v4 = many(true);
+
+    // A machine may have an address in each family, so only one family is used.
+    let use_ipv4 = has_several(true);
     let host = host(addr);
-    let others = all.iter().filter(|at| at.is_ipv4() == v4 && !is_own(**at, listen));
+    let others = all.iter().filter(|at| at.is_ipv4() == use_ipv4 && !is_own(**at, listen));
     let others: Vec<String> = others.map(|at| format!("{host}@{at}")).collect();
     if others.is_empty() { alone() } else { others }
 }
@@ -94,6 +99,7 @@ async fn others_among(
     if listen.is_none() && if_slow == IfSlow::UsePrevious {
         return addrs;
     }
+
     let other = |addr: String| async move {
         let found = resolve(&addr, if_slow).await.unwrap_or_default();
         (!found.into_iter().any(|at| is_own(at, listen))).then_some(addr)

@@ -75,18 +75,18 @@ impl Default for GrpcOptions {
 }
 
 impl From<&Config> for GrpcOptions {
-    fn from(c: &Config) -> Self {
-        let inflight = u64::try_from(c.max_inflight_msgs).unwrap_or(u64::MAX);
-        let outbox = inflight.saturating_mul(c.max_size_per_msg).clamp(16 << 20, MAX_OUTBOX);
+    fn from(config: &Config) -> Self {
+        let inflight = u64::try_from(config.max_inflight_msgs).unwrap_or(u64::MAX);
+        let outbox = inflight.saturating_mul(config.max_size_per_msg).clamp(16 << 20, MAX_OUTBOX);
         let bytes = |n: u64| usize::try_from(n).unwrap_or(usize::MAX);
         Self {
-            message_size: bytes(c.largest_message()),
-            batch_size: bytes(c.message_size()),
+            message_size: bytes(config.largest_message()),
+            batch_size: bytes(config.message_size()),
             outbox_bytes: bytes(outbox),
-            max_connections: c.max_connections,
+            max_connections: config.max_connections,
             max_streams: 64,
-            reuseaddr: c.reuseaddr,
-            reuseport: c.reuseport,
+            reuseaddr: config.reuseaddr,
+            reuseport: config.reuseport,
             connect_timeout: Duration::from_secs(3),
             handshake_timeout: Duration::from_secs(5),
             idle_timeout: Duration::from_secs(60),
@@ -99,7 +99,7 @@ impl From<&Config> for GrpcOptions {
             logger: slog::Logger::root(slog::Discard, slog::o!()),
             bare_lanes: true,
             frames_within: Duration::from_millis(500),
-            tls: c.tls.clone(),
+            tls: config.tls.clone(),
             security: Arc::default(),
             headers: PeerHeaders::default(),
         }

@@ -7,6 +7,9 @@
 //!   never receives old messages after a gap.
 //! - Only the newest session takes messages. The HTTP stack may keep the stream of a broken
 //!   connection a little longer, and that stream gets nothing.
+//!
+//! A [`Session`] is the right of one connection to take messages from the queue. It has nothing to
+//! do with the sessions that number commands.
 
 use std::collections::VecDeque;
 use std::collections::vec_deque::Iter;
@@ -60,7 +63,10 @@ pub(super) struct Outbox {
 #[derive(Debug, Default)]
 struct Queue {
     messages: VecDeque<Message>,
+    /// The size of the messages that count towards the limit. It includes those that a session has
+    /// taken, but not yet put into a batch.
     bytes: usize,
+    /// A message was dropped, and the queue has not been empty since.
     overflowing: bool,
     /// Whether the handshake of the newest connection (session) is complete, so that it may send.
     open: bool,
@@ -71,9 +77,9 @@ struct Queue {
 }
 
 /// Unlocks the queue, and wakes the sender.
-fn wake(mut q: MutexGuard<'_, Queue>) {
-    let waker = q.waker.take();
-    drop(q);
+fn wake(mut queue: MutexGuard<'_, Queue>) {
+    let waker = queue.waker.take();
+    drop(queue);
     if let Some(waker) = waker {
         waker.wake();
     }
@@ -81,8 +87,8 @@ fn wake(mut q: MutexGuard<'_, Queue>) {
 
 impl Outbox {
     pub(super) fn new(options: &GrpcOptions) -> Self {
-        let (bound, max_message) =
-            (options.outbox_bytes, options.message_size.saturating_sub(BATCH_SLACK));
+        let bound = options.outbox_bytes;
+        let max_message = options.message_size.saturating_sub(BATCH_SLACK);
         let max_batch =
             options.batch_size.saturating_sub(BATCH_SLACK).min(max_message).min(BATCH_TARGET);
         Self { queue: Mutex::default(), bound, max_batch, max_message, oversized: Notify::new() }
@@ -91,15 +97,16 @@ impl Outbox {
     /// Queues a message. An empty queue accepts a message of any size.
     pub(super) fn push(&self, message: Message) -> Push {
         let size = message.size();
-        let mut q = lock(&self.queue);
-        if q.bytes > 0 && q.bytes + size > self.bound {
-            let first = !mem::replace(&mut q.overflowing, true);
+        let mut queue = lock(&self.queue);
+        if queue.bytes > 0 && queue.bytes + size > self.bound {
+            let first = !mem::replace(&mut queue.overflowing, true);
             return Push::Dropped { first };
         }
-        q.bytes += size;
-        q.messages.push_back(message);
-        if q.open {
-            wake(q);
+
+        queue.bytes += size;
+        queue.messages.push_back(message);
+        if queue.open {
+            wake(queue);
         }
         Push::Queued
     }
@@ -107,18 +114,19 @@ impl Outbox {
     /// Starts a [`Session`] for a new connection, and ends the previous one. The queued messages
     /// are kept for the new connection.
     pub(super) fn begin(self: &Arc<Self>) -> Session {
-        let mut q = lock(&self.queue);
-        (q.session, q.open) = (q.session + 1, false);
-        let number = q.session;
-        wake(q);
+        let mut queue = lock(&self.queue);
+        queue.session += 1;
+        queue.open = false;
+        let number = queue.session;
+        wake(queue);
         Session { outbox: self.clone(), number, pending: VecDeque::new() }
     }
 
     /// Allows the newest connection to send, once its handshake is complete.
     pub(super) fn open(&self) {
-        let mut q = lock(&self.queue);
-        q.open = true;
-        wake(q);
+        let mut queue = lock(&self.queue);
+        queue.open = true;
+        wake(queue);
     }
 
     /// Whether the newest connection has completed its handshake, and may send.
@@ -128,10 +136,12 @@ impl Outbox {
 
     /// Drops the queued messages, and ends the [`Session`] of the current connection.
     pub(super) fn reset(&self) {
-        let mut q = lock(&self.queue);
-        let (session, waker) = (q.session + 1, q.waker.take());
-        let _dropped = mem::replace(&mut *q, Queue { session, waker, ..Queue::default() });
-        wake(q);
+        let mut queue = lock(&self.queue);
+        let session = queue.session + 1;
+        let waker = queue.waker.take();
+        // The old messages are freed at the end of the function, after the lock is released.
+        let _dropped = mem::replace(&mut *queue, Queue { session, waker, ..Queue::default() });
+        wake(queue);
     }
 }
 
@@ -140,6 +150,7 @@ impl Outbox {
 pub(super) struct Session {
     outbox: Arc<Outbox>,
     number: u64,
+    /// The messages that were taken from the queue, and are not yet sent.
     pending: VecDeque<Message>,
 }
 
@@ -157,9 +168,10 @@ impl Session {
     /// Passes the batch that [`Session::poll_batch`] has counted to `encode`, and drops it.
     pub(super) fn send(&mut self, count: usize, encode: impl FnOnce(Iter<'_, Message>)) {
         encode(self.pending.range(..count));
-        match count == self.pending.len() {
-            true => self.pending.clear(),
-            false => drop(self.pending.drain(..count)),
+        if count == self.pending.len() {
+            self.pending.clear();
+        } else {
+            self.pending.drain(..count);
         }
     }
 
@@ -168,22 +180,24 @@ impl Session {
     pub(super) fn poll_batch(&mut self, cx: &Context<'_>) -> Poll<Option<usize>> {
         loop {
             if self.pending.is_empty() {
-                let mut q = lock(&self.outbox.queue);
-                if q.session != self.number {
+                let mut queue = lock(&self.outbox.queue);
+                if queue.session != self.number {
                     return Poll::Ready(None);
                 }
                 if self.pending.capacity() > KEPT_CAPACITY {
                     self.pending.shrink_to(KEPT_CAPACITY);
                 }
-                if !q.open || q.messages.is_empty() {
-                    q.waker = Some(cx.waker().clone());
+                if !queue.open || queue.messages.is_empty() {
+                    queue.waker = Some(cx.waker().clone());
                     return Poll::Pending;
                 }
-                mem::swap(&mut q.messages, &mut self.pending);
+
+                mem::swap(&mut queue.messages, &mut self.pending);
                 // A lone small message needs no exact length, and no second lock.
                 let is_small = |m| direct::max_len(m) + FRAMING <= self.outbox.max_batch;
                 if self.pending.len() == 1 && self.pending.front().is_some_and(is_small) {
-                    (q.bytes, q.overflowing) = (0, false);
+                    queue.bytes = 0;
+                    queue.overflowing = false;
                     return Poll::Ready(Some(1));
                 }
             }
@@ -196,20 +210,27 @@ impl Session {
     /// Counts the pending messages that fit into one batch, and releases their bytes. If the first
     /// one is too large, drops it and returns 0.
     fn fill(&mut self) -> usize {
-        let (mut count, mut size, mut released) = (0, 0, 0);
+        let mut count = 0;
+        // A batch is limited by its encoded size, and the queue by `Message::size`.
+        let mut size = 0;
+        let mut released = 0;
         for message in self.pending.iter().take(BATCH_MESSAGES) {
             let bytes = direct::encoded_len(message) + FRAMING;
             if count > 0 && size + bytes > self.outbox.max_batch {
                 break;
             }
-            (count, size, released) = (count + 1, size + bytes, released + message.size());
+            count += 1;
+            size += bytes;
+            released += message.size();
         }
-        let mut q = lock(&self.outbox.queue);
-        if q.session == self.number {
-            q.bytes = q.bytes.saturating_sub(released);
-            q.overflowing &= q.bytes > 0;
+
+        let mut queue = lock(&self.outbox.queue);
+        if queue.session == self.number {
+            queue.bytes = queue.bytes.saturating_sub(released);
+            queue.overflowing &= queue.bytes > 0;
         }
-        drop(q);
+        drop(queue);
+
         // Only a single message can exceed `max_batch`, which is at most `max_message`.
         if size > self.outbox.max_message {
             self.pending.pop_front();

@@ -111,6 +111,7 @@ impl Listener {
                 set client_ca to a root CA that is not in ca";
             return Err(Error::Config { field: "tls", reason: reason.to_owned() });
         }
+
         let security = Security::for_client_port(options.tls.clone(), options.logger.clone());
         security.check()?;
         let options = GrpcOptions { security: Arc::new(security), reuseport: false, ..options };
@@ -136,12 +137,16 @@ impl Listener {
         mut refused: impl FnMut(),
         stopping: impl Future<Output = ()>,
     ) -> io::Result<()> {
-        let (Self { socket, options }, responder) = (self, Arc::new(responder));
+        let Self { socket, options } = self;
+        let responder = Arc::new(responder);
         let socket = tokio::net::TcpListener::from_std(socket)?;
-        let [closer, drainer] = [false; 2].map(watch::Sender::new);
+        // Dropping `closer` closes all connections. Dropping `drainer` lets their calls end first.
+        let closer = watch::Sender::new(false);
+        let drainer = watch::Sender::new(false);
         if !options.security.is_off() {
             tokio::spawn(options.security.clone().watch());
         }
+
         let accepting = async {
             let mut throttle = Throttle::default();
             loop {
@@ -152,28 +157,37 @@ impl Listener {
                     refused();
                     continue;
                 };
-                let (options, responder) = (options.clone(), responder.clone());
-                let [closing, draining] = [&closer, &drainer].map(|s| Closing(s.subscribe()));
+
+                let options = options.clone();
+                let responder = responder.clone();
+                let closing = Closing(closer.subscribe());
+                let draining = Closing(drainer.subscribe());
                 tokio::spawn(async move {
                     if let Some(connection) = Connection::open(io, &options, closing, slot).await {
-                        converse(connection, options.security.clone(), responder, draining).await;
+                        serve_client(connection, options.security.clone(), responder, draining)
+                            .await;
                     }
                 });
             }
         };
+
         tokio::select! {
             biased;
             () = stopping => {}
             () = accepting => {}
         }
-        drop((socket, drainer));
+
+        drop(socket);
+        drop(drainer);
+        // Each connection holds a receiver of `closer` until it ends.
         closer.closed().await;
         Ok(())
     }
 }
 
-/// Serves one connection. tonic's server would answer an expired deadline with `CANCELLED`.
-async fn converse(
+/// Serves one connection with hyper, because tonic's server would answer an expired deadline with
+/// `CANCELLED`.
+async fn serve_client(
     connection: Connection,
     security: Arc<Security>,
     responder: Arc<impl Responder>,
@@ -184,6 +198,7 @@ async fn converse(
         ClientIdentity { common_names, dns_names, ip_addresses, uris }
     });
     let peer = responder.connect(identity);
+
     let service = service_fn(move |request: http::Request<Incoming>| {
         if security.admit(&activity.shown, None).is_ok() {
             return responder.respond(
@@ -195,6 +210,7 @@ async fn converse(
         let refusal = Status::unauthenticated("this node requires TLS with a client certificate");
         Box::pin(std::future::ready(Ok(refusal.into_http())))
     });
+
     let read = Arc::new(AtomicUsize::new(0));
     let mut io = Rationed { io: connection, read: read.clone() };
     let serving = http2::Builder::new(TokioExecutor::new())
@@ -207,6 +223,7 @@ async fn converse(
         .keep_alive_timeout(KEEPALIVE)
         .serve_connection(TokioIo::new(&mut io), service);
     let mut serving = Box::pin(serving);
+
     if draining.interrupt(in_turns(serving.as_mut(), &read)).await.is_none() {
         serving.as_mut().graceful_shutdown();
         // An error of a connection concerns only its client.
@@ -219,8 +236,9 @@ async fn converse(
     }
 }
 
-/// Runs a connection, and renews its ration each time that its task has had to wait for a turn.
-/// With a type parameter, the compiler cannot prove that the task is `Send`.
+/// Runs a connection, and resets the byte count of its [`Rationed`] socket at each poll of its task.
+/// The future is a trait object, because with a type parameter the compiler cannot prove that the
+/// task is `Send`.
 async fn in_turns(
     mut serving: Pin<&mut (dyn Future<Output = hyper::Result<()>> + Send)>,
     read: &AtomicUsize,
@@ -365,6 +383,7 @@ impl Link {
             tonic::Code::Unauthenticated => return unreachable(status.message().to_owned()),
             _ => {}
         }
+
         match self.state.explain(status::failure(&self.addr, status)) {
             TransportError::Unreachable { reason, .. } => unreachable(reason),
             TransportError::Refused(_) => {
@@ -391,10 +410,12 @@ pub(crate) async fn places(addr: &str) -> Vec<String> {
 /// Whether two addresses lead to the same port.
 pub(crate) async fn is_same_place(one: &str, other: &str) -> bool {
     let resolve = async |addr| names::resolve(addr, IfSlow::UsePrevious).await.unwrap_or_default();
-    one == other || {
-        let (one, other) = (resolve(one).await, resolve(other).await);
-        one.iter().any(|place| other.contains(place))
+    if one == other {
+        return true;
     }
+    let one = resolve(one).await;
+    let other = resolve(other).await;
+    one.iter().any(|place| other.contains(place))
 }
 
 #[cfg(test)]

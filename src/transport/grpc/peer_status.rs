@@ -44,12 +44,15 @@ pub(super) struct PeerStatus {
 /// What has been reported and logged about the current outage.
 #[derive(Debug, Default)]
 struct Outage {
+    /// Whether `Handler::unreachable` was called.
     reported: bool,
+    /// The last refusal of the peer.
     refusal: Option<Refusal>,
     since: Option<Instant>,
     throttle: Throttle,
     /// Whether the current outage was logged.
     logged: bool,
+    /// Whether the warning about a lasting outage was logged.
     warned: bool,
 }
 
@@ -59,13 +62,17 @@ impl PeerStatus {
         Self { peer: peer.raft_id, log, handler, outage: Mutex::default(), broke: Notify::new() }
     }
 
+    /// Ends the outage. Called after every completed handshake.
     pub(super) fn up(&self) {
         self.handler.connected(self.peer, None);
         let mut outage = lock(&self.outage);
-        (outage.reported, outage.refusal, outage.since) = (false, None, None);
+        outage.reported = false;
+        outage.refusal = None;
+        outage.since = None;
         outage.warned = false;
         let logged = std::mem::take(&mut outage.logged);
         drop(outage);
+
         if logged {
             info!(self.log, "peer is reachable again");
         }

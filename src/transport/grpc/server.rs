@@ -176,11 +176,13 @@ impl RaftService {
         let peers_changed = self.shared.peers_changed.subscribe();
         let (handler, ours) = self.admit(first.hello.as_ref(), activity.as_ref())?;
         let hello = first.hello.unwrap_or_default();
+
         let replaced = Arc::new(Notify::new());
         let old = lock(&self.shared.newest).insert((hello.from, first.lane), replaced.clone());
         if let Some(old) = old {
             old.notify_one();
         }
+
         let lane = Lane {
             hello,
             peers_changed,
@@ -206,6 +208,7 @@ impl RaftService {
         let options = &self.shared.options;
         let opened = Connection::open(socket, options, self.shared.closing.clone(), permit);
         let Some(mut connection) = opened.await else { return };
+
         // gRPC and bare frames share the port, and differ in their first byte.
         let Ok(first) = connection.peek().await else { return };
         if first == TLS_HANDSHAKE {
@@ -214,8 +217,10 @@ impl RaftService {
             return close_with(connection.into_parts().0, &SETTINGS).await;
         }
         if first != frames::OPENING || !options.bare_lanes {
-            return drop(for_grpc.send(connection));
+            let _ = for_grpc.send(connection);
+            return;
         }
+
         let (io, activity, _permit) = connection.into_parts();
         let mut frames = Box::new(Frames::accepted(io, options.accepted_keepalive()));
         let opening = async {
@@ -223,6 +228,7 @@ impl RaftService {
             let first = self.first(async { frames.receive().await.map(Some) }).await?;
             self.open_lane(first, Some(activity))
         };
+
         match self.shared.closing.clone().interrupt(opening).await {
             Some(Ok((lane, welcome))) => {
                 // Only an admitted peer may make this node buffer large frames.
@@ -250,6 +256,7 @@ impl pb::raft_server::Raft for RaftService {
         // Bare frames need this node's own listener, and only its connections have an activity.
         let offers_frames = activity.is_some() && self.shared.options.bare_lanes;
         let (lane, welcome) = self.open_lane(first, activity)?;
+
         let welcome = stream::iter([Ok(welcome)]);
         // The guard that closes the connection lives as long as the response stream, so that the
         // final status is sent first.
@@ -259,6 +266,7 @@ impl pb::raft_server::Raft for RaftService {
             drop(mem::replace(&mut kept, hang_up));
             Err(status)
         });
+
         let mut response = Response::new(welcome.chain(rest).boxed());
         if offers_frames {
             response.metadata_mut().insert(frames::OFFER, 1u16.into());
@@ -276,15 +284,18 @@ impl pb::raft_server::Raft for RaftService {
         let Some(Part::Start(start)) = self.first(chunks.message()).await?.part else {
             return Err(malformed("a snapshot stream that does not begin with a header"));
         };
+
         let (handler, _) = self.admit(start.hello.as_ref(), activity.as_ref())?;
         let _busy = activity.map(Activity::begin);
         let _permit = permit(&self.shared.snapshots, "other snapshots are being received")?;
         let hello = start.hello.unwrap_or_default();
+
         // A header without a message asks where an interrupted transfer can resume (R24).
         if start.message.is_none() && resume.file != 0 {
             let held = handler.snapshot_held(hello.from, resume.file);
             return held.map(snapshot_resume::answer).map_err(refuse);
         }
+
         let message =
             start.message.ok_or_else(|| malformed("a snapshot without its Raft message"))?;
         let message = Message { resume, ..convert::from_wire(message).map_err(refuse)? };
@@ -295,6 +306,7 @@ impl pb::raft_server::Raft for RaftService {
         let Some(rest) = size.checked_sub(resume.offset) else {
             return Err(malformed("a snapshot that is resumed beyond its end"));
         };
+
         let body = snapshot::body(chunks, rest, self.shared.options.stall_timeout);
         let stored =
             self.shared.closing.clone().interrupt(handler.snapshot(hello.from, message, body));

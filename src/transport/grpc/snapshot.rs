@@ -37,11 +37,13 @@ pub(super) async fn send(
     let addr = &peer.addr;
     let mut client = dial::bulk_client(peer, options).await?;
     let resume = message.resume;
+
     let start = pb::SnapshotStart { hello: Some(hello), message: Some(convert::to_wire(message)) };
     let (progress, reports) = mpsc::channel(1);
     let first = stream::iter([pb::Chunk { part: Some(Part::Start(start)) }]);
     let request = snapshot_resume::request(first.chain(chunks(body, progress)), resume);
     let transfer = client.snapshot(request);
+
     tokio::select! {
         answer = transfer => answer.map(drop).map_err(|s| status::failure(addr, &s)),
         // Dropping the request resets the stream. The peer's HTTP stack may report that as a normal
@@ -57,6 +59,7 @@ async fn failure(mut reports: Receiver<io::Result<()>>, options: &GrpcOptions) -
         match timeout(options.stall_timeout, reports.recv()).await {
             Ok(Some(Ok(()))) => continue,
             Ok(Some(Err(error))) => return format!("reading the snapshot failed: {error}"),
+            // The whole body is sent, and the peer still has to store it.
             Ok(None) => tokio::time::sleep(options.finish_timeout).await,
             Err(_) => {}
         }
@@ -99,6 +102,7 @@ pub(crate) fn body(
     .boxed()
 }
 
+/// Receives the next bytes of a body that still lacks `left` bytes. Returns `None` at its end.
 async fn next(
     chunks: &mut (impl Stream<Item = Result<pb::Chunk, Status>> + Unpin),
     left: u64,
@@ -112,6 +116,7 @@ async fn next(
             || io::Error::new(UnexpectedEof, format!("the snapshot ended {left} bytes early"));
         return if left == 0 { Ok(None) } else { Err(early()) };
     };
+
     let reason = match chunk.part {
         Some(Part::Data(data)) if data.is_empty() => "an empty chunk",
         Some(Part::Data(data)) if data.len() as u64 <= left => return Ok(Some(data)),

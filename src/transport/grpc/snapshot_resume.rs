@@ -36,15 +36,18 @@ pub(super) async fn ask(
     let mut client = dial::bulk_client(peer, options).await?;
     let start = pb::SnapshotStart { hello: Some(hello), message: None };
     let chunks = stream::iter([pb::Chunk { part: Some(pb::chunk::Part::Start(start)) }]);
+
     let asked = client.snapshot(request(chunks, Resume { file, offset: 0 }));
     let limit = options.handshake_timeout;
     let answer = timeout(limit, asked).await;
     let answer = answer.map_err(|_| TransportError::unanswered(&peer.addr, limit))?;
+
     match answer.map_err(|s| status::failure(&peer.addr, &s)) {
         Ok(answer) => {
             let metadata = answer.metadata();
             Ok(Held { bytes: number(metadata, OFFSET)?, crc32: number(metadata, CRC32)? })
         }
+        // The peer runs a release that cannot resume.
         Err(TransportError::Refused(Refusal::Malformed(_))) => Ok(Held::default()),
         Err(error) => Err(error),
     }

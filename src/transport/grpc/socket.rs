@@ -29,9 +29,12 @@ const LINGER: Duration = Duration::from_secs(1);
 /// The error of the operating system. It names `target` only if that differs from `addr`, which
 /// callers name themselves.
 pub(super) async fn connect(target: SocketAddr, addr: &str) -> Result<TcpStream, DialError> {
-    open(target).await.map_err(|e| match addr.parse() == Ok(target) {
-        true => DialError::silent(explain(&e)),
-        false => DialError::silent(format!("{target}: {}", explain(&e))),
+    open(target).await.map_err(|error| {
+        if addr.parse() == Ok(target) {
+            DialError::silent(explain(&error))
+        } else {
+            DialError::silent(format!("{target}: {}", explain(&error)))
+        }
     })
 }
 

@@ -109,7 +109,8 @@ struct Resolver {
 
 impl Resolver {
     async fn new(settings: &resolv_conf::Config) -> Result<Self, String> {
-        let (mut servers, mut unknown) = (Vec::new(), String::new());
+        let mut servers = Vec::new();
+        let mut failure = String::new();
         for server in settings.get_nameservers_or_local() {
             let ScopedIp::V6(ip, Some(interface)) = &server else {
                 servers.push(SocketAddr::new(server.into(), PORT));
@@ -119,13 +120,15 @@ impl Resolver {
             match tokio::net::lookup_host((format!("{ip}%{interface}"), PORT)).await {
                 Ok(found) => servers.extend(found.take(1)),
                 Err(e) => {
-                    unknown = format!("DNS server {server}: unknown interface ({})", explain(&e))
+                    failure = format!("DNS server {server}: unknown interface ({})", explain(&e))
                 }
             }
         }
+
         if servers.is_empty() {
-            return Err(unknown);
+            return Err(failure);
         }
+
         let timeout = Duration::from_secs(settings.timeout.clamp(1, MAX_TIMEOUT).into());
         Ok(Self { servers, timeout, attempts: settings.attempts.clamp(1, MAX_ATTEMPTS) })
     }
@@ -133,7 +136,8 @@ impl Resolver {
     /// Returns the targets of the first name that has any. `given` is the name without a search
     /// domain.
     async fn search(mut self, given: &str, names: &[String]) -> Result<Vec<String>, String> {
-        let (mut failure, mut only_given) = (None, false);
+        let mut failure = None;
+        let mut only_given = false;
         for name in names {
             if only_given && name != given {
                 continue;
@@ -156,11 +160,14 @@ impl Resolver {
     /// Returns the first response of any server. It is empty if the name has no records, or all
     /// servers refuse the query.
     async fn ask_all(&mut self, name: &str) -> Result<Vec<String>, String> {
-        let (servers, limit) = (self.servers.clone(), self.timeout);
-        let mut next = (0..self.attempts).flat_map(move |_| servers.clone());
-        let (mut asked, mut failure) = (FuturesUnordered::new(), None);
+        let servers = self.servers.clone();
+        let limit = self.timeout;
+        let mut schedule = (0..self.attempts).flat_map(move |_| servers.clone());
+        let mut asked = FuturesUnordered::new();
+        let mut failure = None;
+
         loop {
-            if let Some(server) = next.next() {
+            if let Some(server) = schedule.next() {
                 asked.push(async move { (server, ask(server, name, limit).await) });
             }
             match timeout(STAGGER, asked.next()).await {
@@ -171,13 +178,16 @@ impl Resolver {
                 Ok(Some((server, Err(error)))) => {
                     failure = Some(format!("DNS server {server}: {}", explain(&error)));
                 }
+                // A server has refused, or all are slow. The next round adds the next server.
                 Ok(Some((_, Ok(None)))) | Err(_) => {}
+                // Every query has ended without a response that counts.
                 Ok(None) => return failure.map_or(Ok(Vec::new()), Err),
             }
         }
     }
 }
 
+/// Queries one server over UDP, and again over TCP if the response is truncated or unreadable.
 /// Returns `None` if the server refuses the query.
 async fn ask(server: SocketAddr, name: &str, limit: Duration) -> io::Result<Option<Vec<String>>> {
     let mut id = [0; 2];
@@ -187,10 +197,12 @@ async fn ask(server: SocketAddr, name: &str, limit: Duration) -> io::Result<Opti
     let name = Name::new(name).map_err(io::Error::other)?;
     query.questions.push(Question::new(name, TYPE::SRV.into(), CLASS::IN.into(), false));
     let bytes = query.build_bytes_vec().map_err(io::Error::other)?;
+
     let mut answer = timeout(limit, over_udp(server, &bytes)).await??;
     if Packet::parse(&answer).map_or(true, |p| p.has_flags(PacketFlag::TRUNCATION)) {
         answer = timeout(limit, over_tcp(server, &bytes)).await??;
     }
+
     let answer = Packet::parse(&answer).map_err(io::Error::other)?;
     match answer.rcode() {
         _ if answer.id() != query.id() => {
@@ -216,6 +228,7 @@ async fn over_udp(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
     let socket = UdpSocket::bind((any, 0)).await?;
     socket.connect(server).await?;
     socket.send(query).await?;
+
     let mut answer = Vec::with_capacity(u16::MAX.into());
     match socket.recv_buf(&mut answer).await {
         // Windows reports a closed UDP port as WSAECONNRESET.

@@ -39,6 +39,7 @@ pub(super) struct State {
     closed: AtomicBool,
     /// The first error of the socket, and whether it is a [`CertificateRefused`].
     failure: OnceLock<(String, bool)>,
+    /// When the connection is to be replaced, because one of its certificates is about to expire.
     retires: Option<Instant>,
 }
 
@@ -52,6 +53,7 @@ impl State {
         // was not renewed in time, so the next connection would be no better.
         let latest = RETIRE_MIN * 2 + Duration::from_millis(RETIRE_JITTER_MS.into());
         let left = time_left.filter(|left| *left > latest);
+
         Self {
             heard: Mutex::new(now),
             received: AtomicU64::new(0),
@@ -103,6 +105,7 @@ impl State {
         }
     }
 
+    /// Records an error of the socket, and returns that error.
     fn fail(&self, error: io::Error) -> io::Error {
         // A process that stops closes its connections without a TLS alert, so that is not a cause.
         if error.kind() != io::ErrorKind::UnexpectedEof {
@@ -135,6 +138,7 @@ impl Observed {
         if !is_closed_by_peer(&error) {
             return Poll::Ready(Err(self.state.fail(error)));
         }
+
         let mut rest = [0; 1024];
         let error = loop {
             let mut rest = ReadBuf::new(&mut rest);
@@ -164,6 +168,7 @@ impl AsyncRead for Observed {
     ) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
         ready!(Pin::new(&mut self.io).poll_read(cx, buf)).map_err(|e| self.state.fail(e))?;
+
         lock(&self.state.greeting).extend(&buf.filled()[before..]);
         self.state.received.fetch_add((buf.filled().len() - before) as u64, Ordering::Relaxed);
         *lock(&self.state.heard) = Instant::now();

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep_until};
 
-use super::hub::Listener;
+use super::hub::{Delay, Listener};
 use super::{Route, lock};
 use crate::base::tasks::Task;
 use crate::types::Message;
@@ -28,9 +27,11 @@ struct DelayState {
 
 #[derive(Default)]
 struct Queue {
+    /// The messages by their due time and number, each with the listener to which it was sent.
     waiting: BTreeMap<(Instant, u64), (Listener, Message)>,
     /// Later messages are not delivered before this time.
     last: Option<Instant>,
+    /// The number of the last message. It keeps messages with the same due time in order.
     count: u64,
 }
 
@@ -44,10 +45,10 @@ impl DelayQueue {
     /// Starts the task that delivers messages when they are due.
     pub(super) fn start(route: Route) -> Self {
         let shared = Arc::<DelayState>::default();
-        let there = shared.clone();
+        let state = shared.clone();
         let deliveries: Task = Box::pin(async move {
             loop {
-                let due = there.due().await;
+                let due = state.due().await;
                 let Some(listener) = route.listener() else {
                     continue;
                 };
@@ -65,13 +66,13 @@ impl DelayQueue {
         lock(&self.shared.queue).waiting.is_empty()
     }
 
-    /// Queues messages, each with its delay and whether it may be overtaken.
-    pub(super) fn push(&self, listener: &Listener, messages: Vec<((Duration, bool), Message)>) {
+    /// Queues messages, each with its delay.
+    pub(super) fn push(&self, listener: &Listener, messages: Vec<(Delay, Message)>) {
         let now = Instant::now();
         let mut queue = lock(&self.shared.queue);
-        for ((delay, overtaken), message) in messages {
-            let mut at = now + delay;
-            if !overtaken {
+        for (delay, message) in messages {
+            let mut at = now + delay.duration;
+            if !delay.may_be_overtaken {
                 at = queue.last.map_or(at, |last| last.max(at));
                 queue.last = Some(at);
             }
@@ -99,6 +100,7 @@ impl DelayState {
                 },
             }
         }
+
         let mut queue = lock(&self.queue);
         let later = queue.waiting.split_off(&(Instant::now(), u64::MAX));
         std::mem::replace(&mut queue.waiting, later).into_values().collect()

@@ -44,9 +44,18 @@ pub(super) struct Hub {
     /// How often each link was cut. Messages sent before the latest cut are lost.
     cut_times: LiteMap<(String, String), u64>,
     pub(super) listeners: LiteMap<String, Listener>,
+    /// How many listeners have started. The last one has this number as its `run`.
     pub(super) runs: u64,
 }
 
+/// The delay of one copy of a message.
+#[derive(Clone, Copy)]
+pub(super) struct Delay {
+    pub(super) duration: Duration,
+    pub(super) may_be_overtaken: bool,
+}
+
+/// A started transport, as a sender sees it.
 #[derive(Clone)]
 pub(super) struct Listener {
     pub(super) handler: Arc<dyn Handler>,
@@ -128,8 +137,10 @@ impl MemoryNetwork {
         lock(&self.hub)
     }
 
+    /// The listener at `to`, unless there is none or the link is cut.
     pub(super) fn route(&self, from: &str, to: &str) -> Option<Listener> {
-        let (hub, link) = (self.hub(), (from.to_owned(), to.to_owned()));
+        let hub = self.hub();
+        let link = (from.to_owned(), to.to_owned());
         let listener = hub.listeners.get(to).filter(|_| !hub.cuts.contains(&link))?;
         Some(Listener { cuts: hub.cut_times.get(&link).copied().unwrap_or(0), ..listener.clone() })
     }
@@ -145,19 +156,21 @@ impl Hub {
         self.faults.min_delay + up_to(&mut self.random, spread)
     }
 
-    /// For each copy of a message, draws its delay and whether it may be overtaken.
-    pub(super) fn draw_delays(&mut self) -> Vec<(Duration, bool)> {
+    /// Draws the delay of each copy of a message. A lost message has no copy, and a duplicated one
+    /// has two.
+    pub(super) fn draw_delays(&mut self) -> Vec<Delay> {
         let faults = self.faults;
         if happens(&mut self.random, faults.drop_percent) {
             return Vec::new();
         }
+
         let copies = 1 + usize::from(happens(&mut self.random, faults.duplicate_percent));
         let mut delays = Vec::with_capacity(copies);
         for _ in 0..copies {
             let delay = self.delay();
             let reorder = happens(&mut self.random, faults.reorder_percent);
             let more = if reorder { up_to(&mut self.random, REORDER) } else { Duration::ZERO };
-            delays.push((delay + more, reorder));
+            delays.push(Delay { duration: delay + more, may_be_overtaken: reorder });
         }
         delays
     }

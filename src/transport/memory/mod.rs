@@ -48,7 +48,8 @@ pub struct MemoryTransport {
 
 #[derive(Default)]
 struct Local {
-    handler: Option<Listener>,
+    /// None until the transport has started.
+    listener: Option<Listener>,
     peers: Option<Peers>,
     links: LiteMap<RaftId, Link>,
 }
@@ -59,6 +60,7 @@ struct Link {
     /// The peer's listener instance (`run`) and its count of `set_peers` calls when it admitted
     /// this node. If either changes, the handshake is repeated.
     admitted: Option<(u64, u64)>,
+    /// The current outage was reported to the handler.
     down: bool,
     refusal: Option<Refusal>,
     delayed: Option<DelayQueue>,
@@ -81,33 +83,41 @@ impl MemoryTransport {
         let down = || self.unreachable(&format!("raft id {to}"));
         let (peer, hello) = member(lock(&self.local).peers.as_ref(), to).ok_or_else(down)?;
         let listener = self.network.route(&self.addr, &peer.addr).ok_or_else(down)?;
-        let known = lock(&self.local).links.entry(to).or_default().admitted;
-        let now = Some((listener.run, listener.peer_changes));
-        if known != now {
+
+        let admitted = lock(&self.local).links.entry(to).or_default().admitted;
+        let current = Some((listener.run, listener.peer_changes));
+        if admitted != current {
             // The response to a hello needs the reverse direction.
             self.network.route(&peer.addr, &self.addr).ok_or_else(down)?;
             check_welcome(&hello, &listener.handler.admit(&hello)?)?;
         }
+
         let mut local = lock(&self.local);
         let link = local.links.entry(to).or_default();
-        (link.admitted, link.down, link.refusal) = (now, false, None);
-        let (network, here) = (self.network.clone(), self.addr.clone());
+        link.admitted = current;
+        link.down = false;
+        link.refusal = None;
+
+        let network = self.network.clone();
+        let here = self.addr.clone();
         Ok((Route { network, here, there: peer.addr, from: hello.from, to }, listener))
     }
 
+    /// Reports a failed connection to this node's handler, as unreachable only once per outage.
     fn report(&self, to: RaftId, failure: TransportError) {
         let mut local = lock(&self.local);
-        let Some(listener) = local.handler.clone() else { return };
+        let Some(listener) = local.listener.clone() else { return };
         let link = local.links.entry(to).or_default();
         link.admitted = None;
         let was_down = std::mem::replace(&mut link.down, true);
         let report = match failure {
             TransportError::Refused(refusal) => {
-                Some(refusal).filter(|r| r.is_due(&mut link.refusal))
+                refusal.is_due(&mut link.refusal).then_some(refusal)
             }
             TransportError::Unreachable { .. } | TransportError::Lost { .. } => None,
         };
         drop(local);
+
         if let Some(refusal) = report {
             listener.handler.refused(to, refusal);
         }
@@ -124,10 +134,11 @@ impl MemoryTransport {
             copies.extend(hub.draw_delays().into_iter().map(|delay| (delay, message.clone())));
         }
         drop(hub);
+
         let mut local = lock(&self.local);
         let delayed = &mut local.links.entry(route.to).or_default().delayed;
-        let empty = delayed.as_ref().is_none_or(|f| f.is_empty());
-        if empty && copies.iter().all(|((delay, _), _)| delay.is_zero()) {
+        let none_in_transit = delayed.as_ref().is_none_or(|queue| queue.is_empty());
+        if none_in_transit && copies.iter().all(|(delay, _)| delay.duration.is_zero()) {
             drop(local);
             return route.deliver(listener, copies.into_iter().map(|(_, m)| m).collect());
         }
@@ -184,7 +195,7 @@ impl Transport for MemoryTransport {
         let listener = Listener { handler, run: hub.runs, cuts: 0, peer_changes: 0 };
         hub.listeners.insert(self.addr.clone(), listener.clone());
         drop(hub);
-        lock(&self.local).handler = Some(listener);
+        lock(&self.local).listener = Some(listener);
         Ok(())
     }
 
@@ -192,12 +203,14 @@ impl Transport for MemoryTransport {
         let mut local = lock(&self.local);
         let Local { peers: old, links, .. } = &mut *local;
         links.retain(|id, _| {
-            let (before, after) = (member(old.as_ref(), *id), member(Some(&peers), *id));
+            let before = member(old.as_ref(), *id);
+            let after = member(Some(&peers), *id);
             after.is_some() && before == after
         });
         *old = Some(peers);
-        let run = local.handler.as_ref().map(|listener| listener.run);
+        let run = local.listener.as_ref().map(|listener| listener.run);
         drop(local);
+
         // Admitted peers repeat the handshake with their next message.
         if let Some(listener) = self.network.hub().listeners.get_mut(&self.addr)
             && Some(listener.run) == run
@@ -260,7 +273,7 @@ impl Transport for MemoryTransport {
     }
 
     async fn close(&self) {
-        let Local { handler: listener, links, .. } = std::mem::take(&mut *lock(&self.local));
+        let Local { listener, links, .. } = std::mem::take(&mut *lock(&self.local));
         drop(links);
         let mut hub = self.network.hub();
         if let Some(listener) = listener

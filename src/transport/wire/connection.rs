@@ -92,7 +92,10 @@ impl Connection {
     /// `Refused` if either node refuses the other, `Lost` if the connection failed.
     pub async fn handshake(mut self, hello: pb::Hello) -> Result<Self, TransportError> {
         match self.ask(Frame::Hello(hello.clone())).await? {
-            Frame::Hello(welcome) => Ok(check_welcome(&hello, &welcome).map(|()| self)?),
+            Frame::Hello(welcome) => {
+                check_welcome(&hello, &welcome)?;
+                Ok(self)
+            }
             _ => Err(self.unexpected()),
         }
     }
@@ -104,7 +107,8 @@ impl Connection {
     pub async fn send(self, queue: &mut mpsc::Receiver<Message>) -> Result<(), TransportError> {
         let batches = stream::unfold(queue, |queue| async {
             let first = queue.recv().await?;
-            let (mut size, mut batch) = (first.size(), vec![first]);
+            let mut size = first.size();
+            let mut batch = vec![first];
             while size < BATCH
                 && let Ok(message) = queue.try_recv()
             {
@@ -169,6 +173,7 @@ impl Connection {
             first?;
             read(&mut self.reader).await
         };
+
         let answer = tokio::select! {
             biased;
             answer = reading => answer,
@@ -205,6 +210,7 @@ pub async fn serve(
     let (mut reader, mut writer) = split(io);
     let (answers, mut queue) = mpsc::channel(1);
     let max_request = max_request.max(MIN_REQUEST_LIMIT);
+
     let receiving = async move {
         let answer = receive(&mut reader, &answers, handler, max_request).await?;
         answers.send(answer.unwrap_or_else(Frame::Refused)).await.map_err(io::Error::other)?;
@@ -217,7 +223,8 @@ pub async fn serve(
     tokio::try_join!(receiving, sending).map(drop)
 }
 
-/// Passes the frames of a connection to the handler, and returns the final answer.
+/// Passes the frames of a connection to the handler. Returns the final answer or the refusal that
+/// the caller must send. The outer error means that the connection has failed.
 async fn receive(
     reader: &mut Reader,
     answers: &mpsc::Sender<Frame>,
@@ -229,6 +236,7 @@ async fn receive(
         let reason = format!("a request of {length} bytes exceeds the limit of {max_request}");
         return Ok(Err(malformed(reason)));
     }
+
     let hello = match shape::decode(read_body(reader, length).await?) {
         Ok(Opening { hello: Some(hello), request: None }) => hello,
         Ok(Opening { hello: None, request: Some(request) }) => {
@@ -237,10 +245,12 @@ async fn receive(
         Ok(_) => return Ok(Err(malformed("a connection must begin with a hello or a request"))),
         Err(refusal) => return Ok(Err(refusal)),
     };
+
     match handler.admit(&hello) {
         Ok(welcome) => answers.send(Frame::Hello(welcome)).await.map_err(io::Error::other)?,
         Err(refusal) => return Ok(Err(refusal)),
     }
+
     let fits = |m: &Message, is_snapshot: bool| {
         (m.from(), m.to(), m.snapshot.is_some()) == (hello.from, hello.to, is_snapshot)
     };
@@ -249,7 +259,7 @@ async fn receive(
         if let Err(refusal) = handler.admit(&hello) {
             return Ok(Err(refusal));
         }
-        return Ok(match frame {
+        let answer = match frame {
             Frame::Messages(messages) if messages.iter().all(|m| fits(m, false)) => {
                 handler.messages(hello.from, messages);
                 continue;
@@ -260,7 +270,8 @@ async fn receive(
             Frame::AskHeld(file) => handler.snapshot_held(hello.from, file).map(Frame::Held),
             Frame::End => Ok(Frame::End),
             _ => Err(malformed("an unexpected frame, or a message that does not match the hello")),
-        });
+        };
+        return Ok(answer);
     }
 }
 
@@ -285,8 +296,10 @@ async fn receive_snapshot(
             }
         }
         drop(chunks);
+        // Only the handler's result ends the `select!` below.
         pending().await
     };
+
     let body = stream::poll_fn(move |cx| queue.poll_recv(cx)).boxed();
     tokio::select! {
         result = handler.snapshot(message.from(), message, body) => result,
@@ -311,7 +324,8 @@ async fn read(reader: &mut Reader) -> io::Result<Frame> {
 }
 
 async fn read_body(reader: &mut Reader, length: u32) -> io::Result<Bytes> {
-    let (length, mut bytes) = (check_length(length as usize)?, Vec::new());
+    let length = check_length(length as usize)?;
+    let mut bytes = Vec::new();
     while let missing @ 1.. = length - bytes.len() {
         // The announced length is untrusted, so grow the buffer only as bytes arrive, at most
         // doubling it each time.
@@ -353,6 +367,7 @@ fn check_length(length: usize) -> io::Result<usize> {
     Ok(length)
 }
 
+/// Fails a read or a write that takes longer than [`STALL_TIMEOUT`].
 async fn in_time<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     timeout(STALL_TIMEOUT, step).await.unwrap_or_else(|_| {
         Err(io::Error::new(io::ErrorKind::TimedOut, format!("no progress for {STALL_TIMEOUT:?}")))

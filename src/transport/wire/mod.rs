@@ -152,16 +152,19 @@ impl Message {
     }
 }
 
+/// Puts a message into its envelope, which has the fields that the public `pb::Message` lacks.
 fn wrap(mut message: Message) -> internal::Envelope {
-    let (vitals, Resume { file, offset }) = (message.vitals.take(), message.resume);
-    let vitals = vitals.map(|vitals| *vitals);
+    let vitals = message.vitals.take().map(|vitals| *vitals);
+    let Resume { file, offset } = message.resume;
     internal::Envelope { vitals, file, offset, message: Some(convert::to_wire(message)) }
 }
 
+/// The inverse of [`wrap`]. It validates the fields of the envelope.
 fn unwrap(envelope: internal::Envelope) -> Result<Message, Refusal> {
     let internal::Envelope { vitals, file, offset, message } = envelope;
     let message = message.ok_or_else(|| malformed("truncated, or not a Raft message"))?;
     let message = convert::from_wire(message)?;
+
     if vitals.as_ref().is_some_and(|vitals| vitals.len() > MAX_VITALS) {
         return Err(malformed(format!("health data larger than {MAX_VITALS} bytes")));
     }

@@ -48,12 +48,14 @@ impl Input {
     /// `OutOfRange` if the frame is above the limit.
     pub(super) fn next(&mut self) -> Result<Option<(u8, Bytes)>, Status> {
         if self.begun.is_none() && self.shared.len() >= HEADER {
-            let (kind, length) = (self.shared.get_u8(), self.shared.get_u32_le() as usize);
+            let kind = self.shared.get_u8();
+            let length = self.shared.get_u32_le() as usize;
             if length > self.limit {
                 let reason =
                     format!("a message of {length} bytes exceeds the limit of {}", self.limit);
                 return Err(Status::out_of_range(reason));
             }
+
             self.begun = Some((kind, length));
             if length > LARGE {
                 self.large = BytesMut::with_capacity(length);
@@ -61,11 +63,18 @@ impl Input {
                 self.shared.clear();
             }
         }
+
         let Some((kind, length)) = self.begun else { return Ok(None) };
-        let body = match length > LARGE {
-            true if self.large.len() == length => std::mem::take(&mut self.large),
-            false if self.shared.len() >= length => self.shared.split_to(length),
-            true | false => return Ok(None),
+        let body = if length > LARGE {
+            if self.large.len() != length {
+                return Ok(None);
+            }
+            std::mem::take(&mut self.large)
+        } else {
+            if self.shared.len() < length {
+                return Ok(None);
+            }
+            self.shared.split_to(length)
         };
         self.begun = None;
         Ok(Some((kind, body.freeze())))
@@ -78,15 +87,15 @@ impl Input {
         cx: &mut Context<'_>,
     ) -> Poll<io::Result<usize>> {
         let length = self.begun.map_or(HEADER, |(_, length)| length);
-        let (most, buffer) = if length > LARGE {
+        let (max_read, buffer) = if length > LARGE {
             (length - self.large.len(), &mut self.large)
         } else {
             if self.shared.capacity() < length {
-                let part = std::mem::replace(&mut self.shared, BytesMut::with_capacity(SHARED));
-                self.shared.extend_from_slice(&part);
+                let unparsed = std::mem::replace(&mut self.shared, BytesMut::with_capacity(SHARED));
+                self.shared.extend_from_slice(&unparsed);
             }
             (length - self.shared.len() + READ_AHEAD, &mut self.shared)
         };
-        pin!(io.read_buf(&mut buffer.limit(most))).poll(cx)
+        pin!(io.read_buf(&mut buffer.limit(max_read))).poll(cx)
     }
 }

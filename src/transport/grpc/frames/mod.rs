@@ -57,11 +57,14 @@ pub(super) struct Frames<S = Io> {
     input: Input,
     /// The encoded frames to send. Cleared once all of them are written and flushed.
     output: Vec<u8>,
+    /// How many bytes of `output` the socket has taken.
     written: usize,
-    /// The keep-alive interval and timeout.
-    keepalive: (Duration, Duration),
+    /// This end sends a ping after it has received nothing for this long.
+    ping_interval: Duration,
+    /// The connection fails if nothing is received for this long after a ping.
+    ping_timeout: Duration,
     timer: Pin<Box<Sleep>>,
-    /// Closed while the timer runs. Open it after a reset.
+    /// Skips the polls of `timer` until it fires. Open the gate after resetting a running timer.
     timer_gate: Gate,
     /// When bytes were last received.
     heard: Instant,
@@ -69,22 +72,27 @@ pub(super) struct Frames<S = Io> {
     answered: Instant,
     /// A ping was sent, and nothing has been received since.
     pinged: bool,
-    /// Closed while neither the socket nor the timer has news. Both get only its waker.
+    /// Skips polls until the socket or the timer has woken the task. Both get only this gate's
+    /// waker.
     gate: Gate,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
-    /// Creates the accepting end, which has already read [`OPENING`].
-    pub(super) fn accepted(io: S, (before, after): (Duration, Duration)) -> Self {
-        let keepalive = (before.min(LONGEST_TIMEOUT), after.min(LONGEST_TIMEOUT));
-        let (timer, now) = (Box::pin(sleep(keepalive.0)), Instant::now());
-        let (input, output) = (Input::new(MAX_HANDSHAKE_FRAME), Vec::new());
+    /// Creates the accepting end, which has already read [`OPENING`]. `keepalive` is the interval
+    /// and the timeout of pings.
+    pub(super) fn accepted(io: S, keepalive: (Duration, Duration)) -> Self {
+        let (ping_interval, ping_timeout) = keepalive;
+        let ping_interval = ping_interval.min(LONGEST_TIMEOUT);
+        let ping_timeout = ping_timeout.min(LONGEST_TIMEOUT);
+        let timer = Box::pin(sleep(ping_interval));
+        let now = Instant::now();
         Self {
             io,
-            input,
-            output,
+            input: Input::new(MAX_HANDSHAKE_FRAME),
+            output: Vec::new(),
             written: 0,
-            keepalive,
+            ping_interval,
+            ping_timeout,
             timer,
             timer_gate: Gate::new(),
             heard: now,
@@ -114,13 +122,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
 
     /// As [`Frames::push`], for a `pb::Batch` of these messages.
     pub(super) fn push_batch<'a>(&mut self, messages: impl Iterator<Item = &'a Message>) {
+        // The length is known only after the encoding, so the header is written twice.
         self.begin(MESSAGE, 0);
-        let body = self.output.len();
+        let body_start = self.output.len();
         direct::encode(messages, &mut self.output);
-        let header = header(MESSAGE, self.output.len() - body);
-        self.output[body - input::HEADER..body].copy_from_slice(&header);
+        let header = header(MESSAGE, self.output.len() - body_start);
+        self.output[body_start - input::HEADER..body_start].copy_from_slice(&header);
     }
 
+    /// Queues the header of a frame. The caller must append the body.
     fn begin(&mut self, kind: u8, length: usize) {
         self.output.reserve(input::HEADER + length);
         self.output.extend_from_slice(&header(kind, length));
@@ -164,6 +174,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
         };
         self.begin(kind, body.len());
         self.output.extend_from_slice(body);
+
         // If this is lost, the peer gets the same refusal when it reconnects.
         let flushed = poll_fn(|cx| {
             self.gate.pass(cx);
@@ -199,7 +210,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
 
     /// Reads more bytes. While it waits, it sends queued frames and runs the keep-alive timer.
     fn poll_bytes(&mut self) -> Poll<Result<(), Status>> {
-        let incomplete = self.input.is_mid_frame();
+        let is_mid_frame = self.input.is_mid_frame();
         loop {
             // A write error is returned after the read, because the peer may have sent the reason.
             let flushed = if self.output.is_empty() { Poll::Pending } else { self.poll_flush() };
@@ -211,28 +222,35 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
                 Poll::Ready(_) => break,
                 Poll::Pending => {}
             }
+
             let _ = flushed.map_err(broken)?;
             ready!(self.timer_gate.poll(cx, |cx| self.timer.as_mut().poll(cx)));
             self.on_timer()?;
         }
+
         self.heard = Instant::now();
         if std::mem::take(&mut self.pinged) {
-            self.timer.as_mut().reset(self.heard + self.keepalive.0);
+            self.timer.as_mut().reset(self.heard + self.ping_interval);
             self.timer_gate.open();
         }
-        if incomplete && self.heard - self.answered > self.keepalive.1 / 4 {
+        // On a slow link, the peer's ping waits behind the frame that is still arriving.
+        if is_mid_frame && self.heard - self.answered > self.ping_timeout / 4 {
             self.answer();
         }
         Poll::Ready(Ok(()))
     }
 
+    /// Queues a ping if the peer has been silent, or fails if the last ping is unanswered.
     fn on_timer(&mut self) -> Result<(), Status> {
         if self.pinged {
             return Err(Status::unavailable("the peer stopped responding"));
         }
-        let (now, mut next) = (Instant::now(), self.heard + self.keepalive.0);
+
+        let now = Instant::now();
+        let mut next = self.heard + self.ping_interval;
         if next <= now {
-            (self.pinged, next) = (true, now + self.keepalive.1);
+            self.pinged = true;
+            next = now + self.ping_timeout;
             self.begin(PING, 0);
         }
         self.timer.as_mut().reset(next);
@@ -252,6 +270,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
         if self.output.is_empty() {
             return Poll::Ready(Ok(()));
         }
+
         let cx = &mut Context::from_waker(self.gate.waker());
         while let Some(rest @ [_, ..]) = self.output.get(self.written..) {
             match ready!(Pin::new(&mut self.io).poll_write(cx, rest))? {
@@ -260,6 +279,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
             }
         }
         ready!(Pin::new(&mut self.io).poll_flush(cx))?;
+
         self.written = 0;
         self.output.clear();
         self.output.shrink_to(MAX_KEPT_BUFFER);

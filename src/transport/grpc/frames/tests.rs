@@ -79,7 +79,7 @@ async fn a_frame_may_take_longer_than_the_keepalive() {
     let (mut near, mut far) = ends(100);
     near.push(chunk(10_000));
     // It never pings, and reads 100 bytes a second.
-    far.keepalive.0 = 1000 * SECOND;
+    far.ping_interval = 1000 * SECOND;
     let slowly = async {
         while far.receive::<pb::Batch>().now_or_never().is_none() {
             sleep(SECOND).await;

@@ -39,11 +39,21 @@ pub(super) enum Role {
 /// The CAs that a node trusts.
 pub(super) struct Trust {
     pub(super) roots: Vec<Certificate>,
+    /// `roots`, in the form that rustls needs.
     store: Arc<RootCertStore>,
+    /// The verifiers of the accepting end and of the connecting end of a connection.
     pub(super) servers: Arc<WebPkiServerVerifier>,
     pub(super) clients: Arc<dyn ClientCertVerifier>,
-    /// Only on the port for clients: the CAs behind `clients`, and the verifier of the members.
-    client_port: Option<(Vec<Certificate>, Arc<dyn ClientCertVerifier>)>,
+    /// Only on the port for clients.
+    client_port: Option<ClientPort>,
+}
+
+/// What the port for clients needs in addition to the rest of its [`Trust`].
+struct ClientPort {
+    /// The CAs behind [`Trust::clients`].
+    roots: Vec<Certificate>,
+    /// The verifier that the port for members uses.
+    members: Arc<dyn ClientCertVerifier>,
 }
 
 impl Trust {
@@ -55,6 +65,7 @@ impl Trust {
             let unusable = |e| format!("{:?} cannot be used as a CA: {e}", root.subject);
             store.add(root.der.clone()).map_err(unusable)?;
         }
+
         let store = Arc::new(store);
         let servers = WebPkiServerVerifier::builder_with_provider(store.clone(), provider());
         let clients = WebPkiClientVerifier::builder_with_provider(store.clone(), provider());
@@ -66,21 +77,21 @@ impl Trust {
 
     /// Verifies incoming connections against the CAs of `clients` instead of these.
     pub(super) fn accepting(self, clients: Self) -> Self {
-        Self { clients: clients.clients, client_port: Some((clients.roots, self.clients)), ..self }
+        let client_port = ClientPort { roots: clients.roots, members: self.clients };
+        Self { clients: clients.clients, client_port: Some(client_port), ..self }
     }
 
     pub(super) fn has_roots_of(&self, other: &Self) -> bool {
-        let [own, others] = [self, other].map(|t| t.client_port.as_ref().map(|(roots, _)| roots));
-        self.roots == other.roots && own == others
+        let own_client_roots = self.client_port.as_ref().map(|port| &port.roots);
+        let other_client_roots = other.client_port.as_ref().map(|port| &port.roots);
+        self.roots == other.roots && own_client_roots == other_client_roots
     }
 
     /// Whether this is the port for clients, and the port for members would accept this chain too.
     pub(super) fn is_also_member(&self, chain: &[CertificateDer<'_>]) -> bool {
-        self.client_port.as_ref().zip(chain.split_first()).is_some_and(
-            |((_, members), (leaf, rest))| {
-                members.verify_client_cert(leaf, rest, UnixTime::now()).is_ok()
-            },
-        )
+        let Some(port) = &self.client_port else { return false };
+        let Some((leaf, rest)) = chain.split_first() else { return false };
+        port.members.verify_client_cert(leaf, rest, UnixTime::now()).is_ok()
     }
 
     /// Verifies a chain as a handshake at this time does, except for the host name.
@@ -107,8 +118,10 @@ impl Trust {
     /// whose expiry will make it fail. A file may hold others, such as a former intermediate.
     pub(super) fn needed(&self, chain: &[Certificate], at: Time) -> Vec<Certificate> {
         let fails = |chain: &[Certificate], at| self.verify(chain, Role::Client, at).is_err();
-        let ends = chain.iter().map(|certificate| certificate.not_after);
-        let end = ends.filter(|end| *end >= at && fails(chain, end.saturating_add(1))).min();
+        let expiries = chain.iter().map(|certificate| certificate.not_after);
+        // The first expiry after which the chain no longer verifies.
+        let end = expiries.filter(|end| *end >= at && fails(chain, end.saturating_add(1))).min();
+
         let is_needed = |(index, certificate): &(usize, &Certificate)| {
             let mut without = chain.to_vec();
             without.remove(*index);

@@ -106,6 +106,7 @@ impl Secret {
     }
 }
 
+/// Signs the certificate of a client with the CA of clients, which only the cluster's secret yields.
 fn issue(secret: &[u8; 32], name: &str, private_key: [u8; 32]) -> Result<Credential, Error> {
     let node_ca = KeyPair::derive(secret, NODE_CA)?.public;
     let body = client_body(&issuer(&node_ca), name, &KeyPair::new(&private_key)?);
@@ -129,6 +130,7 @@ impl KeyPair {
         Ok(Self { private, public: public.ok_or_else(unsupported)? })
     }
 
+    /// Derives the key with this label from the secret.
     fn derive(secret: &[u8; 32], label: &[u8]) -> Result<Self, Error> {
         // rustls offers HKDF-SHA256 only as a part of a cipher suite.
         let provider = provider();

@@ -67,7 +67,9 @@ impl Files {
 
     pub(super) fn read_with(tls: &Tls, read: impl Fn(&Path) -> io::Result<Vec<u8>>) -> Self {
         let mut out_of_files = false;
-        let mut one = |field: &str, path: &Path| match (read(path), path.display()) {
+        // If a path cannot be read, it may be a secret or a key by mistake. The arms that detect
+        // this come before the one that quotes the path.
+        let mut read_one = |field: &str, path: &Path| match (read(path), path.display()) {
             _ if path.as_os_str().is_empty() => Err(format!(
                 "{field} is missing: TLS needs three files: cert, key and ca. A secret can replace \
                  them, unless names, operators or client_ca is set"
@@ -97,9 +99,12 @@ impl Files {
                 Err(format!("{path}: {e}; {remedy}"))
             }
         };
-        let (cert, key, ca) = (one("cert", &tls.cert), one("key", &tls.key), one("ca", &tls.ca));
-        let client_ca = tls.client_ca.as_ref().map(|path| one("client_ca", path));
-        let secret = tls.secret_file.as_ref().map(|path| one("secret_file", path));
+
+        let cert = read_one("cert", &tls.cert);
+        let key = read_one("key", &tls.key);
+        let ca = read_one("ca", &tls.ca);
+        let client_ca = tls.client_ca.as_ref().map(|path| read_one("client_ca", path));
+        let secret = tls.secret_file.as_ref().map(|path| read_one("secret_file", path));
         Self { cert, key, ca, client_ca, secret, out_of_files }
     }
 
@@ -114,8 +119,10 @@ impl Files {
         Secret::parse(bytes.as_ref()?).map(Some).map_err(|e| format!("{}: {e}", path.display()))
     }
 
+    /// Parses the files `cert` and `key`, and checks that they belong together.
     pub(super) fn identity(&self, tls: &Tls) -> Result<Arc<Identity>, String> {
-        let (cert, key) = (tls.cert.display(), tls.key.display());
+        let cert = tls.cert.display();
+        let key = tls.key.display();
         let mut chain = certificates(&tls.cert, &parse(&tls.cert, &self.cert)?)?;
         if chain.len() > MAX_CHAIN {
             return Err(format!(
@@ -123,10 +130,12 @@ impl Files {
                  certificate and its intermediate certificates"
             ));
         }
+
         let private = parse(&tls.key, &self.key)?.key().map_err(|e| format!("{key}: {e}"))?;
         let private = provider().key_provider.load_private_key(private).map_err(|_| {
             format!("{key}: the private key is damaged or of an unsupported kind: {ALGORITHMS}")
         })?;
+
         // TLS wants the certificate of the key first, and takes the others in any order.
         let public = private.public_key();
         let is_own = |c: &Certificate| public.as_deref() == Some(c.public_key.as_slice());
@@ -143,11 +152,13 @@ impl Files {
                  again with that extension (`openssl x509 -req -extfile`)"
             ));
         }
+
         let names = leaf.names.clone();
         let ders = chain.iter().map(|certificate| certificate.der.clone()).collect();
         Ok(Arc::new(Identity { chain, names, key: Arc::new(CertifiedKey::new(ders, private)) }))
     }
 
+    /// Parses the files `ca` and `client_ca`, and checks that their CAs do not overlap.
     fn trust(&self, tls: &Tls, roles: &[Role]) -> Result<Arc<Trust>, String> {
         let load = |path: &Path, bytes| {
             let roots = certificates(path, &parse(path, bytes)?)?;
@@ -157,6 +168,7 @@ impl Files {
         let Some((path, bytes)) = tls.client_ca.as_ref().zip(self.client_ca.as_ref()) else {
             return Ok(Arc::new(members));
         };
+
         let clients = load(path, bytes)?;
         if let Some((subject, reason)) = overlap(&members.roots, &clients.roots) {
             return Err(format!(
@@ -260,6 +272,7 @@ impl Requirements<'_> {
         if current.source.as_ref() == Some(files) {
             return (None, None);
         }
+
         // If the current certificate lacks the node's name too, that is no reason to reject the new
         // one.
         let member = self.member.filter(|_| self.fault(current).is_none());
@@ -269,6 +282,7 @@ impl Requirements<'_> {
             Ok(loaded) => return (Some(loaded), None),
             Err(reason) => reason,
         };
+
         let mixed = |identity, trust| self.combine(identity, trust).and_then(working).ok();
         // The new files cannot be used together. Try the new CA file alone first, because removing
         // a CA from it revokes certificates.
@@ -276,14 +290,15 @@ impl Requirements<'_> {
         let is_current = trust.as_ref().is_some_and(|trust| trust.has_roots_of(&current.trust));
         let identity = files.identity(self.tls).ok();
         let identity = identity.filter(|identity| identity.chain != current.identity.chain);
-        let with_ca =
+        let with_new_ca =
             trust.filter(|_| !is_current).and_then(|t| mixed(current.identity.clone(), t));
-        let kept = if is_current || with_ca.is_some() {
+
+        let kept = if is_current || with_new_ca.is_some() {
             "the old certificate stays in use"
         } else {
             "the old CAs stay trusted"
         };
-        let loaded = with_ca.or_else(|| mixed(identity?, current.trust.clone()));
+        let loaded = with_new_ca.or_else(|| mixed(identity?, current.trust.clone()));
         let reload_error = format!("the new files of Config::tls cannot be used, {kept}: {reason}");
         (loaded, Some(reload_error))
     }
@@ -322,6 +337,7 @@ impl Requirements<'_> {
     }
 }
 
+/// Builds the rustls settings of both ends. `servers` and `clients` verify the other end.
 pub(super) fn configs(
     key: Arc<CertifiedKey>,
     servers: Arc<WebPkiServerVerifier>,
@@ -337,6 +353,7 @@ pub(super) fn configs(
     // A resumed session would not present its certificate again, which may have expired.
     server.session_storage = Arc::new(NoServerSessionStorage {});
     server.send_tls13_tickets = 0;
+
     let mut client = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(versions)?
         .with_webpki_verifier(servers)

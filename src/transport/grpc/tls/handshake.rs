@@ -20,7 +20,7 @@ use tokio_rustls::{LazyConfigAcceptor, TlsConnector};
 use super::chain::{self, Role};
 use super::derive::NODE_NAME;
 use super::files::{CLIENT_PORT, Loaded};
-use super::keyring::{Chosen, Keyring, Keys};
+use super::keyring::{ChosenCertificate, Keyring, Keys};
 use super::x509::Names;
 use super::{Io, PeerCertificate, Security, messages};
 use crate::base::lock::lock;
@@ -38,8 +38,8 @@ enum Means<'a> {
 }
 
 impl Security {
-    /// What to use without a shared secret. Without certificates that is any secret: the handshake
-    /// then fails in a way that both ends can explain.
+    /// What to use if the two ends share no secret: the certificates, or else any secret. With such
+    /// a secret, the handshake fails in a way that both ends can explain.
     fn fallback<'a>(&self, keyring: &'a Keyring) -> Result<Means<'a>, String> {
         match keyring.all.last() {
             Some(keys) if !self.has_certificates() => Ok(Means::Secret(keys)),
@@ -62,11 +62,13 @@ impl Security {
             // If TLS is required, the service refuses a plain connection with a clear message.
             return Ok((Io::Plain(io), PeerCertificate::default()));
         }
+
         let mut hello = LazyConfigAcceptor::new(Acceptor::default(), io);
         let start = match (&mut hello).await {
             Ok(start) => start,
             Err(error) => return Err(self.refuse(from, hello.take_io(), error, None).await),
         };
+
         let keyring = self.keyring().map_err(io::Error::other)?;
         let listed = start.client_hello().certificate_authorities().unwrap_or_default();
         let shared = keyring.shared(&listed.iter().map(AsRef::as_ref).collect::<Vec<&[u8]>>());
@@ -74,16 +76,19 @@ impl Security {
             Some(keys) => Means::Secret(keys),
             None => self.fallback(&keyring).map_err(io::Error::other)?,
         };
+        // The explanation for the log, in case the handshake fails over a certificate.
         let (config, cause) = match &means {
             Means::Secret(keys) if shared.is_some() => (&keys.server, Some(messages::WRONG_PORT)),
             Means::Secret(keys) => (&keys.server, Some(messages::OTHER_SECRET)),
             Means::Certificates(loaded) => (&loaded.server, None),
         };
+
         let began = chain::now();
         let stream = match start.into_stream(config.clone()).into_fallible().await {
             Ok(stream) => stream,
             Err((error, io)) => return Err(self.refuse(from, Some(io), error, cause).await),
         };
+
         let peer = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let grant = match &means {
             Means::Secret(keys) => self.grants.add_secret(keys),
@@ -148,9 +153,11 @@ impl Security {
         let Some(first) = servers.first().cloned() else {
             return Err(DialError::silent("the address has no host name"));
         };
+
         let keyring = self.keyring().map_err(DialError::silent)?;
         let fallback = self.fallback(&keyring).map_err(DialError::silent)?;
         let (connector, verifier) = connector(&keyring, &fallback, servers);
+
         let io = socket::connect(target, addr).await?;
         let began = chain::now();
         let stream = match connector.connect(first, io).await {
@@ -170,12 +177,14 @@ impl Security {
                 return Err(DialError { reason, heard });
             }
         };
+
         let peer = stream.get_ref().1.peer_certificates().unwrap_or_default();
         // An operator that has taken over a member's address must not receive the log.
         if node.is_some() && peer.first().is_some_and(|c| Names::of(c).is_operator(tls)) {
             let reason = "the peer's certificate is an operator's, not a member's (Config::tls)";
             return Err(DialError { reason: reason.to_owned(), heard: Heard::Rejection });
         }
+
         lock(&self.with_tls).extend(node);
         let shared = peer.first().and_then(|leaf| keyring.claimed_by(leaf));
         let grant = match shared.map_or(fallback, Means::Secret) {
@@ -191,16 +200,21 @@ fn connector(
     keyring: &Arc<Keyring>,
     fallback: &Means<'_>,
     names: Vec<ServerName<'static>>,
-) -> (TlsConnector, Arc<AnyOf>) {
+) -> (TlsConnector, Arc<AnyNameVerifier>) {
     let (mut client, verifier) = match fallback {
         Means::Secret(keys) => ((*keys.client).clone(), keys.servers.clone()),
         Means::Certificates(loaded) => ((*loaded.client).clone(), loaded.trust.servers.clone()),
     };
-    let verifier =
-        Arc::new(AnyOf { keyring: keyring.clone(), verifier, names, refused: OnceLock::new() });
+    let verifier = Arc::new(AnyNameVerifier {
+        keyring: keyring.clone(),
+        verifier,
+        names,
+        refused: OnceLock::new(),
+    });
     client.dangerous().set_certificate_verifier(verifier.clone());
     let otherwise = client.client_auth_cert_resolver.clone();
-    client.client_auth_cert_resolver = Arc::new(Chosen { keyring: keyring.clone(), otherwise });
+    client.client_auth_cert_resolver =
+        Arc::new(ChosenCertificate { keyring: keyring.clone(), otherwise });
     (TlsConnector::from(Arc::new(client)), verifier)
 }
 
@@ -218,7 +232,7 @@ fn expected(tls: &Tls, addr: &str, node: Option<NodeId>) -> Vec<String> {
 /// Verifies a certificate as usual, but accepts any of several names, or a node with any of several
 /// secrets.
 #[derive(Debug)]
-struct AnyOf {
+struct AnyNameVerifier {
     keyring: Arc<Keyring>,
     verifier: Arc<WebPkiServerVerifier>,
     /// The acceptable names; never empty.
@@ -227,7 +241,7 @@ struct AnyOf {
     refused: OnceLock<Names>,
 }
 
-impl ServerCertVerifier for AnyOf {
+impl ServerCertVerifier for AnyNameVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -240,6 +254,7 @@ impl ServerCertVerifier for AnyOf {
             let name = ServerName::try_from(NODE_NAME).map_err(|_| Error::UnsupportedNameType)?;
             return keys.servers.verify_server_cert(end_entity, &[], &name, ocsp, now);
         }
+
         let mut refused = Error::InvalidCertificate(CertificateError::NotValidForName);
         for name in &self.names {
             match self.verifier.verify_server_cert(end_entity, intermediates, name, ocsp, now) {

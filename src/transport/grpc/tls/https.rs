@@ -16,6 +16,7 @@ use crate::base::lock::lock;
 use crate::base::tasks;
 use crate::config::Tls;
 
+/// The certificate that each new HTTPS connection gets. It changes when its files do.
 #[derive(Debug)]
 pub(crate) struct ServerCertificate {
     paths: Tls,
@@ -54,10 +55,13 @@ impl ServerCertificate {
             tokio::time::sleep(RECHECK).await;
             let paths = self.paths.clone();
             let Ok(files) = tasks::blocking(move || Files::read(&paths)).await else { continue };
-            // A half-written file may lack an intermediate certificate.
-            if previous.replace(files.clone()).as_ref() != Some(&files) {
+            // Wait for two equal reads, because a half-written file may lack an intermediate
+            // certificate.
+            let earlier = previous.replace(files.clone());
+            if earlier.as_ref() != Some(&files) {
                 continue;
             }
+
             let problem = self.take(&files, &log).err();
             if let Some(reason) = problem.as_ref().filter(|_| problem != reported) {
                 warn!(log, "the files for HTTPS cannot be used; the old certificate stays"; "reason" => %reason);
@@ -66,6 +70,7 @@ impl ServerCertificate {
         }
     }
 
+    /// Starts using the certificate in these files, if it is valid now.
     fn take(&self, files: &Files, log: &Logger) -> Result<(), String> {
         let new = identity(files, &self.paths)?;
         let dates = new.chain.first().map(|leaf| leaf.not_before..=leaf.not_after);

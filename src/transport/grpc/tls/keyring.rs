@@ -36,7 +36,9 @@ pub(super) struct Keys {
     /// The name of its CAs, in the form of [`Certificate::issuer`].
     pub(super) issuer: String,
     key: Arc<CertifiedKey>,
+    /// Verifies the certificates of nodes that accept a connection.
     pub(super) servers: Arc<WebPkiServerVerifier>,
+    /// The rustls settings for accepting, and those for connecting.
     pub(super) server: Arc<ServerConfig>,
     pub(super) client: Arc<ClientConfig>,
 }
@@ -94,12 +96,12 @@ impl Keyring {
 
 /// Presents the certificate of the secret that the accepting end has chosen, if any.
 #[derive(Debug)]
-pub(super) struct Chosen {
+pub(super) struct ChosenCertificate {
     pub(super) keyring: Arc<Keyring>,
     pub(super) otherwise: Arc<dyn ResolvesClientCert>,
 }
 
-impl ResolvesClientCert for Chosen {
+impl ResolvesClientCert for ChosenCertificate {
     fn resolve(&self, listed: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
         match self.keyring.shared(listed) {
             Some(keys) => Some(keys.key.clone()),

@@ -73,7 +73,7 @@ pub(super) fn dialled(error: &io::Error, names: &str, shown: Option<&Names>) -> 
 /// after the handshake. Returns `None` if TLS is not the cause.
 pub(in crate::transport::grpc) fn ended(error: &(dyn StdError + 'static)) -> Option<String> {
     match find(error)? {
-        Error::AlertReceived(alert) => Some(ours(*alert)),
+        Error::AlertReceived(alert) => Some(explain_alert(*alert)),
         other => Some(format!("TLS failed: {other}")),
     }
 }
@@ -86,15 +86,14 @@ pub(super) fn accepted(error: &(dyn StdError + 'static), is_client_port: bool) -
         Some(Error::NoCertificatesPresented) if is_client_port => {
             format!("it presents no certificate: {FOR_CLIENTS}")
         }
-        Some(Error::InvalidCertificate(E::UnknownIssuer | E::BadSignature)) => match is_client_port
-        {
-            true => format!("its certificate is from another CA: {FOR_CLIENTS}"),
-            false => {
-                "its certificate is not signed by the CA in Config::tls of this node: a member \
-                needs one from `ca`, and a client must use the port for clients"
-                    .to_owned()
-            }
-        },
+        Some(Error::InvalidCertificate(E::UnknownIssuer | E::BadSignature)) if is_client_port => {
+            format!("its certificate is from another CA: {FOR_CLIENTS}")
+        }
+        Some(Error::InvalidCertificate(E::UnknownIssuer | E::BadSignature)) => {
+            "its certificate is not signed by the CA in Config::tls of this node: a member \
+            needs one from `ca`, and a client must use the port for clients"
+                .to_owned()
+        }
         Some(Error::InvalidCertificate(E::InvalidPurpose | E::InvalidPurposeContext { .. }))
             if is_client_port =>
         {
@@ -110,14 +109,14 @@ pub(super) fn accepted(error: &(dyn StdError + 'static), is_client_port: bool) -
 /// Why a handshake has failed. The other node's certificate must be made for `names`.
 fn handshake_failure(error: &(dyn StdError + 'static), names: &str) -> String {
     if let Some(Error::InvalidCertificate(reason)) = find(error) {
-        return theirs(reason, names);
+        return explain_peer_certificate(reason, names);
     }
     ended(error)
         .unwrap_or_else(|| format!("the connection broke during the TLS handshake: {error}"))
 }
 
 /// Explains why this node refuses the peer's certificate.
-fn theirs(reason: &CertificateError, names: &str) -> String {
+fn explain_peer_certificate(reason: &CertificateError, names: &str) -> String {
     use CertificateError as E;
     match reason {
         E::Expired | E::ExpiredContext { .. } => {
@@ -176,7 +175,7 @@ pub(super) fn withdrawn(whose: &str, error: &Error) -> String {
 }
 
 /// Explains an alert from the peer.
-fn ours(alert: AlertDescription) -> String {
+fn explain_alert(alert: AlertDescription) -> String {
     refusal(alert).map_or_else(|| format!("the other node ended TLS: {alert:?}"), |r| r.to_string())
 }
 

@@ -59,7 +59,7 @@ const RECHECK: Duration = Duration::from_secs(1);
 pub(super) struct PeerCertificate {
     /// `None` without TLS.
     names: Option<Arc<Names>>,
-    /// It is derived from a secret, so it names no host.
+    /// The certificate is derived from a secret, so it names no host.
     is_from_secret: bool,
 }
 
@@ -79,6 +79,7 @@ pub(super) struct Security {
     roles: &'static [Role],
     /// Id and address of this node, once they are known.
     member: Mutex<Option<(NodeId, String)>>,
+    /// The open TLS connections, which are ended when their certificates or secrets become invalid.
     grants: Grants,
     /// The secrets, or why they cannot be used.
     keyring: Mutex<Result<Arc<Keyring>, String>>,
@@ -191,7 +192,11 @@ impl Security {
         if !tls.has_certificates() {
             return Ok(());
         }
-        self.loaded().map_err(wrong)?.validity.as_ref().map_err(|reason| wrong(reason.clone()))?;
+
+        let loaded = self.loaded().map_err(wrong)?;
+        if let Err(reason) = &loaded.validity {
+            return Err(wrong(reason.clone()));
+        }
         match tls.names.iter().find(|(_, name)| ServerName::try_from(name.as_str()).is_err()) {
             Some((node, name)) => Err(wrong(format!(
                 "names: {name:?} of node {node} is neither a host name nor an IP address"
@@ -249,12 +254,14 @@ impl Security {
     }
 
     fn notice_at(&self, now: Time) -> Option<String> {
-        let (tls, member) = (self.tls.as_ref()?, lock(&self.member).clone());
+        let tls = self.tls.as_ref()?;
+        let member = lock(&self.member).clone();
         let member = member.as_ref().map(|(node, addr)| (*node, addr.as_str()));
         let secret_error = self.keyring().err().or_else(|| lock(&self.secret_error).clone());
         if !tls.has_certificates() {
             return secret_error;
         }
+
         let loaded = match self.loaded() {
             Ok(loaded) => loaded,
             Err(reason) => return Some(reason),
@@ -267,6 +274,7 @@ impl Security {
                 "the revocation list in {ca} has no effect: to revoke a certificate, replace the CA"
             )
         });
+
         let reload_error = lock(&self.reload_error).clone();
         let all: Vec<String> =
             [secret_error, reload_error, in_use, ignored].into_iter().flatten().collect();
@@ -291,7 +299,8 @@ impl Security {
         let mut previous = None;
         loop {
             sleep(RECHECK).await;
-            let (this, tls) = (self.clone(), tls.clone());
+            let this = self.clone();
+            let tls = tls.clone();
             let read =
                 tasks::blocking(move || this.reread(Files::read(&tls), previous, chain::now()));
             // An error means that the runtime is shutting down.
@@ -310,9 +319,11 @@ impl Security {
 
     /// Starts using as much of these files as is valid.
     fn take(&self, files: &Files, now: Time) {
-        let (Some(tls), member) = (&self.tls, lock(&self.member).clone()) else { return };
+        let Some(tls) = &self.tls else { return };
+        let member = lock(&self.member).clone();
         let member = member.as_ref().map(|(node, addr)| (*node, addr.as_str()));
         let required = Requirements { tls, roles: self.roles, member, now };
+
         let (loaded, reload_error) = match self.loaded() {
             Ok(current) => required.renew(files, &current),
             Err(_) => (required.load(files).ok(), None),
@@ -322,6 +333,7 @@ impl Security {
             info!(self.log, "certificates reloaded; new connections use them");
         }
         *lock(&self.reload_error) = reload_error;
+
         let refused = files.secret(tls).and_then(|secret| self.take_secret(secret)).err();
         *lock(&self.secret_error) = refused.map(|reason| {
             format!("the new files of Config::tls cannot be used, the old secrets stay: {reason}")
@@ -355,7 +367,9 @@ impl Security {
         if let Ok(keyring) = self.keyring() {
             self.grants.retain_secrets(&keyring);
         }
-        let (trust, log) = (self.loaded().ok()?.trust.clone(), self.log.clone());
+
+        let trust = self.loaded().ok()?.trust.clone();
+        let log = self.log.clone();
         let due: Vec<Arc<Grant>> = self.grants.due(&trust, now);
         (!due.is_empty()).then_some(move || {
             let ended: Vec<&str> =

@@ -70,6 +70,7 @@ pub(super) fn check_member(tls: &Tls, has: &Names, node: NodeId, addr: &str) -> 
             has.describe()
         ));
     }
+
     let named = tls.names.get(&node);
     // A node of an earlier release sends no address, so the name may be empty.
     let name = named.map_or_else(|| host(addr), String::as_str);
@@ -80,6 +81,7 @@ pub(super) fn check_member(tls: &Tls, has: &Names, node: NodeId, addr: &str) -> 
             has.describe()
         ));
     }
+
     let mut others = tls.names.iter().filter(|(id, _)| **id != node);
     if named.is_none() && others.any(|(_, name)| has.covers(name)) {
         return Err(format!(

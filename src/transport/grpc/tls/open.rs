@@ -31,6 +31,7 @@ pub(in crate::transport::grpc) struct Grant {
     waker: AtomicWaker,
 }
 
+/// What the two ends have used in their handshake.
 enum Basis {
     /// The secret with this [`Keys::issuer`].
     Secret(String),
@@ -45,8 +46,13 @@ struct Chains {
     /// certificate of another CA.
     own: Option<Vec<Certificate>>,
     peer: Vec<Certificate>,
-    /// The CAs and the time of the last verification.
-    verified: Mutex<(Arc<Trust>, Time)>,
+    verified: Mutex<Verification>,
+}
+
+/// The CAs and the time of a connection's last verification.
+struct Verification {
+    trust: Arc<Trust>,
+    at: Time,
 }
 
 impl Grant {
@@ -61,21 +67,24 @@ impl Grant {
         cx: &Context<'_>,
     ) -> io::Result<Pin<&'a mut S>> {
         self.waker.register(cx.waker());
-        let ended = |reason: &String| io::Error::new(io::ErrorKind::InvalidData, reason.clone());
-        self.ended.get().map(ended).map_or(Ok(Pin::new(io)), Err)
+        match self.ended.get() {
+            Some(reason) => Err(io::Error::new(io::ErrorKind::InvalidData, reason.clone())),
+            None => Ok(Pin::new(io)),
+        }
     }
 
     /// The time from the last verification until the next certificate expires.
     pub(super) fn time_left(&self) -> Option<Duration> {
         let chains = self.chains()?;
-        let since = lock(&chains.verified).1;
+        let since = lock(&chains.verified).at;
         let left = chains.next_expiry(since)?.saturating_sub(since);
         Some(Duration::from_secs(left.try_into().ok()?))
     }
 
     /// Verifies both certificates, and ends the connection if one fails. Returns the reason then.
     pub(super) fn verify(&self, trust: &Arc<Trust>, now: Time) -> Option<&str> {
-        Some(self.end(self.chains()?.fault(trust, now)?))
+        let reason = self.chains()?.fault(trust, now)?;
+        Some(self.end(reason))
     }
 
     fn chains(&self) -> Option<&Chains> {
@@ -100,17 +109,20 @@ impl Chains {
 
     fn is_due(&self, trust: &Arc<Trust>, now: Time) -> bool {
         let verified = lock(&self.verified);
-        let expired = self.next_expiry(verified.1).is_some_and(|end| end < now);
-        expired || !Arc::ptr_eq(&verified.0, trust)
+        let expired = self.next_expiry(verified.at).is_some_and(|end| end < now);
+        expired || !Arc::ptr_eq(&verified.trust, trust)
     }
 
+    /// Verifies the chains of both ends, and records the verification. Returns why one has failed.
     fn fault(&self, trust: &Arc<Trust>, now: Time) -> Option<String> {
-        *lock(&self.verified) = (trust.clone(), now);
-        let theirs = if self.role == Role::Server { Role::Client } else { Role::Server };
-        let peer = trust.verify(&self.peer, theirs, now).map_err(|e| ("the other node", e));
-        let own = || self.own.iter().try_for_each(|own| trust.verify(own, self.role, now));
-        let (whose, error) = peer.and_then(|()| own().map_err(|e| ("this node", e))).err()?;
-        Some(messages::withdrawn(whose, &error))
+        *lock(&self.verified) = Verification { trust: trust.clone(), at: now };
+
+        let peer_role = if self.role == Role::Server { Role::Client } else { Role::Server };
+        if let Err(error) = trust.verify(&self.peer, peer_role, now) {
+            return Some(messages::withdrawn("the other node", &error));
+        }
+        let error = trust.verify(self.own.as_ref()?, self.role, now).err()?;
+        Some(messages::withdrawn("this node", &error))
     }
 }
 
@@ -131,7 +143,7 @@ impl Grants {
             role,
             own: loaded.validity.is_ok().then(|| loaded.identity.chain.clone()),
             peer: peer.iter().filter_map(Certificate::parse).collect(),
-            verified: Mutex::new((loaded.trust.clone(), now)),
+            verified: Mutex::new(Verification { trust: loaded.trust.clone(), at: now }),
         }))
     }
 

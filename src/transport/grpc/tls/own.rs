@@ -44,15 +44,17 @@ pub(super) fn verify(
                 .to_owned(),
         ));
     }
-    let at = |time| roles.iter().try_for_each(|role| trust.verify(chain, *role, time));
-    let time = match at(now) {
+
+    let verify_at = |time| roles.iter().try_for_each(|role| trust.verify(chain, *role, time));
+    let time = match verify_at(now) {
         Ok(()) => now,
         Err(error) => {
             let mut dates = chain.iter().flat_map(|c| [c.not_before, c.not_after]);
-            let valid = dates.find(|date| at(*date).is_ok());
+            let valid = dates.find(|date| verify_at(*date).is_ok());
             valid.ok_or_else(|| refused(explain(tls, chain, &error)))?
         }
     };
+
     if roles.contains(&Role::Server) {
         leaf.names.check().map_err(refused)?;
     }
@@ -62,7 +64,8 @@ pub(super) fn verify(
 fn explain(tls: &Tls, chain: &[Certificate], error: &Error) -> String {
     use CertificateError as E;
     let Error::InvalidCertificate(error) = error else { return format!("is refused: {error}") };
-    let (cert, ca) = (tls.cert.display(), tls.ca.display());
+    let cert = tls.cert.display();
+    let ca = tls.ca.display();
     match error {
         E::UnknownIssuer => {
             let is_last = |c: &&Certificate| {
@@ -114,6 +117,7 @@ impl Validity {
         };
         let due = self.named(tls).chain(root).filter(|(_, certificate)| is_due(certificate));
         let (name, certificate) = due.min_by_key(|(_, certificate)| certificate.not_after)?;
+
         let date = date(certificate.not_after);
         // Coarse units, because each change of the text is logged.
         let left = match certificate.not_after.saturating_sub(now) {

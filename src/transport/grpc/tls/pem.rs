@@ -40,11 +40,13 @@ impl Pem {
                     "PEM block {number} has no {line} line: the file is truncated or damaged; copy it again"
                 )
             };
+
             let next = rest.split_once(BEGIN);
             if next.map_or(rest, |(before, _)| before).contains(END) {
                 return Err(incomplete("valid BEGIN"));
             }
             let Some((_, block)) = next else { break };
+
             let (label, block) = block.split_once(DASHES).ok_or_else(|| incomplete("END"))?;
             let ended = block.split_once(&format!("{END}{label}{DASHES}"));
             let ended = ended.filter(|(body, _)| !body.contains(BEGIN));
@@ -76,6 +78,7 @@ impl Pem {
                 "PEM block {number} is {format}: convert it with `openssl {command} -in FILE`"
             ));
         }
+
         if all.is_empty() {
             let content = self.content();
             return Err(format!(
@@ -112,6 +115,7 @@ impl Pem {
         self.blocks.iter().any(|block| block.label == "X509CRL")
     }
 
+    /// Describes what the file holds, for an error about something that it lacks.
     fn content(&self) -> &'static str {
         match self.blocks.last().map(|block| block.label.as_str()) {
             None => self.instead,
@@ -153,6 +157,7 @@ fn compact(bytes: &[u8]) -> String {
     lines.flat_map(str::split_whitespace).collect()
 }
 
+/// Guesses the format of a file without PEM blocks. `text` is the result of [`compact`].
 fn other_format(bytes: &[u8], text: &str) -> &'static str {
     match bytes {
         _ if bytes.trim_ascii().is_empty() => "the file is empty",

@@ -28,6 +28,13 @@ const ATTRIBUTES: [(&[u8], &str); 8] = [
     (&[0x09, 0x92, 0x26, 0x89, 0x93, 0xf2, 0x2c, 100, 1, 25], "DC"),
 ];
 
+// The context-specific tags of a certificate's fields, and those of its alternative names.
+const VERSION_TAG: u32 = 0;
+const EXTENSIONS_TAG: u32 = 3;
+const DNS_NAME_TAG: u32 = 2;
+const URI_TAG: u32 = 6;
+const IP_ADDRESS_TAG: u32 = 7;
+
 /// A certificate, with the fields that rustls does not expose.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Certificate {
@@ -38,6 +45,7 @@ pub(super) struct Certificate {
     pub(super) not_before: Time,
     pub(super) not_after: Time,
     pub(super) is_ca: bool,
+    /// Whether the certificate is of X.509 version 3, the only one that can have extensions.
     pub(super) has_extensions: bool,
     pub(super) names: Names,
 }
@@ -62,13 +70,16 @@ impl Certificate {
         let fields = children(signed)?;
         // Version 1 is the default, and has no field.
         let (version, fields) = match fields.split_first()? {
-            (version, rest) if is_tagged(*version, 0) => (first(version.value())?.value(), rest),
+            (version, rest) if is_tagged(*version, VERSION_TAG) => {
+                (first(version.value())?.value(), rest)
+            }
             _ => (&[0][..], &fields[..]),
         };
         let [_serial, _algorithm, issuer, validity, subject, key, optional @ ..] = fields else {
             return None;
         };
         let [not_before, not_after] = children(*validity)?[..] else { return None };
+
         let subject = attributes(*subject)?;
         let common = subject.iter().filter(|(id, _)| *id == COMMON_NAME);
         let common = common.filter_map(|(_, value)| text(value)).map(str::to_owned).collect();
@@ -80,11 +91,14 @@ impl Certificate {
             not_before: time(not_before)?,
             not_after: time(not_after)?,
             is_ca: false,
+            // Version 3 is encoded as 2.
             has_extensions: version == [2],
             names: Names { common, ..Names::default() },
         };
-        if let Some(extensions) = optional.iter().find(|field| is_tagged(**field, 3)) {
+
+        if let Some(extensions) = optional.iter().find(|field| is_tagged(**field, EXTENSIONS_TAG)) {
             for extension in children(first(extensions.value())?)? {
+                // The optional item in the middle is the flag `critical`.
                 let ([id, value] | [id, _, value]) = children(extension)?[..] else { return None };
                 certificate.read_extension(id.value(), value.value());
             }
@@ -99,11 +113,12 @@ impl Certificate {
             self.is_ca = items.iter().any(|ca| ca.tag() == Tag::Boolean && ca.value() != [0]);
         } else if id == ALTERNATIVE_NAMES {
             let of_kind = |kind| items.iter().filter(move |name| is_tagged(**name, kind));
-            let dns = of_kind(2).map(|name| String::from_utf8_lossy(name.value()).into_owned());
+            let dns = of_kind(DNS_NAME_TAG)
+                .map(|name| String::from_utf8_lossy(name.value()).into_owned());
             self.names.dns.extend(dns);
-            let uris = of_kind(6).filter_map(|uri| str::from_utf8(uri.value()).ok());
+            let uris = of_kind(URI_TAG).filter_map(|uri| str::from_utf8(uri.value()).ok());
             self.names.uris.extend(uris.map(str::to_owned));
-            self.names.ips.extend(of_kind(7).filter_map(|name| ip(name.value())));
+            self.names.ips.extend(of_kind(IP_ADDRESS_TAG).filter_map(|name| ip(name.value())));
         }
     }
 }
@@ -124,7 +139,8 @@ fn children(parent: AnyRef<'_>) -> Option<Vec<AnyRef<'_>>> {
     if !matches!(parent.tag(), Tag::Sequence | Tag::Set) {
         return None;
     }
-    let (mut reader, mut items) = (SliceReader::new(parent.value()).ok()?, Vec::new());
+    let mut reader = SliceReader::new(parent.value()).ok()?;
+    let mut items = Vec::new();
     while !reader.is_finished() {
         items.push(AnyRef::decode(&mut reader).ok()?);
     }
