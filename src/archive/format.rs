@@ -30,6 +30,7 @@ pub(super) const SEGMENTS: &str = "segments";
 pub(super) const BASES: &str = "bases";
 pub(super) const RESERVE: &str = "reserve";
 
+/// Encodes a record as a *frame*: the magic, a checksum, the version, the length and the record.
 pub(super) fn frame(record: &impl Message) -> Bytes {
     let body = record.encode_to_vec();
     let checked = [&VERSION.to_le_bytes()[..], &(body.len() as u64).to_le_bytes(), &body].concat();
@@ -48,7 +49,9 @@ pub(super) fn unframe<T: Message + Default>(name: &str, bytes: &[u8]) -> Result<
     let mut rest = whole().ok_or_else(|| damaged(name, "it is cut off, or of another format"))?;
     let crc32 = rest.get_u32_le();
     check(name, rest, crc32)?;
-    let (version, _length) = (rest.get_u32_le(), rest.get_u64_le());
+
+    let version = rest.get_u32_le();
+    let _length = rest.get_u64_le();
     if version != VERSION {
         let reason = format!("{name} has version {version} of the format: upgrade raftline");
         return Err(Error::Config { field: "archive", reason });
@@ -121,8 +124,8 @@ impl Id {
 impl Entry {
     /// The digest of the replies to one entry of a batch, as the archive holds it.
     pub(super) fn replies_at(index: u64, digests: &[(u64, ReplyDigest)]) -> Option<u64> {
-        let (_, digest) =
-            digests[digests.binary_search_by_key(&index, |(index, _)| *index).ok()?];
+        let position = digests.binary_search_by_key(&index, |(index, _)| *index).ok()?;
+        let (_, digest) = digests[position];
         Some(u64::from(digest.outcomes) << 32 | u64::from(digest.content))
     }
 }

@@ -22,11 +22,16 @@ const MAX_SKEW: u64 = 60_000;
 const BEFORE_KEPT_TIMES: u64 = 1;
 
 impl Ledger {
+    /// Applies a segment that was read. The archiver takes the same steps while it builds a segment.
     pub(super) fn add(&mut self, segment: &Segment) {
         self.create(segment);
         self.delete(segment);
-        segment.pieces.iter().for_each(|piece| self.add_piece(piece, segment.time));
-        segment.bases.iter().for_each(|base| self.add_base(base.clone()));
+        for piece in &segment.pieces {
+            self.add_piece(piece, segment.time);
+        }
+        for base in &segment.bases {
+            self.add_base(base.clone());
+        }
         self.revoke(&segment.revoked);
         self.finish(segment);
     }
@@ -48,12 +53,16 @@ impl Ledger {
         }
     }
 
+    /// The last step of a segment: takes its time, and its list of lagging groups.
     pub(super) fn finish(&mut self, segment: &Segment) {
         self.note_restoring(segment);
         self.applied = segment.applied;
-        (self.time, self.lagging) = (segment.time, segment.lagging.clone());
+        self.time = segment.time;
+        self.lagging = segment.lagging.clone();
     }
 
+    /// Withdraws bases whose replicas have turned out to differ. The first base of a span is only
+    /// marked, because its times have no other base.
     pub(super) fn revoke(&mut self, bases: &[Id]) {
         for id in bases {
             let Some(group) = self.groups.get_mut(&id.number) else { continue };
@@ -68,9 +77,12 @@ impl Ledger {
         }
     }
 
+    /// Extends the last span of the piece's group. A gap before the piece, or a restore at its end,
+    /// begins a new span.
     pub(super) fn add_piece(&mut self, piece: &Piece, now: u64) {
         let Some(group) = self.groups.get_mut(&piece.group) else { return };
         if !group.is_continued_by(piece) {
+            // A restore within the gap has replaced a state that the archive lacks.
             if let Some(span) = group.spans.last_mut()
                 && span.last.index < piece.restored_at
                 && piece.restored_at <= piece.start.index
@@ -80,27 +92,31 @@ impl Ledger {
             }
             group.begin_span(piece.start, piece.gap_from);
         }
+
         group.program_version = group.program_version.max(piece.program_version);
         let Some(span) = group.spans.last_mut() else { return };
         if piece.changed > 0 {
             if piece.first_time < span.last_time {
                 span.setbacks.insert(piece.start.index, piece.first_time);
             }
-            (span.changed, span.last_time) = (piece.changed, piece.last_time);
+            span.changed = piece.changed;
+            span.last_time = piece.last_time;
             let is_first = |base: &&mut Base| base.chapter == 0 && base.mark.index < piece.changed;
-            span.bases.iter_mut().filter(is_first).for_each(|base| base.chapter = self.id.number);
+            for base in span.bases.iter_mut().filter(is_first) {
+                base.chapter = self.id.number;
+            }
             group.cost = group.cost.saturating_add(piece.size).saturating_add(PIECE_COST);
             group.changed_since.get_or_insert(now);
         }
         span.last = piece.last;
+
         if piece.replaced_at > 0 {
             self.undo = now.max(self.undo.saturating_add(1));
-            (span.last.index, span.undo) = (piece.last.index.saturating_sub(1), Some(self.undo));
+            span.last.index = piece.last.index.saturating_sub(1);
+            span.undo = Some(self.undo);
             let until = piece.replaced_at.max(span.last_time);
-            group.begin_span(
-                piece.last,
-                if until.saturating_sub(now) > MAX_SKEW { now } else { until },
-            );
+            let is_too_far_ahead = until.saturating_sub(now) > MAX_SKEW;
+            group.begin_span(piece.last, if is_too_far_ahead { now } else { until });
         }
     }
 
@@ -147,6 +163,7 @@ impl Ledger {
         let end = group.deleted.or((!group.has_base()).then_some(self.time));
         covered.extend(end.map(|end| (end.saturating_add(1), u64::MAX)));
         covered.sort_unstable();
+
         let mut gaps = Vec::new();
         for (from, after) in covered {
             let first = next.unwrap_or(from).max(cutoff);
@@ -175,12 +192,14 @@ impl Ledger {
             );
         }
         gaps.sort_unstable_by_key(|gap| *gap.start());
+
         let mut time = self.newest();
         for gap in gaps.iter().rev() {
             if gap.contains(&time) {
                 time = gap.start().checked_sub(1)?;
             }
         }
+
         let first = self.groups.values().map(|group| group.created).min();
         first.is_none_or(|first| first <= time).then_some(time)
     }
@@ -213,12 +232,12 @@ impl Ledger {
     /// The first time at which every group has a base and all its archived commands, and the group
     /// that determines it.
     pub(super) fn latest(&self) -> Option<(u64, &Group)> {
-        let of = |span: &Span| {
-            span.last_time
-                .max(span.usable().filter(|b| b.is_sound()).map(|b| b.time).min().unwrap_or(0))
+        let time_of = |span: &Span| {
+            let first_base = span.usable().filter(|b| b.is_sound()).map(|b| b.time).min();
+            span.last_time.max(first_base.unwrap_or(0))
         };
         let live = self.groups.values().filter(|group| group.deleted.is_none());
-        live.filter_map(|group| Some((of(group.spans.last()?), group)))
+        live.filter_map(|group| Some((time_of(group.spans.last()?), group)))
             .max_by_key(|(time, _)| *time)
     }
 
@@ -232,11 +251,14 @@ impl Ledger {
         self.groups.retain(|_, group| group.deleted.is_none_or(|time| time >= cutoff));
         self.mixed.retain(|times| times.before.is_none_or(|time| time >= cutoff));
         self.lagging.retain(|id, _| self.groups.contains_key(id));
+
         for Group { spans, created, .. } in self.groups.values_mut() {
             if spans.iter().flat_map(Span::usable).any(|base| base.time <= cutoff) {
                 // Its history has begun, so each kept time outside its spans is in a gap.
                 *created = (*created).max(BEFORE_KEPT_TIMES);
             }
+
+            // The newest span with a base stays, however old it is.
             let newest = spans.iter().rposition(|span| span.usable().next().is_some());
             let mut numbers = 0..;
             spans.retain(|span| numbers.next() == newest || span.until.is_none_or(|t| t >= cutoff));
@@ -247,6 +269,7 @@ impl Ledger {
                 span.bases.drain(..first);
             }
         }
+
         let needed = self.bases().map(|base| base.chapter).filter(|number| *number > 0).min();
         // A base that is being taken may need any recent chapter.
         let is_recent = |c: &Chapter| c.until.unwrap_or(c.next.time) >= cutoff;
@@ -274,31 +297,40 @@ impl Group {
         self.spans.last().is_some_and(|span| span.last.index == piece.start.index)
     }
 
+    /// Adds a base to the newest span that it fits.
     fn add_base(&mut self, mut base: Base) {
-        let (mark, time) = (base.mark, base.time);
+        let mark = base.mark;
+        let time = base.time;
 
         let fits = |span: &&mut Span| {
             let is_after_start = mark >= span.start && mark.index >= span.start.index;
             is_after_start && (span.until.is_none() || span.reaches(mark))
         };
         let Some(span) = self.spans.iter_mut().rfind(fits) else {
-            // It lies in a gap. If the backlog overflows all the time, these are the only backups.
-            // Only its index can be restored, because writes have gone on until its time.
-            let (until, bases) = (Some(time.saturating_sub(1)), vec![Base { chapter: 0, ..base }]);
+            // The base lies in a gap. If the backlog overflows all the time, these are the only
+            // backups. Only its index can be restored, because writes have gone on until its time.
+            let until = Some(time.saturating_sub(1));
+            let bases = vec![Base { chapter: 0, ..base }];
             let before =
                 self.spans.partition_point(|span| span.until.is_some() && span.start < mark);
             let span = Span { start: mark, last: mark, until, bases, ..Span::default() };
-            return self.spans.insert(before, span);
+            self.spans.insert(before, span);
+            return;
         };
+
         let has_changed = span.changed > mark.index;
         if !has_changed {
             // After a restart, its node does not know the time of the last command.
-            (base.chapter, base.time) = (0, time.max(span.last_time));
+            base.chapter = 0;
+            base.time = time.max(span.last_time);
         }
-        (self.cost, self.changed_since) = (0, has_changed.then_some(base.id.time));
+        self.cost = 0;
+        self.changed_since = has_changed.then_some(base.id.time);
         span.bases.push(base);
     }
 
+    /// Ends the last span at the time `until`, and begins another one at `start`. Bases that are
+    /// ahead of the ended span are placed again.
     pub(super) fn begin_span(&mut self, start: Mark, until: u64) {
         let mut ahead = Vec::new();
         if let Some(span) = self.spans.last_mut() {
@@ -308,7 +340,9 @@ impl Group {
                 .partition(|base| span.reaches(base.mark));
         }
         self.spans.push(Span { start, last: start, ..Span::default() });
-        ahead.into_iter().for_each(|base| self.add_base(base));
+        for base in ahead {
+            self.add_base(base);
+        }
     }
 
     /// The newest base of its last span.
@@ -330,8 +364,11 @@ impl Group {
         let Some(span) = self.spans.last() else { return false };
         let Some(base) = span.bases.last().filter(|base| base.is_sound()) else { return true };
         let Some(age) = self.changed_since.map(|since| now.abs_diff(since)) else { return false };
+
+        // The base has a future time, although no command has.
         let is_ahead = base.time > now && span.last_time <= now;
-        ((is_ahead || self.cost >= base.size.max(MIN_COST)) && age >= MIN_BASE_AGE)
+        let is_costly = self.cost >= base.size.max(MIN_COST);
+        ((is_ahead || is_costly) && age >= MIN_BASE_AGE)
             || age >= keep / 4
             || base.program_version < self.program_version
             || span.setbacks.keys().any(|index| *index >= base.mark.index)
@@ -350,6 +387,7 @@ impl Span {
         self.undo.or(self.lost_undo)
     }
 
+    /// Whether the span has the entries up to this mark.
     fn reaches(&self, mark: Mark) -> bool {
         mark.index <= self.last.index && mark.term <= self.last.term
     }

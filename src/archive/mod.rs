@@ -4,6 +4,21 @@
 //! restores it. The archive never delays a write: if its destination fails for too long, the
 //! history gets a gap.
 
+// The words of this module. docs/internals/archive-format.md has the whole picture.
+//
+// - Each node (`member`) keeps the entries that it has applied, in a *tail* for each group.
+// - The leader runs the *archiver*. In each *round* it polls the members, fetches their new
+//   entries, and writes one *segment* to the *destination*.
+// - A *piece* is the consecutive entries of one group in a segment.
+// - A *base* is a backup of one group. It is written in *parts*. A *mark* is a term and an index.
+// - A *chapter* is up to 256 segments of one archiver. Its *contents* list the *place* of each
+//   piece.
+// - The *ledger* describes all groups, bases and chapters. It is written when a chapter begins.
+// - A *span* is a part of a group's history that has neither a gap nor a restore.
+// - A *chain* is the base and the pieces that lead to a point. `history` replays it.
+//
+// Times are milliseconds since 1970.
+
 mod archiver;
 pub(crate) mod destination;
 mod format;

@@ -50,10 +50,11 @@ impl Failure {
 #[derive(Default)]
 pub(super) struct Current {
     pub(super) ledger: Ledger,
-    /// Of the chapter that has not ended.
+    /// The places of the pieces of the chapter that has not ended.
     pub(super) contents: Contents,
+    /// The number of segments in that chapter.
     pub(super) segments: u64,
-    /// The object at which it ends early, because that is missing or damaged.
+    /// The object at which the history ends early, because that object is missing or damaged.
     pub(super) damage: Option<String>,
     /// The damage of an object that it has skipped, and that another node may be able to read.
     pub(super) unreadable: Option<String>,
@@ -107,6 +108,7 @@ impl Objects {
         self.load_after(Current::default(), MAX_DATA).await
     }
 
+    /// Reads the newest intact ledger and its segments. Keeps up to `max_data` bytes of their data.
     async fn load_after(&self, known: Current, max_data: u64) -> Result<Current> {
         let mut current = Current::default();
         // Listed first, because a ledger is written before its segments.
@@ -114,9 +116,11 @@ impl Objects {
         let mut ledgers = self.ledgers().await?;
         ledgers.extend(chapters.iter().filter_map(|name| Id::parse(name)).max());
         current.number = ledgers.iter().map(|id| id.number).max().unwrap_or(0);
+
         if known.damage.is_none() && ledgers.last() == Some(&known.ledger.id) {
             return self.add_segments(Current { number: current.number, ..known }, max_data).await;
         }
+
         for id in ledgers.into_iter().rev() {
             match self.head(&id.ledger(), u64::MAX).await {
                 Ok((ledger, ..)) => {
@@ -131,13 +135,16 @@ impl Objects {
         Ok(current)
     }
 
+    /// Applies the segments of the open chapter that `current` lacks, up to the first damaged one.
     async fn add_segments(&self, mut current: Current, max_data: u64) -> Result<Current> {
         let id = current.ledger.id;
-        let (names, prefix) = (self.list(&id.segments()).await?, format!("{id}_"));
+        let names = self.list(&id.segments()).await?;
+        let prefix = format!("{id}_");
         let numbers =
             names.iter().filter_map(|name| name.strip_prefix(&prefix)?.parse::<u64>().ok());
         let count = numbers.max().map_or(0, |last| last.saturating_add(1));
         let share = max_data / count.max(1);
+
         let read = |number| async move { self.head::<Segment>(&id.segment(number), share).await };
         let mut segments = stream::iter(current.segments..count).map(read).buffered(CONCURRENCY);
         while let Some(read) = segments.next().await {
@@ -148,6 +155,7 @@ impl Objects {
                     return Ok(Current { damage: Some(damage), ..current });
                 }
             };
+
             current.ledger.add(&segment);
             current.contents.add(current.segments, &segment.pieces, length);
             if bytes.len() as u64 <= share {
@@ -216,11 +224,13 @@ impl Objects {
         if !matches!(first, Err(Failure::Failed(Error::NotReady { .. }))) {
             return first;
         }
+
         let Ok(Some(witness)) = self.readable_beside(name).boxed().await else { return first };
         let second = self.patient().read_slices(name, range).boxed().await;
         let Err(Error::NotReady { reason }) = second else {
             return second.map_err(Failure::Failed);
         };
+
         match self.get(&witness, 0..1).await {
             Ok(_) => {
                 let reason = format!("it stays unreadable, while others can be read ({reason})");

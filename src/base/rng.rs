@@ -1,7 +1,7 @@
 //! A small seeded generator: the same seed gives the same run everywhere.
 //!
-//! It is SplitMix64 (Steele, Lea, Flood: Fast splittable pseudorandom number generators). Seeds of tests and
-//! scripts depend on its sequence: it stays as it is.
+//! It is SplitMix64 (Steele, Lea, Flood: Fast splittable pseudorandom number generators). The seeds
+//! of tests and scripts depend on its sequence, so the sequence must not change.
 
 #![cfg_attr(
     not(any(test, feature = "testing")),

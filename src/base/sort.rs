@@ -40,6 +40,7 @@ fn swaps(len: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<(usize, 
     if (1..len).all(|at| compare(at - 1, at).is_le()) {
         return swaps;
     }
+
     let mut sources: Vec<usize> = (0..len).collect();
     sources.sort_by(|a, b| compare(*a, *b));
     // Follows each cycle of the permutation once. A position that is done is its own source.

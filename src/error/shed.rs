@@ -1,4 +1,5 @@
-//! The `Overloaded` of a call that has waited for a Store until near its deadline (R69, R70).
+//! The `Overloaded` of a call that is *shed*: it is refused after it has waited for a Store until
+//! near its deadline (R69, R70).
 //!
 //! A limit on calls or bytes refuses at once, so a retry has nearly the whole timeout left. A call
 //! that was shed has not: a `Client` does not retry it, and the rest of its list is not sent.

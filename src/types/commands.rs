@@ -226,13 +226,15 @@ impl Command {
         Bytes::from(out).slice(1..)
     }
 
-    /// None unless all of `order` is a command.
+    /// Parses a command. None unless all of `order` is one.
     pub fn parse(order: &[u8]) -> Option<Self> {
         let mut parts = order.splitn(2, |byte| *byte == b'\n');
-        let line = str::from_utf8(parts.next().filter(|line| line.len() <= MAX_LINE)?).ok()?;
+        let line = parts.next().filter(|line| line.len() <= MAX_LINE)?;
+        let line = str::from_utf8(line).ok()?;
         let mut text = Text { words: line.split(' ').peekable(), rest: parts.next() };
         let command = Self::read("", &mut text)?;
-        (text.words.next().is_none() && text.rest.is_none_or(<[u8]>::is_empty)).then_some(command)
+        let is_all_read = text.words.next().is_none() && text.rest.is_none_or(<[u8]>::is_empty);
+        is_all_read.then_some(command)
     }
 
     /// Whether it only shows the status, so that it needs no certificate.
@@ -267,8 +269,12 @@ impl Text<'_> {
     }
 }
 
+/// Appends a space and the word, unless the word is empty.
 fn push(word: &str, out: &mut Vec<u8>) {
-    out.extend((!word.is_empty()).then_some(b' ').into_iter().chain(word.bytes()));
+    if !word.is_empty() {
+        out.push(b' ');
+        out.extend_from_slice(word.as_bytes());
+    }
 }
 
 /// A command, or its field with the name `field`.

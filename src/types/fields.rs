@@ -13,6 +13,7 @@ pub(crate) trait Sink: Sized {
 
     fn raw(&mut self, bytes: &[u8]);
 
+    /// Writes a numeric field. As in protobuf, 0 is omitted.
     #[inline]
     fn number(&mut self, field: u64, value: u64) {
         if value != 0 {
@@ -21,6 +22,7 @@ pub(crate) trait Sink: Sized {
         }
     }
 
+    /// Writes a field of bytes. As in protobuf, an empty one is omitted.
     #[inline]
     fn bytes(&mut self, field: u64, bytes: &[u8]) {
         if !bytes.is_empty() {
@@ -30,6 +32,7 @@ pub(crate) trait Sink: Sized {
         }
     }
 
+    /// Writes a nested message.
     fn part(&mut self, field: u64, part: &impl Part);
 }
 
@@ -55,10 +58,12 @@ impl Sink for Vec<u8> {
             self.varint(part.length() as u64);
             return part.write(self);
         }
+
         self.push(0);
         let start = self.len();
         part.write(self);
-        let (length, [low, high]) = (self.len() - start, two_bytes((self.len() - start) as u64));
+        let length = self.len() - start;
+        let [low, high] = two_bytes(length as u64);
         if length < 0x80 {
             self[start - 1] = low & 0x7f;
         } else {
@@ -68,6 +73,7 @@ impl Sink for Vec<u8> {
     }
 }
 
+/// A sink that only counts bytes.
 struct Length(usize);
 
 impl Sink for Length {

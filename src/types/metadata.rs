@@ -76,6 +76,7 @@ fn pairs(metadata: &[u8]) -> Option<&str> {
     std::str::from_utf8(metadata).ok().filter(|text| text.lines().all(is_pair))
 }
 
+/// The metadata with this weight in place of its old one. None if it has another format.
 fn merge(metadata: &[u8], weight: u32) -> Option<Bytes> {
     let text = pairs(metadata)?;
     let own = format!("{}{weight}\n", Member::WEIGHT);

@@ -50,7 +50,8 @@ macro_rules! random_id {
             /// # Errors
             /// If the random generator of the operating system fails.
             pub fn random() -> std::io::Result<Self> {
-                let (high, low) = (crate::base::system::random()?, crate::base::system::random()?);
+                let high = crate::base::system::random()?;
+                let low = crate::base::system::random()?;
                 Ok(Self(u128::from(high) << 64 | u128::from(low)))
             }
 

@@ -33,9 +33,10 @@ impl Preview {
     /// Formats a command. The output is truncated after about `limit` bytes.
     pub(crate) fn of_command(bytes: &[u8], limit: usize) -> Self {
         let mut out = Output::new(limit);
-        match text_in(bytes).is_none() && out.typed(bytes).is_some() {
-            true => out.finish(Form::Json),
-            false => Self::of_key(bytes, limit),
+        if text_in(bytes).is_none() && out.typed(bytes).is_some() {
+            out.finish(Form::Json)
+        } else {
+            Self::of_key(bytes, limit)
         }
     }
 
@@ -129,7 +130,8 @@ impl Output {
             self.value(&mut bytes, 0)?;
         }
         if let Some(readable) = bytes.strip_prefix(&FORMAT_2) {
-            (*self, bytes) = (Self::new(self.limit), readable);
+            *self = Self::new(self.limit);
+            bytes = readable;
             self.value(&mut bytes, 0)?;
         }
         bytes.is_empty().then_some(())
@@ -165,9 +167,10 @@ impl Output {
     }
 
     fn float(&mut self, value: impl Into<f64> + std::fmt::Debug + Copy) {
-        match value.into().is_finite() {
-            true => self.put(format_args!("{value:?}")),
-            false => self.put(format_args!("\"{value:?}\"")),
+        if value.into().is_finite() {
+            self.put(format_args!("{value:?}"));
+        } else {
+            self.put(format_args!("\"{value:?}\""));
         }
     }
 
@@ -189,7 +192,10 @@ impl Output {
         for at in 0..count {
             self.put(if at > 0 { "," } else { "" });
             if is_object {
-                is_string(rest).then(|| self.value(rest, depth + 1))??;
+                if !is_string(rest) {
+                    return None;
+                }
+                self.value(rest, depth + 1)?;
                 self.put(':');
                 self.value(rest, depth + 1)?;
             } else {

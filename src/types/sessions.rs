@@ -162,11 +162,13 @@ impl Sessions {
                 known
             }
         };
+
         let ended = (session.start, session.token) != (run.start, run.token);
         if ended && !zoo::has(Bug::SessionGoesOn) {
             (0..run.count as usize).for_each(|offset| refuse(offset, Refusal::Late));
             return;
         }
+
         session.settle(run.settled);
         let numbers = run.first..run.first.saturating_add(run.count.into());
         if session.extend(&numbers) {
@@ -215,6 +217,7 @@ impl Sessions {
             settled: s.settled,
             applied: s.applied.iter().flat_map(|r| [r.start, r.end - r.start]).collect(),
         };
+
         let restore = Session { start: self.restored_at, ..Session::default() };
         let restore = (self.restored_at > 0).then_some((&LAST_RESTORE, &restore));
         let sessions = restore.into_iter().chain(self.by_origin.iter()).map(session).collect();
@@ -248,6 +251,7 @@ impl Sessions {
                 return Err(damaged());
             }
         }
+
         let last_command = p.commands.checked_sub(1);
         let restored_at = by_origin.remove(&LAST_RESTORE).map_or(0, |session| session.start);
         Ok(Self {
@@ -325,6 +329,7 @@ impl Session {
         true
     }
 
+    /// Records one number as applied, and joins the ranges that then touch.
     fn insert(&mut self, number: u64) -> Result<(), Refusal> {
         if number < self.settled {
             return Err(Refusal::Late);
@@ -337,6 +342,7 @@ impl Session {
             Some(run) if run.start == number + 1 => run.start = number,
             _ => self.applied.insert(at, number..number + 1),
         }
+
         let next = self.applied.get(at + 1).cloned();
         if let (Some(run), Some(next)) = (self.applied.get_mut(at), next)
             && run.end == next.start

@@ -10,7 +10,8 @@ use crate::types::NodeId;
 /// How far a clock is ahead of this node's, if it was read between `sent` and `received`. A slow
 /// answer alone gives 0.
 pub(super) fn offset(clock: u64, sent: u64, received: u64) -> i64 {
-    clock.wrapping_sub(clock.max(sent).min(received)) as i64
+    let nearest = clock.max(sent).min(received);
+    clock.wrapping_sub(nearest) as i64
 }
 
 /// The offset that a majority of the voters has reached. It stays as near to the `last` one as the

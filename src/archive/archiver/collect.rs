@@ -30,13 +30,18 @@ pub(super) const MAX_SEGMENT: usize = 8 << 20;
 const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 /// The most groups in one fetch.
 const MAX_WANTS: usize = 4096;
-/// The rounds before a gap is accepted: if all members answer, and if one does not.
-const GAP_ROUNDS: [u32; 2] = [2, 5];
+/// The rounds before a gap is accepted, if all members answer.
+const GAP_ROUNDS: u32 = 2;
+/// The rounds before a gap is accepted, if a member is silent or a fetch has failed.
+const GAP_ROUNDS_WITH_FAILURE: u32 = 5;
 
 /// Why a group is not archived up to now.
 pub(super) enum Lag {
+    /// A member offers entries that the archive lacks.
     Entries,
+    /// No answering node is known to have led the group, so further entries may exist.
     Leader,
+    /// The last span of the group has no sound base.
     Base,
 }
 
@@ -53,17 +58,20 @@ impl Archiver {
         self.root.replica.view().identity.map_or(0, |identity| identity.node_id)
     }
 
+    /// The members that have joined.
     fn members(&self) -> BTreeSet<NodeId> {
         let view = self.root.replica.view();
         let members = view.membership.iter().flat_map(|m| &m.members).filter(|m| m.has_joined());
         members.map(|member| member.node_id).collect()
     }
 
+    /// Sends a request to a member. This node answers its own requests directly.
     async fn ask(&self, to: NodeId, kind: Kind, limit: Duration) -> Result<Answer> {
         let request = Request { cluster: self.member.cluster()?, to, kind: Some(kind) };
         if to == self.own_id() {
             return self.member.answer(request);
         }
+
         let peer = Leader { id: to, addr: self.root.replica.view().addr_of(to) };
         let request = PeerRequest::Archive(request.encode_to_vec().into()).encode();
         let answer = match self.root.replica.send(&peer, request, limit).await? {
@@ -83,12 +91,20 @@ impl Archiver {
         }
     }
 
+    /// Sends each member the notice and its orders, and collects its offers. Then updates the
+    /// clock of the quorum and the leaders of the groups.
     pub(super) async fn poll(&mut self) {
-        let (view, notice, groups) = (self.root.replica.view(), self.notice(), &self.ledger.groups);
+        let view = self.root.replica.view();
+        let notice = self.notice();
+        let groups = &self.ledger.groups;
         let nodes = self.members();
-        let is_open = |id| !self.leaders.contains_key(id) || self.orders.due.contains(id);
-        let asked = groups.iter().filter(|(id, group)| group.deleted.is_none() && is_open(*id));
+
+        // A member offers its changed groups by itself. It must be asked for an idle group whose
+        // leader is unknown, or that is due for a base.
+        let needs_offer = |id| !self.leaders.contains_key(id) || self.orders.due.contains(id);
+        let asked = groups.iter().filter(|(id, group)| group.deleted.is_none() && needs_offer(*id));
         let asked: Vec<u64> = asked.map(|(id, _)| *id).collect();
+
         let mut polls = Vec::new();
         for &node in &nodes {
             let offers = self.answers.get(&node).into_iter().flat_map(|answer| &answer.offers);
@@ -105,17 +121,23 @@ impl Archiver {
             };
             polls.push(self.ask(node, Kind::Poll(poll), POLL_TIMEOUT).map(|a| (a, now())));
         }
-        let (sent, mut offsets) = (now(), BTreeMap::new());
+
+        let sent = now();
         let answers = join_all(polls).await;
+
+        let mut offsets = BTreeMap::new();
         let was_silent = std::mem::take(&mut self.silent);
         self.answers.clear();
         for (node, (answer, received)) in nodes.into_iter().zip(answers) {
-            offsets.extend(answer.iter().map(|a| (node, clocks::offset(a.clock, sent, received))));
             match answer {
-                Ok(answer) => _ = self.answers.insert(node, answer),
+                Ok(answer) => {
+                    offsets.insert(node, clocks::offset(answer.clock, sent, received));
+                    self.answers.insert(node, answer);
+                }
                 Err(error) => _ = self.silent.insert(node, reason(error)),
             }
         }
+
         let voters = view.membership.iter().flat_map(|m| {
             m.members.iter().filter(|member| m.conf_state.voters.contains(&member.raft_id))
         });
@@ -124,25 +146,26 @@ impl Archiver {
         self.member.skew.store(quorum, Relaxed);
         self.skews =
             offsets.iter().map(|(node, own)| (*node, quorum.saturating_sub(*own))).collect();
-        self.track_leaders(self.silent.keys().eq(was_silent.keys()));
+
+        let is_steady = self.silent.keys().eq(was_silent.keys());
+        self.track_leaders(is_steady);
     }
 
-    /// `is_steady`: the same nodes were silent in the poll before.
+    /// Updates `leaders` from the last answers. `is_steady` means that the same nodes were silent
+    /// in the poll before.
     fn track_leaders(&mut self, is_steady: bool) {
         self.leaders.retain(|_, (node, run)| self.answers.get(node).is_some_and(|a| a.run == *run));
+
         for (node, answer) in &self.answers {
             for (id, offer) in answer.offers.iter().filter(|(_, offer)| offer.leads) {
                 // A leader that is behind the archive may have been deposed.
-                if self
-                    .ledger
-                    .groups
-                    .get(id)
-                    .is_some_and(|g| g.deleted.is_none() && offer.last >= g.last())
-                {
+                let group = self.ledger.groups.get(id);
+                if group.is_some_and(|g| g.deleted.is_none() && offer.last >= g.last()) {
                     self.leaders.insert(*id, (*node, answer.run));
                 }
             }
         }
+
         // The silent nodes may have elected another leader.
         if !self.silent.is_empty() {
             let answers = |node| self.answers.contains_key(&node);
@@ -153,6 +176,7 @@ impl Archiver {
         }
     }
 
+    /// What each answering member has offered of this group.
     pub(super) fn offers(&self, id: u64) -> impl Iterator<Item = (NodeId, Offer)> {
         self.answers
             .iter()
@@ -161,12 +185,13 @@ impl Archiver {
 
     /// What this node has offered of a group, and the archive lacks.
     pub(super) fn want(&self, node: NodeId, group: u64) -> Option<Want> {
-        let (offer, after) =
-            (self.answers.get(&node)?.offers.get(&group)?, self.ledger.groups.get(&group)?.last());
+        let offer = self.answers.get(&node)?.offers.get(&group)?;
+        let after = self.ledger.groups.get(&group)?.last();
         (!offer.differs && offer.last > after).then_some(Want { group, after })
     }
 
-    /// The smallest come first, so that a busy group does not fill every segment.
+    /// All that this node offers and the archive lacks. The smallest wants come first, so that a
+    /// busy group does not fill every segment.
     fn wants(&self, node: NodeId) -> Vec<Want> {
         let Some(Answer { offers, .. }) = self.answers.get(&node) else { return Vec::new() };
         let mut wants: Vec<Want> = offers.keys().filter_map(|id| self.want(node, *id)).collect();
@@ -176,17 +201,26 @@ impl Archiver {
 
     /// Adds the pieces to the segment and to the ledger, and returns their data.
     pub(super) async fn collect(&mut self, segment: &mut Segment) -> Vec<Bytes> {
-        let (mut nodes, own) = (Vec::from_iter(self.answers.keys().copied()), self.own_id());
+        let mut nodes = Vec::from_iter(self.answers.keys().copied());
+        let own = self.own_id();
         nodes.sort_by_key(|node| *node != own);
+
+        // First fetch the entries that continue each history without a gap.
         let mut harvest = Harvest::default();
         let mut lacking = BTreeSet::new();
         for &node in &nodes {
             lacking.extend(self.fetch(node, self.wants(node), false, segment, &mut harvest).await);
         }
-        segment.pieces.iter().for_each(|piece| _ = lacking.remove(&piece.group));
+
+        for piece in &segment.pieces {
+            lacking.remove(&piece.group);
+        }
         self.stuck =
             lacking.into_iter().map(|id| (id, self.stuck.get(&id).unwrap_or(&0) + 1)).collect();
-        let patience = GAP_ROUNDS[usize::from(harvest.has_failed || !self.silent.is_empty())];
+
+        // Then accept a gap for the groups that are stuck for too long, or have no history yet.
+        let has_failure = harvest.has_failed || !self.silent.is_empty();
+        let patience = if has_failure { GAP_ROUNDS_WITH_FAILURE } else { GAP_ROUNDS };
         for &node in &nodes {
             let mut wants = self.wants(node);
             let is_due =
@@ -200,8 +234,8 @@ impl Archiver {
         harvest.data
     }
 
-    /// Returns the groups whose next entry this node lacks. Even a full segment takes one answer of
-    /// each node, so that none starves.
+    /// Fetches these wants from one node. Returns the groups whose next entry the node lacks. Even
+    /// a full segment takes one answer of each node, so that no node starves.
     async fn fetch(
         &mut self,
         node: NodeId,
@@ -210,7 +244,8 @@ impl Archiver {
         segment: &mut Segment,
         harvest: &mut Harvest,
     ) -> Vec<u64> {
-        let (mut queue, mut lacking) = (VecDeque::from(wants), Vec::new());
+        let mut queue = VecDeque::from(wants);
+        let mut lacking = Vec::new();
         while !queue.is_empty() {
             let fetch =
                 Fetch { wants: queue.iter().take(MAX_WANTS).copied().collect(), accepts_gaps };
@@ -218,6 +253,7 @@ impl Archiver {
             let answer =
                 self.ask(node, Kind::Fetch(fetch), self.root.timeout()).await.unwrap_or_default();
             let has_failed = answer.fetched.is_empty();
+
             for Fetched { piece, data } in answer.fetched {
                 let Some(Want { group, after }) = queue.pop_front() else { break };
                 let fits =
@@ -226,11 +262,13 @@ impl Archiver {
                     lacking.push(group);
                     continue;
                 };
+
                 self.accept(piece, segment);
                 harvest.size += data.len();
                 harvest.data.push(data);
                 queue.extend(self.want(node, group).filter(|_| !accepts_gaps));
             }
+
             harvest.has_failed |= has_failed;
             if has_failed || harvest.size >= MAX_SEGMENT {
                 break;
@@ -239,6 +277,7 @@ impl Archiver {
         lacking
     }
 
+    /// Adds a piece to the segment and to the ledger, and reports a gap before it.
     fn accept(&mut self, mut piece: Piece, segment: &mut Segment) {
         let Some(group) = self.ledger.groups.get(&piece.group) else { return };
         match group.spans.last() {
@@ -253,15 +292,17 @@ impl Archiver {
             }
             None => {}
         }
+
         self.stuck.remove(&piece.group);
         self.ledger.add_piece(&piece, segment.time);
         segment.pieces.push(piece);
     }
 
+    /// Why this group is not archived up to the last poll, if it is not.
     pub(super) fn lag(&self, id: u64, group: &Group) -> Option<Lag> {
-        if self.offers(id).any(|(_, offer)| {
-            offer.last > group.last() && !(offer.differs && group.deleted.is_some())
-        }) {
+        let is_ahead =
+            |offer: Offer| offer.last > group.last() && !(offer.differs && group.deleted.is_some());
+        if self.offers(id).any(|(_, offer)| is_ahead(offer)) {
             Some(Lag::Entries)
         } else if group.deleted.is_some() {
             None
@@ -274,9 +315,10 @@ impl Archiver {
 
     /// The newest restorable time of a group that lags.
     pub(super) fn lags_since(&self, id: u64) -> u64 {
-        match self.ledger.groups.get(&id).is_some_and(Group::has_base) {
-            true => self.ledger.complete(id),
-            false => self.ledger.lagging.get(&id).copied().unwrap_or(self.ledger.time),
+        if self.ledger.groups.get(&id).is_some_and(Group::has_base) {
+            self.ledger.complete(id)
+        } else {
+            self.ledger.lagging.get(&id).copied().unwrap_or(self.ledger.time)
         }
     }
 

@@ -1,4 +1,4 @@
-//! Tells an archiver from that of a copy of its cluster, which has the same folder.
+//! Detects the archiver of a copy of this cluster, which writes to the same folder.
 //!
 //! A copy that reaches its original stops (R56). Any other one elects a leader in the same or a
 //! higher term. That leader is refused if its log is visibly behind the archive. Otherwise readers
@@ -17,15 +17,17 @@ use crate::types::Term;
 #[derive(Default)]
 pub(super) struct Followed {
     checked: Option<Instant>,
-    /// The time of the last segment before it.
+    /// The time of the last segment before that check.
     written: u64,
 }
 
 impl Archiver {
-    /// Makes this process the writer of the ledger that it has read, if it may continue that.
+    /// Makes this process the writer of the ledger that it has read. Fails if this process may not
+    /// continue that ledger. `begun` is the last term in which this node has written.
     pub(super) fn claim_ledger(&mut self, begun: Term) -> Result<()> {
         let random = random_number()?;
         let writer = *self.member.writer.get_or_init(|| random);
+
         check_succession(self.ledger.id.term, self.ledger.writer == writer, self.term, begun)?;
         if self.ledger.id.term < self.term {
             // Other groups prove nothing, because their recovery reuses indices. That of group 0
@@ -33,6 +35,7 @@ impl Archiver {
             let archived = self.ledger.groups.get(&0).map(Group::last).max(self.ledger.applied);
             check_log(archived.unwrap_or_default(), lock(&self.member.tails).term_start)?;
         }
+
         self.ledger.writer = writer;
         Ok(())
     }
@@ -49,19 +52,23 @@ impl Archiver {
         if !is_needed {
             return Ok(());
         }
-        // It is repeated like a write, because a new archiver would not know who has led each group.
+
+        // The list is repeated like a write, because a new archiver would not know which node has
+        // led each group.
         let mut ledgers = loop {
             match self.objects.brief().ledgers().await {
                 Ok(ledgers) => break ledgers,
                 Err(error) => pause_after(&self.member, error).await,
             }
         };
+
         if let Some(later) = ledgers.pop_last().filter(|last| *last > self.ledger.id) {
             // The next leader of this cluster is no copy.
             self.root.read_index().await?;
             self.check_leading().await?;
             return Err(taken_over(later.term));
         }
+
         self.followed = Followed { checked: Some(Instant::now()), written: self.written };
         Ok(())
     }
@@ -77,8 +84,9 @@ pub(super) fn taken_over(term: Term) -> Error {
     Error::NotReady { reason }
 }
 
-/// Fails unless the leader of `term` may continue a history that was last `written` in that term.
-/// `begun` is the last term in which this node has written.
+/// Fails unless the leader of `term` may continue a history that was last written in the term
+/// `written`. `is_own` means that this process wrote it. `begun` is the last term in which this
+/// node has written.
 fn check_succession(written: Term, is_own: bool, term: Term, begun: Term) -> Result<()> {
     if written < term || is_own {
         return Ok(());

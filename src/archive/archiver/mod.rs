@@ -42,7 +42,7 @@ const MAX_SEGMENTS: u64 = 256;
 const MAX_PIECES: usize = 100_000;
 /// The pause between two rounds while a caller waits, a base is ordered, or much is written.
 const SHORT_PAUSE: Duration = Duration::from_millis(200);
-/// That is a segment of more than this part of `Archive::max_backlog`.
+/// A segment or a backlog counts as large above `Archive::max_backlog` divided by this.
 const BUSY_SHARE: usize = 64;
 /// The longest pause between two polls, and before a failed request is repeated.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
@@ -51,7 +51,7 @@ const REFUSED_PAUSE: Duration = Duration::from_secs(60);
 /// A leader that shuts down takes at most this long to archive its last entries.
 const LAST_ROUND: Duration = Duration::from_secs(3);
 
-/// Archives whenever this node leads. `begun` is the last term in which it has written.
+/// Archives whenever this node leads. `begun` is the last term in which this node has written.
 pub(super) async fn run(member: &Arc<Member>, root: &Mailbox, begun: &AtomicU64) -> Infallible {
     let mut status = root.watch();
     loop {
@@ -66,6 +66,7 @@ pub(super) async fn run(member: &Arc<Member>, root: &Mailbox, begun: &AtomicU64)
                 pause_after(member, error).await;
             }
         };
+
         let watch = roster::watch(&tenure.roster, member, root);
         tokio::select! {
             biased;
@@ -81,6 +82,7 @@ pub(super) async fn finish(member: &Arc<Member>, root: &Mailbox, begun: &AtomicU
     if term == 0 || term != root.replica.status.borrow().term {
         return;
     }
+
     let round = async {
         let mut archiver = Archiver::begin(member, term, begun, &Arc::default()).await?;
         archiver.list_groups()?;
@@ -92,6 +94,7 @@ pub(super) async fn finish(member: &Arc<Member>, root: &Mailbox, begun: &AtomicU
     }
 }
 
+/// Publishes the error as the cause of the archive's delay, and waits before the next attempt.
 async fn pause_after(member: &Member, error: Error) {
     member.notice.send_modify(|notice| notice.cause = reason(error));
     sleep(member.archive.interval.min(MAX_PAUSE)).await;
@@ -104,16 +107,19 @@ struct Tenure {
     room: Mutex<room::Room>,
 }
 
+/// One attempt of a leader to archive. An error drops it, and [`run`] begins another one.
 struct Archiver {
     tenure: Arc<Tenure>,
     member: Arc<Member>,
+    /// The Mailbox of the node's own Raft. With many groups, that is the catalogue.
     root: Mailbox,
     objects: Objects,
     term: Term,
-    /// During a round it is ahead of the destination.
+    /// During a round, this ledger is ahead of the one in the destination.
     ledger: Ledger,
-    /// Those of the current chapter.
+    /// The places of the pieces of the current chapter.
     contents: Contents,
+    /// The number of segments in the current chapter.
     segments: u64,
     /// The highest number of a chapter. After damage, that of the ledger may be lower.
     number: u64,
@@ -121,14 +127,15 @@ struct Archiver {
     written: u64,
     /// The time of the last segment that recorded a change.
     idle_since: u64,
-    /// As in [`Notice`].
+    /// The newest restorable time that the destination records, for the [`Notice`].
     restorable: u64,
     followed: copies::Followed,
     changes: roster::Changes,
-    /// If it has begun by making room: the cutoff of that, until the first poll.
+    /// If this archiver has begun by making room: the cutoff that it used, until the first poll.
     made_room: Option<u64>,
-    /// The last answer of each member that responds, and the error of each other one.
+    /// The last answer of each member that responds.
     answers: BTreeMap<NodeId, Answer>,
+    /// The error of each member that does not respond.
     silent: BTreeMap<NodeId, String>,
     /// What each member must add to its clock.
     skews: BTreeMap<NodeId, i64>,
@@ -144,6 +151,7 @@ struct Archiver {
 }
 
 impl Archiver {
+    /// Loads the history from the destination, claims it, and begins a chapter of this term.
     async fn begin(
         member: &Arc<Member>,
         term: Term,
@@ -154,6 +162,7 @@ impl Archiver {
             // The check for copies needs the first entry of this term.
             member.root()?.read_index().await?;
         }
+
         let objects = member.objects()?;
         // This shows the cause of an outage at once. Only a read with all retries may find damage.
         objects.brief().ledgers().await?;
@@ -165,6 +174,7 @@ impl Archiver {
                 move it away, which gives up the times that need it";
             return Err(Error::NotReady { reason: format!("{cause}. {advice}") });
         }
+
         let mut archiver = Self {
             tenure: tenure.clone(),
             member: member.clone(),
@@ -191,6 +201,7 @@ impl Archiver {
             reread: reread::Reread::default(),
             loss: None,
         };
+
         if let Err(error) = archiver.claim_ledger(begun.load(SeqCst)) {
             // Only an operator ends this, and each attempt reads a chapter.
             let reason = reason(error);
@@ -199,33 +210,42 @@ impl Archiver {
             return Err(Error::NotReady { reason });
         }
         begun.store(term, SeqCst);
+
         if damage.is_some() {
             archiver.ledger.damaged_at = member.clock();
         }
         archiver.made_room = archiver.make_room().await?;
+
         let is_emptied =
             archiver.ledger.id.term == 0 && archiver.member.notice.borrow().written > 0;
         archiver.turn_chapter(None).await?;
-        let emptied = "the destination has lost the history, so a new one begins: check its mount";
-        if let Some(loss) = damage.or(is_emptied.then(|| emptied.to_owned())) {
-            archiver.report_loss(loss);
+        if let Some(damage) = damage {
+            archiver.report_loss(damage);
+        } else if is_emptied {
+            let loss = "the destination has lost the history, so a new one begins: check its mount";
+            archiver.report_loss(loss.to_owned());
         }
         Ok(archiver)
     }
 
+    /// Polls the members, and writes segments and chapters when they are due, until an error.
     async fn run(mut self) -> Result<Infallible> {
         let mut due = Instant::now();
         loop {
-            let (began, time) = (Instant::now(), self.member.clock());
+            let began = Instant::now();
+            let time = self.member.clock();
             let skew = self.member.skew.load(SeqCst);
+
             if let Err(error) = self.root.read_index().await {
                 pause_after(&self.member, error).await;
                 continue;
             }
             self.check_leading().await?;
+
             self.sweep().await?;
             self.list_groups()?;
             self.poll().await;
+
             if let Some(cutoff) = self.made_room.take() {
                 self.skip_outdated(cutoff).await?;
             }
@@ -233,17 +253,21 @@ impl Archiver {
             for damage in Vec::from_iter(self.answers.values().filter_map(|a| a.damage.clone())) {
                 self.repair(damage).await?;
             }
+
             // The poll may have shown that `time` was wrong.
             if self.member.skew.load(SeqCst).abs_diff(skew) > millis(MAX_PAUSE) {
                 continue;
             }
             let time = time.min(self.member.clock());
-            let much = (self.member.archive.max_backlog / BUSY_SHARE) as u64;
-            let is_urgent = |a: &Answer| a.is_awaited || a.backlog > much || !a.bases.is_empty();
+
+            let large_backlog = (self.member.archive.max_backlog / BUSY_SHARE) as u64;
+            let is_urgent =
+                |a: &Answer| a.is_awaited || a.backlog > large_backlog || !a.bases.is_empty();
             let is_due = began >= due || !self.stuck.is_empty() || self.changes.are_urgent();
             if is_due || self.answers.values().any(is_urgent) {
                 due = began + self.round(time).await?;
             }
+
             let cutoff = self.cutoff();
             let ends_chapter = cutoff.is_some()
                 || self.segments >= MAX_SEGMENTS
@@ -252,6 +276,7 @@ impl Archiver {
             if ends_chapter {
                 self.turn_chapter(cutoff).await?;
             }
+
             sleep_until(due.min(began + MAX_PAUSE)).await;
         }
     }
@@ -273,16 +298,18 @@ impl Archiver {
             self.ledger.groups.iter().filter(|(id, group)| self.lag(**id, group).is_some());
         segment.lagging = lagging.map(|(id, _)| (*id, self.lags_since(*id))).collect();
         self.accept_restoring(&mut segment);
+
         let Segment { created, pieces, bases, deleted, revoked, lagging, .. } = &segment;
         let is_awaited = self.answers.values().any(|answer| answer.is_awaited);
-        let has_news = created.len() + pieces.len() + bases.len() + deleted.len() + revoked.len()
-            > 0
+        let changes = created.len() + pieces.len() + bases.len() + deleted.len() + revoked.len();
+        let has_news = changes > 0
             || segment.restoring.as_ref() != self.ledger.restoring()
             || !lagging.keys().eq(self.ledger.lagging.keys());
         let size: usize = data.iter().map(Bytes::len).sum();
         if has_news {
             self.idle_since = time;
         }
+
         // Only a segment makes a time restorable. An idle cluster doubles the pause between them.
         let is_due = time.abs_diff(self.written) >= self.written.saturating_sub(self.idle_since);
         let is_written = has_news || is_awaited || is_due;
@@ -290,8 +317,10 @@ impl Archiver {
             let frame = format::frame(&segment);
             self.contents.add(self.segments, pieces, frame.len() as u64);
             self.put(self.ledger.id.segment(self.segments), [vec![frame], data].concat()).await?;
-            (self.segments, self.written) = (self.segments + 1, time);
+            self.segments += 1;
+            self.written = time;
         }
+
         self.ledger.finish(&segment);
         if is_written || zoo::has(Bug::IdleTimeClaimed) {
             self.restorable = self.newest();
@@ -300,26 +329,26 @@ impl Archiver {
             lock(&self.tenure.roster).forget(&self.ledger);
         }
         self.order_bases(time);
+
         let archive = &self.member.archive;
-        Ok(if size >= collect::MAX_SEGMENT {
-            Duration::ZERO
-        } else if is_awaited
-            || !created.is_empty()
-            || self.orders.are_recent(time)
-            || size > archive.max_backlog / BUSY_SHARE
-        {
-            SHORT_PAUSE.min(archive.interval)
+        let is_busy = size > archive.max_backlog / BUSY_SHARE;
+        if size >= collect::MAX_SEGMENT {
+            Ok(Duration::ZERO)
+        } else if is_awaited || !created.is_empty() || self.orders.are_recent(time) || is_busy {
+            Ok(SHORT_PAUSE.min(archive.interval))
         } else {
-            archive.interval
-        })
+            Ok(archive.interval)
+        }
     }
 
-    /// Repeats a write until it succeeds, or until room must be made. Nothing that follows it is
-    /// written before.
+    /// Repeats a write until it succeeds, or until room must be made. No later object is written
+    /// before this one.
     async fn put(&self, name: String, chunks: Vec<Bytes>) -> Result<()> {
         if self.ledger.id == Id::default() {
             return self.objects.brief().put(&name, chunks).await;
         }
+
+        // Only a write that fails while the ledger can be read counts as a refusal.
         let mut refusals = 0;
         loop {
             let written = match self.check_ledger().await {
@@ -333,6 +362,7 @@ impl Archiver {
                     Err(error)
                 }
             };
+
             let Err(error) = written else { return Ok(()) };
             if lock(&self.tenure.room).is_due(refusals, self.sweep_period()) {
                 return Err(error);
@@ -350,26 +380,32 @@ impl Archiver {
             read = self.objects.read(&name, 0..1).await;
         }
         let Err(Error::Invalid(reason)) = read else { return read.map(drop) };
+
         if !self.objects.ledgers().await?.contains(&self.ledger.id) {
             return Err(Error::Invalid(reason));
         }
-        // It is only unreadable, and the repair writes a new one.
+        // The ledger is only unreadable, and the repair writes a new one.
         lock(&self.member.damage).get_or_insert(Damage { reason, ..Damage::default() });
         Ok(())
     }
 
     /// Ends the current chapter, and forgets what has expired at `cutoff`.
     async fn turn_chapter(&mut self, cutoff: Option<u64>) -> Result<()> {
-        let (id, segments) = (self.ledger.id, std::mem::take(&mut self.segments));
+        let id = self.ledger.id;
+        let segments = std::mem::take(&mut self.segments);
         self.number = self.number.saturating_add(1);
         let next = Id { term: self.term, number: self.number, time: self.member.clock() };
+
         let contents = std::mem::take(&mut self.contents);
         if !contents.places.is_empty() {
             self.put(next.contents(), vec![format::frame(&contents)]).await?;
             let until = Some(self.ledger.time);
             self.ledger.chapters.push(Chapter { id, next, segments, until });
         }
-        cutoff.into_iter().for_each(|cutoff| self.ledger.expire(cutoff));
+
+        if let Some(cutoff) = cutoff {
+            self.ledger.expire(cutoff);
+        }
         let ledger = Ledger { id: next, ..self.ledger.clone() };
         self.put(next.ledger(), vec![format::frame(&ledger)]).await?;
         self.ledger = ledger;
@@ -390,13 +426,16 @@ impl Archiver {
         self.loss = Some((loss, Instant::now()));
     }
 
+    /// The state of the archive, which each poll sends to the members for their health.
     fn notice(&self) -> Notice {
         let worst = self.ledger.lagging.iter().min_by_key(|(_, since)| **since);
         let cause = worst.and_then(|(id, _)| self.explain_lag(*id)).unwrap_or_default();
+
         let patience = self.member.patience(&self.root.replica);
         let loss = self.loss.clone().filter(|(_, found)| found.elapsed() < patience);
         let alarm = loss.map(|(loss, _)| loss).or_else(|| self.orders.alarm());
-        let (clock, latest) = (self.member.clock(), self.ledger.latest());
+        let clock = self.member.clock();
+        let latest = self.ledger.latest();
         let ahead = latest.filter(|(time, _)| *time > clock + millis(patience)).map(|(time, group)| {
             let advice = "can be restored only by index: fix the clocks, run `raftctl reset-time`, and write to it";
             format!("{} has the future time {}, and {advice}", group.title(), Point::at(time))
@@ -404,6 +443,7 @@ impl Archiver {
         let failure = self.retention.failure.clone().or_else(|| self.reread.failure());
         let unfit_store = self.answers.values().find_map(|answer| answer.unfit_store.clone());
         let alarm = alarm.or(failure).or(ahead).unwrap_or_default();
+
         let latest = latest.map_or(0, |(time, _)| time);
         let chapter = self.ledger.id;
         let written = self.written;

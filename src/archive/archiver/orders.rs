@@ -1,5 +1,7 @@
 //! Decides which member takes a base of which group.
 //!
+//! The archiver *orders* a base in a poll, and the member reports the result in a later answer.
+//!
 //! A base comes from a replica that is not known to differ. A follower is preferred, because a
 //! snapshot may block its Store.
 
@@ -15,8 +17,10 @@ use crate::types::NodeId;
 const MAX_ORDERS: usize = 256;
 /// An order goes to another member after this many rounds without an answer.
 const MAX_SILENCE: u32 = 3;
-/// The pause after the first failure of a base, and the longest one, in milliseconds.
-const PAUSES: [u64; 2] = [250, 60_000];
+/// The pause after the first failure of a base, in milliseconds. Each further failure doubles it.
+const FIRST_PAUSE: u64 = 250;
+/// The longest such pause.
+const MAX_PAUSE: u64 = 60_000;
 /// This many failures in a row raise the alarm, even if an older base is enough.
 const ALARMING_FAILURES: u32 = 6;
 /// The archiver polls more often for this many milliseconds after an order.
@@ -25,10 +29,13 @@ const RECENT: u64 = 1000;
 struct BaseOrder {
     id: Id,
     node: NodeId,
+    /// The number of the chapter that was open when the base was ordered.
     chapter: u64,
+    /// For how many rounds in a row the node has not answered.
     silence: u32,
 }
 
+/// How often in a row the base of a group has failed, and the last time and reason.
 #[derive(Default)]
 struct Failure {
     count: u32,
@@ -47,6 +54,7 @@ pub(super) struct Orders {
 }
 
 impl Orders {
+    /// The open orders of this node.
     pub(super) fn of(&self, node: NodeId) -> Vec<Id> {
         self.open.values().filter(|order| order.node == node).map(|order| order.id).collect()
     }
@@ -74,7 +82,7 @@ impl Orders {
     }
 
     fn is_paused(&self, group: u64, now: u64) -> bool {
-        let pause = |count: u32| (PAUSES[0] << (count - 1).min(16)).min(PAUSES[1]);
+        let pause = |count: u32| (FIRST_PAUSE << (count - 1).min(16)).min(MAX_PAUSE);
         self.failures.get(&group).is_some_and(|f| now.abs_diff(f.time) < pause(f.count))
     }
 }
@@ -89,10 +97,10 @@ impl Archiver {
                 let Some(order) = open.get(&id).filter(|order| order.id == base.id) else {
                     continue;
                 };
-                let (chapter, Some(group)) = (order.chapter, ledger.groups.get(&id)) else {
-                    continue;
-                };
+                let chapter = order.chapter;
+                let Some(group) = ledger.groups.get(&id) else { continue };
                 open.remove(&id);
+
                 if let Some(error) = error {
                     let count =
                         failures.get(&id).map_or(0, |failure| failure.count).saturating_add(1);
@@ -100,19 +108,23 @@ impl Archiver {
                     failures.insert(id, Failure { count, time: segment.time, reason });
                     continue;
                 }
+
                 failures.remove(&id);
                 ledger.add_base(Base { chapter, ..base.clone() });
                 segment.bases.push(Base { chapter, ..base.clone() });
             }
+
+            // Revoke the bases of a replica that has turned out to differ since it began them.
             for (id, differed) in &answer.differed {
                 let span = ledger.groups.get(id).and_then(|group| group.spans.last());
-                let is_hit =
+                let is_suspect =
                     |b: &&Base| b.node == *node && b.differed != *differed && !b.is_revoked;
-                let hit = span.iter().flat_map(|span| &span.bases).filter(is_hit);
-                segment.revoked.extend(hit.map(|base| base.id));
+                let suspect = span.iter().flat_map(|span| &span.bases).filter(is_suspect);
+                segment.revoked.extend(suspect.map(|base| base.id));
             }
         }
         ledger.revoke(&segment.revoked);
+
         let live = |id: u64| ledger.groups.get(&id).filter(|group| group.deleted.is_none());
         failures.retain(|id, _| live(*id).is_some());
         open.retain(|_, order| {
@@ -121,8 +133,10 @@ impl Archiver {
         });
     }
 
+    /// Orders the bases that are due, first for the groups that have none.
     pub(super) fn order_bases(&mut self, now: u64) {
-        let (orders, keep) = (&self.orders, millis(self.member.archive.keep));
+        let orders = &self.orders;
+        let keep = millis(self.member.archive.keep);
         let is_due = |(id, group): &(&u64, &Group)| {
             let is_free = !orders.open.contains_key(id) && !orders.is_paused(**id, now);
             group.needs_base(now, keep) && is_free && self.leaders.contains_key(id)
@@ -130,6 +144,7 @@ impl Archiver {
         let mut due: Vec<_> = self.ledger.groups.iter().filter(is_due).collect();
         due.sort_by_key(|(_, group)| group.has_base());
         let due: Vec<u64> = due.into_iter().take(2 * MAX_ORDERS).map(|(id, _)| *id).collect();
+
         self.orders.due.clear();
         let was_full = lock(&self.tenure.room).was_full();
         let limit = if was_full { reserve::limit(&self.ledger) } else { u64::MAX };
@@ -139,8 +154,9 @@ impl Archiver {
                 self.orders.due.insert(group);
                 continue;
             };
-            let (id, chapter) =
-                (Id { term: self.term, number: group, time: now }, self.ledger.id.number);
+
+            let id = Id { term: self.term, number: group, time: now };
+            let chapter = self.ledger.id.number;
             if !self.orders.budget.admit(&self.ledger, id, limit) {
                 self.orders.due.insert(group);
                 continue;
@@ -149,12 +165,14 @@ impl Archiver {
         }
     }
 
-    /// After a failure, the replicas take turns.
+    /// The node that is to take the base of this group. After a failure, the replicas take turns.
     fn choose(&self, group: u64) -> Option<NodeId> {
         let is_fit = |offer: &Offer| offer.is_running && !offer.differs && offer.last.index > 0;
         let mut fit: Vec<_> = self.offers(group).filter(|(_, offer)| is_fit(offer)).collect();
         fit.sort_by_key(|(node, offer)| (offer.leads, self.orders.of(*node).len()));
+
         let failures = self.orders.failures.get(&group).map_or(0, |failure| failure.count);
-        Some(fit.get((failures as usize).checked_rem(fit.len())?)?.0)
+        let turn = (failures as usize).checked_rem(fit.len())?;
+        fit.get(turn).map(|(node, _)| *node)
     }
 }

@@ -1,8 +1,8 @@
 //! Rereads the objects that a restore of the newest time needs, with the period and the rate at
 //! which a node verifies its own files (R59).
 //!
-//! It delays neither a round nor retention. So an object may expire during a pass, and a finding
-//! counts only if the ledger still has its object.
+//! A *pass* reads all of them once, and delays neither a round nor retention. So an object may
+//! expire during a pass, and a finding counts only if the ledger still has its object.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -60,18 +60,22 @@ impl Archiver {
         if let Some(damage) = self.take_findings() {
             self.repair(damage).await?;
         }
+
         let now = self.member.clock();
         if ended.transpose()?.is_some() {
             self.reread = Reread::default();
-            // The next ledger has it, so a change of the leader neither delays nor repeats a pass.
+            // The next ledger records this time, so a change of the leader neither delays nor
+            // repeats a pass.
             self.ledger.reread_at = now;
         }
+
         let checks = *lock(&self.root.replica.checks);
         let age = now.abs_diff(self.ledger.reread_at);
         let is_due = checks.scrub_every.is_some_and(|period| age >= millis(period));
         if !is_due || lock(&self.reread.running).is_some() || zoo::has(Bug::NeverRereads) {
             return Ok(());
         }
+
         let live = self.ledger.groups.iter().filter(|(_, group)| group.deleted.is_none());
         let pass = Pass {
             objects: self.objects.clone(),
@@ -87,6 +91,7 @@ impl Archiver {
         Ok(())
     }
 
+    /// Takes the findings of the pass so far. Returns the damage that the ledger still depends on.
     fn take_findings(&self) -> Option<Damage> {
         let ledger = &self.ledger;
         let has_chapter = |id| id == ledger.id || ledger.chapters.iter().any(|c| c.id == id);
@@ -94,10 +99,11 @@ impl Archiver {
             let spans = ledger.groups.get(&id.number).into_iter().flat_map(|group| &group.spans);
             spans.flat_map(|span| &span.bases).any(|base| base.id == id)
         };
+
         let mut damage = Damage::default();
         for (unit, reason) in lock(&self.reread.findings).damaged.drain(..) {
             match unit {
-                // Every repair writes a new one.
+                // Every repair writes a new ledger.
                 Unit::Ledger(id) if id == ledger.id => {}
                 Unit::Base(id) if has_base(id) => damage.bases.push(id),
                 Unit::Chapter(id) if has_chapter(id) => {
@@ -113,7 +119,7 @@ impl Archiver {
 
 struct Pass {
     objects: Objects,
-    /// The newest of each group.
+    /// The newest base of each group.
     bases: BTreeMap<u64, Base>,
     chapters: Vec<Chapter>,
     /// The chapter that has not ended, and what it has so far.
@@ -136,7 +142,7 @@ impl Pass {
         let skipped = self.chapters.partition_point(|c| c.id.number < first.unwrap_or(u64::MAX));
         let chapters = &self.chapters[skipped..];
         let count = bases.len() + chapters.len();
-        // Each leader begins elsewhere, because none may lead for as long as a pass takes.
+        // Each leader begins elsewhere, because perhaps no node leads for a whole pass.
         let start = self.open.time as usize % count.max(1);
         for number in (start..count).chain(0..start) {
             match bases.get(number) {
@@ -190,6 +196,7 @@ impl Pass {
             }
             sleep(RETRY).await;
         };
+
         lock(&self.findings).failure = None;
         let (value, size) = found.unzip();
         if self.rate > 0 {

@@ -1,4 +1,6 @@
 //! Holds space in the destination for the bases that let a full one free itself (R59).
+//!
+//! The *reserve* consists of filler objects. They are deleted when such a base needs the space.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +27,7 @@ const BLOCK: u64 = 4096;
 pub(super) struct Budget {
     /// The expected size of each admitted base.
     admitted: BTreeMap<Id, u64>,
-    /// Those that had ended when the running sweep was planned.
+    /// The admitted bases that had ended when the running sweep was planned.
     swept: Vec<Id>,
     has_refused: bool,
 }
@@ -43,7 +45,7 @@ impl Budget {
         true
     }
 
-    /// `open` are the bases that are being taken.
+    /// Whether a refused base waits only for a sweep. `open` are the bases that are being taken.
     pub(super) fn needs_sweep(&self, open: &[Id]) -> bool {
         self.has_refused && !open.iter().any(|id| self.admitted.contains_key(id))
     }
@@ -90,6 +92,7 @@ pub(super) async fn fill(objects: &Objects, ledger: &Ledger) -> Result<()> {
     Ok(())
 }
 
+/// Deletes the objects of the reserve.
 pub(super) async fn release(objects: &Objects) -> Result<()> {
     for name in objects.list(RESERVE).await? {
         if object_of(&name).parse::<u64>().is_ok() {

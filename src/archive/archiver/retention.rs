@@ -1,4 +1,5 @@
-//! Deletes the objects that have expired, and notices those that are gone too early.
+//! Deletes the objects that have expired, and notices those that are gone too early. One such
+//! run is a *sweep*. The *cutoff* is the time before which history has expired.
 //!
 //! Invariants (R55):
 //! - An object is deleted only if its name is one of ours, in the folder of this cluster, and the
@@ -50,9 +51,11 @@ impl Archiver {
         PERIOD.min(self.member.archive.keep / 8)
     }
 
-    /// If a sweep is due, the time before which history expires.
+    /// If a sweep is due, schedules it and returns its cutoff. The caller must then write a ledger
+    /// with that cutoff, because the next call of [`Self::sweep`] deletes what that ledger lacks.
     pub(super) fn cutoff(&mut self) -> Option<u64> {
         let cutoff = self.agreed_cutoff()?;
+
         // A base that hangs must not hold the reserve for ever.
         let since = self.member.clock().saturating_sub(millis(PERIOD));
         let open = Vec::from_iter(self.orders.ids().filter(|id| id.time >= since));
@@ -61,6 +64,7 @@ impl Archiver {
         if !is_due || lock(&self.retention.running).is_some() {
             return None;
         }
+
         self.retention.last = Some(Instant::now());
         self.retention.due = Some(cutoff);
         self.orders.budget.begin_sweep(&open);
@@ -75,11 +79,13 @@ impl Archiver {
         if self.answers.len() <= self.silent.len() {
             return None;
         }
+
         let clock = self.answers.values().map(|answer| answer.clock).min()?;
         let keep = self.member.archive.keep;
         let keep = if readers.is_empty() { keep } else { keep.saturating_add(READ_TIME) };
+        let expired_before = clock.saturating_sub(millis(keep));
         // A base that is being taken needs the chapters since its order.
-        Some(self.orders.ids().map(|id| id.time).fold(clock.saturating_sub(millis(keep)), u64::min))
+        Some(self.orders.ids().map(|id| id.time).fold(expired_before, u64::min))
     }
 
     pub(super) fn plan_sweep(&mut self, cutoff: u64) -> Sweep {
@@ -111,10 +117,13 @@ impl Archiver {
             let sweep = self.plan_sweep(cutoff);
             *lock(&self.retention.running) = Some(self.member.spawn(sweep.run().boxed())?);
         }
+
         let ended = lock(&self.retention.running).as_mut().and_then(FutureExt::now_or_never);
         let Some(ended) = ended else { return Ok(()) };
-        (self.retention.running, self.retention.failure) = Default::default();
+        self.retention.running = Mutex::default();
+        self.retention.failure = None;
         self.orders.budget.end_sweep();
+
         match ended {
             Ok(None) => {}
             Ok(Some(damage)) => self.repair(damage).await?,
@@ -132,10 +141,10 @@ impl Archiver {
 pub(super) struct Sweep {
     objects: Objects,
     ledger: Ledger,
-    /// Those in the ledger, and those that are being taken.
+    /// The bases in the ledger, and those that are being taken.
     bases: BTreeSet<Id>,
     cutoff: u64,
-    /// How many this archiver has made before.
+    /// How many sweeps this archiver has made before.
     number: usize,
 }
 
@@ -145,8 +154,9 @@ impl Sweep {
         if damage.is_some() {
             return Ok(damage);
         }
+
         if !self.ledger.is_outdated(self.cutoff) {
-            // The archive works without it, and the next sweep tries again.
+            // The archive works without the reserve, and the next sweep tries again.
             drop(reserve::fill(&self.objects, &self.ledger).await);
         } else if self.ledger.groups.values().any(|g| g.deleted.is_none() && !g.has_base()) {
             reserve::release(&self.objects).await?;
@@ -154,24 +164,29 @@ impl Sweep {
         Ok(None)
     }
 
-    /// Deletes no history if it finds damage.
+    /// Deletes the expired objects. If it finds damage, it returns that and deletes no history.
     pub(super) async fn delete(&self) -> Result<Option<Damage>> {
         let Self { objects, ledger, bases, .. } = self;
         let ledgers = objects.ledgers().await?;
         if let Some(last) = ledgers.last().filter(|last| last.term > ledger.id.term) {
             return Err(copies::taken_over(last.term));
         }
+
         // Without this ledger, a restore needs what the older ones list.
         match objects.record::<Ledger>(&ledger.id.ledger()).await {
             Err(Error::Invalid(reason)) => return Ok(Some(Damage { reason, ..Damage::default() })),
             read => drop(read?),
         }
-        let (parts, contents) = (objects.list(BASES).await?, objects.list(CONTENTS).await?);
+
+        let parts = objects.list(BASES).await?;
+        let contents = objects.list(CONTENTS).await?;
         let missing = self.find_missing(&parts, &contents).await?;
         if missing.is_some() {
             return Ok(missing);
         }
-        let (open, chapters) = (ledger.id, &ledger.chapters);
+
+        let open = ledger.id;
+        let chapters = &ledger.chapters;
         let is_old = |id: Id| id.term <= open.term && id.time < self.cutoff;
         let is_given_up = |id: Id| id.term == open.term && id.time < ledger.time;
         // A base that a damaged ledger has listed may be the only backup.
@@ -179,23 +194,26 @@ impl Sweep {
         let is_stray = |id: Id| (is_old(id) || is_given_up(id)) && !is_spared(id);
         self.remove(BASES, parts, Id::of_numbered, |id| is_stray(id) && !bases.contains(&id))
             .await?;
+
         let kept: BTreeSet<Id> = chapters.iter().flat_map(|c| [c.id, c.next]).collect();
         let has_expired = |id| id < open && is_old(id) && !kept.contains(&id);
         self.remove(CONTENTS, contents, Id::parse, has_expired).await?;
         for folder in objects.list(SEGMENTS).await? {
             let Some(chapter) = Id::parse(&folder).filter(|id| has_expired(*id)) else { continue };
-            let (folder, is_own) = (chapter.segments(), |id| id == chapter);
+            let folder = chapter.segments();
+            let is_own = |id| id == chapter;
             if self.remove(&folder, objects.list(&folder).await?, Id::of_numbered, is_own).await? {
                 objects.remove(&folder).await?;
             }
         }
+
         let oldest = ledgers.range(..=open).nth_back(KEPT_LEDGERS - 1).copied();
         self.remove(LEDGERS, objects.list(LEDGERS).await?, Id::parse, |id| Some(id) < oldest)
             .await?;
         Ok(missing)
     }
 
-    /// Returns whether it has removed all of `names`.
+    /// Removes the unused objects among `names`. Returns whether that was all of them.
     async fn remove(
         &self,
         folder: &str,
@@ -206,6 +224,7 @@ impl Sweep {
         let all = names.len();
         names.retain(|name| id_of(object_of(name)).is_some_and(&is_unused));
         let is_all = names.len() == all;
+
         let remove = |name| async move { self.objects.remove(&format!("{folder}/{name}")).await };
         stream::iter(names).map(Ok).try_for_each_concurrent(CONCURRENCY, remove).await?;
         Ok(is_all)
@@ -219,7 +238,9 @@ impl Sweep {
         let live = self.ledger.groups.values().filter(|group| group.deleted.is_none());
         let newest: Vec<&Base> = live.filter_map(Group::base).collect();
         let first = newest.iter().map(|base| base.chapter).filter(|number| *number > 0).min();
-        let (mut broken, mut example) = (0, None);
+
+        let mut broken_chapter = 0;
+        let mut example = None;
         let is_needed = |chapter: &&Chapter| first.is_some_and(|first| chapter.id.number >= first);
         let needed = Vec::from_iter(self.ledger.chapters.iter().filter(is_needed));
         let turn = self.number % needed.len().div_ceil(LISTED_CHAPTERS).max(1);
@@ -230,21 +251,25 @@ impl Sweep {
                 let mut names = (0..chapter.segments).map(|n| chapter.id.segment(n));
                 segment = names.find(|name| lacks(&found, name));
             }
-            if let Some(name) =
-                segment.or(Some(chapter.next.contents()).filter(|c| lacks(contents, c)))
-            {
-                (broken, example) = (chapter.id.number, Some(name));
+            let missing_contents = Some(chapter.next.contents()).filter(|c| lacks(contents, c));
+            if let Some(name) = segment.or(missing_contents) {
+                broken_chapter = chapter.id.number;
+                example = Some(name);
             }
         }
+
         let mut bases = Vec::new();
         for base in newest {
             let part = (0..base.parts.len())
                 .map(|n| base.id.part(n, base.parts[n]))
                 .find(|part| lacks(parts, part));
-            bases.extend(part.is_some().then_some(base.id));
+            if part.is_some() {
+                bases.push(base.id);
+            }
             example = part.or(example);
         }
+
         let reason = example.map(|name| format!("{} is missing", self.objects.path(&name)));
-        Ok(reason.map(|reason| Damage { bases, chapter: broken, reason }))
+        Ok(reason.map(|reason| Damage { bases, chapter: broken_chapter, reason }))
     }
 }

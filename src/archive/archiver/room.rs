@@ -29,7 +29,8 @@ impl Room {
         self.last_made.is_some()
     }
 
-    /// Whether to give up a write and make room, which is done once in a `period`.
+    /// Whether to give up a write and make room, which is done once in a `period`. The next
+    /// archiver acts on the answer, in [`Archiver::make_room`].
     pub(super) fn is_due(&mut self, refusals: u32, period: Duration) -> bool {
         let has_waited = self.last_made.is_none_or(|last| last.elapsed() >= period);
         self.is_needed = refusals >= REFUSALS && has_waited;
@@ -44,10 +45,12 @@ impl Archiver {
             return Ok(None);
         }
         lock(&self.tenure.room).last_made = Some(Instant::now());
+
         self.survey().await;
         let cutoff = self.agreed_cutoff();
         self.answers.clear();
         let Some(cutoff) = cutoff else { return Ok(None) };
+
         self.root.read_index().await?;
         self.check_leading().await?;
         self.ledger.expire(cutoff);
@@ -75,6 +78,7 @@ impl Archiver {
         if !has_skipped {
             return Ok(());
         }
+
         let loss = "the history has a gap, because the destination was full for longer than the \
             kept time: give it more space, or keep less";
         self.report_loss(loss.to_owned());

@@ -1,5 +1,7 @@
 //! Notes when groups are created and deleted, also while the archiver waits for the destination.
 //!
+//! The *roster* is the leader's list of the groups. It outlasts a failed archiver of the same term.
+//!
 //! Invariant (R59): the history of a group reaches its deletion only if a node that has led it has
 //! answered after the deletion, and all that was offered is archived. Otherwise it ends in a gap.
 
@@ -22,10 +24,11 @@ const PAUSE_PER_GROUP: Duration = Duration::from_micros(20);
 /// The most deleted groups that wait for a segment. Beyond it, their times are forgotten.
 const MAX_DELETED: usize = 100_000;
 
+/// The name of a group, and the times of its creation and deletion.
 #[derive(Clone)]
 struct Life {
     name: String,
-    /// None if it is older than the roster.
+    /// None if the group is older than the roster.
     created: Option<u64>,
     deleted: Option<u64>,
 }
@@ -48,6 +51,7 @@ impl Roster {
         if self.revision.replace(revision) == Some(revision) {
             return Ok(revision);
         }
+
         let mut names = member.program.groups()?;
         if self.groups.len() > names.len() + MAX_DELETED {
             self.groups.retain(|_, life| life.deleted.is_none());
@@ -57,6 +61,7 @@ impl Roster {
                 life.deleted.get_or_insert(now);
             }
         }
+
         let new = names.into_iter().map(|(id, name)| (id, Life { name, created, deleted: None }));
         self.groups.extend(new);
         Ok(revision)
@@ -93,9 +98,9 @@ pub(super) async fn watch(
 pub(super) struct Changes {
     revision: Option<u64>,
     created: BTreeMap<u64, Life>,
-    /// Each with its time, if that is known.
+    /// The deleted groups, each with the time of its deletion if that is known.
     pub(super) deleted: BTreeMap<u64, Option<u64>>,
-    /// As in a segment.
+    /// The value for `Segment::restoring`, as it was before the poll.
     restoring: Option<String>,
 }
 
@@ -107,6 +112,7 @@ impl Changes {
 }
 
 impl Archiver {
+    /// Updates the roster, and works out the [`Changes`] that the ledger lacks.
     pub(super) fn list_groups(&mut self) -> Result<()> {
         let mut roster = lock(&self.tenure.roster);
         let revision = Some(roster.update(&self.member)?);
@@ -114,6 +120,7 @@ impl Archiver {
             return Ok(());
         }
         roster.forget(&self.ledger);
+
         self.changes = Changes { revision, ..Changes::default() };
         self.changes.restoring = self.member.program.restoring();
         for (id, life) in &roster.groups {
@@ -124,6 +131,7 @@ impl Archiver {
                 self.changes.deleted.insert(*id, life.deleted);
             }
         }
+
         for (id, group) in &self.ledger.groups {
             if group.deleted.is_none() && !roster.groups.contains_key(id) {
                 self.changes.deleted.insert(*id, None);
@@ -143,21 +151,24 @@ impl Archiver {
     pub(super) fn accept_created(&mut self, segment: &mut Segment) {
         for (id, life) in std::mem::take(&mut self.changes.created) {
             segment.created.insert(id, life.name);
-            segment.created_at.extend(life.created.map(|time| (id, time.min(segment.time))));
+            if let Some(time) = life.created {
+                segment.created_at.insert(id, time.min(segment.time));
+            }
         }
         self.ledger.create(segment);
     }
 
-    /// The same for the deleted groups whose last entries are collected.
+    /// Adds the deleted groups whose last entries are collected to the segment and to the ledger.
     pub(super) fn accept_deleted(&mut self, segment: &mut Segment) {
         for (id, seen) in self.changes.deleted.clone() {
             let is_known = seen.is_some() && self.leaders.contains_key(&id);
             if is_known && self.answers.keys().any(|node| self.want(*node, id).is_some()) {
                 continue;
             }
+
             let Some(group) = self.ledger.groups.get(&id) else { continue };
             let is_whole = is_known && self.offers(id).all(|(_, o)| o.last <= group.last());
-            // It is gone at the time of this segment, which a flush returns.
+            // The group is gone at the time of this segment, which a flush returns.
             let deleted = seen.unwrap_or(u64::MAX).min(segment.time).saturating_sub(1);
             let alive = if is_whole { deleted } else { self.ledger.complete(id).min(deleted) };
             segment.deleted.insert(id, alive);

@@ -47,21 +47,25 @@ impl Directory {
         Self { is_real: true, ..Self::new(Arc::new(RealVfs), root) }
     }
 
+    /// Runs blocking work on the path of the object or folder with this name.
     async fn run<T: Send + 'static>(
         &self,
         name: &str,
         work: impl FnOnce(&dyn Vfs, &Path) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
         let thread = self.threads.clone().acquire_owned().await;
-        let (vfs, mut path) = (self.vfs.clone(), self.root.clone());
+        let vfs = self.vfs.clone();
+        let mut path = self.root.clone();
         path.extend(name.split('/'));
+
         let work = move || {
             let _thread = thread;
             work(&*vfs, &path)
         };
-        match system::is_simulated() {
-            true => tasks::blocking(work).await.map_err(io::Error::other)?,
-            false => detached(work).await?,
+        if system::is_simulated() {
+            tasks::blocking(work).await.map_err(io::Error::other)?
+        } else {
+            detached(work).await?
         }
     }
 }
@@ -75,7 +79,9 @@ async fn detached<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) 
         let _running = running;
         drop(done.send(work()));
     })?;
-    // So a healthy write ends before the process does, and a paused clock does not time it out.
+
+    // The runtime waits for this blocking task. So a healthy write ends before the process does,
+    // and a paused clock does not time the write out.
     drop(tasks::blocking(move || ended.recv_timeout(MAX_HOLD)));
     result.await.map_err(io::Error::other)
 }
@@ -89,11 +95,13 @@ impl Destination for Directory {
                 let folder = path.parent().unwrap_or(path);
                 let mut partial = path.to_owned();
                 partial.as_mut_os_string().push(format!("{PARTIAL}{}", system::random()?));
+
                 #[cfg(unix)]
                 if let Some(root) = &shared {
                     sharing::create_folder(root, folder)?;
                 }
                 vfs.create_dir_all(folder)?;
+
                 let written = vfs.open(&partial, OpenMode::Create).and_then(|file| {
                     #[cfg(unix)]
                     if let Some(root) = &shared {
@@ -114,8 +122,8 @@ impl Destination for Directory {
         Box::pin(async move {
             let get = move |vfs: &dyn Vfs, path: &Path| {
                 let file = vfs.open(path, OpenMode::Read)?;
-                let mut bytes =
-                    vec![0; range.end.min(file.len()?).saturating_sub(range.start) as usize];
+                let length = range.end.min(file.len()?).saturating_sub(range.start);
+                let mut bytes = vec![0; length as usize];
                 let read = read_full(&*file, &mut bytes, range.start)?;
                 bytes.truncate(read);
                 Ok(bytes.into())
@@ -170,11 +178,12 @@ fn write(mut file: Box<dyn VfsFile>, chunks: &[Bytes]) -> io::Result<()> {
         offset += chunk.len() as u64;
     }
     file.sync_data()?;
-    // It is rarely read, and must not displace the log or a database from the page cache.
+    // An object is rarely read, and must not displace the log or a database from the page cache.
     file.evict(0..offset);
     Ok(())
 }
 
+/// Treats `NotFound` as success, with an empty result.
 pub(in crate::archive) fn or_absent<T: Default>(result: io::Result<T>) -> io::Result<T> {
     match result {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(T::default()),

@@ -1,4 +1,5 @@
-//! The place of the objects of an archive.
+//! The *destination* stores the objects of an archive: it is a directory or a bucket. The rest of
+//! the archive reaches it through [`Objects`].
 //!
 //! Invariants:
 //! - An object appears whole or not at all, and is durable when `put` returns.
@@ -86,6 +87,7 @@ impl Objects {
         Self { destination, prefix: String::new(), patience: PATIENCE }
     }
 
+    /// The folder of the cluster with this id.
     pub(super) fn of(&self, cluster: &str) -> Self {
         Self { prefix: format!("cluster-{cluster}/"), ..self.clone() }
     }
@@ -101,7 +103,7 @@ impl Objects {
         Self { patience: BRIEF, ..self.clone() }
     }
 
-    /// False if that is unknown.
+    /// Whether the objects are below this directory of the node. False if that is unknown.
     pub(super) async fn is_inside(&self, dir: &Path) -> bool {
         retried(BRIEF, || self.destination.is_inside(dir)).await.unwrap_or(false)
     }
@@ -133,7 +135,7 @@ impl Objects {
         })
     }
 
-    /// In alphabetical order.
+    /// The names in a folder, in alphabetical order.
     pub(super) async fn list(&self, folder: &str) -> Result<Vec<String>> {
         let path = self.path(folder);
         let list = || self.destination.list(&path);

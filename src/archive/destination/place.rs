@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! - A text that probably means something other than a folder of that name never creates one.
-//! - An archive that release 0.4 has put into such a folder continues there, with a doubt.
+//! - An archive that release 0.4 has put into such a folder continues there, with a *doubt*: a
+//!   warning that the health of the node reports.
 //! - No message repeats the text, which may hold a password.
 
 use std::path::Path;
@@ -29,14 +30,18 @@ pub(super) fn parse(text: &str) -> Result<(Place<'_>, Option<String>), &'static 
             doubt.map(|why| format!("the prefix of the archive is taken literally, but {why}"));
         return Ok((Place::Bucket(bucket), doubt));
     }
+
     let meant = check_expanded(text).and_then(|()| match strip_start(text, "file:") {
         Some(url) => path_of(url),
         None => check_local(text).map(|()| text.to_owned()),
     });
+
+    // Release 0.4 took the text literally, and may have put an archive into that folder.
     let literal = text.strip_prefix("file://").map_or(text, without_slash_before_drive);
     if meant.as_deref() == Ok(literal) || !holds_archive(literal) {
         return Ok((Place::Directory(meant?), None));
     }
+
     let folder = std::path::absolute(literal).unwrap_or_else(|_| literal.into());
     let doubt = format!(
         "the archive is in the folder {folder:?}, which may not be the intended one: move it, or \
@@ -45,16 +50,19 @@ pub(super) fn parse(text: &str) -> Result<(Place<'_>, Option<String>), &'static 
     Ok((Place::Directory(literal.to_owned()), Some(doubt)))
 }
 
+/// As `strip_prefix`, but ignores ASCII case.
 fn strip_start<'a>(text: &'a str, start: &str) -> Option<&'a str> {
     let (found, rest) = text.split_at_checked(start.len())?;
     found.eq_ignore_ascii_case(start).then_some(rest)
 }
 
+/// Refuses a plain path that looks like a URL, or like the path of another machine.
 fn check_local(path: &str) -> Result<(), &'static str> {
     let is_url = ["s3:", "s3//", "file//"].iter().any(|start| strip_start(path, start).is_some());
     if path.is_empty() || path.contains("://") || is_url {
         return Err(FORMS);
     }
+
     let first = path.split(std::path::is_separator).next().unwrap_or_default();
     let is_remote = first.contains(':') || path.starts_with("//") || path.starts_with(r"\\");
     // Windows itself understands drives and shares.

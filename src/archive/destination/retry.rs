@@ -46,6 +46,7 @@ pub(super) async fn retried<'a, T>(
             Err(error) if !FINAL.contains(&error.kind()) => error,
             ended => return ended,
         };
+
         // The jitter of `backon` would not follow the seed of a simulation.
         let percent = 50 + (system::random()? % 51) as u32;
         let pause = (FIRST_PAUSE * 2u32.pow(retry)).min(MAX_PAUSE) * percent / 100;

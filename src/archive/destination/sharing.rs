@@ -37,11 +37,13 @@ pub(super) fn share(model: &Path, path: &Path) -> io::Result<()> {
     if model.mode() & OF_FOLDER == 0 || model.mode() & PUBLIC == PUBLIC {
         return Ok(());
     }
+
     // Another member of the group could have put a link in its place.
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let file = fs::File::from(rustix::fs::open(path, flags, Mode::empty())?);
     let own = file.metadata()?;
     let inherited = model.mode() & if own.is_dir() { OF_FOLDER } else { OF_FILE };
+
     // This fails if the process is not in the group, or the mount has no modes. The file then stays
     // as it is, and a node that cannot read it reports that.
     if own.gid() == model.gid() || fchown(&file, None, Some(model.gid())).is_ok() {

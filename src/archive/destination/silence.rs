@@ -1,4 +1,5 @@
-//! Gives up a small request that gets no answer, as after the failover of a proxy, so that it is retried.
+//! Gives up a small request that gets no answer, as after the failover of a proxy, so that the
+//! request is retried.
 
 use std::io;
 use std::time::Duration;

@@ -39,14 +39,18 @@ impl Copies {
     }
 }
 
+/// What a replay of one group needs to reach a point: a base, and the pieces after it.
+///
+/// A new chain has only its base. [`link`] adds the places of the pieces.
 #[derive(Clone)]
 pub(super) struct Chain<'a> {
+    /// The id of the group.
     pub(super) id: u64,
     pub(super) group: &'a Group,
     pub(super) span: &'a Span,
     pub(super) base: &'a Base,
     pub(super) point: Point,
-    /// With the chapter of each.
+    /// Where the pieces are, each with its chapter.
     pub(super) places: Vec<(Id, Place)>,
     pub(super) copies: Copies,
     /// The newest version of the program that has written its base or a piece.
@@ -55,6 +59,7 @@ pub(super) struct Chain<'a> {
     pub(super) further: usize,
     /// The last command in the base or in `places`.
     reached: Index,
+    /// Whether the base or a piece has reached the point.
     is_past_point: bool,
     /// Why a chapter that may have its next piece cannot be read.
     damage: Option<String>,
@@ -68,7 +73,8 @@ impl<'a> Chain<'a> {
         base: &'a Base,
         point: Point,
     ) -> Self {
-        let (reached, is_past_point) = (base.mark.index, point == Point::Index(base.mark.index));
+        let reached = base.mark.index;
+        let is_past_point = point == Point::Index(base.mark.index);
         Self {
             id,
             group,
@@ -103,6 +109,7 @@ impl<'a> Chain<'a> {
         Ok(chain)
     }
 
+    /// Whether an entry with this index and time is after the point.
     pub(super) fn is_after(&self, index: Index, time: u64) -> bool {
         match self.point {
             Point::Latest | Point::Undo(_) => false,
@@ -111,6 +118,7 @@ impl<'a> Chain<'a> {
         }
     }
 
+    /// Whether the chain needs no further piece.
     fn is_whole(&self) -> bool {
         self.reached >= self.span.changed || (self.is_past_point && self.further == 0)
     }
@@ -122,33 +130,41 @@ impl<'a> Chain<'a> {
         if self.is_whole() || !is_next {
             return false;
         }
+
         self.further -= usize::from(self.is_past_point);
-        (self.reached, self.damage) = (piece.changed, None);
+        self.reached = piece.changed;
+        self.damage = None;
         self.is_past_point |= self.is_after(piece.changed.saturating_add(1), piece.last_time);
         true
     }
 
+    /// Fails if the base is revoked.
     pub(super) fn check_base(&self) -> Result<()> {
         if !self.base.is_revoked {
             return Ok(());
         }
-        let (group, node, time) = (self.group.title(), self.base.node, Point::at(self.base.time));
+        let group = self.group.title();
+        let node = self.base.node;
+        let time = Point::at(self.base.time);
         Err(Error::Invalid(format!(
             "the base of {group} at {time} may be wrong, because node {node} has differed since. \
              Choose a point after the next base, or use --force, or History::force"
         )))
     }
 
+    /// Fails if the chain lacks a piece, or if its point is a time that the group has had twice.
     pub(super) fn check_whole(&self) -> Result<()> {
-        let (group, reached) = (self.group.title(), self.reached);
+        let group = self.group.title();
+        let reached = self.reached;
         if !self.is_whole() {
             let lack = format!("the archive lacks the commands of {group} after index {reached}");
             return Err(Error::Invalid(self.damage.clone().unwrap_or(lack)));
         }
+
         let mut later = self.span.setbacks.range(reached..);
-        match later
-            .find(|(_, time)| matches!(self.point, Point::Time(_)) && !self.is_after(0, **time))
-        {
+        let is_before_point =
+            |time: u64| matches!(self.point, Point::Time(_)) && !self.is_after(0, time);
+        match later.find(|(_, time)| is_before_point(**time)) {
             Some((index, _)) => Err(Error::Invalid(format!(
                 "{} is ambiguous, because the agreed time of {group} was set back after index {index}: give an index",
                 self.point
@@ -157,6 +173,7 @@ impl<'a> Chain<'a> {
         }
     }
 
+    /// A part of the base, from the spool if that has a copy, and otherwise from the destination.
     pub(super) async fn part(&self, reading: &Reading, number: usize) -> Result<Bytes> {
         match self.copies.read(self.copies.parts.get(number), self.base.parts[number]).await {
             Some(part) => Ok(part),
@@ -200,14 +217,17 @@ pub(super) async fn link_chapter(
         add_places(chains, current.ledger.id, &current.contents);
         return Ok(current.ledger.id);
     };
-    let is_open = |chain: &Chain<'_>| !chain.is_whole() && chain.base.chapter <= chapter.id.number;
-    if !chains.iter().any(is_open) {
+
+    let needs_chapter =
+        |chain: &Chain<'_>| !chain.is_whole() && chain.base.chapter <= chapter.id.number;
+    if !chains.iter().any(needs_chapter) {
         return Ok(chapter.id);
     }
+
     let read = objects.record(&chapter.next.contents()).await;
     match reading.checked(read, None, chapter.id.number) {
         Err(Error::Invalid(damage)) => {
-            for chain in chains.iter_mut().filter(|chain| is_open(chain)) {
+            for chain in chains.iter_mut().filter(|chain| needs_chapter(chain)) {
                 chain.damage.get_or_insert_with(|| damage.clone());
             }
         }
@@ -231,6 +251,7 @@ fn add_places(chains: &mut [Chain<'_>], chapter: Id, contents: &Contents) {
     }
 }
 
+/// Whether the point is an undo, and a restore at or after its time has ended this span.
 fn is_undone(span: &Span, point: Point) -> bool {
     matches!(point, Point::Undo(time) if span.restore() >= Some(millis_of(time)))
 }
@@ -253,9 +274,11 @@ fn find<'a>(
     let spans = || {
         groups.iter().flat_map(|&(id, group)| group.spans.iter().map(move |span| (id, group, span)))
     };
+
     let undone = spans().map(|(.., span)| span).find(|span| is_undone(span, point));
     // Neither the state before a gap nor that before a later restore is the replaced one.
     let undone = undone.filter(|span| span.lost_undo.is_none());
+
     let mut found = spans().rev().filter_map(|(id, group, span)| {
         let fits = |base: &&Base| match point {
             Point::Latest => {
@@ -270,6 +293,7 @@ fn find<'a>(
         let base = span.usable().filter(fits).max_by_key(|base| !damaged.contains(&base.id))?;
         Some(Chain::new(id, group, span, base, point))
     });
+
     let title = groups.last().map(|(_, group)| group.title()).unwrap_or_default();
     match (found.next(), found.next(), point) {
         (Some(_), Some(_), Point::Index(_)) => Err(Error::Invalid(format!(
@@ -281,14 +305,15 @@ fn find<'a>(
                 spans().rev().filter_map(|(id, group, span)| ledger.range(id, group, span));
             let newest: Vec<String> = ranges.take(3).map(|range| range.to_string()).collect();
             let point = point.explained();
-            Err(Error::Invalid(match newest.is_empty() {
-                true => format!("{title} has no base backup yet: see `raftctl status`"),
-                false => format!(
-                    "{point} is outside the kept history of {title}, or in a gap. The newest ranges are {}. \
-                     `raftctl history` lists all, and with --foreign those of an earlier cluster",
-                    newest.join("; ")
-                ),
-            }))
+            if newest.is_empty() {
+                let reason = format!("{title} has no base backup yet: see `raftctl status`");
+                return Err(Error::Invalid(reason));
+            }
+            Err(Error::Invalid(format!(
+                "{point} is outside the kept history of {title}, or in a gap. The newest ranges are {}. \
+                 `raftctl history` lists all, and with --foreign those of an earlier cluster",
+                newest.join("; ")
+            )))
         }
     }
 }
@@ -296,12 +321,14 @@ fn find<'a>(
 impl Reading {
     /// The selected groups, by name.
     pub(super) fn selected(&self) -> Result<BTreeMap<&str, Vec<(u64, &Group)>>> {
-        let (wanted, mut all) = (self.options.group.as_ref(), BTreeMap::<_, Vec<_>>::new());
+        let wanted = self.options.group.as_ref();
+        let mut all = BTreeMap::<_, Vec<_>>::new();
         for (id, group) in &self.current.ledger.groups {
             if wanted.is_none_or(|name| *name == group.name) {
                 all.entry(&*group.name).or_default().push((*id, group));
             }
         }
+
         if all.is_empty() {
             let what = wanted.map_or("history".to_owned(), |name| format!("group {name:?}"));
             let advice = match (wanted, &self.options.source) {
@@ -324,17 +351,19 @@ impl Reading {
     /// The chains of the selected groups that existed at a point, still without their pieces, and
     /// the names of those whose history lacks it.
     pub(super) fn chains(&self, point: Point) -> Result<(Vec<Chain<'_>>, BTreeSet<&str>)> {
-        let (Current { ledger, damage, .. }, selected) = (&self.current, self.selected()?);
+        let Current { ledger, damage, .. } = &self.current;
+        let selected = self.selected()?;
         let time = if let Point::Time(time) = point { millis_of(time) } else { u64::MAX };
+
         if time != u64::MAX && time > self.member.clock().max(ledger.time) {
             return Err(Error::Invalid(format!(
                 "{point} is in the future: it is {}",
                 Point::at(self.member.clock())
             )));
         }
-        if let Some(damage) =
-            damage.as_ref().filter(|_| time > ledger.time && !matches!(point, Point::Index(_)))
-        {
+
+        let is_after_archive = time > ledger.time && !matches!(point, Point::Index(_));
+        if let Some(damage) = damage.as_ref().filter(|_| is_after_archive) {
             self.report_damage(Damage {
                 bases: Vec::new(),
                 chapter: u64::MAX,
@@ -345,6 +374,7 @@ impl Reading {
                 Point::at(ledger.newest())
             )));
         }
+
         let mut spans = ledger.groups.values().flat_map(|group| &group.spans);
         if let Point::Undo(time) = point
             && !spans.any(|span| span.restore() == Some(millis_of(time)))
@@ -354,23 +384,27 @@ impl Reading {
                 self.cluster
             )));
         }
-        let is_one = self.options.group.is_some() || selected.contains_key("");
-        if !is_one && matches!(point, Point::Index(_)) {
+
+        let is_one_group = self.options.group.is_some() || selected.contains_key("");
+        if !is_one_group && matches!(point, Point::Index(_)) {
             return Err(needs_group());
         }
-        let (mut chains, mut left_out) = (Vec::new(), BTreeSet::new());
+
+        let mut chains = Vec::new();
+        let mut left_out = BTreeSet::new();
         for (name, groups) in selected {
             let existed = |g: &Group| match point {
                 Point::Undo(_) => g.spans.iter().any(|span| is_undone(span, point)),
                 _ => g.created <= time && g.deleted.is_none_or(|deleted| time <= deleted),
             };
-            if is_one || groups.iter().any(|(_, group)| existed(group)) {
+            if is_one_group || groups.iter().any(|(_, group)| existed(group)) {
                 match find(self, &lock(&self.damaged), &groups, point) {
-                    Err(_) if !is_one => _ = left_out.insert(name),
+                    Err(_) if !is_one_group => _ = left_out.insert(name),
                     chain => chains.push(chain?),
                 }
             }
         }
+
         if chains.is_empty() {
             return Err(Error::Invalid(format!(
                 "{point} is outside the kept history of every group: see `raftctl history`, and \

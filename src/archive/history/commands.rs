@@ -24,6 +24,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// In place of a poll: raftctl was interrupted.
 const LEAVE: &[u8] = b"leave";
 
+/// Begins a command and returns its id, or passes a poll on to a command that has begun.
 pub(in crate::archive) async fn execute(member: &Member, command: OnArchive) -> Result<Bytes> {
     let root = member.root()?;
     let (history, task) = match command {
@@ -39,23 +40,34 @@ pub(in crate::archive) async fn execute(member: &Member, command: OnArchive) -> 
             (History { source, group, is_forced, accepts_changed_replies, ..root.history() }, task)
         }
     };
+
     let id = member.commands.begin(&root, |mut polls| async move {
         let handover = Handover::default();
         let mut running = pin!(run(&history, task, handover.clone()));
         let mut output = None;
         while let Ok(Some((request, reply))) = timeout(IDLE_TIMEOUT, polls.recv()).await {
             if request == LEAVE {
-                return drop(reply.send(Ok(json(&handover.leave()).into())));
+                let goes_on = handover.leave();
+                drop(reply.send(Ok(json(&goes_on).into())));
+                return;
             }
+
             if output.is_none() {
                 output = match timeout(POLL, &mut running).await.ok().transpose() {
                     Ok(output) => output.map(Bytes::from),
-                    Err(error) => return drop(reply.send(Err(error))),
+                    Err(error) => {
+                        drop(reply.send(Err(error)));
+                        return;
+                    }
                 };
             }
+
             let answer = match &mut output {
                 None => [PROGRESS, history.progress().as_bytes()].concat(),
-                Some(rest) if rest.is_empty() => return drop(reply.send(Ok(Bytes::new()))),
+                Some(rest) if rest.is_empty() => {
+                    drop(reply.send(Ok(Bytes::new())));
+                    return;
+                }
                 Some(rest) => [RESULT, &rest.split_to(rest.len().min(CHUNK))].concat(),
             };
             // An interrupted raftctl has dropped this poll, and still asks whether its restore goes on.
@@ -73,9 +85,11 @@ async fn run(history: &History, task: ArchiveTask, handover: Handover) -> Result
     fn many(values: &[impl Display + Serialize]) -> String {
         json(&(Vec::from_iter(values.iter().map(ToString::to_string)).join("\n"), values))
     }
+
     let former = history.mailbox.replica.alarm(Kind::FormerHistory);
     let note = former.filter(|_| matches!(history.source, Source::Own));
     let note = note.map(|note| format!("\nNote: {note}.")).unwrap_or_default();
+
     Ok(match task {
         ArchiveTask::Ranges => {
             let (text, outline) = history.outline().await?;

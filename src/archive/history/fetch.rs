@@ -37,6 +37,7 @@ impl Reading {
             note(&mut failed, chain, self.member.program.version(&chain.group.name))?;
         }
         chains.retain(|chain| !failed.contains_key(&*chain.group.name));
+
         let Some(largest) = chains.iter().max_by_key(|chain| chain.base.size) else {
             return Ok((chains, failed));
         };
@@ -44,12 +45,14 @@ impl Reading {
         let scratch = Scratch::new(&self.member, &largest.group.name, space).await?;
         let reserve = self.member.root()?.replica.config.disk_reserve;
         let spool = Spool::create(scratch, space.saturating_add(reserve)).await?;
+
         let mut chains = self.fetch_bases(&spool, &chains, &mut failed).await?;
         for number in 0..=self.current.ledger.chapters.len() {
             let chapter = chain::link_chapter(self, &mut chains, number).await?;
             self.fetch_chapter(&spool, chapter, &mut chains, &mut failed).await?;
             chains.retain(|chain| !failed.contains_key(&*chain.group.name));
         }
+
         for chain in &chains {
             note(&mut failed, chain, self.check_fit(chain))?;
         }
@@ -57,6 +60,7 @@ impl Reading {
         Ok((chains, failed))
     }
 
+    /// Checks the base of each chain, and copies it to the spool. Returns the chains that have one.
     async fn fetch_bases<'a>(
         &self,
         spool: &Arc<Spool>,
@@ -76,6 +80,7 @@ impl Reading {
         Ok(checked.into_values().flatten().collect())
     }
 
+    /// Falls back to another base for as long as the base of the chain is damaged.
     async fn fetch_base<'a>(&self, spool: &Arc<Spool>, mut chain: Chain<'a>) -> Result<Chain<'a>> {
         loop {
             match self.fetch_parts(spool, chain.base).await {
@@ -97,7 +102,8 @@ impl Reading {
             if number > 0 {
                 self.report(format_args!("checking a base: part {number} of {}", base.parts.len()));
             }
-            // Pieces get the other half, because each byte of them saves far more requests.
+            // Bases take at most half of the room, because each byte of a piece saves far more
+            // requests.
             let part = self.part(base, number).await?;
             copies.extend(spool.append(vec![part], spool.room / 2).await?);
         }
@@ -118,6 +124,7 @@ impl Reading {
                 segments.entry(place.segment).or_default().push((number, place));
             }
         }
+
         let fetch = |(segment, wanted): (u64, Wanted)| async move {
             (self.fetch_segment(chapter, segment, &wanted).await, segment, wanted)
         };
@@ -128,6 +135,7 @@ impl Reading {
                 "checking commands: chapter {} of {}, segment {segment}",
                 chapter.number, self.current.ledger.id.number
             ));
+
             let mut data = Vec::new();
             for ((number, _), piece) in wanted.iter().zip(pieces?) {
                 let piece = self.checked(piece, None, chapter.number);
@@ -141,6 +149,7 @@ impl Reading {
                 run.copies.push(copy);
             }
         }
+
         let frames = runs.values().map(format::frame).collect();
         let extents = spool.append(frames, u64::MAX).await?;
         for (number, extent) in runs.into_keys().zip(extents) {
@@ -164,6 +173,7 @@ impl Reading {
             Some(bytes) => Ok(bytes.slice(start as usize..)),
             None => self.objects.read(&name, start..end).await,
         };
+
         if let Err(Error::Invalid(damage)) = &read {
             return Ok(wanted.iter().map(|_| Err(Error::Invalid(damage.clone()))).collect());
         }
@@ -173,7 +183,7 @@ impl Reading {
     }
 }
 
-/// Notes what rules out this group, and returns any other error.
+/// Records an `Invalid` as the reason why this group cannot be restored. Returns any other error.
 pub(super) fn note<'a, T>(
     failed: &mut Failed<'a>,
     chain: &Chain<'a>,

@@ -33,6 +33,7 @@ pub(in crate::archive) async fn watch(member: &Member, root: &Mailbox) -> Infall
     // The chapter in which the other clusters were listed. After a late mount, a new one begins.
     let mut listed_in = None;
     let mut clusters = Vec::new();
+
     loop {
         let chapter = Some(member.notice.borrow().chapter);
         // A destination that fails has an alarm of its own.
@@ -42,6 +43,7 @@ pub(in crate::archive) async fn watch(member: &Member, root: &Mailbox) -> Infall
             listed_in = chapter;
             clusters = listed;
         }
+
         if listed_in == chapter {
             if clusters.is_empty() {
                 root.replica.set_alarm(Kind::FormerHistory, None);
@@ -53,6 +55,7 @@ pub(in crate::archive) async fn watch(member: &Member, root: &Mailbox) -> Infall
                 }
             }
         }
+
         if root.replica.alarm(Kind::FormerHistory).is_none() {
             sleep(pause).await;
         } else if timeout(pause, await_restore(member, root)).await.is_ok() {
@@ -75,11 +78,13 @@ async fn await_restore(member: &Member, root: &Mailbox) {
     }
 }
 
+/// Reloads this cluster's history, and returns the note about a former one, if that still applies.
 async fn check(member: &Member, own: &mut Current, clusters: &[String]) -> Result<Option<String>> {
     *own = member.objects()?.reload(std::mem::take(own)).await?;
     Ok(find(member, &own.ledger, clusters).await?.map(|former| former.note))
 }
 
+/// The ids of the other clusters in the destination.
 async fn others(member: &Member) -> Result<Vec<String>> {
     let own = member.cluster()?;
     let mut clusters = member.archive.objects.clusters().await?;
@@ -95,9 +100,11 @@ fn has_commands(ledger: &Ledger) -> bool {
 fn began_empty(member: &Member, own: &Ledger) -> Option<u64> {
     let is_new_log = |span: &Span| span.start.index <= NEW_LOG;
     let was_empty = |group: &Group| group.spans.first().is_none_or(is_new_log);
+
     let ids = own.chapters.iter().map(|chapter| chapter.id).chain(own.bases().map(|base| base.id));
     let now = member.clock();
     let began = ids.chain([own.id]).map(|id| id.time).filter(|time| *time > 0).fold(now, u64::min);
+
     let is_new = now - began < millis(NEW_FOR.min(member.archive.keep)) || !has_commands(own);
     (is_new && own.undo == 0 && own.groups.values().all(was_empty)).then_some(began)
 }
@@ -107,6 +114,7 @@ struct Former {
     note: String,
 }
 
+/// Of the clusters whose last ledger precedes the empty start of this one, the most recent.
 async fn find(member: &Member, own: &Ledger, clusters: &[String]) -> Result<Option<Former>> {
     let Some(began) = began_empty(member, own) else { return Ok(None) };
     let mut former = Vec::new();
@@ -115,6 +123,7 @@ async fn find(member: &Member, own: &Ledger, clusters: &[String]) -> Result<Opti
         let last = member.archive.objects.of(cluster).ledgers().await?.pop_last();
         former.extend(last.filter(|id| id.time <= began).map(|id| (id.time, cluster)));
     }
+
     Ok(former.into_iter().max().map(|(_, cluster)| {
         let choice = if are_several { format!(" --cluster {cluster}") } else { String::new() };
         let note = format!(
@@ -131,6 +140,7 @@ impl Reading {
         if !matches!(self.options.source, Source::Own) {
             return None;
         }
+
         let clusters = others(&self.member).await.ok()?;
         let Former { cluster, note } =
             find(&self.member, &self.current.ledger, &clusters).await.ok()??;
@@ -147,6 +157,7 @@ impl Reading {
         if !matches!(self.options.source, Source::Own) || !is_pointless {
             return Ok(());
         }
+
         let clusters = others(&self.member).await?;
         let Some(Former { note, .. }) = find(&self.member, own, &clusters).await? else {
             return Ok(());
@@ -158,6 +169,7 @@ impl Reading {
         )))
     }
 
+    /// Whether the selected group has been deleted, so that a restore would create it again.
     fn undeletes(&self) -> bool {
         let is_selected = |group: &&Group| Some(&group.name) == self.options.group.as_ref();
         self.current.ledger.groups.values().filter(is_selected).any(|g| g.deleted.is_some())

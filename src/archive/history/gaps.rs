@@ -52,11 +52,13 @@ impl Reading {
     pub(super) fn outline(&self) -> Result<(String, Outline)> {
         let ranges = self.ranges()?;
         let gaps = self.gaps()?;
+
         let mut lines = Vec::from_iter(gaps.iter().map(|g| (&g.group, g.from, g.to_string())));
         lines.extend(ranges.iter().map(|r| (&r.group, r.from, r.to_string())));
         lines.sort();
         let mut lines = Vec::from_iter(lines.into_iter().map(|(.., line)| line));
         lines.extend(self.current.ledger.mixed.iter().map(ToString::to_string));
+
         let text = |time: u64| Point::at(time).to_string();
         let mixed = self.current.ledger.mixed.iter();
         let mixed = mixed.map(|t| Mixed { after: text(t.after), before: t.before.map(text) });

@@ -1,4 +1,4 @@
-//! The times at which a restore of many groups had replaced only some of them.
+//! The *mixed* times, at which a restore of many groups had replaced only some of them.
 //!
 //! Invariant (R60): the record of that restore is lost with its cluster, so another cluster restores
 //! all groups to such a time only by force.
@@ -26,6 +26,7 @@ impl Ledger {
         })
     }
 
+    /// Opens, updates or closes the last range of mixed times, according to this segment.
     pub(in crate::archive) fn note_restoring(&mut self, segment: &Segment) {
         let open = self.mixed.last_mut().filter(|times| times.before.is_none());
         match (open, segment.restoring.clone()) {
@@ -56,11 +57,13 @@ impl fmt::Display for MixedTimes {
 }
 
 impl Reading {
+    /// Refuses to restore all groups of another cluster to a mixed time, unless that is forced.
     pub(super) fn check_unmixed(&self, point: Point) -> Result<()> {
         let Self { options, cluster, .. } = self;
         if options.is_forced || options.group.is_some() || *cluster == self.member.cluster()? {
             return Ok(());
         }
+
         let ledger = &self.current.ledger;
         let Some(times) = ledger.mixed_at(point) else {
             let Some(group) = ledger.misses_restore().filter(|_| point == Point::Latest) else {
@@ -73,6 +76,7 @@ impl Reading {
                 group.title()
             )));
         };
+
         let goal = match times.restoring.as_str() {
             "" => String::new(),
             arguments => {

@@ -75,10 +75,12 @@ pub struct History {
     progress: Arc<Mutex<String>>,
 }
 
+/// The cluster whose history is read.
 #[derive(Clone, Debug, Default)]
 enum Source {
     #[default]
     Own,
+    /// The only cluster in the destination beside this one.
     OnlyOther,
     Cluster(String),
 }
@@ -135,7 +137,8 @@ impl History {
     /// # Errors
     /// `NotReady` with the cause, two seconds after the timeout of the Mailbox.
     pub async fn flush(&self) -> Result<SystemTime> {
-        let (member, limit) = (self.member().await?, self.mailbox.timeout());
+        let member = self.member().await?;
+        let limit = self.mailbox.timeout();
         member.clone().spawn(async move { flush(&member, limit).await }.boxed())?.await
     }
 
@@ -195,6 +198,7 @@ impl History {
         .await
     }
 
+    /// The archive of this node, once the node knows a term.
     async fn member(&self) -> Result<Arc<Member>> {
         self.mailbox.check_caller()?;
         let archive: Arc<dyn Any + Send + Sync> =
@@ -208,6 +212,7 @@ impl History {
         Ok(member)
     }
 
+    /// Loads the history, and runs `work` on it in the program's runtime.
     async fn run<T: Send + 'static, F: Future<Output = Result<T>> + Send>(
         &self,
         work: impl FnOnce(Reading) -> F + Send + 'static,
@@ -218,12 +223,16 @@ impl History {
     }
 }
 
+/// Waits until the archive has all that was acknowledged before the call. Returns a
+/// restorable time after those writes.
 async fn flush(member: &Member, limit: Duration) -> Result<SystemTime> {
-    let (reached, mut latest) = (|notice: &Notice| notice.written.min(notice.newest), None);
+    let reached = |notice: &Notice| notice.written.min(notice.newest);
+    let mut latest = None;
     let has_all = |notice: &Notice, began| {
         reached(notice) > began && reached(notice) >= *latest.get_or_insert(notice.latest)
     };
-    Ok(time_at(reached(&await_notice(member, limit, has_all).await?)))
+    let notice = await_notice(member, limit, has_all).await?;
+    Ok(time_at(reached(&notice)))
 }
 
 /// Waits for the segment of a round that begins after this call.
@@ -231,20 +240,27 @@ async fn await_segment(member: &Member, limit: Duration) -> Result<()> {
     await_notice(member, limit, |notice, began| notice.written > began).await.map(drop)
 }
 
-/// Asks for segments until a notice `fits`. That also gets a time of the archiver's clock: a round
-/// with a later one has begun after this call.
+/// Waits until a notice `fits`. While this waits, the archiver writes a segment in every round.
+///
+/// `fits` also gets a time of the archiver's clock. A round with a later time has begun after this
+/// call.
 async fn await_notice(
     member: &Member,
     limit: Duration,
     mut fits: impl FnMut(&Notice, u64) -> bool,
 ) -> Result<Notice> {
     let mut notices = member.notice.subscribe();
-    let (known, mut began) = (notices.borrow().clock, None);
+    let known_clock = notices.borrow().clock;
+    let mut began = None;
     let found = notices.wait_for(|notice| {
-        ![0, known].contains(&notice.clock)
-            && fits(notice, *began.get_or_insert(notice.clock.max(notice.written)))
+        if notice.clock == 0 || notice.clock == known_clock {
+            return false;
+        }
+        let began = *began.get_or_insert(notice.clock.max(notice.written));
+        fits(notice, began)
     });
     let found = found.map(|notice| notice.ok().as_deref().cloned());
+
     timeout(limit + POLLS, found).await.ok().flatten().ok_or_else(|| {
         let Notice { cause, alarm, .. } = &*member.notice.borrow();
         let cause = if cause.is_empty() { alarm } else { cause };
@@ -261,6 +277,7 @@ struct Reading {
     current: Current,
     /// The bases that lack an intact part. An older one takes the place of each, if there is one.
     damaged: Mutex<BTreeSet<Id>>,
+    /// Counts this call in `Member::readers`, so that objects expire later.
     _reader: Arc<()>,
 }
 
@@ -268,35 +285,30 @@ impl Reading {
     /// `with_data` keeps the commands of the last segments, so that they are read only once.
     async fn open(options: History, member: Arc<Member>, with_data: bool) -> Result<Self> {
         "reading the archive".clone_into(&mut lock(&options.progress));
-        let (_reader, own) = (member.readers.clone(), member.cluster()?);
+        let _reader = member.readers.clone();
+        let own = member.cluster()?;
         let cluster = match &options.source {
             Source::Own => own.clone(),
             Source::OnlyOther => choose(&member.archive.objects, &|id| id != own).await?,
             Source::Cluster(wanted) => choose(&member.archive.objects, &|id| id == wanted).await?,
         };
+
         if cluster == own {
             // A history that is behind can still be read up to its last segment.
             drop(await_segment(&member, options.mailbox.timeout()).await);
         }
+
         let objects = member.archive.objects.of(&cluster);
-        Ok(Self {
-            current: if with_data {
-                objects.load_with_data().await?
-            } else {
-                objects.load().await?
-            },
-            options,
-            member,
-            cluster,
-            objects,
-            damaged: Mutex::default(),
-            _reader,
-        })
+        let current =
+            if with_data { objects.load_with_data().await? } else { objects.load().await? };
+        Ok(Self { current, options, member, cluster, objects, damaged: Mutex::default(), _reader })
     }
 
     async fn part(&self, base: &Base, number: usize) -> Result<Bytes> {
         let part = self.objects.part(base, number).await;
-        lock(&self.damaged).extend(matches!(part, Err(Error::Invalid(_))).then_some(base.id));
+        if matches!(part, Err(Error::Invalid(_))) {
+            lock(&self.damaged).insert(base.id);
+        }
         self.checked(part, Some(base.id), 0)
     }
 
@@ -304,7 +316,7 @@ impl Reading {
         self.checked(self.objects.entries(chapter, place).await, None, chapter.number)
     }
 
-    /// Reports it if a read from this base or chapter has found damage.
+    /// Passes on the result of a read from this base or chapter, and reports damage that it found.
     fn checked<T>(&self, read: Result<T>, base: Option<Id>, chapter: u64) -> Result<T> {
         if let Err(Error::Invalid(reason)) = &read {
             self.report_damage(Damage {
@@ -316,7 +328,7 @@ impl Reading {
         read
     }
 
-    /// The history of another cluster has no archiver to tell.
+    /// Reports damage, unless the history is that of another cluster, which has no archiver here.
     fn report_damage(&self, damage: Damage) -> Result<()> {
         if self.cluster == self.member.cluster()? {
             self.tell_archiver(damage);
@@ -324,13 +336,14 @@ impl Reading {
         Ok(())
     }
 
-    /// The archiver then raises the alarm and orders new bases.
+    /// Keeps the damage for the next poll. The archiver then raises the alarm and orders new bases.
     fn tell_archiver(&self, Damage { bases, chapter, reason }: Damage) {
         let mut all = lock(&self.member.damage);
         let all = all.get_or_insert_default();
         all.bases.retain(|base| !bases.contains(base));
         all.bases.extend(bases);
-        (all.chapter, all.reason) = (all.chapter.max(chapter), reason);
+        all.chapter = all.chapter.max(chapter);
+        all.reason = reason;
     }
 
     /// Repeats work that has failed at a damaged base, and has replaced nothing.
@@ -363,6 +376,7 @@ async fn choose(destination: &Objects, fits: &(dyn Fn(&str) -> bool + Sync)) -> 
             "the archive has several other clusters: choose one with --cluster ID, or History::cluster. They are"
         }
     };
+
     for cluster in &mut clusters {
         let ledger = destination.of(cluster).load().await?.ledger;
         let bytes: u64 = ledger.groups.values().filter_map(|group| Some(group.base()?.size)).sum();

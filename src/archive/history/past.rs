@@ -61,6 +61,7 @@ impl History {
                 reading.replay(&chains[0]).await
             };
             let state = Arc::new(reading.with_fallback(replay).await?);
+
             let host = Host::new(Config::default(), slog::Logger::root(slog::Discard, slog::o!()));
             let stopped = ReplicaHandle::new(host, |_| Ok(()));
             stopped.abort();
@@ -75,7 +76,7 @@ impl History {
 pub struct PastStore {
     state: Arc<Replayed>,
     member: Arc<Member>,
-    /// That of a node which never runs.
+    /// The Mailbox of a node that never runs. A typed handle needs one.
     stopped: Mailbox,
 }
 
@@ -96,16 +97,19 @@ impl PastStore {
     /// # Errors
     /// Those of the Store.
     pub async fn query(&self, query: impl Into<Vec<u8>>) -> Result<Vec<u8>> {
-        let (state, query, blocks) = (self.state.clone(), query.into(), self.state.store.blocks());
+        let state = self.state.clone();
+        let query = query.into();
+        let blocks = self.state.store.blocks();
         let call = AssertUnwindSafe(async move { state.store.query(&query).await }).catch_unwind();
         let call = call
             .map(|answer| answer.map_err(|panic| Error::Invalid(panicked("query", &*panic)))?);
+
         let apart = async move {
-            match blocks {
-                true => tasks::blocking(|| runtime::Handle::current().block_on(call))
-                    .await
-                    .map_err(Error::Invalid)?,
-                false => call.await,
+            if blocks {
+                let run = || runtime::Handle::current().block_on(call);
+                tasks::blocking(run).await.map_err(Error::Invalid)?
+            } else {
+                call.await
             }
         };
         self.member.spawn(apart.boxed())?.await

@@ -68,6 +68,7 @@ impl Reading {
         for name in left_out {
             failed.insert(name, format!("its history lacks {point}: see `raftctl history`"));
         }
+
         let mut found = Rehearsed::default();
         let rehearse = |number: usize| self.rehearse_group(&chains[number]);
         let mut results =
@@ -78,6 +79,7 @@ impl Reading {
                 found.compared += u64::from(is_compared);
             }
         }
+
         for (name, why) in failed {
             found.problems.push(if name.is_empty() { why } else { format!("{name:?}: {why}") });
         }
@@ -92,6 +94,7 @@ impl Reading {
                 "a running cluster cannot restore this Store: see Store::restores_at_any_index";
             return Err(Error::Invalid(reason.to_owned()));
         }
+
         self.report(format_args!("comparing {} with its backup", chain.group.title()));
         self.compare_with_backup(chain, state).await.map_err(|error| match error {
             Error::NotReady { .. } | Error::Overloaded { .. } | Error::ShuttingDown => error,
@@ -99,9 +102,12 @@ impl Reading {
         })
     }
 
+    /// Writes a backup of the state, loads it into a second Store, and compares their digests.
+    /// Returns whether the Store has a digest.
     async fn compare_with_backup(&self, chain: &Chain<'_>, state: Replayed) -> Result<bool> {
         let (state, rebuilt) = digest(state).await?;
         let position = Position { index: state.index, term: chain.span.last.term };
+
         let (state, capture) = state.call(|store| Store::capture(store)).await?;
         let space = capture.size().unwrap_or(chain.base.size).saturating_mul(SPACE_FACTOR);
         let scratch = Scratch::new(&self.member, &chain.group.name, space).await?;
@@ -118,7 +124,9 @@ impl Reading {
             Ok((scratch.files.open_snapshot(position)?, scratch))
         });
         let (reader, scratch) = written.await?;
-        let (_, loaded) = digest(self.load_backup(scratch, reader, chain.base.time).await?).await?;
+
+        let second = self.load_backup(scratch, reader, chain.base.time).await?;
+        let (_, loaded) = digest(second).await?;
         if loaded != rebuilt {
             let reason = "a Store that loads it has another digest, so its snapshot or its restore \
                 loses a part of the state: fix the Store";

@@ -36,14 +36,15 @@ pub(super) const SPACE_FACTOR: u64 = 3;
 
 type Wrapped = IdempotentStore<dyn Store>;
 
+/// A rebuilt past state.
 pub(super) struct Replayed {
     pub(super) store: Wrapped,
-    /// It is dropped after the Store.
+    /// It holds the files of the Store, and so is dropped after the Store.
     pub(super) scratch: Arc<Scratch>,
-    /// That of the base, with the newest protocol version since.
+    /// The membership of the base, with the newest protocol version since.
     pub(super) membership: Membership,
     pub(super) index: Index,
-    /// That of the last command, or else of the base.
+    /// The time of the last command, or else of the base.
     pub(super) time: u64,
 }
 
@@ -69,6 +70,7 @@ impl Reading {
         if !self.options.is_forced {
             chain.check_base()?;
         }
+
         let configured = self.member.root()?.replica.config.program_version;
         let own = self.member.program.version(&chain.group.name)?.max(configured);
         let needed = chain.program_version;
@@ -80,6 +82,7 @@ impl Reading {
         Ok(())
     }
 
+    /// Restores the base of the chain, and applies its commands up to the point.
     pub(super) async fn replay(&self, chain: &Chain<'_>) -> Result<Replayed> {
         self.rebuild(chain).await.map_err(|error| match error {
             Error::NotReady { .. } | Error::Overloaded { .. } | Error::ShuttingDown => error,
@@ -95,9 +98,11 @@ impl Reading {
         self.check_fit(chain)?;
         let chain = &chain.with_places().await?;
         let mut state = self.restore_base(chain).await?;
+
         let group = chain.id;
         let compares = !(self.options.accepts_changed_replies || self.options.is_forced);
-        let (mut pieces, mut done) = (chain.entries(self), 0);
+        let mut pieces = chain.entries(self);
+        let mut done = 0;
         while let Some(mut entries) = pieces.try_next().await? {
             done += 1;
             self.report(format_args!(
@@ -105,6 +110,7 @@ impl Reading {
                 chain.group.title(),
                 chain.places.len()
             ));
+
             entries.retain(|entry| !chain.is_after(entry.mark.index, entry.time));
             let Some(last) = entries.last() else { continue };
             let protocol =
@@ -114,8 +120,10 @@ impl Reading {
                     "a newer release has written it: upgrade raftline".to_owned(),
                 ));
             }
-            (state.index, state.time, state.membership.protocol) =
-                (last.mark.index, last.time, protocol);
+
+            state.index = last.mark.index;
+            state.time = last.time;
+            state.membership.protocol = protocol;
             (state, ()) =
                 state.call(move |store| apply(store, group, entries, compares).boxed()).await?;
         }
@@ -123,7 +131,8 @@ impl Reading {
     }
 
     async fn restore_base(&self, chain: &Chain<'_>) -> Result<Replayed> {
-        let (Chain { group, base, .. }, member) = (chain, &self.member);
+        let Chain { group, base, .. } = chain;
+        let member = &self.member;
         let scratch =
             Scratch::new(member, &group.name, base.size.saturating_mul(SPACE_FACTOR)).await?;
         let reader = self.download(chain, &scratch).await?;
@@ -144,8 +153,11 @@ impl Reading {
                 "its Store is not empty: open a new one in the directory that the factory gets";
             return Err(Error::Invalid(reason.to_owned()));
         }
-        let (meta, store) = (reader.meta().clone(), IdempotentStore::new(store, Arc::default()));
-        let (index, membership) = (meta.position.index, meta.membership);
+
+        let meta = reader.meta().clone();
+        let store = IdempotentStore::new(store, Arc::default());
+        let index = meta.position.index;
+        let membership = meta.membership;
         let mut snapshot = Snapshot::new(index, meta.size, reader.into_body()).of_replica();
         let state = Replayed { store, scratch, membership, index, time };
         let restored = state.call(|store| {
@@ -156,17 +168,21 @@ impl Reading {
             })
         });
         let (state, ()) = restored.await?;
-        let (vfs, path) = (state.scratch.vfs.clone(), state.scratch.files.path(meta.position));
+
+        let vfs = state.scratch.vfs.clone();
+        let path = state.scratch.files.path(meta.position);
         blocking(move || Ok(vfs.remove(&path).map_err(StorageError::io("remove", &path))?)).await?;
         Ok(state)
     }
 
+    /// Writes the parts of the base to one file in the scratch directory, and opens that file.
     async fn download(
         &self,
         chain @ Chain { group, base, .. }: &Chain<'_>,
         scratch: &Arc<Scratch>,
     ) -> Result<SnapshotReader> {
-        let (position, mut end) = (Position { index: base.mark.index, term: base.mark.term }, 0);
+        let position = Position { index: base.mark.index, term: base.mark.term };
+        let mut end = 0;
         for number in 0..base.parts.len() {
             self.report(format_args!(
                 "reading the base of {}: {} of {} MiB",
@@ -174,32 +190,38 @@ impl Reading {
                 end >> 20,
                 base.size >> 20
             ));
+
             let part = chain.part(self, number).await?;
             let scratch = scratch.clone();
             let offset = end;
             end += part.len() as u64;
+
             let write = move || {
                 let path = scratch.files.path(position);
-                let file = scratch
-                    .vfs
-                    .open(&path, if offset == 0 { OpenMode::Create } else { OpenMode::Write });
+                let mode = if offset == 0 { OpenMode::Create } else { OpenMode::Write };
+                let file = scratch.vfs.open(&path, mode);
                 let written = file.and_then(|mut file| file.write_all_at(&part, offset));
                 Ok(written.map_err(StorageError::io("write", &path))?)
             };
             blocking(write).await?;
         }
+
         // This also checks that the head of the base has the position that the ledger names.
         let scratch = scratch.clone();
         blocking(move || Ok(scratch.files.open_snapshot(position)?)).await
     }
 }
 
+/// Applies archived entries to the Store.
+///
 /// With `compares`, each reply must be as it was, whichever program has given it. That also holds
 /// across a new `Checks::reply_format`: a history spans many releases, and any may change a rule.
 async fn apply(store: &mut Wrapped, group: u64, entries: Vec<Entry>, compares: bool) -> Result<()> {
     let is_plain = |entry: &Entry| entry.skipped.is_empty() && entry.refused.is_empty();
+    // An entry with skipped or refused commands forms a run of its own.
     for run in entries.chunk_by(|a, b| is_plain(a) && is_plain(b)) {
-        let (committed, mut done) = (Vec::from_iter(run.iter().map(committed)), 0);
+        let committed = Vec::from_iter(run.iter().map(committed));
+        let mut done = 0;
         while let Some(first) = run.get(done) {
             let mut batch = Batch::new(&committed[done..], &BTreeSet::new(), 0, group)?;
             batch.mark(&first.skipped.iter().copied().collect(), false);
@@ -208,9 +230,9 @@ async fn apply(store: &mut Wrapped, group: u64, entries: Vec<Entry>, compares: b
             if let (_, Some(failed)) = examine(&batch.proposals, Ok(answers)) {
                 return Err(failure(failed.into_error(None)));
             }
-            for Entry { mark: Mark { index, .. }, replies, .. } in
-                &run[done..done + batch.counts.len()]
-            {
+
+            let applied = &run[done..done + batch.counts.len()];
+            for Entry { mark: Mark { index, .. }, replies, .. } in applied {
                 let now = Entry::replies_at(*index, digest::of_last_batch(store));
                 if compares && replies.zip(now).is_some_and(|(then, now)| then != now) {
                     return Err(Error::Invalid(format!(
@@ -222,6 +244,7 @@ async fn apply(store: &mut Wrapped, group: u64, entries: Vec<Entry>, compares: b
                     )));
                 }
             }
+
             done += batch.counts.len();
             tokio::task::yield_now().await;
         }
@@ -245,7 +268,7 @@ fn committed(
     }
 }
 
-/// The remedy for a live Store does not apply.
+/// Rewords a failure of the Store, because the remedy for a live Store does not apply.
 fn failure(error: Error) -> Error {
     let Error::StoreFailed { index, reason, .. } = error else { return error };
     Error::Invalid(format!(

@@ -65,9 +65,10 @@ pub enum RangeEnd {
 impl Range {
     fn extent(&self) -> String {
         let indices = format!("index {} to {}", self.first_index, self.last_index);
-        match self.from <= self.to {
-            true => format!("{} to {}, {indices}", Point::Time(self.from), Point::Time(self.to)),
-            false => indices,
+        if self.from <= self.to {
+            format!("{} to {}, {indices}", Point::Time(self.from), Point::Time(self.to))
+        } else {
+            indices
         }
     }
 }
@@ -126,11 +127,10 @@ pub struct ArchivedCommand {
 
 impl fmt::Display for ArchivedCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (side, skipped) = (
-            if self.is_after { "after " } else { "before" },
-            if self.is_skipped { "(skipped) " } else { "" },
-        );
-        let (time, text) = (Point::Time(self.time), self.text.as_deref().unwrap_or("(timer)"));
+        let side = if self.is_after { "after " } else { "before" };
+        let skipped = if self.is_skipped { "(skipped) " } else { "" };
+        let time = Point::Time(self.time);
+        let text = self.text.as_deref().unwrap_or("(timer)");
         write!(f, "{side}  {time}  index {}  {skipped}{text}", self.index)
     }
 }
@@ -198,15 +198,18 @@ impl fmt::Display for Restored {
                 heading(Some(group))
             )?;
         }
+
         if !self.is_archived {
             writeln!(f, "The archive does not have the restored state yet: see `raftctl status`.")?;
         }
         let Some(undo) = self.undo else {
-            return f.write_str(match self.is_archived {
-                true => "Done. It has replaced no archived state, so there is no undo point.",
-                false => "Done. Once it has, `raftctl history` shows any undo point.",
+            return f.write_str(if self.is_archived {
+                "Done. It has replaced no archived state, so there is no undo point."
+            } else {
+                "Done. Once it has, `raftctl history` shows any undo point."
             });
         };
+
         for state in self.states.iter().filter(|state| self.is_archived && state.undo.is_none()) {
             writeln!(
                 f,
@@ -214,6 +217,7 @@ impl fmt::Display for Restored {
                 heading(state.group.as_ref())
             )?;
         }
+
         let only = self.states.first().filter(|_| self.states.len() == 1 && !self.is_sequel);
         let group = only
             .and_then(|state| state.group.as_deref())
@@ -246,9 +250,10 @@ impl fmt::Display for Verified {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { cluster, newest, bytes, gaps, all_gaps, problems } = self;
         let state = if problems.is_empty() { "intact" } else { "DAMAGED" };
-        let reach = match *newest == SystemTime::UNIX_EPOCH {
-            true => "without a time that all groups have".to_owned(),
-            false => format!("up to {}", Point::Time(*newest)),
+        let reach = if *newest == SystemTime::UNIX_EPOCH {
+            "without a time that all groups have".to_owned()
+        } else {
+            format!("up to {}", Point::Time(*newest))
         };
         write!(
             f,
@@ -256,6 +261,7 @@ impl fmt::Display for Verified {
              losses of commands: {gaps}.",
             all_gaps.len()
         )?;
+
         problems.iter().try_for_each(|problem| write!(f, "\n  - {problem}"))?;
         let remedy = "\nPut these objects back if you can. See docs/archive.md#damage";
         f.write_str(if problems.is_empty() { "" } else { remedy })

@@ -1,4 +1,5 @@
-//! Replaces the live state by a past one, which becomes an ordinary backup for that (R27).
+//! Replaces the live state by a past one. The past state is rebuilt, written as an ordinary backup,
+//! and then restored like any other backup (R27).
 //!
 //! Invariant (R55, R60): before the first group is replaced, every object is checked, every state has
 //! been rebuilt, and every replica has answered.
@@ -48,11 +49,11 @@ type Outcome = Option<Result<RestoredState>>;
 #[derive(Clone, Copy)]
 pub(super) struct Job<'a> {
     pub(super) point: Point,
-    /// The restore whose record it takes over.
+    /// The unfinished restore whose record this job takes over.
     pub(super) follows: Option<&'a Unfinished>,
-    /// Whether it skips the groups which that one has done.
+    /// Whether this job skips the groups that the unfinished restore has done.
     pub(super) resumes: bool,
-    /// Whether it undoes that one.
+    /// Whether this job undoes the unfinished restore.
     pub(super) is_undo: bool,
     /// The sorted names of the groups that it leaves, because they were restored alone since.
     pub(super) kept: &'a [String],
@@ -62,6 +63,7 @@ pub(super) struct Job<'a> {
 }
 
 impl<'a> Job<'a> {
+    /// The names of the groups that this job does not restore.
     fn skipped(self) -> BTreeSet<&'a str> {
         let resumed = self.follows.filter(|_| self.resumes);
         let done = resumed.into_iter().flat_map(|record| &record.done);
@@ -69,7 +71,8 @@ impl<'a> Job<'a> {
     }
 }
 
-/// Takes the restore from its caller. Fails if that has left.
+/// Takes the restore over from its caller, which can then no longer cancel it. Fails if the caller
+/// has left.
 type TakeOver<'a> = &'a (dyn Fn() -> Result<()> + Sync);
 
 /// What the groups of one restore share while they are replaced.
@@ -77,19 +80,28 @@ struct Replacing<'a> {
     chains: &'a [Chain<'a>],
     take_over: TakeOver<'a>,
     record: Option<Box<dyn Recorded>>,
-    /// The history of this node's cluster, and when it was last checked.
-    own: tokio::sync::Mutex<(Current, Instant)>,
+    own: tokio::sync::Mutex<OwnHistory>,
+}
+
+/// The history of this node's cluster, which must have each state before that is replaced.
+struct OwnHistory {
+    current: Current,
+    /// When the restore has last checked that it can be undone.
+    checked: Instant,
 }
 
 impl Reading {
+    /// Runs all checks, records the restore if it covers many groups, and replaces the states.
     pub(super) async fn restore(&self, job: Job<'_>, take_over: TakeOver<'_>) -> Result<Restored> {
         self.check_source(job.point).await?;
         let (mut chains, mut left_out) = self.chains(job.point)?;
         let mut own = Current::default();
         self.check_unmixed(job.point)?;
+
         let done = job.skipped();
         chains.retain(|chain| !done.contains(chain.group.name.as_str()));
         left_out.retain(|name| !done.contains(name));
+
         // One state is replaced by one log entry, and needs no record.
         let journal = self.member.program.journal(self.options.mailbox.timeout())?;
         let journal = journal.as_deref().filter(|_| self.options.group.is_none());
@@ -103,6 +115,7 @@ impl Reading {
                  leave the groups as they are"
             )));
         }
+
         self.prepare_undo(&chains, &mut own).await?;
         // The other checks may have taken hours.
         left_out.extend(self.check_replicas(job, journal, &mut chains).await?);
@@ -111,6 +124,7 @@ impl Reading {
         if let Some((journal, former)) = journal.zip(job.follows).filter(|_| drops_claims) {
             self.options.fence(journal, former.id).await?;
         }
+
         let chains = &chains;
         let before = own.ledger.clone();
         let mut record = None;
@@ -121,7 +135,9 @@ impl Reading {
             let follows = job.follows.map_or(0, |record| record.id);
             record = journal.begin(plan, chains.len(), follows, job.resumes).await?;
         }
-        let replacing = Replacing { chains, take_over, record, own: (own, Instant::now()).into() };
+
+        let own = OwnHistory { current: own, checked: Instant::now() };
+        let replacing = Replacing { chains, take_over, record, own: own.into() };
         let mut restored = self.replace(job, replacing, &before).boxed().await?;
         restored.left_out.extend(left_out.into_iter().map(str::to_owned));
         Ok(restored)
@@ -149,6 +165,7 @@ impl Reading {
         let groups = Vec::from_iter(chains.iter().map(|chain| chain.group.name.clone()));
         let unfit = BTreeMap::from_iter(journal.unfit_groups(&groups).await?);
         let Some((name, why)) = unfit.first_key_value() else { return Ok(Vec::new()) };
+
         let has_others = unfit.len() < groups.len();
         if job.skips_unfit && has_others {
             let mut names = Vec::from_iter(chains.iter().map(|chain| chain.group.name.as_str()));
@@ -156,6 +173,7 @@ impl Reading {
             chains.retain(|chain| !unfit.contains_key(&chain.group.name));
             return Ok(names);
         }
+
         let advice =
             if has_others { ". To restore the others, use --force, or History::force" } else { "" };
         let reason = format!(
@@ -180,6 +198,7 @@ impl Reading {
             failed.extend(self.try_replays(&chains).await?);
             chains.retain(|chain| !failed.contains_key(&*chain.group.name));
         }
+
         left_out.extend(failed.keys().copied());
         match failed.first_key_value() {
             None => Ok(chains),
@@ -194,7 +213,8 @@ impl Reading {
         }
     }
 
-    /// Returns why each replay fails that does. It keeps no state, because all may not fit here.
+    /// Replays every chain, and returns the reason of each failure by group. It keeps no state,
+    /// because not all of them may fit on this node.
     async fn try_replays<'a>(&self, chains: &[Chain<'a>]) -> Result<BTreeMap<&'a str, String>> {
         let count = chains.len();
         let replay = |number: usize| self.replay(&chains[number]).map(|state| state.map(drop));
@@ -210,14 +230,18 @@ impl Reading {
         Ok(failed)
     }
 
+    /// Replaces the states, waits until the archive has them, and finds the point that undoes that.
     async fn replace(&self, job: Job<'_>, all: Replacing<'_>, before: &Ledger) -> Result<Restored> {
         let chains = all.chains;
         let outcomes = self.restore_all(&all).await;
         let mut kept = job.kept.to_vec();
         for (chain, outcome) in chains.iter().zip(&outcomes) {
-            kept.extend(outcome.is_none().then(|| chain.group.name.clone()));
+            if outcome.is_none() {
+                kept.push(chain.group.name.clone());
+            }
         }
         let (mut states, failure) = split(chains, outcomes);
+
         let cause = match failure {
             Some((_, error))
                 if all.record.is_none() && states.is_empty() && !error.outcome_unknown() =>
@@ -234,16 +258,20 @@ impl Reading {
                  --resume` or `--undo`, or with History::resume or History::undo"
             )));
         }
+
         self.report("archiving the restored state");
         let is_flushed = flush(&self.member, self.options.mailbox.timeout()).await.is_ok();
         // States have been replaced, so an error only shows in the result.
-        let (mut own, _) = all.own.into_inner();
+        let mut own = all.own.into_inner().current;
         let is_archived = self.reload(&mut own).await.is_ok() && is_flushed;
+
         let undo = undo::find(before, &own.ledger, chains, &mut states);
-        let first = job.follows.and_then(|record| record.plan.undo_after);
-        let whole = first.and_then(|after| undo::point_after(&own.ledger, after, job.kept));
+        // After an unfinished restore, the undo must also cover the groups which that one replaced.
+        let undo_after = job.follows.and_then(|record| record.plan.undo_after);
+        let whole = undo_after.and_then(|after| undo::point_after(&own.ledger, after, job.kept));
         // An undo is not undone by its own point.
         let undo = whole.filter(|point| *point != job.point).or(undo);
+
         if let Some(cause) = cause {
             let undo = undo.map(|undo| format!(". To undo it, even after that, use {undo}"));
             let done = if chains.len() > 1 { format!(", {done}") } else { String::new() };
@@ -253,8 +281,9 @@ impl Reading {
                 undo.unwrap_or_default()
             )));
         }
+
         self.member.root()?.replica.set_alarm(Kind::FormerHistory, None);
-        let is_sequel = first.is_some();
+        let is_sequel = undo_after.is_some();
         Ok(Restored { states, left_out: Vec::new(), undo, is_archived, is_sequel, kept })
     }
 
@@ -268,16 +297,21 @@ impl Reading {
                 let Some(turn) = turn else { return Ok(None) };
                 self.restore_group(all, number, turn).boxed().await
             };
+
             let restored = match all.chains.len() {
                 1 if all.record.is_none() => attempt().await,
                 _ => with_retries(&self.options.mailbox.replica.config, attempt).await,
             };
-            restored.inspect_err(|_| has_failed.store(true, SeqCst)).transpose()
+            if restored.is_err() {
+                has_failed.store(true, SeqCst);
+            }
+            restored.transpose()
         };
         stream::iter(0..all.chains.len()).map(restore).buffered(MAX_REPLACING).collect().await
     }
 
-    /// Returns false if the group was restored already.
+    /// Replaces the live state of a group by the backup. Returns false if the group was restored
+    /// already.
     async fn commit(
         &self,
         all: &Replacing<'_>,
@@ -286,12 +320,13 @@ impl Reading {
         backup: Incoming,
     ) -> Result<bool> {
         {
-            let (own, checked) = &mut *all.own.lock().await;
+            let OwnHistory { current: own, checked } = &mut *all.own.lock().await;
             if checked.elapsed() > UNDO_CHECK && !self.options.is_forced {
                 self.prepare_undo(std::slice::from_ref(chain), own).await?;
                 *checked = Instant::now();
             }
         }
+
         if let Some(record) = &all.record {
             return record.restore(&chain.group.name, backup).await;
         }
@@ -299,6 +334,8 @@ impl Reading {
         self.member.program.restore(root, &chain.group.name, backup).await.map(|()| true)
     }
 
+    /// Rebuilds the state of one group, writes it as a backup, and restores that. `turn` is a permit
+    /// to rebuild, which a small backup gives up early. None if the group was restored already.
     async fn restore_group(
         &self,
         all: &Replacing<'_>,
@@ -307,19 +344,25 @@ impl Reading {
     ) -> Result<Option<RestoredState>> {
         let chain = &all.chains[place];
         let number = format!("{} of {}", place + 1, all.chains.len());
-        let (name, title) = (&chain.group.name, chain.group.title());
+        let name = &chain.group.name;
+        let title = chain.group.title();
         let root = self.member.root()?.with_timeout(self.options.mailbox.timeout());
+
         let mut state = self.replay(chain).await?;
         self.report(format_args!("writing a backup of {title}"));
         state.membership.protocol = state.membership.protocol.max(root.replica.view().protocol());
-        let (index, time) = (state.index, time_at(state.time));
+        let index = state.index;
+        let time = time_at(state.time);
+
         // Later tokens must exceed all that this name has had, and not only those up to the point.
         let named = self.current.ledger.groups.values().filter(|group| group.name == *name);
         let is_foreign = self.cluster != self.member.cluster()?;
         let terms = named.filter(|_| is_foreign).map(|group| group.last().term);
         let position = Position { index, term: terms.fold(chain.span.last.term, u64::max) };
+
         let (state, capture) = state.call(|store| Store::capture(store)).await?;
         let written = blocking(move || {
+            // The closure takes the whole state, so that the Store is dropped here.
             let state = state;
             write_snapshot(
                 &state.scratch.files,
@@ -333,22 +376,25 @@ impl Reading {
         let unwritten =
             |error| Error::Invalid(format!("no backup of {title} was written: {error}"));
         let (reader, scratch) = written.await.map_err(unwritten)?;
-        let (meta, label) = (
-            reader.meta().clone(),
-            BackupLabel { group: chain.id, name: name.clone(), ..Default::default() },
-        );
-        let (progress, size, mut sent) = (self.options.progress.clone(), meta.size >> 20, 0);
+
+        let meta = reader.meta().clone();
+        let label = BackupLabel { group: chain.id, name: name.clone(), ..Default::default() };
+        let progress = self.options.progress.clone();
+        let size = meta.size >> 20;
+        let mut sent = 0;
         let chunks = reader.chunks().inspect(move |chunk| {
             sent += chunk.as_ref().map_or(0, |chunk| chunk.len() as u64);
             *lock(&progress) =
                 format!("replacing {title} ({number}): {} of {size} MiB sent", sent >> 20);
         });
+
         let mut chunks: Body = Box::new(chunks);
         if meta.size <= SMALL_BACKUP {
             let all = blocking(move || Ok(chunks.collect::<Result<Vec<_>, _>>()?)).await?;
             chunks = Box::new(all.into_iter().map(Ok));
             drop((scratch, turn));
         }
+
         let backup = Incoming { meta, label, chunks: Mutex::new(chunks) };
         if !self.commit(all, chain, &root, backup).await? {
             return Ok(None);
@@ -364,7 +410,8 @@ fn split(
     chains: &[Chain<'_>],
     outcomes: Vec<Outcome>,
 ) -> (Vec<RestoredState>, Option<(String, Error)>) {
-    let (mut states, mut failures) = (Vec::new(), Vec::new());
+    let mut states = Vec::new();
+    let mut failures = Vec::new();
     for (chain, outcome) in chains.iter().zip(outcomes) {
         match outcome.transpose() {
             Ok(state) => states.extend(state),

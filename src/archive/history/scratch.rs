@@ -11,7 +11,7 @@ use slog::warn;
 use tokio::time::timeout;
 
 use crate::archive::destination::directory::or_absent;
-use crate::archive::member::{MAX_PAST_STATES, Member};
+use crate::archive::member::{MAX_PAST_STATES, Member, Started};
 use crate::archive::program::Site;
 use crate::base::system;
 use crate::error::{Error, Result, StorageError};
@@ -24,7 +24,7 @@ const PREFIX: &str = "replay-";
 /// The folder of the Store in it.
 const STORE: &str = "store";
 
-/// A place for one past state.
+/// A place for one past state. Dropping it frees the place.
 struct Slot {
     member: Arc<Member>,
     vfs: Arc<dyn Vfs>,
@@ -35,14 +35,21 @@ struct Slot {
 impl Slot {
     /// None if no slot that `fits` is free.
     fn take(member: &Arc<Member>, fits: impl Fn(usize) -> bool) -> Result<Option<Self>> {
-        let (root, vfs) = (member.root()?, member.started.get().ok_or(Error::NoLeader)?.1.clone());
+        let root = member.root()?;
+        let vfs = member.started.get().ok_or(Error::NoLeader)?.vfs.clone();
         let snapshot =
             root.replica.snapshots.get().ok_or(Error::NoLeader)?.path(Default::default());
+
         let mut taken = None;
         member.slots.send_if_modified(|slots| {
-            taken = (0..slots.len()).find(|n| fits(*n) && !std::mem::replace(&mut slots[*n], true));
+            taken = (0..slots.len()).find(|n| fits(*n) && !slots[*n]);
+            if let Some(number) = taken {
+                slots[number] = true;
+            }
+            // The receivers wait only for a slot that becomes free.
             false
         });
+
         let dir = |number| {
             snapshot.parent().unwrap_or(&snapshot).with_file_name(format!("{PREFIX}{number}"))
         };
@@ -50,7 +57,8 @@ impl Slot {
     }
 
     async fn remove_files(&self) -> Result<()> {
-        let (vfs, dir) = (self.vfs.clone(), self.dir.clone());
+        let vfs = self.vfs.clone();
+        let dir = self.dir.clone();
         let remove = move || -> io::Result<()> {
             or_absent(remove_all(&*vfs, &dir, |_| true))?;
             // A Store writes real files, whatever the file layer is.
@@ -76,7 +84,7 @@ pub(in crate::archive) async fn remove_leftovers(member: &Arc<Member>) -> Result
     Ok(())
 }
 
-/// It must outlive its Store.
+/// The directory of one past state. Dropping it deletes the data, so it must outlive its Store.
 pub(super) struct Scratch {
     pub(super) site: Site,
     pub(super) files: SnapshotDir,
@@ -87,21 +95,26 @@ pub(super) struct Scratch {
 impl Scratch {
     /// Fails unless the disk has `space` free bytes beyond its reserve.
     pub(super) async fn new(member: &Arc<Member>, name: &str, space: u64) -> Result<Arc<Self>> {
-        let (root, mut freed) = (member.root()?, member.slots.subscribe());
+        let root = member.root()?;
+        let mut freed = member.slots.subscribe();
         let slot = loop {
             if let Some(slot) = Slot::take(member, |_| true)? {
                 break slot;
             }
-            let (what, bound) = ("the number of open past states", MAX_PAST_STATES as u64);
+            let what = "the number of open past states";
+            let bound = MAX_PAST_STATES as u64;
             timeout(root.timeout(), freed.changed().map(drop))
                 .await
                 .map_err(|_| Error::Overloaded { what, bound })?;
         };
+
         let site =
             Site { name: name.to_owned(), dir: slot.dir.join(STORE), slot: slot.number as u64 };
         member.program.delete(&site).await?;
         slot.remove_files().await?;
-        let (vfs, reserve) = (slot.vfs.clone(), root.replica.config.disk_reserve);
+
+        let vfs = slot.vfs.clone();
+        let reserve = root.replica.config.disk_reserve;
         let files = SnapshotDir::peek(vfs.clone(), &slot.dir).with_reserve(reserve);
         let scratch = Arc::new(Self { site, files, vfs, slot: Some(slot) });
         blocking(move || {
@@ -123,9 +136,12 @@ impl Scratch {
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        let (site, Some(slot)) = (self.site.clone(), self.slot.take()) else { return };
+        let site = self.site.clone();
+        let Some(slot) = self.slot.take() else { return };
         let member = slot.member.clone();
-        let (Ok(root), Some((runtime, _))) = (member.root(), member.started.get()) else { return };
+        let Ok(root) = member.root() else { return };
+        let Some(Started { runtime, .. }) = member.started.get() else { return };
+
         // Once the node has stopped, the directory may belong to its next run, which cleans up.
         let delete = member.spawn(Box::pin(async move {
             let deleted = slot.member.program.delete(&site).await;

@@ -1,4 +1,4 @@
-//! A local file with what a restore has read, so that no object is requested twice.
+//! The *spool* is a local file with what a restore has read, so that no object is requested twice.
 //!
 //! It has the list of the pieces of each chain, which would not fit in memory for all groups, and
 //! copies of pieces and bases as far as the disk has room. It is never synced, and no later call
@@ -23,7 +23,7 @@ const SHARE: u64 = 4;
 /// The room for copies if the free space is unknown, as for files in memory.
 const DEFAULT_ROOM: u64 = 256 << 20;
 
-/// Bytes of the file. The default stands for none.
+/// A range of bytes in the file. The default stands for none.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(super) struct Extent {
     #[prost(uint64, tag = "1")]
@@ -48,7 +48,7 @@ pub(super) struct Run {
 }
 
 pub(super) struct Spool {
-    /// With its length.
+    /// The file, and its length.
     file: Mutex<(Box<dyn VfsFile>, u64)>,
     path: PathBuf,
     /// The length up to which the file takes copies.
@@ -58,7 +58,7 @@ pub(super) struct Spool {
 }
 
 impl Spool {
-    /// It leaves `reserved` bytes of the free space alone.
+    /// Creates the file. Its copies leave `reserved` bytes of the free space alone.
     pub(super) async fn create(scratch: Arc<Scratch>, reserved: u64) -> Result<Arc<Self>> {
         blocking(move || {
             let path = scratch.site.dir.with_file_name("spool");
@@ -84,6 +84,7 @@ impl Spool {
             if bytes.is_empty() || *end + bytes.len() as u64 > limit {
                 return Ok(vec![Extent::default(); items.len()]);
             }
+
             file.write_all_at(&bytes, *end).map_err(StorageError::io("write", &spool.path))?;
             let mut extents = Vec::new();
             for item in &items {

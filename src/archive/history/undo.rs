@@ -25,14 +25,17 @@ impl Reading {
     /// Waits until the history of this node's cluster has the live states that these chains are to
     /// replace.
     pub(super) async fn prepare_undo(&self, chains: &[Chain<'_>], own: &mut Current) -> Result<()> {
-        let (objects, limit) = (self.member.objects()?, self.options.mailbox.timeout());
+        let objects = self.member.objects()?;
+        let limit = self.options.mailbox.timeout();
         let is_foreign = self.cluster != self.member.cluster()?;
         // A new cluster must be able to recover from a destination that is full or read-only.
         if self.options.is_forced || (is_foreign && objects.ledgers().await?.is_empty()) {
             return self.reload(own).await;
         }
+
         let names: BTreeSet<&String> = chains.iter().map(|chain| &chain.group.name).collect();
         let lacks = |g: &&Group| g.deleted.is_none() && names.contains(&g.name) && !g.has_base();
+
         let began = Instant::now();
         let cause = loop {
             if let Err(error) = await_segment(&self.member, limit).await {
@@ -49,6 +52,7 @@ impl Reading {
                 break format!("{} waits for a base backup", group.title());
             }
         };
+
         let advice = "Retry later, or use --force, or History::force";
         Err(Error::NotReady {
             reason: format!("this restore could not be undone: {cause}. {advice}"),
@@ -68,10 +72,11 @@ pub(super) fn find(
     for (id, group) in &after.groups {
         let known = before.groups.get(id).map(Group::last).unwrap_or_default();
         let span = group.spans.iter().rfind(|span| span.restore().is_some() && span.last >= known);
-        replaced.extend(
-            span.filter(|span| span.usable().next().is_some()).map(|span| (group.label(), span)),
-        );
+        if let Some(span) = span.filter(|span| span.usable().next().is_some()) {
+            replaced.insert(group.label(), span);
+        }
     }
+
     for state in states {
         let span = replaced.get(&state.group).filter(|span| span.undo.is_some());
         state.undo = span.map(|span| span.last.index);

@@ -13,16 +13,17 @@ use super::restore::Job;
 use super::{History, POLLS, Reading, Source, await_segment, flush, undo};
 use crate::archive::format::reason;
 use crate::archive::journal::{Journal, Unfinished};
-use crate::archive::member::{Member, Task};
+use crate::archive::member::{Member, Started, Task};
 use crate::archive::point::Point;
 use crate::error::{Error, Result};
 
-/// The way on if all replicas of a group have stopped before its replacement was archived.
+/// The advice if all replicas of a group have stopped before its replacement was archived.
 const BEHIND_A_GAP: &str = "Restore each with --group to the last time before its gap, which \
     `raftctl history` shows, and repeat the undo. Writes in the gap are lost. To undo only the \
     others, use --force, or History::force";
 
-/// Whether a restore goes on without its caller. The first of the two to ask decides that.
+/// Whether a restore goes on without its caller. The first call of [`Handover::take`] or
+/// [`Handover::leave`] decides that.
 #[derive(Clone, Default)]
 pub(super) struct Handover(Arc<OnceLock<bool>>);
 
@@ -45,7 +46,8 @@ pub(super) enum RestoreAction {
     Undo,
 }
 
-/// The task of a restore, while its caller waits.
+/// The task of a restore, while its caller waits. If the caller leaves, dropping this cancels the
+/// task, or lets it finish in the background once it has passed its checks.
 struct Attended {
     member: Arc<Member>,
     handover: Handover,
@@ -54,8 +56,12 @@ struct Attended {
 
 impl Drop for Attended {
     fn drop(&mut self) {
-        let Some(task) = self.task.take().filter(|_| self.handover.leave()) else { return };
-        let Some((runtime, _)) = self.member.started.get() else { return };
+        let Some(task) = self.task.take() else { return };
+        if !self.handover.leave() {
+            return;
+        }
+
+        let Some(Started { runtime, .. }) = self.member.started.get() else { return };
         let Ok(root) = self.member.root() else { return };
         let logger = root.replica.logger.clone();
         runtime.spawn(task.map(move |ended| match ended {
@@ -126,6 +132,7 @@ impl History {
         Some(timeout(limit + POLLS, read).await.ok()?.ok()?.ledger.undo)
     }
 
+    /// The record of the unfinished restore of many groups, if there is one.
     async fn record(&self, member: &Member) -> Result<Option<Unfinished>> {
         let Some(journal) = member.program.journal(self.mailbox.timeout())? else {
             return Ok(None);
@@ -133,6 +140,7 @@ impl History {
         journal.unfinished().await
     }
 
+    /// Runs a restore, a resume or an undo in a task of its own, and waits for the result.
     pub(super) async fn attend(
         &self,
         order: RestoreAction,
@@ -141,9 +149,11 @@ impl History {
         let member = self.member().await?;
         let work = self.clone().carry_out(member.clone(), order, handover.clone());
         let task = member.spawn(work.boxed())?;
+
         let mut attended = Attended { member, handover, task: None };
         let ended = attended.task.insert(task).await;
         attended.task = None;
+
         ended.map_err(|error| match error {
             Error::ShuttingDown => {
                 Error::unknown("this node has stopped during the restore: see `raftctl status`")
@@ -181,6 +191,7 @@ impl History {
             }
             (RestoreAction::Resume | RestoreAction::Undo, None) => return Err(none_is_unfinished()),
         };
+
         let resumes = matches!(order, RestoreAction::Resume);
         let kept = follows.as_ref().filter(|_| resumes).map(|record| record.kept.as_slice());
         let kept = kept.unwrap_or_default();
@@ -190,7 +201,7 @@ impl History {
         reading.restore(job, &|| handover.take()).boxed().await
     }
 
-    /// A forced restore goes on without the groups that do not answer.
+    /// Calls [`Journal::fence`]. A forced restore goes on without the groups that do not answer.
     pub(super) async fn fence(&self, journal: &dyn Journal, id: u64) -> Result<()> {
         match journal.fence(id).await {
             Err(error) if !self.is_forced => {
@@ -201,6 +212,7 @@ impl History {
         }
     }
 
+    /// Halts the unfinished restore with this record, and restores the states that it has replaced.
     async fn undo_record(
         mut self,
         member: Arc<Member>,
@@ -214,6 +226,7 @@ impl History {
         self.fence(&*journal, record.id).await?;
         // The groups that it had begun may have been its last ones.
         let follows = journal.unfinished().await?.filter(|halted| halted.id == record.id);
+
         if let Err(error) = flush(&member, limit).await
             && !self.is_forced
         {
@@ -221,6 +234,7 @@ impl History {
             let reason = format!("the undo needs a current archive: {}. {advice}", reason(error));
             return Err(Error::NotReady { reason });
         }
+
         self.source = Source::Cluster(member.cluster()?);
         let reading = Reading::open(self, member, true).await?;
         let halted = follows.as_ref().unwrap_or(record);
@@ -232,6 +246,7 @@ impl History {
                 lost.len()
             )));
         }
+
         let Some(point) = undo::point_after(&reading.current.ledger, after, kept) else {
             if !lost.is_empty() {
                 let reason = "the archive has no former state, so nothing was undone. Retry later, \
@@ -249,6 +264,7 @@ impl History {
                 kept: kept.clone(),
             });
         };
+
         let skips_unfit = reading.options.is_forced;
         let job = Job {
             point,

@@ -16,7 +16,7 @@ use crate::error::{Error, Result};
 
 /// The check names at most this many problems.
 const MAX_PROBLEMS: usize = 100;
-/// A group may wait for its base for this many milliseconds before that counts as one.
+/// A group may wait for its base for this many milliseconds before that counts as a problem.
 const BASE_TIME: u64 = 60_000;
 
 impl Archive {
@@ -30,7 +30,9 @@ impl Archive {
         let mut all = Vec::new();
         for cluster in self.objects.clusters().await? {
             let objects = self.objects.of(&cluster);
-            all.push(run(&objects, &objects.load().await?, &cluster, &progress).await?.0);
+            let current = objects.load().await?;
+            let (verified, _) = run(&objects, &current, &cluster, &progress).await?;
+            all.push(verified);
         }
         if all.is_empty() {
             Err(Error::Invalid("there is no archive: check the URL".to_owned()))
@@ -44,18 +46,22 @@ impl Verified {
     /// Notes damage, and returns any other error.
     fn note<T>(&mut self, result: Result<T>) -> Result<Option<T>> {
         let Err(Error::Invalid(problem)) = result else { return result.map(Some) };
-        self.problems.extend((self.problems.len() < MAX_PROBLEMS).then_some(problem));
+        if self.problems.len() < MAX_PROBLEMS {
+            self.problems.push(problem);
+        }
         Ok(None)
     }
 }
 
+/// Verifies the history of one cluster. Returns the report, and the damage for its archiver.
 pub(super) async fn run(
     objects: &Objects,
     current: &Current,
     cluster: &str,
     progress: &(dyn Fn(String) + Sync),
 ) -> Result<(Verified, Damage)> {
-    let (ledger, problems) = (&current.ledger, current.damage.iter().cloned().collect());
+    let ledger = &current.ledger;
+    let problems = current.damage.iter().cloned().collect();
     let mut found = Verified {
         cluster: cluster.to_owned(),
         newest: time_at(ledger.newest_restorable().unwrap_or(0)),
@@ -64,6 +70,7 @@ pub(super) async fn run(
         all_gaps: Vec::new(),
         problems,
     };
+
     if ledger.id == Id::default() {
         found.problems.push("the archive has no history of this cluster".to_owned());
     } else if current.damage.is_none() && has_lost_segments(objects, current).await? {
@@ -72,9 +79,10 @@ pub(super) async fn run(
             "nothing can be restored: there are bases, but no segment in {folder} records one"
         ));
     }
+
     let mut chains = all_chains(ledger, &mut found)?;
     let bases = check_bases(objects, ledger, &mut found, progress).await?;
-    let mut chapter = if current.damage.is_some() { u64::MAX } else { 0 };
+    let mut damaged_chapter = if current.damage.is_some() { u64::MAX } else { 0 };
     for done in 0..=ledger.chapters.len() {
         let (id, count, contents) = match ledger.chapters.get(done) {
             Some(chapter) => {
@@ -84,29 +92,35 @@ pub(super) async fn run(
             }
             None => (ledger.id, current.segments, Some(current.contents.clone())),
         };
-        let (mut is_intact, contents) = (contents.is_some(), contents.unwrap_or_default());
+
+        let mut is_intact = contents.is_some();
+        let contents = contents.unwrap_or_default();
         let check = |number| objects.segment(id, number, &contents.places);
         let mut segments = stream::iter(0..count).map(check).buffered(CONCURRENCY / 2);
         while let Some(checked) = segments.next().await {
             is_intact &= checked.is_ok();
             found.bytes += found.note(checked)?.unwrap_or(0);
-            let (all, read) = (ledger.chapters.len() + 1, found.bytes >> 20);
+            let all = ledger.chapters.len() + 1;
+            let read = found.bytes >> 20;
             progress(format!("verifying chapter {} of {all}: {read} MiB read", done + 1));
         }
-        chapter = chapter.max(if is_intact { 0 } else { id.number });
+
+        if !is_intact {
+            damaged_chapter = damaged_chapter.max(id.number);
+        }
         for Place { piece, .. } in &contents.places {
-            chains
-                .get_mut(&piece.group)
-                .into_iter()
-                .flatten()
-                .for_each(|chain| _ = chain.advance(piece));
+            for chain in chains.get_mut(&piece.group).into_iter().flatten() {
+                chain.advance(piece);
+            }
         }
     }
+
     for chain in chains.values().flatten() {
         found.note(chain.check_whole().and(chain.check_base()))?;
     }
+
     let reason = found.problems.first().cloned().unwrap_or_default();
-    Ok((found, Damage { bases, chapter, reason }))
+    Ok((found, Damage { bases, chapter: damaged_chapter, reason }))
 }
 
 /// Whether the history has no base, although one of its last chapter should be recorded by now.
@@ -118,6 +132,7 @@ async fn has_lost_segments(objects: &Objects, current: &Current) -> Result<bool>
     // knows the group of each base, even in a cluster that has just started.
     let names = objects.list(BASES).await?;
     let ledger = objects.load().await?.ledger;
+
     let is_lost = |base: Id| {
         let is_late = now().saturating_sub(base.time) > BASE_TIME;
         let is_due = ledger.groups.get(&base.number).is_none_or(|g| is_late && g.deleted.is_none());
@@ -144,6 +159,7 @@ fn all_chains<'a>(
                 group.title()
             ))))?;
         }
+
         found.all_gaps.extend(gaps::of_group(ledger, *id, group));
         for span in &group.spans {
             found.gaps += u64::from(span.until.is_some() && span.undo.is_none());
@@ -155,18 +171,20 @@ fn all_chains<'a>(
     Ok(chains)
 }
 
-/// Returns the damaged ones.
+/// Reads every part of every base. Returns the ids of the damaged bases.
 async fn check_bases(
     objects: &Objects,
     ledger: &Ledger,
     found: &mut Verified,
     progress: &(dyn Fn(String) + Sync),
 ) -> Result<Vec<Id>> {
-    let (bases, mut damaged) = (Vec::from_iter(ledger.bases()), Vec::new());
+    let bases = Vec::from_iter(ledger.bases());
+    let mut damaged = Vec::new();
     for (nth, base) in (1..).zip(&bases) {
         for number in 0..base.parts.len() {
             let read = found.bytes >> 20;
             progress(format!("verifying base {nth} of {}: {read} MiB read", bases.len()));
+
             let part = objects.part(base, number).await.map_err(|error| {
                 match (error, ledger.groups.get(&base.id.number)) {
                     (Error::Invalid(why), Some(group)) => Error::Invalid(format!(

@@ -20,6 +20,7 @@ const PART: usize = 4 << 20;
 
 type Chunks = Box<dyn Iterator<Item = Result<Bytes, StorageError>> + Send>;
 
+/// The state of a base that the archiver has ordered from this node.
 pub(super) enum Taking {
     Running(Task<Base>),
     Ended(Taken),
@@ -28,8 +29,10 @@ pub(super) enum Taking {
 impl Member {
     /// Begins the new orders, cancels those that are gone, and returns the results of the others.
     pub(super) fn follow_orders(self: &Arc<Self>, wanted: &[Id]) -> Result<Vec<Taken>> {
-        let (mut orders, mut ended) = (lock(&self.orders), Vec::new());
+        let mut orders = lock(&self.orders);
+        let mut ended = Vec::new();
         orders.retain(|id, _| wanted.contains(id));
+
         for &id in wanted {
             let mut taking = match orders.remove(&id) {
                 Some(taking) => taking,
@@ -45,6 +48,7 @@ impl Member {
                     }
                 });
             }
+
             if let Taking::Ended(taken) = &taking {
                 ended.push(taken.clone());
             }
@@ -72,18 +76,24 @@ impl Member {
         Ok(())
     }
 
+    /// Takes a backup of the group `id.number`, and writes its parts to the destination.
     async fn take_base(self: Arc<Self>, id: Id) -> Result<Base> {
         let _turn = self.base_turns.acquire().await;
         self.check_shared().await?;
+
         let replica = lock(&self.tails).all.get(&id.number).and_then(|tail| tail.replica.upgrade());
         let mailbox = Mailbox::new(replica.ok_or(Error::ShuttingDown)?);
         let differed = lock(&self.differed).get(&id.number).copied().unwrap_or(0);
         let reader = mailbox.open_base().await?;
-        let (Position { index, term }, size) = (reader.meta().position, reader.file_len());
+        let Position { index, term } = reader.meta().position;
+        let size = reader.file_len();
+
         // The agreed time may be ahead of this clock.
         let agreed = lock(&self.tails).all.get(&id.number).map_or(0, |tail| tail.time);
         let time = self.clock().max(agreed).max(id.time);
-        let (objects, mut parts) = (self.objects()?, Vec::new());
+
+        let objects = self.objects()?;
+        let mut parts = Vec::new();
         let mut rest: Chunks = Box::new(reader.file_chunks());
         loop {
             let (chunks, crc32);
@@ -91,27 +101,31 @@ impl Member {
             if chunks.is_empty() {
                 break;
             }
+
             let name = id.part(parts.len(), crc32);
             objects.put(&name, chunks).await?;
             // A destination may accept what it never returns, as cold storage does (R59).
             if parts.is_empty() {
-                format::check(
-                    &objects.path(&name),
-                    &objects.read(&name, 0..u64::MAX).await?,
-                    crc32,
-                )?;
+                let read_back = objects.read(&name, 0..u64::MAX).await?;
+                format::check(&objects.path(&name), &read_back, crc32)?;
             }
             parts.push(crc32);
         }
+
         mailbox.replica.check_sound()?;
-        let (mark, status) = (Mark { term, index }, mailbox.replica.status.borrow());
-        let (node, program_version) = (status.id, status.program_version);
+        let mark = Mark { term, index };
+        let status = mailbox.replica.status.borrow();
+        let node = status.id;
+        let program_version = status.program_version;
         Ok(Base { id, mark, time, size, parts, node, program_version, differed, ..Base::default() })
     }
 }
 
+/// Reads the next part. Returns the unread chunks, the chunks of the part, and its checksum.
 fn next_part(mut rest: Chunks) -> Result<(Chunks, Vec<Bytes>, u32)> {
-    let (mut chunks, mut size, mut crc32) = (Vec::new(), 0, crc32fast::Hasher::new());
+    let mut chunks = Vec::new();
+    let mut size = 0;
+    let mut crc32 = crc32fast::Hasher::new();
     while size < PART
         && let Some(chunk) = rest.next().transpose()?
     {

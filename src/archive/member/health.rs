@@ -28,18 +28,24 @@ impl Member {
         (self.archive.interval + root.config.election_timeout()) * PATIENCE
     }
 
+    /// Keeps the alarm and the metrics of the archive current, for as long as the node runs.
     pub(in crate::archive) async fn monitor(&self, root: &ReplicaHandle) -> Infallible {
-        let (pause, own) = (self.archive.interval.min(Duration::from_secs(1)), Mutex::new(None));
+        let pause = self.archive.interval.min(Duration::from_secs(1));
+        // What `check` has found out about the destination of this node. `report` publishes it.
+        let own_problem = Mutex::new(None);
+
         let check = async {
             let flaw = self.archive.flaw(root.config.data_dir.as_deref()).await;
             loop {
                 let failure = self.check_shared().await.err().map(reason);
-                *lock(&own) = failure.or_else(|| flaw.clone());
+                *lock(&own_problem) = failure.or_else(|| flaw.clone());
                 sleep(pause).await;
             }
         };
+
         let report = async {
-            let (gauge, began) = (|name, help| root.metrics().gauge(name, help), Instant::now());
+            let gauge = |name, help| root.metrics().gauge(name, help);
+            let began = Instant::now();
             let until = gauge(
                 "raftline_archive_restorable_timestamp_seconds",
                 "The time up to which the archive has all commands",
@@ -52,14 +58,16 @@ impl Member {
                 "raftline_archive_fails",
                 "1 if the archive is behind, damaged, or has a new gap",
             );
+
             let mut newest = 0;
             loop {
                 // A new archiver begins at the last segment, which is old if the cluster is idle.
                 newest = self.notice.borrow().newest.max(newest).min(self.clock());
                 self.publish_restorable(root);
                 let problem = self.problem(root, newest, began.elapsed());
-                let problem = problem.or_else(|| lock(&own).clone());
+                let problem = problem.or_else(|| lock(&own_problem).clone());
                 let problem = problem.or_else(|| self.unfit_store());
+
                 until.set(newest as f64 / 1000.0);
                 backlog.set(lock(&self.tails).bytes as f64);
                 fails.set(u8::from(problem.is_some()));
@@ -67,6 +75,7 @@ impl Member {
                 sleep(pause).await;
             }
         };
+
         tokio::select! {
             biased;
             never = check => never,
@@ -76,20 +85,24 @@ impl Member {
 
     fn publish_restorable(&self, root: &ReplicaHandle) {
         let notice = self.notice.borrow();
-        // An archiver of 0.4 does not send it.
+        // An archiver of 0.4 does not send `restorable`.
         let restorable = notice.restorable.unwrap_or(notice.newest.min(notice.written));
         let known = root.restorable_until.load(Relaxed);
         root.restorable_until.store(known.max(restorable).min(self.clock()), Relaxed);
     }
 
+    /// The alarm of the archiver, or why the archive is too far behind.
     fn problem(&self, root: &ReplicaHandle, newest: u64, uptime: Duration) -> Option<String> {
         let notice = self.notice.borrow().clone();
-        if self.clock().saturating_sub(newest).min(millis(uptime)) <= millis(self.patience(root)) {
+        let behind = self.clock().saturating_sub(newest).min(millis(uptime));
+        if behind <= millis(self.patience(root)) {
             return Some(notice.alarm).filter(|alarm| !alarm.is_empty());
         }
-        let unknown = match root.leads() {
-            true => "this leader waits for an answer of the destination, or of a member",
-            false => "the leader does not archive, see its health",
+
+        let unknown = if root.leads() {
+            "this leader waits for an answer of the destination, or of a member"
+        } else {
+            "the leader does not archive, see its health"
         };
         let cause = if notice.cause.is_empty() { unknown } else { &notice.cause };
         Some(match root.restorable_until.load(Relaxed) {

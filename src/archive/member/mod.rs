@@ -41,27 +41,38 @@ pub(super) const MAX_PAST_STATES: usize = 16;
 /// The most commands of raftctl at a time. A further one cancels the oldest.
 const MAX_COMMANDS: usize = 64;
 
+/// What the archive gets from a node that has started.
+pub(super) struct Started {
+    /// The program's runtime.
+    pub(super) runtime: Handle,
+    /// The file layer of the data directory.
+    pub(super) vfs: Arc<dyn Vfs>,
+}
+
+/// The state of the archive on one node.
 pub(super) struct Member {
     pub(super) archive: Archive,
     pub(super) program: Box<dyn Program>,
     root: Weak<ReplicaHandle>,
-    /// The program's runtime and the file layer of the data directory, once the node has started.
-    pub(super) started: OnceLock<(Handle, Arc<dyn Vfs>)>,
+    pub(super) started: OnceLock<Started>,
     pub(super) tails: Mutex<tails::Tails>,
-    /// The last one of the archiver, which writes in every round while this has receivers.
+    /// The last notice of the archiver. While this has receivers, every round writes a segment.
     pub(super) notice: watch::Sender<Notice>,
-    /// As in [`Answer`].
+    /// The damage that a check on this node has found, until the archiver has recorded it.
     pub(super) damage: Mutex<Option<Damage>>,
+    /// By group: a number that changes whenever its replica here turns out to differ.
     pub(super) differed: Mutex<BTreeMap<u64, u64>>,
-    /// As in [`Poll`].
+    /// What this node must add to its clock to get the clock of the quorum, in milliseconds.
     pub(super) skew: AtomicI64,
-    /// As in a ledger, once this node has led.
+    /// The random number that marks the ledgers of this process, once this node has led.
     pub(super) writer: OnceLock<u64>,
     /// Each reader of the archive holds a clone.
     pub(super) readers: Arc<()>,
     /// Whether a past state occupies each slot.
     pub(super) slots: watch::Sender<[bool; MAX_PAST_STATES]>,
+    /// The running commands of raftctl.
     pub(super) commands: Transfers,
+    /// The bases that the archiver has ordered from this node.
     orders: Mutex<BTreeMap<Id, bases::Taking>>,
     base_turns: Semaphore,
     /// The last chapter whose ledger this node has found in its destination.
@@ -95,6 +106,7 @@ impl Member {
         now().saturating_add_signed(self.skew.load(Relaxed))
     }
 
+    /// The Mailbox of the node's own Raft. With many groups, that is the catalogue.
     pub(super) fn root(&self) -> Result<Mailbox> {
         self.root.upgrade().map(Mailbox::new).ok_or(Error::ShuttingDown)
     }
@@ -113,7 +125,8 @@ impl Member {
         &self,
         work: BoxFuture<'static, Result<T>>,
     ) -> Result<Task<T>> {
-        let (root, (runtime, _)) = (self.root()?, self.started.get().ok_or(Error::NoLeader)?);
+        let root = self.root()?;
+        let Started { runtime, .. } = self.started.get().ok_or(Error::NoLeader)?;
         let (task, handle) = FutureExt::remote_handle(async move {
             tokio::select! {
                 biased;
@@ -121,20 +134,24 @@ impl Member {
                 result = work => result,
             }
         });
+
         // Only a task set resumes concurrent calls in an order that a seed repeats.
-        match system::is_simulated() {
-            true => drop(tasks::spawn(task)),
-            false => drop(runtime.spawn(task.boxed())),
+        if system::is_simulated() {
+            drop(tasks::spawn(task));
+        } else {
+            drop(runtime.spawn(task.boxed()));
         }
         Ok(contained(handle).boxed())
     }
 
+    /// Answers a request of the archiver.
     pub(super) fn answer(self: &Arc<Self>, request: Request) -> Result<Answer> {
         let root = self.root()?;
         let identity = root.replica.view().identity.ok_or(Error::NoLeader)?;
         if request.cluster != self.cluster()? || request.to != identity.node_id {
             return Err(wrong_receiver());
         }
+
         let answer = match request.kind.ok_or_else(crate::admin::remote::unknown)? {
             Kind::Poll(poll) => self.poll(poll)?,
             Kind::Fetch(fetch) => {
@@ -142,6 +159,7 @@ impl Member {
                 Answer { fetched: self.fetch(fetch, limit as usize), ..Answer::default() }
             }
         };
+
         Ok(Answer {
             run: identity.boot,
             clock: now(),
@@ -161,6 +179,7 @@ impl Member {
         if notice.chapter.term != self.root()?.replica.status.borrow().term {
             return Err(Error::NoLeader);
         }
+
         if let Some(skew) = skew {
             self.skew.store(skew, Relaxed);
         }
@@ -168,6 +187,7 @@ impl Member {
         let differed = lock(&self.differed).clone();
         self.notice.send_replace(notice);
         let bases = self.follow_orders(&orders)?;
+
         let mut tails = lock(&self.tails);
         let unfit_store = tails.unfit_store();
         tails.release(&archived);
@@ -184,17 +204,22 @@ impl Member {
         })
     }
 
+    /// Answers the first wants, in their order, with about `limit` bytes in all.
     fn fetch(&self, Fetch { wants, accepts_gaps }: Fetch, limit: usize) -> Vec<Fetched> {
-        let (mut all, mut bytes) = (Vec::new(), 0);
+        let mut all = Vec::new();
+        let mut bytes = 0;
         for want in wants {
             let found =
                 |tail: &tails::Tail| tail.piece(want, accepts_gaps, limit.saturating_sub(bytes));
             // The entries are encoded without the lock, for which the Stores would wait.
             let (piece, entries) = lock(&self.tails).all.get(&want.group).and_then(found).unzip();
+
             let data = Entries { entries: entries.unwrap_or_default() }.encode_to_vec();
-            let (size, crc32) = (data.len() as u64, crc32fast::hash(&data));
+            let size = data.len() as u64;
+            let crc32 = crc32fast::hash(&data);
             let fetched =
                 Fetched { piece: piece.map(|p| Piece { size, crc32, ..p }), data: data.into() };
+
             bytes += fetched.encoded_len();
             if bytes > limit && !all.is_empty() {
                 break;
@@ -208,7 +233,8 @@ impl Member {
 /// The result of [`Member::spawn`].
 pub(super) type Task<T> = BoxFuture<'static, Result<T>>;
 
-/// The handle passes a panic on, and also panics if the runtime has ended.
+/// Turns a panic into an error. The handle passes on a panic of its task, and also panics if the
+/// runtime has ended.
 async fn contained<T: 'static>(task: RemoteHandle<Result<T>>) -> Result<T> {
     let ended = AssertUnwindSafe(task).catch_unwind().await;
     ended.map_err(|panic| Error::Internal { part: "archive", reason: panic_text(&*panic) })?

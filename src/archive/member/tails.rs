@@ -29,6 +29,7 @@ impl Kept {
     }
 }
 
+/// The *tail* of a group: the applied entries that this node keeps for the archiver.
 #[derive(Default)]
 pub(super) struct Tail {
     pub(super) replica: Weak<ReplicaHandle>,
@@ -37,19 +38,21 @@ pub(super) struct Tail {
     program_id: u64,
     /// An earlier run may have applied the entries up to this index.
     replayed: Index,
+    /// The last entry that the replica has applied or got in a snapshot.
     last: Mark,
     kept: VecDeque<Kept>,
     bytes: usize,
 }
 
 impl Tail {
-    /// Returns the bytes that it has freed.
+    /// Drops the oldest entry. Returns the bytes that it has freed.
     fn pop(&mut self) -> usize {
         let size = self.kept.pop_front().map_or(0, |kept| kept.size());
         self.bytes -= size;
         size
     }
 
+    /// What this node reports about the group in a poll.
     pub(super) fn offer(&self) -> Offer {
         let offer = Offer { last: self.last, ..Offer::default() };
         let Some(replica) = self.replica.upgrade() else { return offer };
@@ -73,15 +76,20 @@ impl Tail {
         if self.last <= want.after || !(accepts_gap || start.index == want.after.index) {
             return None;
         }
+
         let program_version =
             self.replica.upgrade().map_or(0, |r| r.status.borrow().program_version);
-        let (group, program_id, last) = (want.group, self.program_id, start);
+        let group = want.group;
+        let program_id = self.program_id;
+        let last = start;
         let mut piece =
             Piece { group, start, last, program_id, program_version, ..Piece::default() };
         if start.index != want.after.index {
             piece.restored_at = self.replica.upgrade().map_or(0, |r| lock(&r.replicas).restored_at);
         }
-        let (mut entries, mut bytes) = (Vec::new(), 0);
+
+        let mut entries = Vec::new();
+        let mut bytes = 0;
         for kept @ Kept { entry, replaced_at } in self.kept.range(first..) {
             bytes += kept.size();
             let is_setback = !entry.data.is_empty() && entry.time < piece.last_time;
@@ -89,9 +97,12 @@ impl Tail {
             if entry.mark.index != piece.last.index + 1 || is_setback || is_full {
                 break;
             }
-            (piece.last, piece.replaced_at) = (entry.mark, *replaced_at);
+
+            piece.last = entry.mark;
+            piece.replaced_at = *replaced_at;
             if !entry.data.is_empty() {
-                (piece.changed, piece.last_time) = (entry.mark.index, entry.time);
+                piece.changed = entry.mark.index;
+                piece.last_time = entry.time;
                 // The status may lag, and the replica may have ended.
                 piece.program_version = piece.program_version.max(entry.program);
                 entries.push(entry.clone());
@@ -102,6 +113,7 @@ impl Tail {
     }
 }
 
+/// The tails of all groups on this node.
 #[derive(Default)]
 pub(in crate::archive) struct Tails {
     pub(super) all: BTreeMap<u64, Tail>,
@@ -124,6 +136,8 @@ impl Tails {
         Self { limit, ..Self::default() }
     }
 
+    /// Registers a replica that has started. An earlier run may have applied the entries up to
+    /// `replayed`.
     pub(in crate::archive) fn start(
         &mut self,
         replica: &Arc<ReplicaHandle>,
@@ -131,9 +145,12 @@ impl Tails {
         program_id: u64,
     ) {
         let tail = self.all.entry(replica.group_id).or_default();
-        (tail.replica, tail.replayed, tail.program_id) =
-            (Arc::downgrade(replica), replayed, program_id);
-        self.unfit.extend((!replica.takes_backups()).then_some(replica.group_id));
+        tail.replica = Arc::downgrade(replica);
+        tail.replayed = replayed;
+        tail.program_id = program_id;
+        if !replica.takes_backups() {
+            self.unfit.insert(replica.group_id);
+        }
     }
 
     /// Names a running Store that would refuse a restore. Some show that only with their first
@@ -146,15 +163,18 @@ impl Tails {
             is_unfit.then_some(replica)
         };
         self.unfit.extend(self.pending.iter().filter(|group| unfit(group).is_some()));
+
         let replica = loop {
             match unfit(self.unfit.first()?) {
                 Some(replica) => break replica,
                 None => self.unfit.pop_first(),
             };
         };
-        let owner = match replica.is_hosted() {
-            true => format!("the group {:?}", replica.name.to_string()),
-            false => format!("node {}", replica.status.borrow().id),
+
+        let owner = if replica.is_hosted() {
+            format!("the group {:?}", replica.name.to_string())
+        } else {
+            format!("node {}", replica.status.borrow().id)
         };
         Some(format!(
             "the Store of {owner} would refuse every restore: change the program as \
@@ -162,7 +182,8 @@ impl Tails {
         ))
     }
 
-    /// The replica has reached this mark. None if it, or an earlier one here, had done so before.
+    /// Records that the replica has reached this mark. None if the group has no tail, or if the tail
+    /// had reached the mark before.
     fn advance(&mut self, group: u64, mark: Mark) -> Option<&mut Tail> {
         let tail = self.all.get_mut(&group).filter(|tail| tail.last < mark)?;
         self.pending.insert(group);
@@ -170,6 +191,7 @@ impl Tails {
         Some(tail)
     }
 
+    /// Keeps an entry that a Store has applied.
     pub(in crate::archive) fn push(&mut self, group: u64, entry: Entry) {
         if group == 0 {
             self.applied = entry.mark;
@@ -181,13 +203,16 @@ impl Tails {
     }
 
     fn keep(&mut self, group: u64, kept: Kept) {
-        let (limit, mut all) = (self.limit, self.bytes + kept.size());
+        let limit = self.limit;
+        let mut all = self.bytes + kept.size();
         let Some(tail) = self.advance(group, kept.entry.mark) else { return };
+
         if !kept.entry.data.is_empty() {
             tail.time = kept.entry.time;
         }
         tail.bytes += kept.size();
         tail.kept.push_back(kept);
+
         while all > limit || (all > limit / 4 * 3 && tail.bytes > limit / SMALL_SHARE) {
             all -= tail.pop();
         }
@@ -205,11 +230,11 @@ impl Tails {
         let Some(tail) = self.all.get(&group) else { return };
         // Such an entry is never the first of its term.
         let mark = Mark { index, ..tail.last };
-        match index > tail.replayed && index == tail.last.index + 1 {
-            true => self
-                .keep(group, Kept { entry: Entry { mark, ..Entry::default() }, replaced_at: now }),
-            // Its time is unknown, so it counts as a gap.
-            false => self.install(group, mark),
+        if index > tail.replayed && index == tail.last.index + 1 {
+            self.keep(group, Kept { entry: Entry { mark, ..Entry::default() }, replaced_at: now });
+        } else {
+            // The time of the restore is unknown, so it counts as a gap.
+            self.install(group, mark);
         }
     }
 

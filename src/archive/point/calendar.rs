@@ -16,7 +16,8 @@ pub(super) fn months() -> impl Iterator<Item = (u64, u64, u64)> {
 
 /// The days from the start of 1970 to this date, if it exists.
 pub(super) fn days_until(year: u64, month: u64, day: u64) -> Option<u64> {
-    let (.., days) = months().find(|m| (m.0, m.1) == (year, month))?;
-    let before: u64 = months().take_while(|m| (m.0, m.1) < (year, month)).map(|m| m.2).sum();
+    let (.., days) = months().find(|&(y, m, _)| (y, m) == (year, month))?;
+    let earlier = months().take_while(|&(y, m, _)| (y, m) < (year, month));
+    let before: u64 = earlier.map(|(.., days)| days).sum();
     (1..=days).contains(&day).then(|| before + day - 1)
 }

@@ -57,9 +57,10 @@ impl Point {
     /// Its text for a refusal. That explains an index which looks like a Unix time.
     pub(super) fn explained(self) -> String {
         let plain = self.to_string();
-        match matches!(self, Self::Index(_)) && text::time(&plain).is_ok() {
-            true => format!("the log index {plain} (for a Unix time, write @{plain})"),
-            false => plain,
+        if matches!(self, Self::Index(_)) && text::time(&plain).is_ok() {
+            format!("the log index {plain} (for a Unix time, write @{plain})")
+        } else {
+            plain
         }
     }
 }
@@ -72,6 +73,7 @@ impl fmt::Display for Point {
             Self::Undo(time) => return write!(f, "undo@{}", Self::Time(time)),
             Self::Time(time) => millis_of(time),
         };
+
         let mut day = time / DAY;
         let second = time % DAY / 1000;
         for (year, month, days) in months() {

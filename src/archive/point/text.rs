@@ -15,7 +15,7 @@ const UNITS: [(&[&str], f64); 6] = [
 ];
 const MONTHS: &str =
     "january february march april may june july august september october november december";
-/// From that of 1 January 1970.
+/// Beginning with the weekday of 1 January 1970.
 const WEEKDAYS: &str = "thursday friday saturday sunday monday tuesday wednesday";
 
 /// Why a text is refused. The message follows that text.
@@ -41,6 +41,7 @@ pub(super) fn age(text: &str) -> Option<u64> {
     let words = text.split(' ').filter(|word| *word != "and");
     let words = words.map(|word| if matches!(word, "a" | "an") { "1" } else { word });
     let text = Vec::from_iter(words).join(" ");
+
     let mut text = text.as_str();
     let mut age = None;
     while !text.is_empty() {
@@ -60,19 +61,24 @@ pub(super) fn time(text: &str) -> Result<u64, Unclear> {
     if let Some(time) = unix_time(text) {
         return Ok(time);
     }
+
+    // The first colon belongs to the time of day, so the date ends before the digits of the hour.
     let text = with_separators(text).unwrap_or_else(|| text.to_owned());
     let (head, _) = text.split_once(':').ok_or(Unclear::Form)?;
     let (date, rest) = text.split_at(head.trim_end_matches(|c: char| c.is_ascii_digit()).len());
     let (clock, rest) = split_before(rest, |c| !c.is_ascii_digit() && !":.,".contains(c));
+
     let rest = rest.replace('+', " +").replace('-', " -");
     // JavaScript and mail add the name of the zone in parentheses.
     let rest = match rest.split_once(" (") {
         Some((zone, name)) if zone.contains(['+', '-']) && name.ends_with(')') => zone,
         _ => &rest,
     };
+
     let mut words = rest.split([' ', '(', ')']).filter(|word| !word.is_empty()).peekable();
     let half = words.next_if(|word| matches!(*word, "am" | "pm"));
     let clock = time_of_day(clock, half).ok_or(Unclear::Form)?;
+
     // `date` and git print the year after the time.
     let (year, zone): (Vec<_>, Vec<_>) = words.partition(|word| number(word).is_some());
     let date = date.strip_suffix('t').unwrap_or(date).split([' ', ',', '-', '/', '.', '_']);
@@ -99,6 +105,7 @@ fn with_separators(text: &str) -> Option<String> {
     {
         return Some(format!("{date} {rest}"));
     }
+
     let (date, rest) = text.split_once('t')?;
     let (clock, rest) = split_before(rest, |c| !c.is_ascii_digit());
     let is_compact = date.len() == 8 && number(date).is_some() && clock.len() == 6;
@@ -109,6 +116,7 @@ fn with_separators(text: &str) -> Option<String> {
     })
 }
 
+/// The milliseconds since midnight. `half` is `am` or `pm`, if the text has one.
 fn time_of_day(clock: &str, half: Option<&str>) -> Option<u64> {
     let mut fields = clock.splitn(3, ':');
     let hour = match (number(fields.next()?)?, half) {
@@ -128,6 +136,7 @@ fn days(mut words: Vec<&str>) -> Result<u64, Unclear> {
     if weekday.is_some() {
         words.remove(0);
     }
+
     let named = |word: &str| position(MONTHS, word).map(|month| month + 1);
     let (year, month, day) = match words[..] {
         [month, day, year] if named(month).is_some() => (year, named(month), day),
@@ -137,6 +146,7 @@ fn days(mut words: Vec<&str>) -> Result<u64, Unclear> {
         [day, month, year] => (year, named(month), day),
         _ => return Err(Unclear::Date),
     };
+
     let day =
         ["st", "nd", "rd", "th"].into_iter().find_map(|end| day.strip_suffix(end)).unwrap_or(day);
     let days = month.and_then(|month| days_until(number(year)?, month, number(day)?));
@@ -161,7 +171,8 @@ fn offset(zone: &[&str]) -> Result<i64, Unclear> {
     offset.ok_or(Unclear::Zone)
 }
 
-/// It needs two digits of hours, because `gmt+1` is behind UTC in POSIX, and ahead in daily use.
+/// Parses `+01`, `+0100` or `+01:00`. The hours need two digits, because `gmt+1` is behind UTC in
+/// POSIX, and ahead in daily use.
 fn numeric_offset(text: &str) -> Option<i64> {
     let digits = text.strip_prefix(['+', '-'])?;
     let (hours, minutes) = digits.split_at_checked(2)?;

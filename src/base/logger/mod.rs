@@ -28,25 +28,31 @@ pub(crate) const ALWAYS: &str = "always";
 /// With `Drain::fuse`, which slog recommends, a full disk would otherwise panic in the event loop.
 /// Wrap a logger once, where it enters the crate.
 pub(crate) fn harmless(logger: Logger) -> Logger {
-    Logger::root(Harmless(logger, Mutex::default()), o!())
+    Logger::root(Harmless { logger, sites: Mutex::default() }, o!())
 }
 
-/// The wrapped logger, and one throttle per call site (source file and line).
-struct Harmless(Logger, Mutex<LiteMap<(&'static str, u32), Throttle<LINES_PER_SITE>>>);
+struct Harmless {
+    logger: Logger,
+    /// One throttle per call site (source file and line).
+    sites: Mutex<LiteMap<(&'static str, u32), Throttle<LINES_PER_SITE>>>,
+}
 
 impl Drain for Harmless {
     type Ok = ();
     type Err = Never;
 
     fn log(&self, record: &Record<'_>, values: &OwnedKVList) -> Result<(), Never> {
-        let mut sites = self.1.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sites = self.sites.lock().unwrap_or_else(PoisonError::into_inner);
         let admitted = sites.entry((record.file(), record.line())).or_default().admit();
         drop(sites);
+
         let write = || match admitted {
-            _ if record.tag() == ALWAYS => Drain::log(&self.0, record, values),
+            _ if record.tag() == ALWAYS => Drain::log(&self.logger, record, values),
             None => Ok(()),
-            Some(0) => Drain::log(&self.0, record, values),
-            Some(count) => Drain::log(&self.0.new(o!("left_out_before" => count)), record, values),
+            Some(0) => Drain::log(&self.logger, record, values),
+            Some(count) => {
+                Drain::log(&self.logger.new(o!("left_out_before" => count)), record, values)
+            }
         };
         // The line is lost: a failure of the log cannot be logged.
         let _ = catch_unwind(AssertUnwindSafe(write));
@@ -54,7 +60,7 @@ impl Drain for Harmless {
     }
 
     fn is_enabled(&self, level: Level) -> bool {
-        catch_unwind(AssertUnwindSafe(|| Drain::is_enabled(&self.0, level))).unwrap_or(false)
+        catch_unwind(AssertUnwindSafe(|| Drain::is_enabled(&self.logger, level))).unwrap_or(false)
     }
 }
 

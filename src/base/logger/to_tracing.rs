@@ -85,7 +85,8 @@ impl Fields {
 
 impl Serializer for Fields {
     fn emit_arguments(&mut self, key: Key, value: &fmt::Arguments<'_>) -> slog::Result {
-        let (name, text) = (key.to_string(), value.to_string());
+        let name = key.to_string();
+        let text = value.to_string();
         self.0.push(Field { name, number: text.parse().ok(), text, is_taken: false.into() });
         Ok(())
     }

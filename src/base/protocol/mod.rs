@@ -34,7 +34,9 @@ pub(crate) const LINK_PROBES: u32 = 4;
 /// and takes reports of changed replays (R57).
 pub(crate) const TURNS_AND_REPLAYS: u32 = 5;
 
-/// The first protocol version in which a member with a settled replay is a witness again (R57).
+/// The first protocol version in which a member whose replies had changed in a replay can be a
+/// witness again, once its report is settled. A *witness* is a member whose state does not result
+/// from the replay that another member reports (R57).
 pub(crate) const SETTLED_REPLAYS: u32 = 6;
 
 /// The first protocol version in which typed commands are compared, and snapshots hold their digests.

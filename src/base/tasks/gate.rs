@@ -13,7 +13,8 @@ use crate::base::lock::lock;
 
 /// Awaits a future that is rarely ready, beside one that often is.
 pub(crate) async fn seldom<F: Future>(future: F) -> F::Output {
-    let (mut future, mut gate) = (pin!(future), Gate::new());
+    let mut future = pin!(future);
+    let mut gate = Gate::new();
     poll_fn(|context| gate.poll(context, |context| future.as_mut().poll(context))).await
 }
 

@@ -49,6 +49,7 @@ const TASKS_PER_ROUND: usize = 64;
 const SIMULATED_DISK: Duration = Duration::from_millis(2);
 
 // Flags in `State::due`: whether the task set is being polled, and which work is waiting.
+// `OTHERS` stands for woken tasks, and `MAIN` for the woken main future.
 const POLLING: u8 = 1;
 const SPAWNED: u8 = 2;
 const OTHERS: u8 = 4;
@@ -113,9 +114,10 @@ pub(crate) fn service_thread<T: Send + 'static>(
 
 /// Starts work on a blocking thread, as a task of this set.
 pub(crate) fn spawn_blocking(set: &mut JoinSet<()>, work: impl FnOnce() + Send + 'static) {
-    match system::is_simulated() {
-        true => work(),
-        false => drop(set.spawn_blocking(boxed(work))),
+    if system::is_simulated() {
+        work();
+    } else {
+        drop(set.spawn_blocking(boxed(work)));
     }
 }
 
@@ -142,10 +144,13 @@ fn erased_blocking(
     let result = Arc::new(Mutex::new(None));
     let place = result.clone();
     let work = boxed(move || *lock(&place) = Some(work()));
-    let ended = match system::is_simulated() {
-        true => tokio::spawn(tokio::time::sleep(SIMULATED_DISK).map(|()| work()).boxed()),
-        false => tokio::task::spawn_blocking(work),
+
+    let ended = if system::is_simulated() {
+        tokio::spawn(tokio::time::sleep(SIMULATED_DISK).map(|()| work()).boxed())
+    } else {
+        tokio::task::spawn_blocking(work)
     };
+
     async move {
         ended.await.map_err(|error| error.to_string())?;
         lock(&result).take().ok_or_else(|| "the blocking task returned no result".to_owned())
@@ -221,6 +226,7 @@ impl Spawner {
         call()
     }
 
+    /// Sets a flag of `State::due`.
     fn mark(&self, bit: u8) {
         // Wake only an idle set: if a task is woken while it is being polled, tokio wakes another
         // worker for it.
@@ -229,6 +235,7 @@ impl Spawner {
         }
     }
 
+    /// Clears a flag of `State::due`, and returns whether it was set.
     fn take(&self, bit: u8) -> bool {
         self.0.due.fetch_and(!bit, Ordering::AcqRel) & bit != 0
     }
@@ -266,15 +273,24 @@ impl Wake for TaskWaker {
     }
 }
 
+/// A task that the set has adopted.
+struct Running {
+    task: Task,
+    task_waker: Arc<TaskWaker>,
+    /// `task_waker` in the form that a poll takes.
+    waker: Waker,
+}
+
 /// Tasks that are polled together with one main future. Dropping the set drops its tasks.
 pub(crate) struct TaskSet {
     spawner: Spawner,
-    tasks: Slab<(Task, Arc<TaskWaker>, Waker)>,
+    tasks: Slab<Running>,
 }
 
 impl TaskSet {
     pub(crate) fn new() -> Self {
-        let (spawned, woken) = (Mutex::new(Some(Vec::new())), Mutex::default());
+        let spawned = Mutex::new(Some(Vec::new()));
+        let woken = Mutex::default();
         let state = State { due: MAIN.into(), runtime: AtomicWaker::new(), spawned, woken };
         Self { spawner: Spawner(Arc::new(state)), tasks: Slab::new() }
     }
@@ -286,11 +302,14 @@ impl TaskSet {
     /// Runs `main` to completion, and the tasks concurrently with it.
     pub(crate) async fn run(mut self, main: BoxFuture<'_, ()>) {
         let set = self.spawner.clone();
-        let (state, for_main) = (&set.0, Waker::from(Arc::new(set.clone())));
+        let state = &set.0;
+        let for_main = Waker::from(Arc::new(set.clone()));
         let mut main = unconstrained(main);
+
         let mut rounds = |context: &mut Context<'_>| {
             state.runtime.register(context.waker());
             state.due.fetch_or(POLLING, Ordering::AcqRel);
+
             for _ in 0..ROUNDS {
                 if set.take(SPAWNED) {
                     self.adopt();
@@ -302,33 +321,38 @@ impl TaskSet {
                 {
                     return Poll::Ready(());
                 }
-                if state
-                    .due
-                    .compare_exchange(POLLING, 0, Ordering::AcqRel, Ordering::Acquire)
-                    .is_ok()
-                {
+
+                // The set becomes idle only if no work is waiting.
+                let to_idle =
+                    state.due.compare_exchange(POLLING, 0, Ordering::AcqRel, Ordering::Acquire);
+                if to_idle.is_ok() {
                     return Poll::Pending;
                 }
                 if !has_budget_remaining() {
                     break;
                 }
             }
+
             context.waker().wake_by_ref();
             Poll::Pending
         };
         poll_fn(|context| set.enter(|| rounds(context))).await;
     }
 
+    /// Takes the tasks that were spawned since the last round, and queues their first poll.
     fn adopt(&mut self) {
         let spawned = lock(&self.spawner.0.spawned).as_mut().map(mem::take);
         for task in spawned.into_iter().flatten() {
-            let (set, key) = (self.spawner.clone(), self.tasks.vacant_key());
+            let set = self.spawner.clone();
+            let key = self.tasks.vacant_key();
             let task_waker = Arc::new(TaskWaker { set, key, is_queued: false.into() });
-            self.tasks.insert((task, task_waker.clone(), task_waker.clone().into()));
+            let waker = task_waker.clone().into();
+            self.tasks.insert(Running { task, task_waker: task_waker.clone(), waker });
             task_waker.wake();
         }
     }
 
+    /// Polls the woken tasks. If it stops before the queue is empty, it marks the rest as due.
     fn poll_tasks(&mut self) {
         for _ in (0..TASKS_PER_ROUND).take_while(|_| has_budget_remaining()) {
             // Sort the woken tasks to keep simulations deterministic: tokio's `watch` wakes its
@@ -337,12 +361,15 @@ impl TaskSet {
                 lock(&self.spawner.0.woken).make_contiguous().sort_unstable();
             }
             let Some(key) = lock(&self.spawner.0.woken).pop_front() else { return };
-            let Some((task, task_waker, waker)) = self.tasks.get_mut(key) else { continue };
+            let Some(Running { task, task_waker, waker }) = self.tasks.get_mut(key) else {
+                continue;
+            };
+
             task_waker.is_queued.swap(false, Ordering::AcqRel);
             let polled =
                 catch_unwind(AssertUnwindSafe(|| task.poll_unpin(&mut Context::from_waker(waker))));
             if !matches!(polled, Ok(Poll::Pending)) {
-                end(self.tasks.remove(key).0);
+                end(self.tasks.remove(key).task);
             }
         }
         self.spawner.mark(OTHERS);
@@ -359,7 +386,7 @@ impl Drop for TaskSet {
         // The tasks are dropped outside the lock, because their drop may spawn.
         let waiting = lock(&self.spawner.0.spawned).take();
         waiting.into_iter().flatten().for_each(end);
-        self.tasks.drain().for_each(|(task, ..)| end(task));
+        self.tasks.drain().for_each(|running| end(running.task));
     }
 }
 

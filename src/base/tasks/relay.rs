@@ -49,7 +49,7 @@ struct Relay {
 struct State {
     /// The runtime and its main future, while no thread runs them.
     parked: Option<(Runtime, BoxFuture<'static, ()>)>,
-    /// Bounded by the turns of the queries.
+    /// The jobs that wait for the active thread. The turns of the queries bound their number.
     queue: VecDeque<Job>,
     /// Makes the active thread look at `queue`.
     waker: Option<Waker>,
@@ -58,6 +58,7 @@ struct State {
     /// What recent jobs have left of [`SHORT`], up to one [`CHECK`]. So a short job whose thread
     /// was preempted causes no pause.
     credit: Duration,
+    /// Counts the jobs that have begun, so that the standby thread notices one that lasts.
     jobs: u64,
     is_standby_asleep: bool,
     has_ended: bool,
@@ -68,6 +69,7 @@ impl State {
         self.accepts_from.is_some_and(|from| from <= Instant::now())
     }
 
+    /// Updates the credit, and pauses the acceptance of jobs if this one took too long.
     fn end_job(&mut self, began: Instant, ended: Instant) {
         let allowed = self.credit + SHORT;
         let taken = ended - began;
@@ -84,10 +86,13 @@ pub(crate) fn start(name: &'static str, main: BoxFuture<'static, ()>) -> io::Res
     let runtime = spawn(relay.clone())
         .and_then(|_| spawn(relay.clone()))
         .and_then(|_| tokio::runtime::Builder::new_current_thread().enable_all().build());
+
     let mut state = lock(&relay.state);
-    (state.has_ended, state.accepts_from, state.jobs) = (runtime.is_err(), Some(Instant::now()), 1);
+    state.has_ended = runtime.is_err();
+    state.accepts_from = Some(Instant::now());
+    state.jobs = 1;
     relay.changed.notify_all();
-    // As a task, it is not polled again after each job.
+    // As a task, `main` is not polled again after each job.
     state.parked = Some((runtime?, Box::pin(async { drop(tokio::spawn(main).await) })));
     Ok(())
 }
@@ -107,12 +112,16 @@ fn submit(job: Job) {
         && state.accepts_jobs()
     {
         state.queue.push_back(job);
-        return state.waker.take().into_iter().for_each(Waker::wake);
+        if let Some(waker) = state.waker.take() {
+            waker.wake();
+        }
+        return;
     }
     drop(super::blocking(job));
 }
 
 impl Relay {
+    /// The loop of both threads. The thread that takes the parked runtime becomes the active one.
     fn take_turns(self: Arc<Self>) {
         CURRENT.set(Some(self.clone()));
         let mut state = lock(&self.state);
@@ -122,12 +131,15 @@ impl Relay {
                 continue;
             };
             drop(state);
+
+            // Run the tasks until a job is accepted, or until the main future ends.
             let job = runtime.block_on(poll_fn(|cx| {
                 let mut state = lock(&self.state);
                 if !state.queue.is_empty() && state.accepts_jobs() {
                     state.accepts_from = None;
                     return Poll::Ready(state.queue.pop_front());
                 }
+
                 state.waker = Some(cx.waker().clone());
                 let behind_a_long_job: Vec<Job> = state.queue.drain(..).collect();
                 drop(state);
@@ -136,19 +148,25 @@ impl Relay {
                 }
                 main.as_mut().poll(cx).map(|()| None)
             }));
+
             let Some(job) = job else {
                 lock(&self.state).has_ended = true;
                 self.changed.notify_all();
                 return runtime.shutdown_background();
             };
+
+            // Park the runtime, so that the standby thread can take it if the job lasts.
             let handle = runtime.handle().clone();
             state = lock(&self.state);
-            (state.parked, state.jobs) = (Some((runtime, main)), state.jobs + 1);
+            state.parked = Some((runtime, main));
+            state.jobs += 1;
             if std::mem::take(&mut state.is_standby_asleep) {
                 self.changed.notify_all();
             }
             drop(state);
-            let (began, _entered) = (Instant::now(), handle.enter());
+
+            let began = Instant::now();
+            let _entered = handle.enter();
             job();
             let now = Instant::now();
             state = lock(&self.state);

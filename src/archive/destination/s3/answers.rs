@@ -31,11 +31,13 @@ impl Refusal {
             (401 | 403, _) => ErrorKind::PermissionDenied,
             _ => ErrorKind::InvalidInput,
         };
+
         // The other elements repeat the request, with its token.
         let mut message = element(xml, "Message").unwrap_or_default().to_owned();
         for credential in credentials.iter().filter(|credential| !credential.is_empty()) {
             message = message.replace(credential, "***");
         }
+
         let advice = if status.is_redirection() { "check AWS_REGION" } else { "" };
         let parts = [code, message.trim().trim_end_matches('.'), advice];
         let parts = parts.into_iter().filter(|part| !part.is_empty()).flat_map(|part| [": ", part]);

@@ -32,6 +32,7 @@ impl Connector {
     pub(super) fn new(needs_tls: bool) -> Result<Self, String> {
         let tls = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
         let tls = tls.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;
+
         let trusting = match std::env::var("AWS_CA_BUNDLE").ok().filter(|path| !path.is_empty()) {
             Some(path) => read_bundle(&path)
                 .map(|roots| tls.clone().with_root_certificates(roots))
@@ -40,6 +41,7 @@ impl Connector {
                 format!("{error}: install CA certificates, or set AWS_CA_BUNDLE to a PEM file")
             }),
         };
+
         let tls = match trusting {
             Err(_) if !needs_tls => tls.with_root_certificates(RootCertStore::empty()),
             trusting => trusting?,
@@ -79,12 +81,14 @@ impl HttpService for Filter {
         let sent = request.body().content_length();
         let answer = silence::limit(sent, self.0.execute(request)).await;
         let response = answer.map_err(|error| HttpError::new(HttpErrorKind::Timeout, error))??;
+
         let status = response.status();
         // A request for credentials is not signed, and its provider handles a refusal.
-        let is_read = if status.is_success() { is_list } else { !credentials.is_empty() };
-        if !is_read {
+        let needs_body = if status.is_success() { is_list } else { !credentials.is_empty() };
+        if !needs_body {
             return Ok(response);
         }
+
         let (head, body) = response.into_parts();
         let body = body.bytes().await?;
         let xml = String::from_utf8_lossy(&body);

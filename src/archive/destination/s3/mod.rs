@@ -45,17 +45,19 @@ impl Bucket {
         if bucket.is_empty() || !bucket.chars().all(is_plain) || prefix.contains(['?', '@']) {
             return Err("give s3://bucket/prefix, and all else in the variables AWS_*".to_owned());
         }
+
         let builder = AmazonS3Builder::from_env();
         check_endpoint(&builder)?;
         for key in [Key::AccessKeyId, Key::SecretAccessKey, Key::Token, Key::Region] {
-            if builder.get_config_value(&key).is_some_and(|value| value.contains(char::is_control))
-            {
+            let value = builder.get_config_value(&key);
+            if value.is_some_and(|value| value.contains(char::is_control)) {
                 return Err(format!(
                     "{} has a line break or a control character: remove it",
                     key.as_ref().to_uppercase()
                 ));
             }
         }
+
         let endpoint =
             [Key::S3Endpoint, Key::Endpoint].iter().find_map(|key| builder.get_config_value(key));
         let needs_tls = !endpoint.is_some_and(|url| url.to_lowercase().starts_with("http:"));
@@ -64,6 +66,7 @@ impl Bucket {
             .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
             .with_disable_bulk_delete(true)
             .with_http_connector(Connector::new(needs_tls)?);
+
         let client = builder.clone().build().map_err(|error| describe(&error))?;
         let checksumming = builder
             .with_checksum_algorithm(Checksum::SHA256)
@@ -80,14 +83,14 @@ impl Bucket {
 /// object_store panics at a malformed endpoint, and prints a password in one with each error.
 fn check_endpoint(builder: &AmazonS3Builder) -> Result<(), String> {
     let allows_http = is_true(builder.get_config_value(&Key::Client(ClientConfigKey::AllowHttp)));
-    for endpoint in
-        [Key::Endpoint, Key::S3Endpoint].iter().filter_map(|k| builder.get_config_value(k))
-    {
-        let url =
-            reqwest::Url::parse(&endpoint).ok().filter(|_| !endpoint.contains(['@', '?', ' ']));
-        if !url
-            .is_some_and(|url| url.scheme() == "https" || (url.scheme() == "http" && allows_http))
-        {
+    let is_allowed =
+        |url: reqwest::Url| url.scheme() == "https" || (url.scheme() == "http" && allows_http);
+    let keys = [Key::Endpoint, Key::S3Endpoint];
+
+    for endpoint in keys.iter().filter_map(|key| builder.get_config_value(key)) {
+        let is_plain = !endpoint.contains(['@', '?', ' ']);
+        let url = reqwest::Url::parse(&endpoint).ok();
+        if !is_plain || !url.is_some_and(is_allowed) {
             let advice = "AWS_ENDPOINT_URL must be https://host:port, without credentials. For \
                 http://, set AWS_ALLOW_HTTP=true";
             return Err(advice.to_owned());
@@ -105,6 +108,7 @@ impl Destination for Bucket {
             if self.needs_checksum.load(Relaxed) {
                 return self.checksumming.put(&path, payload).await.map(drop).map_err(failure);
             }
+
             let Err(error) = self.client.put(&path, payload.clone()).await else { return Ok(()) };
             let is_invalid = |refusal: &Refusal| {
                 refusal.status == StatusCode::BAD_REQUEST
@@ -113,6 +117,8 @@ impl Destination for Bucket {
             if !cause(&error).is_some_and(is_invalid) {
                 return Err(failure(error));
             }
+
+            // The bucket may need a checksum. If this attempt succeeds, every later put sends one.
             self.checksumming.put(&path, payload).await.map_err(failure)?;
             self.needs_checksum.store(true, Relaxed);
             Ok(())
@@ -130,6 +136,7 @@ impl Destination for Bucket {
                 Ok(bytes) => return Ok(bytes),
                 Err(error) => error,
             };
+
             // S3 refuses a range that begins after the end of a truncated object. Other services send
             // an answer that object_store rejects.
             let is_past_end = match cause::<Refusal>(&error) {
@@ -157,11 +164,13 @@ impl Destination for Bucket {
     }
 }
 
+/// The first error of this type in the chain of sources.
 fn cause<T: Error + 'static>(error: &object_store::Error) -> Option<&T> {
     let error: &(dyn Error + 'static) = error;
     iter::successors(Some(error), |&error| error.source()).find_map(|error| error.downcast_ref())
 }
 
+/// Converts the error. Its kind decides whether the request is retried.
 fn failure(error: object_store::Error) -> io::Error {
     if let Some(refusal) = cause::<Refusal>(&error) {
         return io::Error::new(refusal.kind, refusal.to_string());
@@ -180,6 +189,7 @@ fn describe(error: &(dyn Error + 'static)) -> String {
     if let Some(cause) = cause.filter(|cause| !text.contains(cause)) {
         text = format!("{text}: {cause}");
     }
+
     let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split('<').next());
     let head = text.split(['<', '{']).next().unwrap_or_default();
     let words = head.split_whitespace().filter_map(|word| word.split('?').next());
