@@ -312,8 +312,7 @@ impl Config {
     /// Replaces the special values that raft-rs allows, such as 0 and `u64::MAX`, by actual limits.
     pub(crate) fn effective(self) -> Self {
         Self {
-            // A message always holds at least one entry, so a limit of 1 byte acts like a limit of
-            // 0.
+            // A message always holds at least one entry, so a limit of 1 byte acts like one of 0.
             max_size_per_msg: self.append_size().max(1),
             max_inflight_msgs: self.max_inflight_msgs.min(MAX_INFLIGHT),
             ..self

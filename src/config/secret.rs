@@ -122,6 +122,7 @@ impl Secret {
         if bytes.len() > MAX_FILE {
             return Err(format!("more than {} KiB are too much for a secret", MAX_FILE >> 10));
         }
+
         let is_separator = |c: char| c.is_control() || " ,\"'".contains(c);
         let mut all = Vec::new();
         for (line, number) in normalized(bytes).lines().zip(1_usize..) {
@@ -130,6 +131,7 @@ impl Secret {
                 all.push(Credential::decode(word).map_err(|e| format!("line {number} {e}"))?);
             }
         }
+
         match all.len() {
             0 => Err("the secret is empty: create one with `raftctl secret`".to_owned()),
             1..=MAX_SECRETS => Ok(Self(all)),
@@ -183,6 +185,7 @@ impl Credential {
         )
     }
 
+    /// Reads the fields of a secret, and checks neither its prefix, its length nor its checksum.
     fn fields(word: &str) -> Option<Self> {
         let (head, mut digits) = word.rsplit_once('_')?;
         let Some(name) = head.strip_prefix(CLIENT_PREFIX) else {
@@ -197,6 +200,7 @@ impl Credential {
     }
 }
 
+/// Decodes `N` bytes from the start of `digits`, and advances it past them.
 fn take_hex<const N: usize>(digits: &mut &str) -> Option<[u8; N]> {
     let mut bytes = [0; N];
     for byte in &mut bytes {

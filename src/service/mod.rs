@@ -116,11 +116,13 @@ pub fn exit_code(ended: Result<(), BoxError>) -> ExitCode {
         log::print(&format!("error: {failure}\n"));
     }
     log::flush();
+
     let Err(failure) = ended else { return ExitCode::SUCCESS };
-    ExitCode::from(match failure.downcast_ref::<Error>() {
+    let code = match failure.downcast_ref::<Error>() {
         Some(Error::Removed { .. }) => 3,
         Some(Error::Config { .. } | Error::DataDir { .. } | Error::WrongCluster(_)) => 2,
         None if failure.is::<SettingsError>() => 2,
         _ => 1,
-    })
+    };
+    ExitCode::from(code)
 }

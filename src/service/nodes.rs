@@ -151,6 +151,7 @@ impl Service {
         let dir = dir.unwrap_or_else(|| format!("raftline-{}", self.settings.id).into());
         // The program may change its working directory later.
         let store = open(&std::path::absolute(&dir).unwrap_or(dir))?;
+
         let raft = self.bind(|addr, logger, config| Raft::new(addr, store, logger, config))?;
         self.complete(raft, move |dir| open(dir).map_err(Error::fatal))
     }
@@ -169,6 +170,7 @@ impl Service {
         Ok(groups)
     }
 
+    /// Calls the constructor of a node with the address, the logger and the `Config` of the settings.
     fn bind<N>(
         &self,
         new: impl FnOnce(String, Logger, Config) -> Result<N>,
@@ -184,6 +186,8 @@ impl Service {
         }
     }
 
+    /// Adds the checks and the archive of the settings. `empty` creates the Stores in which the node
+    /// rebuilds past states.
     #[cfg_attr(not(feature = "archive"), expect(unused_variables, reason = "only for an archive"))]
     fn complete<S: Store>(
         &self,

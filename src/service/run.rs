@@ -105,6 +105,7 @@ impl Service {
             let reason = "http_max_connections has no effect on this program's own server";
             return Err(SettingsError::new(reason).into());
         }
+
         let server = Server::new(|stop| task(serve(stop)));
         self.run_beside(node.into(), server).await
     }
@@ -116,8 +117,10 @@ impl Service {
         for doubt in settings.doubts() {
             warn!(logger, "a setting was probably mistyped"; "reason" => doubt);
         }
+
         let Node { mailbox, has_own_listener, start } = node;
-        // It serves until this function returns, so that a monitor can follow the stop.
+        // The server at `ops_addr` runs until this function returns, so that a monitor can follow
+        // the stop.
         let _ops = match &settings.ops_addr {
             Some(addr) => {
                 let ops = ops_server(addr, &settings, &logger, mailbox.clone()).await?;
@@ -125,6 +128,7 @@ impl Service {
             }
             None => None,
         };
+
         let requests = server.requests.clone();
         let Settings { id, peers, stop_delay, drain_timeout, .. } = settings;
         let signal = async {
@@ -135,14 +139,19 @@ impl Service {
             }
             info!(logger, "asked to stop");
             sleep(stop_delay).await;
+
+            // A node without its own listener may need the server to hand leadership over, so the
+            // node stops first.
             if !has_own_listener {
                 drop(mailbox.shutdown().await);
             }
         };
+
         let node = task(start(id, peers));
         // The node itself returns the error that stopped it.
         let shutdown = async { drop(mailbox.shutdown().await) };
         let ended = supervise(node, server, signal, shutdown, drain_timeout, &logger).await;
+
         info!(logger, "stopped");
         // Not every program calls `exit_code`.
         let _ = tasks::blocking(log::flush).await;
@@ -158,17 +167,20 @@ async fn api_server(settings: &Settings, logger: &Logger, api: Router) -> Result
     let addr = settings.http_addr.as_ref().ok_or_else(|| SettingsError::missing("http_addr"))?;
     let tcp = bind(addr).await?;
     let addr = tcp.local_addr()?;
+
     let limits = Limits::api(settings, max_open_files());
     if settings.http_max_connections.is_some_and(|wanted| wanted.get() > limits.connections) {
         warn!(logger, "http_max_connections is lowered to leave file descriptors for the node; \
             raise the hard limit of open files"; "limit" => limits.connections);
     }
+
     let (accepting, stop) = oneshot::channel::<()>();
     let stop = stop.map(drop).boxed().shared();
     let requests = Arc::new(Requests::default());
     let port = Port::new(tcp, limits, requests.clone(), stop.clone().boxed(), logger.clone());
     let last_call = LAST_CALL.min(settings.stop_delay);
     let finish = stop.then(move |()| sleep(last_call)).boxed();
+
     let (scheme, serving) = match (&settings.https_cert, &settings.https_key) {
         (None, None) => ("http", serve(port, api, finish)),
         (Some(cert), Some(key)) => {
@@ -177,6 +189,7 @@ async fn api_server(settings: &Settings, logger: &Logger, api: Router) -> Result
         (Some(_), None) => return Err(SettingsError::missing("https_key").into()),
         (None, Some(_)) => return Err(SettingsError::missing("https_cert").into()),
     };
+
     info!(logger, "serves the API";
         "max_connections" => limits.connections, "url" => format!("{scheme}://{addr}"));
     Ok(Server { task: task(serving), accepting, requests: Some(requests) })
@@ -193,12 +206,15 @@ async fn ops_server(
     let limits = Limits::ops(settings, max_open_files());
     info!(logger, "serves probes, metrics and the status page";
         "max_connections" => limits.connections, "url" => url);
+
     let port = Port::new(tcp, limits, Arc::default(), pending().boxed(), logger.clone());
     // The target is relative, because a proxy may add a prefix.
     let router = routes(mailbox).route("/", get(|| ready(Redirect::temporary("raft"))));
     Ok(Server::new(|stop| task(serve(port, router, stop))))
 }
 
+/// Runs the node and the server until one of them ends or `signal` resolves, and then stops both in
+/// the order of [`Service::run_with`]. `shutdown` asks the node to stop.
 async fn supervise(
     node: Task,
     server: Server,
@@ -214,12 +230,15 @@ async fn supervise(
         () = &mut serving => {}
         () = signal => {}
     }
+
     drop(server.accepting);
     let log_cut = |has_finished: bool| match &server.requests {
         Some(requests) => requests.log_as_cut(logger),
         None if has_finished => {}
         None => warn!(logger, "the stop cuts the open requests of the server; see drain_timeout"),
     };
+
+    // Open requests may finish while the node still works. None if the node has ended first.
     let drained = tokio::select! {
         biased;
         () = &mut running => None,
@@ -232,11 +251,15 @@ async fn supervise(
             () = shutdown => {}
         }
     }
+
+    // Once the node has stopped, the server may send its last responses.
     running.as_mut().await;
     let has_finished = timeout(FLUSH, &mut serving).await.is_ok();
     if drained.is_none() {
         log_cut(has_finished);
     }
+
+    // The error of the node takes precedence over that of the server.
     running.take_output().into_iter().chain(serving.take_output()).collect()
 }
 

@@ -1,6 +1,8 @@
-//! What limits the promise of a health summary, although it is no problem.
+//! Caveats: facts that qualify the summary of a health report, although they are no problems. For
+//! example, a healthy cluster may never compare its replicas.
 //!
-//! `Status` has no fields for it, so `Status::health` reads it back from the text, like the alarms.
+//! `Status` has no fields for them, so `Status::health` reads them back from the text, like the
+//! alarms.
 
 use super::HealthReport;
 
@@ -28,12 +30,14 @@ impl Uncompared {
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Caveats {
-    /// How many failures the weakest of many groups tolerates, and the links that are probed so far.
+    /// An upper bound for the number of voters that may fail. It takes into account the weakest of
+    /// many groups, and the links between voters that are not yet known to work.
     pub(crate) spare: Option<usize>,
     pub(crate) uncompared: Option<Uncompared>,
 }
 
 impl Caveats {
+    /// Reads the caveats back from a health text.
     pub(super) fn parse(health: &str) -> Self {
         let number = |text: &str| text.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok();
         let reasons = [Uncompared::SoFar, Uncompared::NoDigest, Uncompared::TurnedOff];
@@ -43,18 +47,24 @@ impl Caveats {
         }
     }
 
+    /// Lowers the number of spare voters to the bound, and adds the caveats to the summary.
     pub(crate) fn apply(self, mut health: HealthReport) -> HealthReport {
         if let Some((voters, spare)) = health.spare.zip(self.spare)
             && spare < voters
         {
             let count = |spare: usize| format!("{MAY_FAIL}{spare}");
-            health.summary = match health.summary.contains(MAY_FAIL) {
-                true => health.summary.replace(&count(voters), &count(spare)),
-                false => format!("{}; {}", health.summary, count(spare)),
+            health.summary = if health.summary.contains(MAY_FAIL) {
+                health.summary.replace(&count(voters), &count(spare))
+            } else {
+                format!("{}; {}", health.summary, count(spare))
             };
             health.spare = Some(spare);
         }
-        health.summary.extend(self.uncompared.into_iter().flat_map(|why| ["; ", why.text()]));
+
+        if let Some(why) = self.uncompared {
+            health.summary.push_str("; ");
+            health.summary.push_str(why.text());
+        }
         health
     }
 }

@@ -113,10 +113,12 @@ impl fmt::Display for Difference {
             let groups: Vec<String> = self.others.iter().map(|group| nodes(group)).collect();
             write!(f, "no quorum agrees: {} differ from each other", groups.join(" / "))?;
         } else {
-            let (others, majority) = (self.others.concat(), nodes(&self.majority));
+            let others = self.others.concat();
+            let majority = nodes(&self.majority);
             let verb = if others.len() == 1 { "differs" } else { "differ" };
             write!(f, "{} {verb} from {majority}", nodes(&others))?;
         }
+
         match (self.in_replies, self.since, self.equal_at) {
             (true, since, _) => write!(f, ", since the replies to entry {since}"),
             (false, since, 0) => write!(f, " in the state at index {since}"),
@@ -164,6 +166,7 @@ fn nodes(ids: &[NodeId]) -> String {
 /// Why the replay of its log keeps a node from being ready (R57).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReplayHold {
+    /// The replies of the replay are still being checked.
     Checking,
     /// The replay has changed a reply, and a quorum can witness against that.
     Opposed,
@@ -189,7 +192,7 @@ pub(crate) struct Replicas {
     /// Whether nothing but a changed replay shows that difference, so the states may be equal.
     pub(crate) is_only_in_replay: bool,
     pub(crate) replay_hold: Option<ReplayHold>,
-    /// Only a leader knows it.
+    /// Only a leader knows of a faulty upgrade.
     pub(crate) faulty_upgrade: Option<FaultyUpgrade>,
     /// The index of the last comparison in which two or more members took part; 0 if this node
     /// knows of none.
@@ -229,9 +232,9 @@ impl Replicas {
     /// How many voters of this leader may fail, if only links count that are known to work (R62).
     pub(crate) fn spare(&self, status: &Status) -> usize {
         let differs = |id| self.difference.iter().any(|known| known.is_in_minority(id));
-        let fitness = |m: &MemberStatus| match is_fit(status, m) && !differs(m.id) {
-            true => Fitness::Fit,
-            false => Fitness::Doubtful,
+        let fitness = |member: &MemberStatus| {
+            let counts = is_fit(status, member) && !differs(member.id);
+            if counts { Fitness::Fit } else { Fitness::Doubtful }
         };
         quorum_of(status, &self.unproven_links, fitness).spare()
     }

@@ -29,6 +29,7 @@ pub(crate) enum Fitness {
 pub(crate) enum Stop {
     /// It returns with its data.
     Restart,
+    /// It loses its data.
     Wipe,
 }
 
@@ -43,6 +44,7 @@ pub(crate) struct Voter {
 pub(crate) struct Quorum<'a> {
     /// The sets of voters that each need a majority: two while the members change.
     pub(crate) halves: Vec<Vec<Voter>>,
+    /// The links between voters that do not count as working.
     pub(crate) broken: &'a [Link],
 }
 
@@ -86,19 +88,23 @@ impl Quorum<'_> {
         if working == 0 || running < majority(half) {
             return true;
         }
+
         working < majority(half)
             && !half.iter().any(|voter| voter.node == node && works(voter))
             && self.surplus(half, Some(node), Fitness::Hanging).is_some()
     }
 
-    /// By how many the voters up to `worst` exceed a majority. None if they are no majority.
+    /// By how many voters a majority is exceeded, or None if there is no majority. A voter counts if
+    /// its fitness is `worst` or better, it is not `without`, and it is not [`cut_off`].
     fn surplus(&self, half: &[Voter], without: Option<u64>, worst: Fitness) -> Option<usize> {
         let worst = if zoo::has(Bug::LaggardCounts) { worst.max(Fitness::Doubtful) } else { worst };
         let fit = half.iter().filter(|voter| voter.fitness <= worst && Some(voter.node) != without);
         let is_fit = |node: u64| fit.clone().any(|voter| voter.node == node);
         let broken: Vec<Link> =
             self.broken.iter().copied().filter(|link| is_fit(link.0) && is_fit(link.1)).collect();
-        fit.count().checked_sub(majority(half) + cut_off(&broken).len())
+
+        let needed = majority(half) + cut_off(&broken).len();
+        fit.count().checked_sub(needed)
     }
 }
 

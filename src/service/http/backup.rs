@@ -37,6 +37,7 @@ pub fn backup_routes(mailbox: Mailbox) -> Router {
 async fn backup(State(mailbox): State<Mailbox>) -> Result<Response> {
     let (chunks, mut received) = mpsc::channel(WAITING);
     let (begun, mut begin) = mpsc::channel(2);
+
     // A send to `begun` fails if the client has gone, or if the status was sent. In that case the
     // body stays shorter than its length, which the client reports as an error.
     tokio::spawn(async move {
@@ -48,6 +49,7 @@ async fn backup(State(mailbox): State<Mailbox>) -> Result<Response> {
             let _ = begun.try_send(Err(error));
         }
     });
+
     // The status is sent only when the snapshot exists.
     let length = begin.recv().await.ok_or(Error::ShuttingDown)??;
     let chunks = stream::poll_fn(move |context| received.poll_recv(context)).map(io::Result::Ok);
@@ -65,6 +67,7 @@ async fn restore(
 ) -> Result<String> {
     let (chunks, received) = mpsc::channel(WAITING);
     let upload = Upload { received, chunk: Bytes::new() };
+
     let receive = async move {
         let mut body = body.into_data_stream();
         while let Some(chunk) = body.next().await {
@@ -79,6 +82,7 @@ async fn restore(
             Some(_) => mailbox.restore_foreign_from(upload).await,
         }
     };
+
     let ((), index) = tokio::join!(receive, restore);
     Ok(format!("the state was replaced at index {}\n", index?))
 }

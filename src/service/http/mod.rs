@@ -44,6 +44,7 @@ pub fn routes(mailbox: Mailbox) -> Router {
 async fn health(State(mailbox): State<Mailbox>, RawQuery(query): RawQuery) -> Result<Response> {
     // This fails if the node no longer answers.
     mailbox.status().await?;
+
     let health = mailbox.health();
     let is_available = health.level != Level::Unavailable;
     let code = if is_available { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
@@ -78,6 +79,7 @@ impl IntoResponse for Error {
             Outcome::NotApplied => "not-applied",
             Outcome::Unknown => "unknown",
         };
+
         // Unlike a caller in the process, an HTTP client can retry on another node.
         let is_leaving = matches!(self, Self::ShuttingDown | Self::Removed { .. });
         let body = json!({

@@ -1,7 +1,8 @@
 //! Writes lines on a thread, so that a blocked output blocks no caller.
 //!
-//! While the output keeps up, a caller waits for its line, which so survives an abort or a
-//! `process::exit`. slog-async would lose that line, and waits for a blocked output when dropped.
+//! While the output keeps up, a caller waits until its line is written, so the line survives an
+//! abort or a `process::exit`. slog-async would lose that line, and waits for a blocked output when
+//! dropped.
 
 use std::collections::VecDeque;
 use std::io::{self, Write};
@@ -27,7 +28,8 @@ struct State {
     dropped: u64,
     /// A line is queued or being written.
     is_busy: bool,
-    /// The longest wait that has failed since the output last caught up. It is not tried again.
+    /// The longest wait that has timed out since the output last caught up. Callers skip a wait
+    /// that is no longer than this, so a blocked output does not delay every line.
     failed_wait: Duration,
 }
 
@@ -73,6 +75,8 @@ impl Queue {
         }
     }
 
+    /// Blocks until there is a line to write. The thread calls this after each write, so an empty
+    /// queue means that the output has caught up.
     fn next_line(&self) -> Vec<u8> {
         let mut state = lock(&self.state);
         loop {
@@ -86,6 +90,7 @@ impl Queue {
             if let Some(line) = state.lines.pop_front() {
                 return line;
             }
+
             *state = State::default();
             self.changed.notify_all();
             state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);

@@ -22,6 +22,7 @@ pub(in crate::service) struct HttpsListener {
     port: Port,
     acceptor: TlsAcceptor,
     handshakes: JoinSet<Option<Connection>>,
+    /// The task that reloads the certificate. Dropping the listener aborts it.
     _renewal: JoinSet<()>,
 }
 
@@ -36,6 +37,7 @@ impl HttpsListener {
             |reason: String| SettingsError::new(&format!("https_cert, https_key: {reason}"));
         let certificate = ServerCertificate::read(cert, key).map_err(wrong)?;
         let acceptor = certificate.clone().acceptor().map_err(wrong)?;
+
         let mut renewal = JoinSet::new();
         renewal.spawn(certificate.follow_files(log));
         Ok(Self { port, acceptor, handshakes: JoinSet::new(), _renewal: renewal })

@@ -1,4 +1,7 @@
 //! A listener with a limit on its connections.
+//!
+//! Each connection holds one *slot*. If none is free, a new connection waits, and the port asks an
+//! idle connection to close.
 
 use std::collections::VecDeque;
 use std::io;
@@ -58,6 +61,7 @@ impl Port {
         }
     }
 
+    /// Returns once `waiting` has a connection. On a closed port without one, it never returns.
     async fn await_client(&mut self) {
         while self.waiting.is_empty() {
             let Some(tcp) = &mut self.tcp else { return std::future::pending().await };
@@ -82,16 +86,19 @@ impl Port {
         Ok(())
     }
 
+    /// Takes a free slot, or makes room for one. None if no slot is free after [`EVICTION_RETRY`].
     async fn take_slot(&mut self) -> Option<OwnedSemaphorePermit> {
         if let Ok(slot) = self.slots.clone().try_acquire_owned() {
             return Some(slot);
         }
+
         if self.warnings.admit().is_some() {
             let addr = self.local_addr().ok().map(|addr| addr.to_string());
             warn!(self.logger, "an HTTP port is at its limit of connections, so idle ones are \
                 closed and new ones may wait; see http_max_connections and ulimit -n";
                 "addr" => addr, "limit" => self.limits.connections);
         }
+
         self.requests.is_crowded.store(true, Ordering::Relaxed);
         self.evict.notify_one();
         timeout(EVICTION_RETRY, self.slots.clone().acquire_owned()).await.ok()?.ok()

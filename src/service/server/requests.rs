@@ -22,9 +22,11 @@ use crate::base::lock::lock;
 /// How many cut requests the log names, and how many streams. Each line has their total.
 const MAX_LOGGED: usize = 100;
 
+/// What a connection is doing. Its socket watches this to decide whether it may be closed.
 #[derive(Clone, Copy)]
 pub(super) struct Activity {
     pub(super) open_requests: usize,
+    /// The connection is new or a request has begun to arrive, so the timeout for headers runs.
     pub(super) awaits_headers: bool,
     /// In HTTP/2, input between requests may be a ping, and so starts no timeout.
     pub(super) is_http2: bool,
@@ -34,7 +36,7 @@ pub(super) struct Activity {
 #[derive(Clone)]
 pub(in crate::service) struct Peer {
     pub(super) addr: SocketAddr,
-    /// It is closed when the connection is.
+    /// The channel closes with the connection, whose socket holds the receiver.
     pub(super) activity: watch::Sender<Activity>,
     pub(super) requests: Arc<Requests>,
 }
@@ -64,6 +66,7 @@ impl Requests {
             .iter()
             .map(|(_, entry)| entry.clone())
             .partition(|entry| entry.is_stream);
+
         for Entry { method, uri, from, .. } in streams.iter().take(MAX_LOGGED) {
             info!(logger, "the stop cuts a stream"; "total" => streams.len(),
                 "from" => %from, "path" => uri.path(), "method" => %method);
@@ -74,8 +77,8 @@ impl Requests {
         }
     }
 
-    /// A client that is told in a response to reconnect loses no request, unlike one whose
-    /// connection closes between two.
+    /// Whether responses should carry `Connection: close`. A client that gets this header loses no
+    /// request, unlike a client whose connection closes between two requests.
     fn ends_connections(&self) -> bool {
         self.is_crowded.load(Ordering::Relaxed) || self.is_stopping.load(Ordering::Relaxed)
     }
@@ -90,8 +93,10 @@ pub(super) async fn track(
     request.extensions_mut().insert(ConnectInfo(peer.addr));
     let is_http1 = request.version() < Version::HTTP_2;
     let is_connect = request.method() == Method::CONNECT;
+
     let open = Arc::new(Open::new(peer, &request));
     let mut response = next.run(request).await;
+
     let code = response.status();
     if code == StatusCode::SWITCHING_PROTOCOLS || (is_connect && code.is_success()) {
         open.mark_as_stream();
@@ -99,6 +104,7 @@ pub(super) async fn track(
         tokio::spawn(async move { open.peer.activity.closed().await });
         return response;
     }
+
     let has_length = response.headers().contains_key(header::CONTENT_LENGTH);
     if !has_length && response.body().size_hint().exact().is_none() {
         open.mark_as_stream();

@@ -1,6 +1,7 @@
 //! An accepted connection, whose input ends when its headers are overdue or it must make room.
 //!
-//! It lies below TLS and HTTP, so it covers a handshake, and keeps its slot through an upgrade.
+//! The socket lies below TLS and HTTP, so its timeout covers a handshake. It also keeps its *slot*,
+//! one of the connections that the port allows, through an upgrade to a WebSocket.
 
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
@@ -25,7 +26,8 @@ const KEEPALIVE: TcpKeepalive =
 pub(in crate::service) struct Socket {
     pub(super) tcp: TcpStream,
     pub(super) peer: Peer,
-    /// None once it has resolved.
+    /// Resolves when the connection is to be closed. It is None from then on, and every read
+    /// reports the end of the input.
     expiry: Option<BoxFuture<'static, ()>>,
     /// While this is set, TLS may still hold the end of a response.
     is_write_blocked: bool,
@@ -44,6 +46,7 @@ impl Socket {
         // The small messages of a mounted node must not wait for an acknowledgement.
         let _ = tcp.set_nodelay(true);
         let _ = SockRef::from(&tcp).set_tcp_keepalive(&KEEPALIVE);
+
         let (activity, watched) =
             watch::channel(Activity { open_requests: 0, awaits_headers: true, is_http2: false });
         Self {
@@ -71,7 +74,8 @@ async fn expire(mut activity: watch::Receiver<Activity>, limits: Limits, evict: 
             () = evicted, if now.open_requests == 0 => {}
             else => return,
         }
-        // `changed` also stays pending if the task has used up its turn.
+        // `changed` also stays pending if the task has used up its cooperative budget in tokio, so
+        // look again before the connection is closed.
         if !activity.has_changed().unwrap_or(false) {
             return;
         }
@@ -86,8 +90,10 @@ impl AsyncRead for Socket {
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         let Some(expiry) = &mut this.expiry else { return Poll::Ready(Ok(())) };
+
         let read = Pin::new(&mut this.tcp).poll_read(cx, buf);
         if read.is_ready() {
+            // Input on an idle HTTP/1 connection begins a request, and the timeout for its headers.
             this.peer.activity.send_if_modified(|now| {
                 let begins = now.open_requests == 0 && !now.awaits_headers && !now.is_http2;
                 now.awaits_headers |= begins;
@@ -118,7 +124,7 @@ impl AsyncWrite for Socket {
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.tcp).poll_write_vectored(cx, bufs);
         if self.is_write_blocked && written.is_ready() {
-            // The last read has not polled `expiry`.
+            // A read does not poll `expiry` while a write is blocked, so wake the task to read again.
             cx.waker().wake_by_ref();
         }
         self.is_write_blocked = written.is_pending();

@@ -1,6 +1,7 @@
-//! Finds settings that are valid, but were probably mistyped.
+//! Finds settings that are valid, but were probably mistyped. Each such *doubt* is logged as a
+//! warning when the node starts.
 //!
-//! It never refuses one, because a running deployment may depend on the way in which it is read.
+//! No such setting is refused, because a running deployment may depend on how it is read.
 
 use std::path::Path;
 

@@ -12,14 +12,17 @@ const MAX_SIZE: u64 = 1 << 20;
 pub(super) fn read(path: &Path) -> Result<Table, String> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(MAX_SIZE + 1).read_to_end(&mut bytes));
-    if read.map_err(|e| e.to_string())? as u64 > MAX_SIZE {
+    let size = read.map_err(|e| e.to_string())?;
+    if size as u64 > MAX_SIZE {
         return Err(format!("the file is larger than {} MiB; check its path", MAX_SIZE >> 20));
     }
+
     let text = decode(&bytes).ok_or("the file is neither UTF-8 nor UTF-16; save it as UTF-8")?;
     let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
+
     let is_named_json = path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("json"));
     let tree = match text.trim_start().chars().next() {
-        // It was probably truncated, and the defaults have neither peers nor security.
+        // The file was probably truncated, and the defaults have neither peers nor security.
         None => return Err("the file is empty; expected settings in TOML or JSON".to_owned()),
         Some(first) if first == '{' || is_named_json => from_json(&text)?,
         Some(_) => from_toml(&text)?,

@@ -209,6 +209,7 @@ impl Flags {
                 sources.set(key, Tree::Text(text.clone()), flag)?;
             }
         }
+
         for (flag, is_given, key, value) in [
             ("--id", self.id.is_some(), "id_from_host_name", false),
             ("--id-from-host-name", self.id_from_host_name, "id_from_host_name", true),
@@ -221,6 +222,7 @@ impl Flags {
                 sources.set(key, Tree::Scalar(value.into()), flag)?;
             }
         }
+
         if self.id_from_host_name {
             sources.set("id", Tree::NULL, "--id-from-host-name")?;
         }

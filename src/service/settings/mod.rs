@@ -178,6 +178,7 @@ impl Written {
         "log_level",
     ];
 
+    /// The id as it is written, or else from the host name.
     fn id(&self, sources: &Sources) -> Result<NodeId, SettingsError> {
         match (self.id, self.id_from_host_name) {
             (Some(id), false) => Ok(id.get()),
@@ -222,6 +223,7 @@ impl Settings {
         let written = sources.take(|key| Written::KEYS.contains(&key));
         let written: Written = sources.parse(written, &[])?;
         let id = written.id(&sources);
+
         let mut config = sources.take(|_| true);
         if let Ok(id) = &id {
             expand_config(&mut config, *id);
@@ -229,6 +231,7 @@ impl Settings {
         // A misspelt key is reported first, because it may be the reason for a missing one.
         let config: Config = sources.parse(config, &Written::KEYS)?;
         let id = id?;
+
         let addr = |key: &str, text: Option<String>| match text.map(|text| expand(&text, id)) {
             Some(addr) if !has_port(&addr) => {
                 Err(sources.wrong(key, &format!("{addr:?} is not of the form HOST:PORT")))
@@ -259,6 +262,7 @@ impl Settings {
                 .map_err(|_| sources.wrong("log_level", "expected error, warn, info or debug"))?,
             unit_doubts,
         };
+
         match settings.validate() {
             Ok(()) => Ok(settings),
             Err(Error::Config { field, reason }) => Err(sources.wrong(field, &reason)),
@@ -281,10 +285,12 @@ impl Settings {
             let reason = "build with --features archive, or s3".to_owned();
             return Err(Error::Config { field: "archive", reason });
         }
+
         if self.http_header_timeout < Duration::from_millis(100) {
             let reason = "must be at least 100ms; a plain number counts milliseconds".to_owned();
             return Err(Error::Config { field: "http_header_timeout", reason });
         }
+
         let mut taken = vec![&self.raft_addr];
         for (field, addr) in [("http_addr", &self.http_addr), ("ops_addr", &self.ops_addr)] {
             let Some(addr) = addr else { continue };
@@ -294,6 +300,7 @@ impl Settings {
             }
             taken.push(addr);
         }
+
         let invalid = |field| move |reason| Error::Config { field, reason };
         self.config.validate()?;
         let tls = self.config.tls.as_ref();
@@ -340,6 +347,7 @@ fn id_of_host(host: &str) -> Result<NodeId, String> {
     id.ok_or_else(|| format!("the host name {host:?} does not end in a number, such as kv-0"))
 }
 
+/// Replaces the placeholders `{id}` and `{ordinal}`. `id` must not be 0.
 fn expand(text: &str, id: NodeId) -> String {
     text.replace("{id}", &id.to_string()).replace("{ordinal}", &(id - 1).to_string())
 }

@@ -38,6 +38,7 @@ impl Sources {
             let Some(key) = name.strip_prefix(PREFIX).filter(|key| *key != "CONFIG") else {
                 continue;
             };
+
             let wrong = |reason: &str| SettingsError::new(&format!("{name}: {reason}"));
             // A file of variables with CRLF leaves a carriage return in each value.
             let text = value.to_str().ok_or_else(|| wrong("the value is not UTF-8"))?.trim();
@@ -48,6 +49,7 @@ impl Sources {
                 // A failed substitution must not start a node without its peers or its secret.
                 return Err(wrong("the value is empty; set it, or remove the variable"));
             }
+
             let key = key.to_lowercase().replace("__", ".");
             if key.split('.').count() > MAX_DEPTH {
                 return Err(wrong("the name has too many levels"));
@@ -64,6 +66,7 @@ impl Sources {
         value: Tree,
         source: &str,
     ) -> Result<(), SettingsError> {
+        // Descend to the table that holds the key, and create the tables that are missing.
         let mut table = &mut self.root;
         let mut start = 0;
         for (dot, _) in key.match_indices('.') {
@@ -79,6 +82,7 @@ impl Sources {
             table = inner;
             start = dot + 1;
         }
+
         // A secret and its file are two forms of one setting. Two variables have no order, so both
         // stay, and the node refuses them.
         let is_secret = |key: &str| matches!(key, "tls.secret" | "tls.secret_file");
@@ -88,6 +92,7 @@ impl Sources {
             table.remove("secret");
             table.remove("secret_file");
         }
+
         table.insert(key[start..].to_owned(), value);
         self.overrides.push((key.to_owned(), source.to_owned()));
         Ok(())

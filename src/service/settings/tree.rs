@@ -107,6 +107,7 @@ impl<'de> Visitor<'de> for TreeVisitor {
 impl Tree {
     pub(super) const NULL: Self = Self::Scalar(Value::Null);
 
+    /// Turns a text that spells a boolean or a number into that value. All else stays as it is.
     fn into_scalar(self) -> Self {
         let Self::Text(text) = &self else { return self };
         match text.parse::<Value>() {

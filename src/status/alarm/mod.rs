@@ -156,6 +156,7 @@ pub(super) fn add(alarms: &[Alarm], audience: Audience, health: &mut HealthRepor
         escape(&mut problem.what);
         escape(&mut problem.remedy);
     }
+
     for Alarm { kind, node, detail } in alarms {
         let &Wording { code, level, summary, remedy, command, .. } = kind.wording();
         let remedy = command.filter(|_| audience != Audience::Program).unwrap_or(remedy);
@@ -167,6 +168,8 @@ pub(super) fn add(alarms: &[Alarm], audience: Audience, health: &mut HealthRepor
     }
 }
 
+/// Keeps a foreign text from being parsed as an alarm. A leading `[` would complete [`START`],
+/// because each problem follows a semicolon.
 fn escape(text: &mut String) {
     if text.contains(START) {
         *text = text.replace(START, ", [");

@@ -106,19 +106,24 @@ impl fmt::Display for Health {
 }
 
 /// Computes the health from a status. The caller adds the `alarms` as problems.
-pub(super) fn evaluate(s: &Status, to: Audience, alarms: &[Alarm]) -> HealthReport {
-    // The alarm that replaces the advice to recover from a data directory.
-    let instead = alarms.iter().map(|alarm| alarm.kind).find(|kind| kind.replaces_recovery());
-    let mut health = match s.role {
+pub(super) fn evaluate(status: &Status, audience: Audience, alarms: &[Alarm]) -> HealthReport {
+    // A volatile node, a catalogue and a group each have an alarm for a lost quorum. Its remedy
+    // replaces the advice to recover from a data directory.
+    let quorum_alarm = alarms.iter().map(|alarm| alarm.kind).find(|kind| kind.replaces_recovery());
+    let mut health = match status.role {
         Role::Stopped => summary_only(Level::Unavailable, "stopped"),
-        _ if s.removed => removed(s),
-        Role::Starting => starting(s),
-        Role::Leader => leading(s, to, instead, alarms),
+        _ if status.removed => removed(status),
+        Role::Starting => starting(status),
+        Role::Leader => leading(status, audience, quorum_alarm, alarms),
         Role::Follower | Role::Learner | Role::PreCandidate | Role::Candidate => {
-            if s.leader_id == 0 { leaderless(s, to, instead) } else { following(s) }
+            if status.leader_id == 0 {
+                leaderless(status, audience, quorum_alarm)
+            } else {
+                following(status)
+            }
         }
     };
-    own::add(s, to, &mut health);
+    own::add(status, audience, &mut health);
     health
 }
 
@@ -132,122 +137,130 @@ fn summary_only(level: Level, summary: impl Into<String>) -> HealthReport {
     }
 }
 
-fn starting(s: &Status) -> HealthReport {
-    if !s.waiting.is_empty() {
-        return summary_only(Level::Unavailable, s.waiting.clone());
+fn starting(status: &Status) -> HealthReport {
+    if !status.waiting.is_empty() {
+        return summary_only(Level::Unavailable, status.waiting.clone());
     }
-    if s.cluster_id.is_empty() {
+    if status.cluster_id.is_empty() {
         return summary_only(Level::Unavailable, "not in a cluster yet");
     }
-    if s.members.is_empty() {
-        let detail = match s.receives_percent {
+    if status.members.is_empty() {
+        let detail = match status.receives_percent {
             Some(percent) => format!(", {percent} % received"),
             None => format!(" (if this persists, {NO_FIRST_SNAPSHOT})"),
         };
         let waits = format!("waiting for the first snapshot from the cluster{detail}");
         return summary_only(Level::Unavailable, waits);
     }
-    removed(s)
+    removed(status)
 }
 
-fn removed(s: &Status) -> HealthReport {
+fn removed(status: &Status) -> HealthReport {
     let what = "it stops once a quorum of the remaining voters knows of the removal";
     let remedy = "to rejoin, start it with an empty data directory, or with Config::rejoin";
-    summary_only(Level::Unavailable, "this node was removed from its cluster").with([Finding::new(
-        Cause::Removed,
-        s.id,
-        what,
-        remedy,
-    )])
+    let problem = Finding::new(Cause::Removed, status.id, what, remedy);
+    summary_only(Level::Unavailable, "this node was removed from its cluster").with([problem])
 }
 
 /// The sets of voters that each need a quorum: one, or two while the configuration is joint.
-fn halves(s: &Status) -> Vec<Vec<&MemberStatus>> {
+fn halves(status: &Status) -> Vec<Vec<&MemberStatus>> {
     let of = |part: VotingRole| -> Vec<&MemberStatus> {
-        s.members.iter().filter(|m| m.role == VotingRole::Voter || m.role == part).collect()
+        status
+            .members
+            .iter()
+            .filter(|member| member.role == VotingRole::Voter || member.role == part)
+            .collect()
     };
     let mut halves = vec![of(VotingRole::Incoming)];
-    if is_joint(s) {
+    if is_joint(status) {
         halves.push(of(VotingRole::Outgoing));
     }
     halves
 }
 
-fn is_joint(s: &Status) -> bool {
-    s.members.iter().any(|m| matches!(m.role, VotingRole::Incoming | VotingRole::Outgoing))
+fn is_joint(status: &Status) -> bool {
+    status
+        .members
+        .iter()
+        .any(|member| matches!(member.role, VotingRole::Incoming | VotingRole::Outgoing))
 }
 
 /// By how many the voters for which `counts` is true exceed a quorum right now. If negative, that
 /// many are missing. During joint consensus, the lower of both numbers.
-fn surplus(s: &Status, counts: impl Fn(&MemberStatus) -> bool) -> i64 {
-    let spare = halves(s).into_iter().map(|half| {
-        let alive = half.iter().filter(|m| counts(m)).count();
+fn surplus(status: &Status, counts: impl Fn(&MemberStatus) -> bool) -> i64 {
+    let spare = halves(status).into_iter().map(|half| {
+        let alive = half.iter().filter(|member| counts(member)).count();
         alive as i64 - (half.len() / 2 + 1) as i64
     });
     spare.min().unwrap_or(0)
 }
 
 /// Whether this node cannot reach a quorum. Always false for a follower that knows a leader.
-pub(crate) fn lacks_quorum(s: &Status) -> bool {
-    let is_member = !matches!(s.role, Role::Starting | Role::Stopped) && !s.removed;
-    is_member
-        && match s.is_leader() {
-            true => surplus(s, may_acknowledge) < 0,
-            false => !s.has_leader() && surplus(s, |m| m.reachable != Some(false)) < 0,
-        }
+pub(crate) fn lacks_quorum(status: &Status) -> bool {
+    let is_member = !matches!(status.role, Role::Starting | Role::Stopped) && !status.removed;
+    if !is_member {
+        return false;
+    }
+    if status.is_leader() {
+        return surplus(status, may_acknowledge) < 0;
+    }
+    !status.has_leader() && surplus(status, |member| member.reachable != Some(false)) < 0
 }
 
 /// Whether every quorum needs a voter that has been silent for more than a [`BRIEF_OUTAGE`].
-pub(crate) fn may_have_lost_quorum(s: &Status) -> bool {
-    surplus(s, |m| !may_be_lost(s, m)) < 0
+pub(crate) fn may_have_lost_quorum(status: &Status) -> bool {
+    surplus(status, |member| !may_be_lost(status, member)) < 0
 }
 
 /// Whether the leader can send entries to this member.
-fn takes_entries(m: &MemberStatus) -> bool {
-    m.reachable != Some(false) && m.replication != Some(Replication::Snapshot)
+fn takes_entries(member: &MemberStatus) -> bool {
+    member.reachable != Some(false) && member.replication != Some(Replication::Snapshot)
 }
 
-fn may_acknowledge(m: &MemberStatus) -> bool {
-    takes_entries(m) && m.acknowledges != Some(false)
+fn may_acknowledge(member: &MemberStatus) -> bool {
+    takes_entries(member) && member.acknowledges != Some(false)
 }
 
 /// Whether the log and the Store of a member keep up, as its leader sees it.
-pub(crate) fn has_caught_up(m: &MemberStatus) -> bool {
-    takes_entries(m) && m.acknowledges == Some(true) && !m.store_lags
+pub(crate) fn has_caught_up(member: &MemberStatus) -> bool {
+    takes_entries(member) && member.acknowledges == Some(true) && !member.store_lags
 }
 
 /// Whether a member has caught up and has a working disk, as this leader sees it.
-pub(crate) fn is_fit(s: &Status, m: &MemberStatus) -> bool {
-    has_caught_up(m) && !m.disk_short && !(m.id == s.id && (s.disk_short || s.disk_stalled))
+pub(crate) fn is_fit(status: &Status, member: &MemberStatus) -> bool {
+    has_caught_up(member)
+        && !member.disk_short
+        && !(member.id == status.id && (status.disk_short || status.disk_stalled))
 }
 
 /// The voters in the status of a leader, by node ids.
 pub(crate) fn quorum_of<'a>(
-    s: &Status,
+    status: &Status,
     broken: &'a [Link],
     fitness: impl Fn(&MemberStatus) -> Fitness,
 ) -> Quorum<'a> {
-    let voter = |m: &MemberStatus| Voter { node: m.id, fitness: fitness(m) };
-    let halves = halves(s).into_iter().map(|half| half.into_iter().map(voter).collect());
+    let voter = |member: &MemberStatus| Voter { node: member.id, fitness: fitness(member) };
+    let halves = halves(status).into_iter().map(|half| half.into_iter().map(voter).collect());
     Quorum { halves: halves.collect(), broken }
 }
 
-/// Whether an alarm keeps a member from counting (R49, R62). One that names no single node leaves
-/// none that counts.
-fn is_ruled_out(m: &MemberStatus, alarms: &[Alarm]) -> bool {
+/// Whether an alarm keeps a member from counting towards a quorum (R49, R62). An alarm that names no
+/// single node rules out every member.
+fn is_ruled_out(member: &MemberStatus, alarms: &[Alarm]) -> bool {
     let of_members = [Kind::ReplicaDiffers, Kind::NoQuorumAgrees, Kind::LinkBroken];
     let of_groups = [Kind::GroupsAtRisk, Kind::GroupsUnavailable];
     alarms.iter().any(|Alarm { kind, node, .. }| {
-        (of_members.contains(kind) && [0, m.id].contains(node)) || of_groups.contains(kind)
+        (of_members.contains(kind) && [0, member.id].contains(node)) || of_groups.contains(kind)
     })
 }
 
-/// The usual remedy of a difference is a resync. That lacks a source while a snapshot is withheld,
-/// and hides a changed replay of the same node.
+/// Replaces the usual remedy of a difference, a resync, where another problem comes first. A resync
+/// has no source while a snapshot is withheld, and it would hide a changed replay of the same node.
 pub(super) fn defer_resync(health: &mut HealthReport) {
     let find = |kind| health.problems.iter().find(|p| p.cause == Cause::Alarm(kind));
     let is_withheld = find(Kind::SnapshotWithheld).is_some();
     let replayed_on = find(Kind::ReplayDiffers).map(|problem| problem.node);
+
     let differs = |p: &&mut Finding| p.cause == Cause::Alarm(Kind::ReplicaDiffers);
     for problem in health.problems.iter_mut().filter(differs) {
         if is_withheld {
@@ -260,21 +273,30 @@ pub(super) fn defer_resync(health: &mut HealthReport) {
     }
 }
 
-fn leading(s: &Status, to: Audience, instead: Option<Kind>, alarms: &[Alarm]) -> HealthReport {
-    let fitness = |m: &MemberStatus| match m.reachable {
+fn leading(
+    status: &Status,
+    audience: Audience,
+    quorum_alarm: Option<Kind>,
+    alarms: &[Alarm],
+) -> HealthReport {
+    let fitness = |member: &MemberStatus| match member.reachable {
         Some(false) => Fitness::Down,
-        _ if is_fit(s, m) && !is_ruled_out(m, alarms) => Fitness::Fit,
+        _ if is_fit(status, member) && !is_ruled_out(member, alarms) => Fitness::Fit,
         _ => Fitness::Doubtful,
     };
-    // A voter that has not yet answered a new leader does not count as a lost quorum.
-    let spare = match surplus(s, may_acknowledge) {
+    // Without a quorum, `spare` is negative: that many voters are missing. A voter that has not yet
+    // answered a new leader does not count as missing.
+    let spare = match surplus(status, may_acknowledge) {
         missing @ ..0 => missing,
-        _ => quorum_of(s, &[], fitness).spare() as i64,
+        _ => quorum_of(status, &[], fitness).spare() as i64,
     };
-    let starved = |m: &MemberStatus| starved_member(s, to, m, alarms);
-    let problem = |m| starved(m).or_else(|| member_problem(s, to, m, spare));
-    let mut problems: Vec<Finding> = s.members.iter().filter_map(problem).collect();
-    problems.extend(shrunk_cluster(s, to));
+
+    let starved = |member: &MemberStatus| starved_member(status, audience, member, alarms);
+    let problem =
+        |member| starved(member).or_else(|| member_problem(status, audience, member, spare));
+    let mut problems: Vec<Finding> = status.members.iter().filter_map(problem).collect();
+    problems.extend(shrunk_cluster(status, audience));
+
     let is_well = problems.is_empty() && alarms.iter().all(|a| a.kind != Kind::LinkBroken);
     let level = match spare {
         ..0 => Level::Unavailable,
@@ -282,26 +304,34 @@ fn leading(s: &Status, to: Audience, instead: Option<Kind>, alarms: &[Alarm]) ->
         0 => Level::AtRisk,
         _ => Level::Degraded,
     };
-    let voters = s.members.iter().filter(|m| m.voter).count();
+
+    let voters = status.members.iter().filter(|member| member.voter).count();
     let mut summary = match level {
         Level::Unavailable => "this node is the leader, but cannot commit".to_owned(),
         Level::Healthy if voters < 3 => format!(
             "every member is reachable; voters that may fail: 0; three voters would tolerate one \
              failure ({})",
-            to.name(Action::AddVoter)
+            audience.name(Action::AddVoter)
         ),
         Level::Healthy => format!("every member is reachable; voters that may fail: {spare}"),
         Level::Degraded | Level::AtRisk => format!("further voters that may fail: {spare}"),
     };
-    if is_joint(s) {
+    if is_joint(status) {
         summary += ", during a membership change: the old and the new voters each need a quorum";
     }
-    if spare < 0 && surplus(s, |m| may_acknowledge(m) || starved(m).is_some()) >= 0 {
+
+    if spare < 0
+        && surplus(status, |member| may_acknowledge(member) || starved(member).is_some()) >= 0
+    {
         summary += ": the replicas differ, so a voter that is behind gets no snapshot";
     } else if spare < 0 {
         let what = format!("no quorum of the voters is reachable: {} more needed", -spare);
-        problems.insert(0, Finding::new(Cause::NoQuorum, 0, what, restore_quorum(s, to, instead)));
+        problems.insert(
+            0,
+            Finding::new(Cause::NoQuorum, 0, what, restore_quorum(status, audience, quorum_alarm)),
+        );
     }
+
     HealthReport {
         level,
         spare: Some(usize::try_from(spare).unwrap_or(0)),
@@ -313,20 +343,25 @@ fn leading(s: &Status, to: Audience, instead: Option<Kind>, alarms: &[Alarm]) ->
 
 /// With one or two voters, none may fail. That is a problem only if the cluster was larger before:
 /// an operator who restarts the next node would not expect an outage.
-fn shrunk_cluster(s: &Status, to: Audience) -> Option<Finding> {
-    let voters = s.members.iter().filter(|m| m.voter).count();
+fn shrunk_cluster(status: &Status, audience: Audience) -> Option<Finding> {
+    let voters = status.members.iter().filter(|member| member.voter).count();
     let what = match voters {
         1 => "one voter is left of a cluster that had more members: it must not fail",
         2 => "two voters are left of a cluster that had more members: none of them may fail",
         _ => return None,
     };
-    let remedy = format!("three voters tolerate one failure: {}", to.name(Action::AddVoter));
-    (s.departed > 0).then(|| Finding::new(Cause::FewVoters, 0, what, remedy))
+    let remedy = format!("three voters tolerate one failure: {}", audience.name(Action::AddVoter));
+    (status.departed > 0).then(|| Finding::new(Cause::FewVoters, 0, what, remedy))
 }
 
 /// Too few voters answer the vote requests of this node. That does not prove that they are down: a
 /// voter that hears a leader ignores them.
-fn unanswered(s: &Status, lacking: i64, to: Audience, instead: Option<Kind>) -> Finding {
+fn unanswered(
+    status: &Status,
+    lacking: i64,
+    audience: Audience,
+    quorum_alarm: Option<Kind>,
+) -> Finding {
     let what = format!(
         "too few voters answer this node, {lacking} more needed: they are down, unreachable, or \
          follow a leader that this node cannot hear"
@@ -334,81 +369,88 @@ fn unanswered(s: &Status, lacking: i64, to: Audience, instead: Option<Kind>) -> 
     let remedy = format!(
         "check the status of another node. If it has a leader, fix the network to this node; \
          otherwise, {}",
-        restore_quorum(s, to, instead)
+        restore_quorum(status, audience, quorum_alarm)
     );
     Finding::new(Cause::NoQuorum, 0, what, remedy)
 }
 
-fn restore_quorum(s: &Status, to: Audience, instead: Option<Kind>) -> String {
-    if instead == Some(Kind::VolatileNoQuorum) {
+/// The remedy for a lost quorum.
+fn restore_quorum(status: &Status, audience: Audience, quorum_alarm: Option<Kind>) -> String {
+    if quorum_alarm == Some(Kind::VolatileNoQuorum) {
         return "if the missing voters are running, fix the network".to_owned();
     }
     let mut remedy = format!(
         "start the missing voters, or fix the network; if their addresses have changed, set the \
          new ones: {}",
-        to.name(Action::SetAddresses)
+        audience.name(Action::SetAddresses)
     );
-    if instead.is_none() && may_have_lost_quorum(s) {
+    if quorum_alarm.is_none() && may_have_lost_quorum(status) {
         remedy += &format!(
             "; only if a quorum is permanently lost, stop all nodes and recover from the most \
              up-to-date data directory: {}. See docs/recovery.md#a-majority-is-lost",
-            to.name(Action::Recover)
+            audience.name(Action::Recover)
         );
     }
     remedy
 }
 
-fn following(s: &Status) -> HealthReport {
-    let leader = s.members.iter().rfind(|m| m.id == s.leader_id);
-    if let Some(leader) = leader.filter(|m| m.reachable == Some(false)) {
+fn following(status: &Status) -> HealthReport {
+    let leader = status.members.iter().rfind(|member| member.id == status.leader_id);
+    if let Some(leader) = leader.filter(|member| member.reachable == Some(false)) {
         let remedy = "check that it is running, and the network to it";
-        let problem = silent_member(s, leader, remedy.to_owned());
+        let problem = silent_member(status, leader, remedy.to_owned());
         return summary_only(Level::Degraded, "the leader is silent").with([problem]);
     }
-    let (id, node) = (s.leader_id, node_name(s.leader_id, &s.leader_addr));
-    if leader.is_some_and(|m| refuses(s, m)) {
+
+    let id = status.leader_id;
+    let node = node_name(status.leader_id, &status.leader_addr);
+    if leader.is_some_and(|member| refuses(status, member)) {
         let summary = format!("the leader, node {id}, refuses connections from this node");
-        return summary_only(Level::Unavailable, summary).with(refusals(s));
+        return summary_only(Level::Unavailable, summary).with(refusals(status));
     }
-    let level = s.leader_says.unwrap_or(Level::Healthy);
+
+    let level = status.leader_says.unwrap_or(Level::Healthy);
     let knows = match level {
         Level::Healthy => "which knows which members are reachable".to_owned(),
         level => format!("which reports the cluster as {level}"),
     };
-    let level = if refusals(s).next().is_some() { level.max(Level::Degraded) } else { level };
+    let level = if refusals(status).next().is_some() { level.max(Level::Degraded) } else { level };
     let summary = format!("follows {node}, {knows}: see its status");
-    summary_only(level, summary).with(refusals(s))
+    summary_only(level, summary).with(refusals(status))
 }
 
-fn leaderless(s: &Status, to: Audience, instead: Option<Kind>) -> HealthReport {
+fn leaderless(status: &Status, audience: Audience, quorum_alarm: Option<Kind>) -> HealthReport {
     // Say "since this node started", because the cluster may have had no leader for longer.
-    let since = if s.leader_ms >= s.up_ms { " since this node started," } else { "" };
-    let none = format!("no leader is known{since} for {}", time(s.leader_ms));
+    let since = if status.leader_ms >= status.up_ms { " since this node started," } else { "" };
+    let none = format!("no leader is known{since} for {}", time(status.leader_ms));
     let mut health = summary_only(Level::Unavailable, none);
-    if s.awaits_members > 0 {
+    if status.awaits_members > 0 {
         let what = format!(
             "the first election waits for {} members (Config::min_members), and the cluster was \
              bootstrapped with fewer",
-            s.awaits_members
+            status.awaits_members
         );
         let remedy =
             "lower it, or bootstrap again with more nodes, all with empty data directories";
         return health.with([Finding::new(Cause::NoLeader, 0, what, remedy)]);
     }
-    let lacking = -surplus(s, |m| m.reachable != Some(false));
+
+    let lacking = -surplus(status, |member| member.reachable != Some(false));
     health.problems.push(if lacking > 0 {
-        unanswered(s, lacking, to, instead)
-    } else if s.role == Role::Learner {
+        unanswered(status, lacking, audience, quorum_alarm)
+    } else if status.role == Role::Learner {
         let what = "a learner takes no part in elections, so it does not know the reason";
         Finding::new(Cause::NoLeader, 0, what, "ask a voter for its status")
     } else {
         let remedy = "if this persists, check that the voters can reach each other";
         Finding::new(Cause::NoLeader, 0, "an election is under way", remedy)
     });
-    let silent = s.members.iter().filter(|m| {
-        m.voter && (m.reachable == Some(false) || !m.unreachable.is_empty()) || refuses(s, m)
+
+    let silent = status.members.iter().filter(|member| {
+        let is_unreachable = member.reachable == Some(false) || !member.unreachable.is_empty();
+        (member.voter && is_unreachable) || refuses(status, member)
     });
-    health.with(silent.map(|m| silent_member(s, m, String::new())))
+    health.with(silent.map(|member| silent_member(status, member, String::new())))
 }
 
 /// Formats a duration for people.

@@ -5,20 +5,22 @@ use super::{Cause, Finding, HealthReport, Level, time};
 use crate::status::remedy::Action;
 use crate::status::{Audience, MemberStatus, Role, Status, StoreState};
 
-pub(super) fn add(s: &Status, to: Audience, health: &mut HealthReport) {
-    let runs = !matches!(s.role, Role::Stopped | Role::Starting);
+pub(super) fn add(status: &Status, audience: Audience, health: &mut HealthReport) {
+    let runs = !matches!(status.role, Role::Stopped | Role::Starting);
     if runs {
-        store(s, health);
-        incoming(s, health);
+        store(status, health);
+        incoming_snapshot(status, health);
     }
+
     // Only a hint: a migration to TLS has reached its last step.
-    if runs && s.plain_unneeded {
+    if runs && status.plain_unneeded {
         let what = "every member speaks TLS, and this node still accepts connections without it";
         let remedy =
             "to finish the change to TLS, restart it with allow_plain: false in Config::tls";
-        health.problems.push(Finding::new(Cause::Tls, s.id, what, remedy));
+        health.problems.push(Finding::new(Cause::Tls, status.id, what, remedy));
     }
-    if !s.elsewhere.is_empty() {
+
+    if !status.elsewhere.is_empty() {
         let remedy = "if this node is in the wrong cluster, back it up and start it on the right \
             directory, or on an empty one; otherwise stop the other cluster if it is obsolete, or \
             correct the addresses";
@@ -26,24 +28,26 @@ pub(super) fn add(s: &Status, to: Audience, health: &mut HealthReport) {
         health.worsen(Level::Degraded, summary);
         // Operators search for these words, so a worse problem must not hide them.
         let what = match health.summary == summary {
-            true => s.elsewhere.clone(),
-            false => format!("{summary}: {}", s.elsewhere),
+            true => status.elsewhere.clone(),
+            false => format!("{summary}: {}", status.elsewhere),
         };
-        health.problems.insert(0, Finding::new(Cause::SecondCluster, s.id, what, remedy));
+        health.problems.insert(0, Finding::new(Cause::SecondCluster, status.id, what, remedy));
     }
-    shared_addr(s, health);
-    disk(s, to, health);
-    if !s.snapshot_failure.is_empty() {
-        let what = format!("no snapshot could be taken: {}", s.snapshot_failure);
+
+    shared_addr(status, health);
+    disk(status, audience, health);
+    if !status.snapshot_failure.is_empty() {
+        let what = format!("no snapshot could be taken: {}", status.snapshot_failure);
         let remedy = "the log grows until a snapshot succeeds: fix the cause; the node retries \
             automatically";
-        health.problems.push(Finding::new(Cause::SnapshotFailed, s.id, what, remedy));
+        health.problems.push(Finding::new(Cause::SnapshotFailed, status.id, what, remedy));
         health.worsen(Level::Degraded, "this node cannot take a snapshot");
     }
-    if !s.certificate.is_empty() {
+
+    if !status.certificate.is_empty() {
         let remedy =
             "replace the files that Config::tls names: they are read again while the node runs";
-        health.problems.push(Finding::new(Cause::Tls, s.id, &s.certificate, remedy));
+        health.problems.push(Finding::new(Cause::Tls, status.id, &status.certificate, remedy));
         health.worsen(
             Level::Degraded,
             "the secret or the certificate of this node has to be renewed",
@@ -53,29 +57,34 @@ pub(super) fn add(s: &Status, to: Audience, health: &mut HealthReport) {
 
 /// A member with data may restart at the address of another one. No leader can refuse that, because
 /// members may exchange their addresses.
-fn shared_addr(s: &Status, health: &mut HealthReport) {
+fn shared_addr(status: &Status, health: &mut HealthReport) {
     // A new leader counts every member as reachable, also one that another node has replaced.
-    let runs = |m: &&MemberStatus| {
-        m.reachable == Some(true) && (m.id == s.id || m.last_contact_ms.is_some_and(|ms| ms < 1000))
+    let runs = |member: &&MemberStatus| {
+        member.reachable == Some(true)
+            && (member.id == status.id || member.last_contact_ms.is_some_and(|ms| ms < 1000))
     };
-    let running = || s.members.iter().filter(runs).filter(|m| !m.addr.is_empty());
+    let running = || status.members.iter().filter(runs).filter(|member| !member.addr.is_empty());
     let twin = |a: &MemberStatus| running().find(|b| b.id > a.id && b.addr == a.addr);
     let Some((a, b)) = running().find_map(|a| Some((a, twin(a)?))) else { return };
+
     let what = format!("nodes {} and {} both run at {}", a.id, b.id, a.addr);
     let remedy = "restart one of the two nodes at a different address";
     health.problems.push(Finding::new(Cause::SharedAddress, b.id, what, remedy));
     health.worsen(Level::Degraded, "two members have the same address");
 }
 
-fn store(s: &Status, health: &mut HealthReport) {
-    let (since, applied, commit) = (time(s.store_ms), s.applied, s.commit);
-    let was_last_spare = health.spare == Some(0) && s.members.len() > 2;
-    let (level, summary, what, remedy) = match s.store {
+fn store(status: &Status, health: &mut HealthReport) {
+    let since = time(status.store_ms);
+    let applied = status.applied;
+    let commit = status.commit;
+    let was_last_spare = health.spare == Some(0) && status.members.len() > 2;
+
+    let (level, summary, what, remedy) = match status.store {
         StoreState::Current => return,
         StoreState::Restoring => (
             Level::Unavailable,
             "this node cannot answer yet: its Store restores a snapshot",
-            format!("the Store restores the snapshot at index {}, for {since}", s.snapshot),
+            format!("the Store restores the snapshot at index {}, for {since}", status.snapshot),
             "wait until it is done, and do not restart another node until then",
         ),
         StoreState::Replaying => (
@@ -95,7 +104,7 @@ fn store(s: &Status, health: &mut HealthReport) {
         ),
         StoreState::Hanging => (
             Level::Unavailable,
-            match s.role {
+            match status.role {
                 Role::Leader => "this node is the leader and cannot answer: its Store hangs",
                 _ => "this node cannot answer: its Store hangs",
             },
@@ -107,49 +116,53 @@ fn store(s: &Status, health: &mut HealthReport) {
              unless it waits for disk space, restart the process if it stays blocked",
         ),
     };
-    health.problems.insert(0, Finding::new(Cause::StoreBehind, s.id, what, remedy));
+
+    health.problems.insert(0, Finding::new(Cause::StoreBehind, status.id, what, remedy));
     health.worsen(level, summary);
 }
 
-fn incoming(s: &Status, health: &mut HealthReport) {
-    let Some(percent) = s.receives_percent else { return };
+fn incoming_snapshot(status: &Status, health: &mut HealthReport) {
+    let Some(percent) = status.receives_percent else { return };
     let what = format!("a snapshot is on its way to this node, {percent} % received");
     let remedy = "wait until the snapshot has been received and restored";
-    health.problems.insert(0, Finding::new(Cause::StoreBehind, s.id, what, remedy));
+    health.problems.insert(0, Finding::new(Cause::StoreBehind, status.id, what, remedy));
     let summary = "this node cannot answer yet: it is behind the log and receives a snapshot";
     health.worsen(Level::Unavailable, summary);
 }
 
-fn disk(s: &Status, to: Audience, health: &mut HealthReport) {
-    if s.disk_short || s.disk_lacks > 0 {
-        let (free, lacks) = (s.disk_free.map_or(0, |free| free >> 10), s.disk_lacks >> 10);
-        let limit = match s.disk_short {
+fn disk(status: &Status, audience: Audience, health: &mut HealthReport) {
+    if status.disk_short || status.disk_lacks > 0 {
+        let free_kib = status.disk_free.map_or(0, |free| free >> 10);
+        let lacking_kib = status.disk_lacks >> 10;
+        let limit = match status.disk_short {
             true => ", less than its reserve".to_owned(),
-            false => format!(": a command of {lacks} KiB would have used its reserve"),
+            false => format!(": a command of {lacking_kib} KiB would have used its reserve"),
         };
-        let what = format!("the log of this node can write {free} KiB more{limit}");
+        let what = format!("the log of this node can write {free_kib} KiB more{limit}");
         let remedy = format!(
             "free some space on the disk of its data directory, or enlarge it; if this node is \
              the leader, transfer leadership to a node with free space: {}",
-            to.name(Action::Transfer)
+            audience.name(Action::Transfer)
         );
-        health.problems.insert(0, Finding::new(Cause::DiskFull, s.id, what, remedy));
-        let refused = if s.disk_short { "proposals" } else { "large proposals" };
-        let refuses_all = s.is_leader() && s.disk_short;
-        health.level =
-            health.level.max(if refuses_all { Level::Unavailable } else { Level::AtRisk });
-        health.summary = match s.is_leader() {
+        health.problems.insert(0, Finding::new(Cause::DiskFull, status.id, what, remedy));
+
+        let refused = if status.disk_short { "proposals" } else { "large proposals" };
+        let refuses_all = status.is_leader() && status.disk_short;
+        let level = if refuses_all { Level::Unavailable } else { Level::AtRisk };
+        health.level = health.level.max(level);
+        health.summary = match status.is_leader() {
             true => {
                 format!("this node is the leader and refuses {refused}: its disk is nearly full")
             }
             false => "the disk of this node is nearly full".to_owned(),
         };
     }
-    if s.disk_stalled {
+
+    if status.disk_stalled {
         let what = "the disk has not finished a write for longer than a heartbeat".to_owned();
         let remedy = "check the disk of this machine; if this node is the leader, another voter \
             takes over after one to two election timeouts";
-        health.problems.insert(0, Finding::new(Cause::DiskStalled, s.id, what, remedy));
+        health.problems.insert(0, Finding::new(Cause::DiskStalled, status.id, what, remedy));
         health.level = health.level.max(Level::AtRisk);
         if health.problems.len() == 1 {
             health.summary = "this node is blocked by its disk".to_owned();
