@@ -3,7 +3,8 @@
 use std::process::Command;
 
 fn main() {
-    println!("cargo:rerun-if-changed=build.rs");
+    // The package in `openraft` has this script under another path.
+    println!("cargo:rerun-if-changed={}", file!());
     let rustc = std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
     let said = Command::new(rustc).arg("-V").output().map(|out| out.stdout).unwrap_or_default();
     println!("cargo:rustc-env=RUSTC_VERSION={}", String::from_utf8_lossy(&said).trim());

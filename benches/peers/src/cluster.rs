@@ -1,5 +1,6 @@
 //! Starts, controls and kills the three processes of a variant.
 
+use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::path::Path;
@@ -20,6 +21,12 @@ use crate::variants::{Variant, etcd};
 
 /// Number of nodes in a cluster.
 pub const NODES: u64 = 3;
+/// The follower at which callers run, unless it is the leader.
+///
+/// A `Client` connects to the address that the leader advertises, but only if it has reached its
+/// own node at that node's advertised address. So this node advertises the address for its own
+/// region, and the others that for other regions.
+const FOLLOWER: u64 = 2;
 /// Timeout for a cluster to agree on a leader.
 const START: Duration = Duration::from_secs(60);
 /// Timeout for a node's response, in addition to the duration of a load.
@@ -32,7 +39,8 @@ const POLL: Duration = Duration::from_millis(50);
 #[derive(Clone, Copy, Default)]
 pub struct Layout {
     pub distance: Distance,
-    /// Added to each round trip between a client's process and a node.
+    /// Added to each round trip between a client's process and a node. The round trip of `distance`
+    /// is added too, except to the node beside which the client runs.
     pub client_rtt: Duration,
     /// Further flags of [`Setup`](crate::node::Setup).
     pub flags: &'static [&'static str],
@@ -45,6 +53,21 @@ pub enum Caller {
     Follower,
     ClientOfLeader,
     ClientOfFollower,
+}
+
+impl Caller {
+    fn is_client(self) -> bool {
+        matches!(self, Self::ClientOfLeader | Self::ClientOfFollower)
+    }
+
+    /// The node in or beside which it runs.
+    fn node(self, leader: u64) -> u64 {
+        match self {
+            Self::Leader | Self::ClientOfLeader => leader,
+            Self::Follower | Self::ClientOfFollower if leader == FOLLOWER => FOLLOWER % NODES + 1,
+            Self::Follower | Self::ClientOfFollower => FOLLOWER,
+        }
+    }
 }
 
 /// A child process that is killed when dropped.
@@ -67,16 +90,20 @@ struct Node {
 /// A running cluster of one variant.
 pub struct Cluster {
     nodes: Vec<Node>,
-    /// The etcd server processes. For that variant, `nodes` holds only the client.
+    /// The etcd server processes. For that variant, `nodes` holds only a client that asks for their
+    /// status.
     servers: Vec<Killed>,
-    /// The process of raftline's `Client`, and the id of the node that it calls.
-    client: Option<(u64, Node)>,
+    /// The processes of clients, by the id of the node beside which each runs.
+    clients: BTreeMap<u64, Node>,
     variant: Variant,
     layout: Layout,
     addrs: Vec<String>,
     api_addrs: Vec<String>,
     links: Vec<Link>,
-    api_links: Vec<Link>,
+    /// The links to `api_addrs` from the region of each node.
+    near_api_links: Vec<Link>,
+    /// The same from the other regions.
+    far_api_links: Vec<Link>,
     dir: TempDir,
 }
 
@@ -102,6 +129,18 @@ fn addrs_of(links: &[Link]) -> Vec<String> {
     links.iter().map(|link| link.addr.clone()).collect()
 }
 
+/// The addresses of all nodes for a client beside the node `home`.
+fn addrs_from(home: u64, near: &[Link], far: &[Link]) -> Vec<String> {
+    let mut addrs = addrs_of(far);
+    addrs[home as usize - 1].clone_from(&near[home as usize - 1].addr);
+    addrs
+}
+
+/// Divides the clients evenly among the nodes.
+fn spread(clients: usize) -> impl Iterator<Item = usize> {
+    (0..NODES as usize).map(move |at| (clients + at) / NODES as usize)
+}
+
 /// Forwards the responses of a node. Skips lines that are not JSON, which libraries may print.
 fn read(stdout: ChildStdout) -> Receiver<String> {
     let (answer, answers) = mpsc::channel();
@@ -125,8 +164,16 @@ impl Node {
     }
 
     fn ask<T: DeserializeOwned>(&mut self, command: &Command, patience: Duration) -> Result<T> {
+        self.send(command)?;
+        self.receive(patience)
+    }
+
+    fn send(&mut self, command: &Command) -> Result<()> {
         writeln!(self.stdin, "{}", serde_json::to_string(command)?)?;
-        self.stdin.flush()?;
+        Ok(self.stdin.flush()?)
+    }
+
+    fn receive<T: DeserializeOwned>(&self, patience: Duration) -> Result<T> {
         let answer = self.answers.recv_timeout(patience);
         let answer = answer.map_err(|_| "a node has ended, or hangs")?;
         Ok(serde_json::from_str(&answer)?)
@@ -148,11 +195,12 @@ impl Cluster {
         let mut cluster = Self {
             nodes: Vec::new(),
             servers: Vec::new(),
-            client: None,
+            clients: BTreeMap::new(),
             variant,
             layout,
             links: open_links(&addrs, layout.distance.rtt)?,
-            api_links: open_links(&api_addrs, layout.client_rtt)?,
+            near_api_links: open_links(&api_addrs, layout.client_rtt)?,
+            far_api_links: open_links(&api_addrs, layout.client_rtt + layout.distance.rtt)?,
             addrs,
             api_addrs,
             dir,
@@ -173,11 +221,11 @@ impl Cluster {
     }
 
     fn node(&self, id: u64) -> Result<Node> {
-        Node::start(self.process(id)?)
+        Node::start(self.process(id, FOLLOWER)?)
     }
 
     fn client_of(&self, id: u64) -> Result<Node> {
-        let mut process = self.process(OUTSIDE)?;
+        let mut process = self.process(OUTSIDE, id)?;
         process.args(["--first", &id.to_string()]);
         let mut client = Node::start(process)?;
         // The answer shows that the process has started.
@@ -185,15 +233,28 @@ impl Cluster {
         Ok(client)
     }
 
-    fn process(&self, id: u64) -> Result<Process> {
+    /// The process of this node, or that of a client beside it, which is started on first use.
+    fn caller(&mut self, id: u64, is_client: bool) -> Result<&mut Node> {
+        if !is_client && self.variant != Variant::Etcd {
+            return Ok(self.nodes.get_mut(id as usize - 1).ok_or("no such node")?);
+        }
+        let client = match self.clients.remove(&id) {
+            Some(client) => client,
+            None => self.client_of(id)?,
+        };
+        Ok(self.clients.entry(id).or_insert(client))
+    }
+
+    /// The process gets the addresses for clients as they are in the region of the node `home`.
+    fn process(&self, id: u64, home: u64) -> Result<Process> {
         let dir = self.dir.path().join(id.to_string());
         std::fs::create_dir_all(&dir)?;
-        let mut process =
-            self.layout.distance.command(std::env::current_exe()?, self.dir.path())?;
+        let mut process = self.layout.distance.command(self.variant.program()?, self.dir.path())?;
         process.args(["node", &self.variant.to_string(), "--id", &id.to_string()]);
         process.args(["--addrs", &self.addrs.join(","), "--api-addrs", &self.api_addrs.join(",")]);
         process.args(["--links", &addrs_of(&self.links).join(",")]);
-        process.args(["--api-links", &addrs_of(&self.api_links).join(",")]);
+        let api_links = addrs_from(home, &self.near_api_links, &self.far_api_links);
+        process.args(["--api-links", &api_links.join(",")]);
         process.arg("--dir").arg(dir).args(self.layout.flags);
         // hiqlite's nodes join over HTTP, and would use a proxy that the environment names.
         process.env("NO_PROXY", "127.0.0.1");
@@ -239,27 +300,36 @@ impl Cluster {
         };
         let mut pids: Vec<u32> = holders.iter().map(|process| process.0.id()).collect();
         pids.rotate_left(leader);
-        let id = match caller {
-            Caller::Leader | Caller::ClientOfLeader => before.0,
-            Caller::Follower | Caller::ClientOfFollower => before.0 % NODES + 1,
-        };
-        let node = match caller {
-            _ if self.variant == Variant::Etcd => self.nodes.first_mut(),
-            Caller::Leader | Caller::Follower => self.nodes.get_mut(id as usize - 1),
-            Caller::ClientOfLeader | Caller::ClientOfFollower => {
-                if self.client.as_ref().is_none_or(|(called, _)| *called != id) {
-                    self.client = Some((id, self.client_of(id)?));
-                }
-                self.client.as_mut().map(|(_, client)| client)
-            }
-        };
-        let node = node.ok_or("a leader that is no node")?;
+
+        let node = self.caller(caller.node(before.0), caller.is_client())?;
         if !pids.contains(&node.process.0.id()) {
             pids.push(node.process.0.id());
         }
         let patience = ANSWER + load.warmup + load.window;
-        let measured = node.ask(&Command::Load(id, Load { pids, ..load.clone() }), patience)?;
+        let measured = node.ask(&Command::Load(Load { pids, ..load.clone() }), patience)?;
         Ok((measured, self.leader_of(NODES as usize)? != before))
+    }
+
+    /// Runs a load whose clients are spread over all nodes. Returns the results at each node, with
+    /// the leader first, and whether an election happened meanwhile.
+    pub fn load_everywhere(&mut self, load: &Load) -> Result<(Vec<Measured>, bool)> {
+        let before = self.leader_of(NODES as usize)?;
+        let is_client = self.variant.caller().is_client();
+        let mut ids = Vec::from_iter(1..=NODES);
+        ids.rotate_left(before.0 as usize - 1);
+
+        // All processes start before any load, so that the windows coincide.
+        for &id in &ids {
+            self.caller(id, is_client)?;
+        }
+        for (&id, clients) in ids.iter().zip(spread(load.clients)) {
+            self.caller(id, is_client)?.send(&Command::Load(Load { clients, ..load.clone() }))?;
+        }
+
+        let patience = ANSWER + load.warmup + load.window;
+        let results = ids.iter().map(|&id| self.caller(id, is_client)?.receive(patience));
+        let results = results.collect::<Result<_>>()?;
+        Ok((results, self.leader_of(NODES as usize)? != before))
     }
 
     /// Runs a load in a `Client` while a new one runs `other`. Returns the results of both.
@@ -267,7 +337,7 @@ impl Cluster {
         let (leader, _) = self.leader_of(NODES as usize)?;
         let mut client = self.client_of(leader)?;
         let patience = ANSWER + other.warmup + other.window;
-        let command = Command::Load(leader, other.clone());
+        let command = Command::Load(other.clone());
         let other = std::thread::spawn(move || client.ask(&command, patience));
         let (measured, _) = self.load(Caller::ClientOfLeader, load)?;
         Ok((measured, other.join().map_err(|_| "a thread has panicked")??))
@@ -319,25 +389,59 @@ impl Cluster {
     pub fn fail_over(&mut self) -> Result<Duration> {
         let (leader, _) = self.leader_of(NODES as usize)?;
         let (at, survivor) = (leader as usize - 1, leader % NODES + 1);
-        self.write_through(survivor)?;
+        let is_client = self.variant.caller().is_client();
+        // A `Client` of an earlier round may have moved to another node.
+        self.clients.clear();
+        self.write_through(survivor, is_client)?;
+
         let process = self.servers.get_mut(at).or(self.nodes.get_mut(at).map(|n| &mut n.process));
         let process = process.ok_or("a leader that is no node")?;
         let begin = Instant::now();
         process.0.kill()?;
         process.0.wait()?;
-        self.write_through(survivor)?;
+        self.write_through(survivor, is_client)?;
         let elapsed = begin.elapsed();
+
         match self.servers.is_empty() {
             true => self.nodes[at] = self.node(leader)?,
             false => self.servers[at] = self.server(leader)?,
         }
-        self.write_through(leader)?;
+        // A `Client` would not wait for the restarted node.
+        self.write_through(leader, false)?;
         Ok(elapsed)
     }
 
-    fn write_through(&mut self, id: u64) -> Result<()> {
-        let asked = if self.servers.is_empty() { id as usize - 1 } else { 0 };
-        let node = self.nodes.get_mut(asked).ok_or("no such node")?;
-        node.ask::<IgnoredAny>(&Command::Write(id), ANSWER).map(drop)
+    fn write_through(&mut self, id: u64, is_client: bool) -> Result<()> {
+        self.caller(id, is_client)?.ask::<IgnoredAny>(&Command::Write, ANSWER).map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_client_reaches_only_its_own_node_without_delay() -> Result<()> {
+        let direct = free_addrs(NODES)?;
+        let near = open_links(&direct, Duration::ZERO)?;
+        let far = open_links(&direct, Duration::from_millis(80))?;
+        for home in 1..=NODES {
+            for (id, addr) in (1..).zip(addrs_from(home, &near, &far)) {
+                assert_eq!(direct.contains(&addr), id == home, "node {id} from node {home}");
+            }
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn callers_of_a_follower_never_run_at_the_leader() {
+        let nodes = [1, 2, 3].map(|leader| Caller::ClientOfFollower.node(leader));
+        assert_eq!(nodes, [FOLLOWER, 3, FOLLOWER]);
+    }
+
+    #[test]
+    fn every_client_is_at_one_node() {
+        assert_eq!(Vec::from_iter(spread(3)), [1, 1, 1]);
+        assert_eq!(Vec::from_iter(spread(256)), [85, 85, 86]);
     }
 }

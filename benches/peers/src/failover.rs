@@ -19,7 +19,8 @@ pub struct FailoverArgs {
     #[arg(long, default_value = "20")]
     kills: NonZeroUsize,
     /// The variants. Their nodes must resume after a kill.
-    #[arg(long, value_delimiter = ',', value_enum, default_value = "raftline-typed,etcd")]
+    #[arg(long, value_delimiter = ',', value_enum)]
+    #[arg(default_value = "raftline-typed,raftline-client,etcd")]
     only: Vec<Variant>,
 }
 
@@ -28,7 +29,7 @@ pub fn run(args: &FailoverArgs) -> Result<()> {
     if let Some(variant) = args.only.iter().find(|variant| !variant.resumes()) {
         return Err(format!(
             "{variant} does not resume after a kill: choose from raftline-durable, raftline-typed, \
-             raftline-sqlite and etcd"
+             raftline-client, raftline-sqlite and etcd"
         )
         .into());
     }

@@ -98,6 +98,15 @@ impl Random {
         self.0 % bound
     }
 
+    /// Whether the next call is a read.
+    fn is_read(&mut self, op: Op) -> bool {
+        match op {
+            Op::Put => false,
+            Op::Get => true,
+            Op::Mixed { read_percent } => self.below(100) < u64::from(read_percent),
+        }
+    }
+
     /// The time between two arrivals of a Poisson process.
     fn gap(&mut self, rate: u32) -> Duration {
         const STEPS: u64 = 1 << 32;
@@ -114,10 +123,10 @@ struct Client<P> {
 }
 
 impl<P: Peer> Client<P> {
-    async fn call(&self, key: u64) -> Result<()> {
-        match self.load.op {
-            Op::Put => self.peer.put(kv::put(key, self.load.payload)).await,
-            Op::Get => self.peer.get(key).await.map(drop),
+    async fn call(&self, is_read: bool, key: u64) -> Result<()> {
+        match is_read {
+            true => self.peer.get(key).await.map(drop),
+            false => self.peer.put(kv::put(key, self.load.payload)).await,
         }
     }
 
@@ -136,7 +145,8 @@ impl<P: Peer> Client<P> {
             if before >= self.window.end {
                 return;
             }
-            let outcome = self.call(random.below(self.load.keys)).await;
+            let is_read = random.is_read(self.load.op);
+            let outcome = self.call(is_read, random.below(self.load.keys)).await;
             let after = Instant::now();
             if self.load.is_burst {
                 self.count(&outcome, after - before);
@@ -161,6 +171,7 @@ impl<P: Peer> Client<P> {
         while due < self.window.end {
             std::thread::sleep(due.saturating_duration_since(Instant::now()));
             let client = self.clone();
+            let is_read = random.is_read(self.load.op);
             let key = random.below(self.load.keys);
             // Ended tasks would count as memory of the node.
             if calls.len() == calls.capacity() {
@@ -168,7 +179,7 @@ impl<P: Peer> Client<P> {
                 calls.reserve(calls.len());
             }
             calls.push(tokio::spawn(async move {
-                let outcome = client.call(key).await;
+                let outcome = client.call(is_read, key).await;
                 if client.window.contains(&due) || outcome.is_err() {
                     client.count(&outcome, due.elapsed());
                 }
@@ -264,5 +275,14 @@ mod tests {
         let mut random = Random::new(1);
         let time: Duration = (0..50_000).map(|_| random.gap(5000)).sum();
         assert!((9.7..10.3).contains(&time.as_secs_f64()), "{time:?}");
+    }
+
+    #[test]
+    fn a_mixed_load_has_the_given_share_of_reads() {
+        let mut random = Random::new(1);
+        for (read_percent, expected) in [(0, 0..1), (95, 9400..9600), (100, 10_000..10_001)] {
+            let reads = (0..10_000).filter(|_| random.is_read(Op::Mixed { read_percent })).count();
+            assert!(expected.contains(&reads), "{reads} reads at {read_percent} %");
+        }
     }
 }

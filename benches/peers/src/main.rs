@@ -6,6 +6,7 @@
 //! cargo run --release -- run --reads          # linearizable reads, too
 //! cargo run --release -- run --only raftline-memory,openraft --clients 64,256 --seconds 2
 //! cargo run --release -- zones                # three distances, beside etcd
+//! cargo run --release -- mixed                # reads and writes at all nodes, beside etcd
 //! cargo run --release -- ratios               # each path against its goal
 //! cargo run --release -- failover             # kills leaders, and times the first write
 //! cargo run --release -- ceilings             # only the upper bounds of the machine
@@ -22,6 +23,8 @@ mod failover;
 mod histogram;
 mod kv;
 mod load;
+mod median;
+mod mixed;
 mod node;
 mod procfs;
 mod profile;
@@ -30,11 +33,7 @@ mod report;
 mod run;
 mod table;
 mod variants;
-#[cfg(any(feature = "openraft", feature = "omnipaxos"))]
-#[cfg_attr(
-    not(all(feature = "openraft", feature = "omnipaxos")),
-    allow(dead_code, reason = "each of the two uses a part")
-)]
+#[cfg(feature = "omnipaxos")]
 mod wire;
 mod zones;
 
@@ -54,6 +53,8 @@ enum What {
     Run(run::RunArgs),
     /// Measures latencies in one zone, three zones and three regions, beside etcd.
     Zones(zones::ZonesArgs),
+    /// Measures reads mixed with writes, from callers at all three nodes, beside etcd.
+    Mixed(mixed::MixedArgs),
     /// Measures what a follower, a `Client` and distance cost, in pairs of runs.
     Ratios(ratios::RatiosArgs),
     /// Kills the leader repeatedly, and prints the times to the first write.
@@ -74,6 +75,7 @@ fn main() -> Result<()> {
     match Args::parse().what {
         What::Run(args) => run::run(&args),
         What::Zones(args) => zones::run(&args),
+        What::Mixed(args) => mixed::run(&args),
         What::Ratios(args) => ratios::run(&args),
         What::Failover(args) => failover::run(&args),
         What::Crowd(args) => crowd::run(&args),

@@ -45,13 +45,13 @@ pub struct Setup {
     /// Where the nodes reach each other: `addrs`, or proxies in front of them.
     #[arg(long, value_delimiter = ',')]
     pub links: Vec<String>,
-    /// The same for `api_addrs`.
+    /// Where a client reaches the nodes: `api_addrs`, or proxies in front of them.
     #[arg(long, value_delimiter = ',')]
     pub api_links: Vec<String>,
     /// The data directory.
     #[arg(long)]
     pub dir: PathBuf,
-    /// The node at which a `Client` begins.
+    /// The node that a client calls. A `Client` may also connect to others.
     #[arg(long, default_value_t = 1)]
     pub first: u64,
     /// A node with a table serves clients.
@@ -107,16 +107,16 @@ pub struct Seen {
 pub enum Command {
     /// Answered with a [`View`].
     View,
-    /// Calls the node with this id. Answered with a [`Measured`](peers::results::Measured).
-    Load(u64, Load),
+    /// Answered with a [`Measured`](peers::results::Measured).
+    Load(Load),
     /// Starts a watcher. Answered with an empty object.
     Watch,
     /// Answered with what the watcher has [`Seen`] since the last such command.
     Seen,
     /// Answered with an [`Audit`].
     Audit,
-    /// Writes through the node with this id until a write succeeds. Answered with an empty object.
-    Write(u64),
+    /// Writes until a write succeeds. Answered with an empty object.
+    Write,
 }
 
 /// An in-process handle to a node. Every client gets a clone.
@@ -139,9 +139,6 @@ pub trait Peer: Clone + Send + Sync + 'static {
     fn watch(&self) -> impl Future<Output = Result<BoxStream<'static, ()>>> + Send {
         async { Err("this variant is not watched".into()) }
     }
-
-    /// Sends requests to this node until the next `view`. Only for a client outside the cluster.
-    fn direct_to(&self, _id: u64) {}
 }
 
 /// Runs a node until stdin ends.
@@ -160,10 +157,7 @@ pub async fn serve<P: Peer>(peer: P) -> Result<()> {
                 let view = tokio::time::timeout(PATIENCE, peer.view()).await;
                 serde_json::to_string(&view.ok().and_then(Result::ok).unwrap_or_default())?
             }
-            Command::Load(id, load) => {
-                peer.direct_to(id);
-                serde_json::to_string(&load::run(&peer, &load).await?)?
-            }
+            Command::Load(load) => serde_json::to_string(&load::run(&peer, &load).await?)?,
             Command::Watch => {
                 let changes = peer.watch().await?;
                 tokio::spawn(note_times(changes, watcher.clone()));
@@ -174,8 +168,7 @@ pub async fn serve<P: Peer>(peer: P) -> Result<()> {
                 serde_json::to_string(&Seen { times })?
             }
             Command::Audit => serde_json::to_string(&peer.audit().await?)?,
-            Command::Write(id) => {
-                peer.direct_to(id);
+            Command::Write => {
                 first_write(&peer).await;
                 "{}".to_owned()
             }

@@ -15,6 +15,7 @@ use crate::cluster::{Caller, Cluster, Layout};
 use crate::distance::Distance;
 use crate::kv::FEW_KEYS;
 use crate::load::Load;
+use crate::median;
 use crate::variants::Variant;
 
 /// The options of `ratios`.
@@ -113,12 +114,13 @@ fn watch(count: usize) -> Result<()> {
 }
 
 fn writes(count: usize) -> Result<()> {
-    let mut bytes = Cluster::start(Variant::RaftlineDurable, Layout::default())?;
     for (what, variant, share) in [
         ("writes of a StateMachine", Variant::RaftlineTyped, 0.8),
         ("writes through a follower", Variant::RaftlineFollower, 0.6),
         ("writes through a Client", Variant::RaftlineClient, 0.35),
     ] {
+        // Both clusters are new, so that neither begins with a longer log.
+        let mut bytes = Cluster::start(Variant::RaftlineDurable, Layout::default())?;
         let mut typed = Cluster::start(variant, Layout::default())?;
         let pairs = paired(count, |is_base| match is_base {
             true => measure(&mut bytes, Caller::Leader, &busy()),
@@ -243,8 +245,8 @@ fn paired<T>(count: usize, mut run: impl FnMut(bool) -> Result<T>) -> Result<Vec
 
 fn print_ratio<T>(what: &str, goal: Goal, pairs: &[Pair<T>], unit: &str, of: impl Fn(&T) -> f64) {
     print_figure(what, goal, pairs.iter().map(|(run, base)| of(run) / of(base)).collect());
-    let run = median(pairs.iter().map(|(run, _)| of(run)).collect());
-    let base = median(pairs.iter().map(|(_, base)| of(base)).collect());
+    let run = median::of(pairs.iter().map(|(run, _)| of(run)).collect());
+    let base = median::of(pairs.iter().map(|(_, base)| of(base)).collect());
     println!("    medians: {run:.1} and {base:.1} {unit}");
 }
 
@@ -252,21 +254,13 @@ fn print_figure(what: &str, goal: Goal, values: Vec<f64>) {
     let count = values.len();
     let least = values.iter().copied().fold(f64::NAN, f64::min);
     let most = values.iter().copied().fold(f64::NAN, f64::max);
-    let figure = median(values);
+    let figure = median::of(values);
     let (goal, is_met) = match goal {
         Goal::AtLeast(bound) => (format!("at least {bound}"), figure >= bound),
         Goal::AtMost(bound) => (format!("at most {bound}"), figure <= bound),
     };
     let verdict = if is_met { "ok" } else { "MISSED" };
     println!("{what}\n    {figure:.2} ({least:.2} to {most:.2}, {count} pairs); {goal}: {verdict}");
-}
-
-fn median(mut values: Vec<f64>) -> f64 {
-    values.sort_by(f64::total_cmp);
-    match values.len() {
-        0 => f64::NAN,
-        len => f64::midpoint(values[(len - 1) / 2], values[len / 2]),
-    }
 }
 
 #[cfg(test)]

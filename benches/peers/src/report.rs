@@ -59,8 +59,27 @@ pub fn remarks(m: &Measured, elected: bool) -> Vec<String> {
     remarks
 }
 
+/// Prints the version of etcd, or why it is skipped. Returns whether it is installed.
+pub fn announce_etcd() -> bool {
+    let title = Variant::Etcd.title();
+    match &title {
+        Ok(title) => println!("beside {title}"),
+        Err(why) => println!("SKIPPED: etcd: {why}"),
+    }
+    title.is_ok()
+}
+
+/// Formats p50 and p99 in milliseconds.
+pub fn latency(m: &Measured) -> String {
+    let ms = |us: u64| {
+        let digits = usize::from(us < 10_000) + usize::from(us < 1000);
+        format!("{:.digits$}", us as f64 / 1e3)
+    };
+    format!("{} / {}", ms(m.p50_us), ms(m.p99_us))
+}
+
 /// Formats a rate with up to three significant digits.
-fn rate(ops_s: f64) -> String {
+pub fn rate(ops_s: f64) -> String {
     let digits = |value: f64| usize::from(value < 10.0);
     match ops_s {
         v if v >= 999_500.0 => format!("{:.2} M", v / 1e6),
@@ -113,7 +132,7 @@ fn heading(clients: &[usize]) -> Vec<String> {
 }
 
 /// The comparisons: our variant, the other variant, the operation and the label.
-const PAIRS: [(Variant, Variant, Op, &str); 19] = [
+const PAIRS: [(Variant, Variant, Op, &str); 21] = [
     (Variant::RaftlineTyped, Variant::Ezraft, Op::Put, "our `StateMachine`, durable"),
     (Variant::RaftlineTyped, Variant::EzraftDefault, Op::Put, "our `StateMachine`, *durable*"),
     (Variant::RaftlineTyped, Variant::EzraftMemory, Op::Put, "our `StateMachine`, *durable*"),
@@ -125,6 +144,8 @@ const PAIRS: [(Variant, Variant, Op, &str); 19] = [
     (Variant::RaftlineMemory, Variant::Sorock, Op::Put, "our log in memory"),
     (Variant::RaftlineShared, Variant::Openraft, Op::Put, "our log in memory, caller's runtime"),
     (Variant::RaftlineShared, Variant::Omnipaxos, Op::Put, "our log in memory, caller's runtime"),
+    (Variant::RaftlineMemory, Variant::Openraft, Op::Get, "linearizable reads"),
+    (Variant::RaftlineShared, Variant::Openraft, Op::Get, "linearizable reads, caller's runtime"),
     (Variant::RaftlineDurable, Variant::Etcd, Op::Put, "our log durable"),
     (Variant::RaftlineTyped, Variant::Etcd, Op::Put, "our `StateMachine`, durable"),
     (Variant::RaftlineClient, Variant::Etcd, Op::Put, "our `Client`, durable"),

@@ -18,14 +18,20 @@ pub enum Op {
     Put,
     /// Reads a key, linearizably.
     Get,
+    /// Chooses at random for each call.
+    Mixed {
+        /// The percentage of calls that are reads.
+        read_percent: u8,
+    },
 }
 
 impl fmt::Display for Op {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Put => "put",
-            Self::Get => "get",
-        })
+        match self {
+            Self::Put => f.write_str("put"),
+            Self::Get => f.write_str("get"),
+            Self::Mixed { read_percent } => write!(f, "{read_percent} % reads"),
+        }
     }
 }
 

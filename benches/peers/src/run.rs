@@ -1,6 +1,7 @@
 //! One run: the machine, its ceilings, then every variant under every load, and the table.
 
-use std::path::{Path, PathBuf};
+use std::num::NonZeroUsize;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ValueEnum;
@@ -13,6 +14,7 @@ use crate::cluster::{Cluster, Layout};
 use crate::distance::Distance;
 use crate::kv::KEYS;
 use crate::load::Load;
+use crate::median;
 use crate::profile::Profile;
 use crate::report;
 use crate::variants::Variant;
@@ -34,7 +36,8 @@ pub struct Amount {
     seconds: f64,
 }
 
-fn seconds(text: &str) -> std::result::Result<f64, String> {
+/// Parses a flag in seconds, which may have a fraction.
+pub fn seconds(text: &str) -> std::result::Result<f64, String> {
     let seconds: f64 = text.parse().map_err(|_| "not a number")?;
     let fits = (0.0..=3600.0).contains(&seconds);
     if fits { Ok(seconds) } else { Err("from 0 to 3600".into()) }
@@ -62,6 +65,9 @@ pub struct RunArgs {
     /// After the writes, also measures linearizable reads of the variants that support them.
     #[arg(long)]
     reads: bool,
+    /// Repeats each measurement on a new cluster, and reports the medians.
+    #[arg(long, default_value = "1")]
+    runs: NonZeroUsize,
     /// Prints a CPU profile of each cell. Needs Linux's perf and root, and lowers the rates.
     #[arg(long)]
     profile: bool,
@@ -110,18 +116,25 @@ pub fn run(args: &RunArgs) -> Result<()> {
     let window = Duration::from_secs_f64(amount.seconds).min(CEILING);
     let ceilings = ceilings::measure(args.clients(), amount.payload, window)?;
     results::append(&args.out, &Line::Ceilings(ceilings.clone()))?;
+
     let mut found = Found { ceilings, ..Found::default() };
-    for &variant in Variant::value_variants() {
-        let wanted = args.only.is_empty() || args.only.contains(&variant);
-        if !wanted {
-            continue;
+    let variants = available(args, &mut found);
+    // The variants take turns, so that a slow phase of the machine does not affect only one.
+    for _ in 0..args.runs.get() {
+        for (variant, title) in &variants {
+            measure(args, *variant, title, &mut found);
         }
-        match variant.title() {
-            Ok(title) => measure(args, variant, &title, &mut found)?,
-            Err(why) => {
-                println!("\nSKIPPED: {variant}: {why}");
-                found.missing.push((variant, why.to_string()));
-            }
+    }
+
+    found.cells = medians(&found.cells);
+    for cell in &found.cells {
+        results::append(&args.out, &Line::Cell(cell.clone()))?;
+    }
+    if args.runs.get() > 1 {
+        for cells in median::grouped(&found.cells, |cell| &cell.variant) {
+            let Cell { variant, title, .. } = cells[0];
+            println!("\n{variant} ({title}), medians of {} runs\n{}", args.runs, report::HEAD);
+            cells.iter().for_each(|cell| println!("{}", report::row(cell)));
         }
     }
     // The table compares rates, which an open loop fixes.
@@ -132,8 +145,35 @@ pub fn run(args: &RunArgs) -> Result<()> {
     Ok(())
 }
 
+/// The chosen variants that can run, with their titles. The others are reported as missing.
+fn available(args: &RunArgs, found: &mut Found) -> Vec<(Variant, String)> {
+    let is_chosen = |variant: &&Variant| args.only.is_empty() || args.only.contains(variant);
+    let mut variants = Vec::new();
+    for &variant in Variant::value_variants().iter().filter(is_chosen) {
+        match variant.title() {
+            Ok(title) => variants.push((variant, title)),
+            Err(why) => {
+                println!("\nSKIPPED: {variant}: {why}");
+                found.missing.push((variant, why.to_string()));
+            }
+        }
+    }
+    variants
+}
+
+/// Replaces the runs of each cell with their medians.
+fn medians(cells: &[Cell]) -> Vec<Cell> {
+    let of_runs = |runs: Vec<&Cell>| Cell {
+        elected: runs.iter().any(|run| run.elected),
+        measured: median::of_runs(&Vec::from_iter(runs.iter().map(|run| &run.measured))),
+        ..runs[0].clone()
+    };
+    let groups = median::grouped(cells, |cell| (&cell.variant, cell.op, cell.clients));
+    groups.into_iter().map(of_runs).collect()
+}
+
 /// One cluster of a variant under every load. A variant that fails does not end the run.
-fn measure(args: &RunArgs, variant: Variant, title: &str, found: &mut Found) -> Result<()> {
+fn measure(args: &RunArgs, variant: Variant, title: &str, found: &mut Found) {
     println!("\n{variant} ({title})\n{}", report::HEAD);
     let layout = Layout { distance: args.distance, ..Layout::default() };
     let mut cluster = match Cluster::start(variant, layout) {
@@ -141,7 +181,7 @@ fn measure(args: &RunArgs, variant: Variant, title: &str, found: &mut Found) -> 
         Err(why) => {
             println!("FAILED to start: {why}");
             found.missing.push((variant, format!("it did not start: {why}")));
-            return Ok(());
+            return;
         }
     };
     let reads = args.reads && variant.reads();
@@ -150,22 +190,15 @@ fn measure(args: &RunArgs, variant: Variant, title: &str, found: &mut Found) -> 
         match cell(args, variant, title, &mut cluster, op, clients) {
             Ok((cell, profile)) => {
                 print!("{}\n{profile}", report::row(&cell));
-                keep(&args.out, found, cell)?;
+                found.cells.push(cell);
             }
             Err(why) => {
                 println!("FAILED at {op}, {clients} clients: {why}");
                 found.missing.push((variant, format!("{op}, {clients} clients: {why}")));
-                return Ok(());
+                return;
             }
         }
     }
-    Ok(())
-}
-
-fn keep(out: &Path, found: &mut Found, cell: Cell) -> Result<()> {
-    results::append(out, &Line::Cell(cell.clone()))?;
-    found.cells.push(cell);
-    Ok(())
 }
 
 /// The cell, and the lines of its profile.

@@ -1,4 +1,4 @@
-//! etcd: three servers of the `etcd` that is installed, and one client process beside them.
+//! etcd: three servers of the `etcd` that is installed, and client processes beside them.
 //!
 //! The few etcd API messages that are needed are defined here, to avoid code generation.
 
@@ -114,7 +114,8 @@ pub fn server(
 pub struct Node {
     /// One list of connections per server.
     servers: Arc<Vec<Vec<Channel>>>,
-    leader: Arc<AtomicUsize>,
+    /// The position of the server that gets the reads and writes.
+    called: usize,
     turn: Arc<AtomicUsize>,
 }
 
@@ -138,7 +139,8 @@ pub async fn start(setup: &Setup) -> Result<Node> {
         }
         servers.push(channels);
     }
-    Ok(Node { servers: Arc::new(servers), leader: Arc::default(), turn: Arc::default() })
+    let called = setup.first as usize - 1;
+    Ok(Node { servers: Arc::new(servers), called, turn: Arc::default() })
 }
 
 async fn ask<Q, A>(channel: &Channel, path: &'static str, request: Q) -> Result<A>
@@ -153,8 +155,8 @@ where
 }
 
 impl Node {
-    fn to_leader(&self) -> Result<&Channel> {
-        let server = self.servers.get(self.leader.load(Ordering::Relaxed)).ok_or("no leader")?;
+    fn next_channel(&self) -> Result<&Channel> {
+        let server = self.servers.get(self.called).ok_or("no such server")?;
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
         Ok(server.get(turn % server.len()).ok_or("no connection")?)
     }
@@ -164,18 +166,15 @@ impl Peer for Node {
     async fn put(&self, command: Vec<u8>) -> Result<()> {
         let (key, value) = kv::parts(&command);
         let put = PutRequest { key: key.to_le_bytes().to_vec(), value: value.to_vec() };
-        let _: PutResponse = ask(self.to_leader()?, "/etcdserverpb.KV/Put", put).await?;
+        let _: PutResponse = ask(self.next_channel()?, "/etcdserverpb.KV/Put", put).await?;
         Ok(())
     }
 
     async fn get(&self, key: u64) -> Result<Vec<u8>> {
         let range = RangeRequest { key: key.to_le_bytes().to_vec() };
-        let found: RangeResponse = ask(self.to_leader()?, "/etcdserverpb.KV/Range", range).await?;
+        let found: RangeResponse =
+            ask(self.next_channel()?, "/etcdserverpb.KV/Range", range).await?;
         Ok(found.kvs.into_iter().next().map(|kv| kv.value).unwrap_or_default())
-    }
-
-    fn direct_to(&self, id: u64) {
-        self.leader.store(id as usize - 1, Ordering::Relaxed);
     }
 
     async fn view(&self) -> Result<View> {
@@ -190,7 +189,6 @@ impl Peer for Node {
         let agreed = seen.iter().all(|status| status.leader != 0);
         let term = seen.iter().map(|status| status.raft_term).max().unwrap_or(0);
         let Some(leader) = leader.filter(|_| agreed) else { return Ok(View::default()) };
-        self.leader.store(leader, Ordering::Relaxed);
         Ok(View { id: 1, leader: leader as u64 + 1, term, voters: seen.len() })
     }
 }

@@ -7,8 +7,6 @@ mod ezraft;
 mod hiqlite;
 #[cfg(feature = "omnipaxos")]
 mod omnipaxos;
-#[cfg(feature = "openraft")]
-mod openraft;
 mod raftline;
 #[cfg(feature = "rmqtt")]
 mod rmqtt;
@@ -16,6 +14,7 @@ mod rmqtt;
 mod sorock;
 
 use std::fmt;
+use std::path::PathBuf;
 
 use clap::ValueEnum;
 use peers::Result;
@@ -92,11 +91,19 @@ impl fmt::Display for Variant {
     }
 }
 
-/// The newest version of a package in this workspace's lock file. hiqlite brings an older openraft.
+/// The version of a package in this workspace's lock file.
 fn locked(package: &str) -> &'static str {
-    const LOCK: &str = include_str!("../../Cargo.lock");
+    version_in(include_str!("../../Cargo.lock"), package)
+}
+
+/// The version that `peers-openraft` runs. ezraft and hiqlite bring older ones.
+fn openraft_version() -> &'static str {
+    version_in(include_str!("../../openraft/Cargo.lock"), "openraft")
+}
+
+fn version_in(lock: &'static str, package: &str) -> &'static str {
     let named = format!("name = \"{package}\"\nversion = \"");
-    let rest = LOCK.rsplit_once(&named).map_or("", |(_, rest)| rest);
+    let rest = lock.rsplit_once(&named).map_or("", |(_, rest)| rest);
     rest.split_once('"').map_or("?", |(version, _)| version)
 }
 
@@ -111,7 +118,6 @@ impl Variant {
                 ("hiqlite", cfg!(feature = "hiqlite"))
             }
             Self::Rmqtt => ("rmqtt", cfg!(feature = "rmqtt")),
-            Self::Openraft => ("openraft", cfg!(feature = "openraft")),
             Self::Omnipaxos => ("omnipaxos", cfg!(feature = "omnipaxos")),
             Self::Sorock => ("sorock", cfg!(feature = "sorock")),
             Self::RaftlineDurable
@@ -122,8 +128,24 @@ impl Variant {
             | Self::RaftlineVec
             | Self::RaftlineClient
             | Self::RaftlineSqlite
+            | Self::Openraft
             | Self::Etcd => return None,
         })
+    }
+
+    /// The program that runs its nodes and clients. An error if that has not been built.
+    pub fn program(self) -> Result<PathBuf> {
+        let own = std::env::current_exe()?;
+        if self != Self::Openraft {
+            return Ok(own);
+        }
+        let beside = own.with_file_name("peers-openraft");
+        if !beside.exists() {
+            return Err(
+                "run `cargo build --release --manifest-path openraft/Cargo.toml` first".into()
+            );
+        }
+        Ok(beside)
     }
 
     /// Name, version and kind, for the table. An error if the variant is not available.
@@ -131,6 +153,7 @@ impl Variant {
         if let Some((feature, false)) = self.feature() {
             return Err(format!("build with `--features {feature}` to measure it").into());
         }
+        self.program()?;
         Ok(match self {
             Self::RaftlineDurable => format!("raftline {}, fdatasync", locked("raftline")),
             Self::RaftlineMemory => format!("raftline {}, RAM", locked("raftline")),
@@ -153,7 +176,7 @@ impl Variant {
                 format!("hiqlite {}, sync every 200 ms, tuned", locked("hiqlite"))
             }
             Self::Rmqtt => format!("rmqtt-raft {}, RAM", locked("rmqtt-raft")),
-            Self::Openraft => format!("openraft {}, RAM, bare TCP", locked("openraft")),
+            Self::Openraft => format!("openraft {}, RAM, bare TCP", openraft_version()),
             Self::Omnipaxos => format!("omnipaxos {}, RAM, bare TCP", locked("omnipaxos")),
             Self::Sorock => format!("sorock {}, redb in RAM", locked("sorock")),
             Self::Etcd => format!("etcd {}, fdatasync", etcd::version()?),
@@ -177,8 +200,9 @@ impl Variant {
             | Self::Hiqlite
             | Self::HiqliteDefault
             | Self::HiqliteTuned
+            | Self::Openraft
             | Self::Etcd => true,
-            Self::Rmqtt | Self::Openraft | Self::Omnipaxos | Self::Sorock => false,
+            Self::Rmqtt | Self::Omnipaxos | Self::Sorock => false,
         }
     }
 
@@ -195,7 +219,11 @@ impl Variant {
     pub fn resumes(self) -> bool {
         matches!(
             self,
-            Self::RaftlineDurable | Self::RaftlineTyped | Self::RaftlineSqlite | Self::Etcd
+            Self::RaftlineDurable
+                | Self::RaftlineTyped
+                | Self::RaftlineClient
+                | Self::RaftlineSqlite
+                | Self::Etcd
         )
     }
 
@@ -210,7 +238,7 @@ impl Variant {
 
     /// Whether its nodes reach each other at [`Setup::links`].
     pub fn uses_links(self) -> bool {
-        self.feature().is_none()
+        self.feature().is_none() && self != Self::Openraft
     }
 
     /// Whether its nodes must join one at a time.
@@ -246,8 +274,7 @@ pub async fn run(setup: Setup) -> Result<()> {
         }
         #[cfg(feature = "rmqtt")]
         Variant::Rmqtt => serve(rmqtt::start(&setup)?).await,
-        #[cfg(feature = "openraft")]
-        Variant::Openraft => serve(openraft::start(&setup).await?).await,
+        Variant::Openraft => Err("the nodes of openraft run in peers-openraft".into()),
         #[cfg(feature = "omnipaxos")]
         Variant::Omnipaxos => serve(omnipaxos::start(&setup).await?).await,
         #[cfg(feature = "sorock")]
@@ -264,7 +291,12 @@ mod tests {
 
     #[test]
     fn the_version_of_openraft_is_the_one_in_the_manifest() {
-        let pinned = format!("openraft = {{ version = \"={}\"", locked("openraft"));
-        assert!(include_str!("../../Cargo.toml").contains(&pinned), "{pinned}");
+        let pinned = format!("openraft = {{ version = \"={}\"", openraft_version());
+        assert!(include_str!("../../openraft/Cargo.toml").contains(&pinned), "{pinned}");
+    }
+
+    #[test]
+    fn openraft_runs_on_the_same_tokio_as_the_other_libraries() {
+        assert_eq!(version_in(include_str!("../../openraft/Cargo.lock"), "tokio"), locked("tokio"));
     }
 }

@@ -68,7 +68,8 @@ fn serve_options(setup: &Setup) -> ServeOptions {
     options
 }
 
-/// The addresses for a `Client`, which stays with the first one that answers.
+/// The addresses for a `Client`. It reads at the first one, and sends concurrent commands to the
+/// address that the leader advertises.
 fn client_addrs(setup: &Setup) -> Vec<String> {
     let mut addrs = setup.api_links.clone();
     addrs.rotate_left(setup.first as usize - 1);

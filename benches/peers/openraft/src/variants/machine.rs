@@ -43,11 +43,8 @@ impl RaftSnapshotBuilder<Types> for Machine {
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let mut applied = self.applied();
-        let meta = SnapshotMeta {
-            last_log_id: applied.last,
-            last_membership: applied.membership.clone(),
-            snapshot_id: format!("{:?}", applied.last),
-        };
+        let meta =
+            SnapshotMeta { last_log_id: applied.last, last_membership: applied.membership.clone() };
         let made = Snapshot { meta, snapshot: self.kv.snapshot() };
         applied.snapshot = Some(made.clone());
         Ok(made)

@@ -13,7 +13,7 @@ use futures::stream::{self, BoxStream, Stream, StreamExt};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, VoteRequest,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, StreamAppendResult, VoteRequest,
     VoteResponse,
 };
 use openraft::type_config::alias::{SnapshotMetaOf, VoteOf};
@@ -38,7 +38,7 @@ pub struct Network;
 pub struct Link {
     addr: String,
     /// The connection of the last stream, if the follower accepted all of its appends. openraft
-    /// starts a stream for each heartbeat, which should not wait for a new connection.
+    /// starts a stream for each heartbeat, and a read must not wait for a new connection.
     /// The mutex only makes the link `Sync`.
     idle: Mutex<Option<Connection>>,
 }
@@ -82,7 +82,7 @@ impl RaftNetworkV2<Types> for Link {
         &mut self,
         _: AppendEntriesRequest<Types>,
         _: RPCOption,
-    ) -> Sent<AppendEntriesResponse<Types>> {
+    ) -> Sent<AppendResult<Types>> {
         Err(failed(io::Error::other("appends go through stream_append")))
     }
 
@@ -90,7 +90,7 @@ impl RaftNetworkV2<Types> for Link {
         &'s mut self,
         appends: S,
         _: RPCOption,
-    ) -> BoxFuture<'s, Sent<BoxStream<'s, Sent<StreamAppendResult<Types>>>>>
+    ) -> BoxFuture<'s, Sent<BoxStream<'s, Sent<AppendResult<Types>>>>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
     {
@@ -136,13 +136,14 @@ impl RaftNetworkV2<Types> for Link {
 
 impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Pipeline<'_, S> {
     /// Sends appends until an answer arrives. Returns None after the answer to the last append.
-    async fn next(&mut self) -> Sent<Option<StreamAppendResult<Types>>> {
+    async fn next(&mut self) -> Sent<Option<AppendResult<Types>>> {
         loop {
             tokio::select! {
                 biased;
                 body = self.connection.incoming.next(), if self.unanswered > 0 => {
                     self.unanswered -= 1;
-                    return decode(body).map(Some);
+                    let answer: StreamAppendResult<Types> = decode(body)?;
+                    return Ok(Some(answer.map_err(Into::into)));
                 }
                 Some(append) = self.appends.next(), if self.unanswered < WINDOW => {
                     send(&self.connection, &Request::Append(append))?;
@@ -167,7 +168,8 @@ pub async fn answer(raft: Raft, connection: Connection) -> peers::Result<()> {
             });
             let mut answers = pin!(raft.stream_append(stream::iter([first]).chain(rest).boxed()));
             while let Some(answer) = answers.next().await {
-                outgoing.send(postcard::to_stdvec(&answer?)?)?;
+                let answer: StreamAppendResult<Types> = answer?.map_err(Into::into);
+                outgoing.send(postcard::to_stdvec(&answer)?)?;
             }
         }
         Request::Vote(request) => {

@@ -15,12 +15,12 @@ use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
 use openraft::type_config::alias::SnapshotOf;
-use openraft::{BasicNode, Config, SnapshotPolicy};
+use openraft::{BasicNode, Config, ReadPolicy, SnapshotPolicy};
 use peers::Result;
 use serde::{Deserialize, Serialize};
 
 use crate::kv::Kv;
-use crate::node::{Peer, Setup, View};
+use crate::node::{Peer, Setup, View, serve};
 use crate::wire;
 use machine::Machine;
 use network::Network;
@@ -28,6 +28,13 @@ use store::Log;
 
 type Raft = openraft::Raft<Types, Machine>;
 type Snapshot = SnapshotOf<Types, Vec<u8>>;
+
+/// The variants of this program.
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+pub enum Variant {
+    /// openraft with a log in memory, over bare TCP.
+    Openraft,
+}
 
 /// The replicated command.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -49,12 +56,18 @@ openraft::declare_raft_types!(
 );
 
 #[derive(Clone)]
-pub struct Node {
+struct Node {
     id: u64,
+    kv: Kv,
     raft: Raft,
 }
 
-pub async fn start(setup: &Setup) -> Result<Node> {
+/// Starts a node, and serves commands.
+pub async fn run(setup: Setup) -> Result<()> {
+    serve(start(&setup).await?).await
+}
+
+async fn start(setup: &Setup) -> Result<Node> {
     let config = Config {
         heartbeat_interval: 100,
         // While a follower answers appends, the leader sends it no periodic heartbeat.
@@ -65,7 +78,8 @@ pub async fn start(setup: &Setup) -> Result<Node> {
         ..Config::default()
     };
     let config = Arc::new(config.validate()?);
-    let machine = Machine::new(Kv::default());
+    let kv = Kv::default();
+    let machine = Machine::new(kv.clone());
     let raft = Raft::new(setup.id, config, Network, Log::default(), machine).await?;
     let served = raft.clone();
     wire::accept(setup.addr(), move |connection| network::answer(served.clone(), connection))
@@ -83,7 +97,7 @@ pub async fn start(setup: &Setup) -> Result<Node> {
             }
         });
     }
-    Ok(Node { id: setup.id, raft })
+    Ok(Node { id: setup.id, kv, raft })
 }
 
 impl Peer for Node {
@@ -92,10 +106,9 @@ impl Peer for Node {
         Ok(())
     }
 
-    /// The version that ezraft pins sends heartbeats for each single read. Later ones share them
-    /// among reads, so a figure of this one would understate openraft.
-    async fn get(&self, _: u64) -> Result<Vec<u8>> {
-        Err("the reads of openraft are not measured".into())
+    async fn get(&self, key: u64) -> Result<Vec<u8>> {
+        self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await?;
+        Ok(self.kv.get(key))
     }
 
     async fn view(&self) -> Result<View> {
