@@ -95,7 +95,8 @@ pub(super) struct StoreQueue {
     pub(super) expected: Index,
     /// The index of the snapshot that the Store is restoring.
     pub(super) installing: Option<Index>,
-    /// The entries at which this Store or that of a leader has failed.
+    /// The entries at which this Store or that of a leader has failed. Each is applied in a batch
+    /// of its own, so that a failure names the exact entry (R35).
     pub(super) suspects: std::ops::Range<Index>,
     /// Whether a resync keeps the jobs from the Store (R34).
     pub(super) is_paused: bool,
@@ -336,6 +337,7 @@ impl Core {
     /// bound, each may still lag a little. Otherwise a few replicas that hang would stop the others.
     pub(super) fn max_lag(&self) -> u64 {
         let bound = self.config.max_apply_lag;
+        // `lag_of_all` is 0 without many groups, so the result is then `bound`.
         let least = if self.hosting.lag_of_all / 2 < bound { bound / 256 } else { 0 };
         bound.saturating_sub(self.hosting.lag_of_all).max(least)
     }
@@ -424,6 +426,7 @@ impl Core {
         let first = batch.entries.first().map(|e| e.index);
         self.pipeline.push(Pending {
             writes: !batch.is_empty(),
+            // 0 stands for a batch that replaces the whole log.
             first: if batch.reset.is_some() { Some(0) } else { first },
             bytes: batch.entries.iter().map(|e| e.data.len() as u64 + ENTRY_OVERHEAD).sum(),
             tick: self.tick,

@@ -16,7 +16,9 @@ pub(super) fn on_changed(core: &mut Core, database: Database) {
     core.status_changed = true;
 }
 
-/// The version to which this leader may raise the program, if all members run `common`.
+/// The version to which this leader may raise the program, if all members run `common`. Migrations
+/// are numbered like program versions: if one up to `common` has not run yet, the result is the
+/// last one that has.
 pub(super) fn limit_program(core: &Core, common: u32) -> u32 {
     let Database { schema, pending, .. } = core.database;
     // A Store that lags may be empty although the state is not.
@@ -35,6 +37,7 @@ pub(super) fn compare(core: &Core) -> Vec<OlderSqlite> {
         } else {
             core.peers[member.raft_id].report.as_ref()?.report.sqlite
         };
+        // Version 0 means that the member reports no SQLite.
         (version > 0).then_some((version, member.node_id))
     };
     let versions = || core.members().iter().filter_map(version);

@@ -2,6 +2,9 @@
 //!
 //! The log can write into files that it has preallocated. A Store in a database cannot, so for such
 //! a Store the free space on its own disk counts too.
+//!
+//! The *reserve* is the free space below which a leader refuses commands. `flow::backpressure`
+//! updates these values, and predicts from them whether a command fits (R19).
 
 use crate::storage::log::FreeSpace;
 use crate::types::{Index, Position, Term};

@@ -52,6 +52,7 @@ impl Election {
     ) -> Option<(StateRole, RaftId)> {
         let now = (raft.term, raft.state, raft.leader_id);
         let before = std::mem::replace(&mut self.seen, now);
+        // A new timeout is drawn whenever the election timer restarts, and at the first call.
         if now != before || raft.election_elapsed == 0 || self.timeout == 0 {
             self.timeout = (base + self.rng.below(base)) as usize;
         }

@@ -10,7 +10,8 @@ use crate::types::{Index, Member, Membership, RaftId};
 /// What a node with many groups decides for this replica (R42). Group 0 learns only of the disk.
 #[derive(Debug, Default)]
 pub(super) struct Hosting {
-    /// The voter that campaigns first, and the number that orders the others.
+    /// The voter that campaigns first, and the seed that orders the others. None unless the group
+    /// is hosted.
     pub(super) order: Option<(RaftId, u64)>,
     /// Whether the writes of the hosted groups are stalled. The batches of this replica cannot show
     /// that: they wait behind those of others, and group 0 seldom has any.
@@ -19,7 +20,8 @@ pub(super) struct Hosting {
     pub(super) lag_of_all: u64,
     /// The members whose nodes are silent, while this replica sleeps without a leader.
     pub(super) silent: Vec<RaftId>,
-    /// This step is a tick of an overloaded node.
+    /// The node is overloaded, so this step leaves out heartbeats that appends make redundant
+    /// (R43).
     pub(super) saves_heartbeats: bool,
     /// The log must be compacted through this index soon; 0: none.
     pub(super) trim_through: Index,
@@ -37,7 +39,8 @@ pub(super) struct Hosting {
     pub(super) slept_until: u64,
     /// This is the group 0 of a node with many groups.
     pub(super) is_catalogue: bool,
-    /// Of group 0: the gravest hold among the other replicas of this node (R57).
+    /// In group 0: the most serious reason for which the replay of another replica keeps this node
+    /// from being ready (R57).
     pub(super) replays: Option<ReplayHold>,
     /// Too many nodes have a replica whose replay a quorum opposes, so none of those replicas stops
     /// a rollout (R57).
@@ -69,8 +72,13 @@ pub(crate) struct Placement {
 }
 
 impl Placement {
-    /// If a removal is cancelled: the next raft id that the group must record to undo it. The
-    /// cancellation has begun a new generation of raft ids, so all earlier placements have a lower one.
+    /// If a removal is cancelled: the `next_raft_id` that the group must record to undo it. None
+    /// otherwise.
+    ///
+    /// A leader ignores a placement whose `next_raft_id` is below that of the group. The upper 32
+    /// bits of a raft id are a generation, and the cancellation has begun a new one. So this value
+    /// is above the `next_raft_id` of all earlier placements, and no leader follows the order to
+    /// remove any more.
     pub(super) fn fence(&self) -> Option<RaftId> {
         (self.is_cancelled && self.to == 0).then(|| self.next_raft_id.saturating_sub(1 << 32) + 1)
     }

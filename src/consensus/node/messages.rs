@@ -336,6 +336,8 @@ impl Node {
                     Level::AtRisk
                 };
                 message.aside.health = vitals::encode_level(level);
+                // In a heartbeat, `applied` carries the index above which followers keep their log
+                // for members that are behind, plus one; 0: none.
                 self.core.hosting.keep_above = stragglers::keep_above(&self.core);
                 message.aside.applied = self.core.hosting.keep_above.map_or(0, |index| index + 1);
             }

@@ -232,7 +232,8 @@ impl Node {
 
             // The caller of a configuration change waits up to an election timeout for a quorum to
             // learn of it. An address change (a normal entry) does not affect votes: no waiting.
-            let deadline = core.after_timeouts(u64::from(entry.kind != EntryKind::Normal));
+            let timeouts = if entry.kind == EntryKind::Normal { 0 } else { 1 };
+            let deadline = core.after_timeouts(timeouts);
             let membership = core.membership.as_ref().filter(|_| membership_changed);
             changes.decide(Position { index, term }, membership, number, deadline);
             if is_control && let Some(reply) = replies.pop() {

@@ -94,7 +94,8 @@ impl SessionLog {
         self.saved.contains_key(&index)
     }
 
-    /// The last index up to `limit` at which the sessions are known.
+    /// The last index up to `limit` at which the sessions are known. Without a copy that early, it
+    /// is `limit` itself, because the sessions were still blank.
     pub(super) fn last_saved(&self, limit: Index) -> Index {
         self.saved.keys().copied().rfind(|index| *index <= limit).unwrap_or(limit)
     }

@@ -152,7 +152,8 @@ impl Boot {
     }
 }
 
-/// The hard state to start with. What the membership or the Store holds is committed.
+/// The hard state to start with. The entries that the membership record or the Store includes are
+/// committed, so the commit index is raised to them.
 fn checked_hard_state(boot: &Boot, store_floor: Index) -> Result<HardState, Error> {
     let membership_index = boot.membership.as_ref().map_or(0, |m| m.index);
     let hs = boot.loaded(membership_index.max(store_floor));

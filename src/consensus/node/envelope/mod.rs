@@ -92,6 +92,7 @@ pub(crate) struct Decision {
 impl Decision {
     /// The payload of its entry.
     pub(crate) fn encode(self) -> Bytes {
+        // `round` is the lower half, and `refused` the upper half, in which 0 stands for None.
         let rest = u64::from(self.round) | u64::from(self.refused.unwrap_or(0)) << 32;
         payload(REFUSALS, DECISION, [self.index, rest].map(u64::to_le_bytes).as_flattened())
     }

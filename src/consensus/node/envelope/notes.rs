@@ -3,6 +3,9 @@
 //! - The bytes are those that the generated encoder writes.
 //! - Input that this code does not expect is left to the generated decoder, so the result is always
 //!   the one that the generated decoder would return.
+//!
+//! The *notes* are the metadata that a leader puts behind the commands of an entry. A *run* in them
+//! is a range of consecutive sequence numbers. The numbers below are the protobuf field numbers.
 
 use prost::{DecodeError, Message as _};
 

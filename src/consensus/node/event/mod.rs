@@ -228,7 +228,7 @@ pub(crate) enum Purpose {
     Base,
     /// To store the state as this program writes it, so no file of an earlier run or a peer will do.
     Rewrite,
-    /// For a resync. It moves no leadership, because its target must not lead (R34).
+    /// For a resync. If leadership moves for this snapshot, it never goes to the target (R34).
     Resync,
 }
 

@@ -1,4 +1,14 @@
 //! Predicts free disk space, so that commands are refused before the disk is full (R19).
+//!
+//! The driver measures the disks only from time to time. The prediction subtracts what the entries
+//! accepted since then will take, in the log and in a Store with a database. A leader asks
+//! `refuses` before it appends a command, and a follower asks `remaining_after` before it takes an
+//! append.
+//!
+//! The *reserve* is the free space below which a leader refuses commands. `FreeSpace` has three
+//! levels, from the mildest: `is_low` (below the reserve), `is_critical` and `is_exhausted`. A
+//! *decision* is an entry that settles what happens to an earlier entry for which a Store has no
+//! space (R58).
 
 use std::panic::catch_unwind;
 
@@ -68,7 +78,7 @@ pub(in crate::consensus::node) fn refuses(core: &Core, size: u64) -> bool {
 /// A voter and its free bytes, if there is no quorum without the databases that are short of space.
 /// A leader with more space would fill their reserves, and then could not commit a delete.
 pub(in crate::consensus::node) fn short_voter(core: &Core) -> Option<(NodeId, u64)> {
-    // Only a Store in a database has a disk of its own to measure.
+    // Only a Store in a database has a disk of its own to measure. For any other, return None.
     core.disk.resources.store?;
 
     // A member reports its free bytes only while it is short of space.
@@ -88,6 +98,8 @@ pub(in crate::consensus::node) fn short_voter(core: &Core) -> Option<(NodeId, u6
 /// Whether this command frees space, and fits into the part of the reserve that followers use too.
 pub(in crate::consensus::node) fn may_use_reserve(core: &Core, proposal: &Proposal) -> bool {
     let Some(frees_space) = core.disk.frees_space else { return false };
+    // `frees_space` is the program's function. It gets the command without its key, and a panic in
+    // it counts as false.
     let keyed = envelope::split_key(&proposal.data).filter(|_| proposal.keyed);
     let command = keyed.map_or(&proposal.data[..], |(.., command)| command);
     !core.disk.store_wait.is_overdue

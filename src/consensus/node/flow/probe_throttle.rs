@@ -32,6 +32,8 @@ pub(in crate::consensus::node) fn throttle(core: &mut Core, append: &mut Message
     let index = append.index;
     let sent = core.tick;
     let peer = core.peers.entry(append.to);
+    // A new probe keeps its entries. A repeat keeps them only if the peer has responded and the
+    // pause is over, and the pause then doubles.
     let pause = match peer.probe.filter(|last| (last.term, last.index) == (term, index)) {
         None => core.limits.heartbeat_tick,
         Some(last) if last.answered && sent >= last.sent + last.pause => {

@@ -50,8 +50,9 @@ impl ApplyProgress {
         self.state == StoreState::Behind && !is_restoring(core)
     }
 
-    /// A leader whose Store waits for a query is behind, but keeps leading: the followers answer
-    /// their callers themselves, and the wait ends at the client's deadline (R39).
+    /// A query holds the state of the Store, so applies wait. On a leader, this restarts the timers
+    /// by which it would step down: the followers answer their callers themselves, and the wait
+    /// ends at the deadline of the query (R39).
     pub(in crate::consensus::node) fn on_lent(&mut self, core: &Core) {
         if core.is_leader() && core.tick - self.moved_at >= core.limits.election_tick / 2 {
             self.moved_at = core.tick;

@@ -1,4 +1,18 @@
 //! Which peers are alive and keep up, according to their records in `peers`.
+//!
+//! Membership changes, leadership transfers and the status ask these methods. Most of them are
+//! meaningful only on a leader:
+//!
+//! | method | the member |
+//! | --- | --- |
+//! | `is_active` | has sent a message within an election timeout |
+//! | `has_caught_up` | has recently reached the end of the log (`membership::catch_up`) |
+//! | `acknowledges` | is active, and has the whole log or has caught up |
+//! | `answers` | acknowledges, and was heard since this replica last slept |
+//! | `keeps_up` | acknowledges, or is active and at least makes progress |
+//! | `has_applied` | has a Store that applies what is committed |
+//!
+//! `Peer::heard` is None for a peer that was never heard, and None compares as less than any tick.
 
 use raft_rs::{ProgressState, StateRole};
 

@@ -45,7 +45,8 @@ impl Mesh {
 
         let last_asked = std::mem::replace(&mut self.asked, core.tick);
         for link in &mut self.links {
-            // Further probes count against a link only while the leader hears both of its ends.
+            // Further probes count against a link only while the leader hears both of its ends. The
+            // minimum is None if an end was never heard, and None is below every tick.
             let heard = core.peers[link.ends.0].heard.min(core.peers[link.ends.1].heard);
             if link.unanswered == 0 || heard >= Some(last_asked) {
                 core.status_changed |= link.unanswered == MAX_UNANSWERED;

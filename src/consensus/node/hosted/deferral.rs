@@ -49,6 +49,7 @@ impl Node {
     /// Whether the end of the pending writes would commit and apply nothing (R42).
     fn awaits_only_a_peer(&self) -> bool {
         let core = &self.core;
+        // None means that no entry is being written, or that something waits for a pending batch.
         let Some(first) = core.pipeline.first_unawaited() else { return false };
         let awaits_disk = core.commit() >= first
             || core.store.apply_barrier > core.pipeline.durable()

@@ -4,6 +4,10 @@
 //! An idle replica *sleeps*: it gets no ticks, and sends no heartbeats. When it runs again,
 //! [`Node::pass_time`] adds the ticks at once. What the heartbeats would have brought meanwhile comes
 //! from the *pulses*, which the nodes exchange once for all their groups.
+//!
+//! The *catalogue* is the state of group 0, which lists the groups and their replicas. To *trim* is
+//! to take a snapshot and compact the log early, because all groups share one log. A *hold* is a
+//! reason for which the replay of a replica keeps its node from being ready (R57).
 
 pub(crate) mod buffers;
 pub(crate) mod deferral;
@@ -209,7 +213,7 @@ impl Node {
         self.core.raw.raft.leader_id
     }
 
-    /// For how many ticks the leader has sent nothing.
+    /// For how many ticks the leader has sent nothing. `u64::MAX` if it was never heard.
     pub(crate) fn leader_silence(&self) -> u64 {
         self.core.silent_ticks(self.leader_raft_id()).unwrap_or(u64::MAX)
     }
@@ -250,6 +254,7 @@ impl Node {
         let core = &mut self.core;
         let newest = snapshots::readable(core).filter(|_| !core.keeps_history());
         if let Some(position) = newest.map(|meta| meta.position) {
+            // The file is readable. Marking it as lost makes the policy take a new snapshot.
             snapshots::on_unreadable(core, position);
         }
         core.persist_record();

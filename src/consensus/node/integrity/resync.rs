@@ -49,8 +49,9 @@ struct Pause {
     /// Answered when the installation is irrevocable, or the pause ends without one. The pause also
     /// ends if the caller goes away.
     outcome: Reply<()>,
+    /// The jobs that are kept from the Store, in order.
     jobs: Vec<Effect>,
-    /// The snapshot, once its file is durable here, and its source.
+    /// The snapshot, once its file is durable here, with its sessions and its source.
     received: Option<(SnapshotMeta, Sessions, NodeId)>,
     /// The last tick at which the resync or the log made progress.
     progress_tick: u64,
@@ -198,13 +199,15 @@ pub(crate) fn sources(
         }
         Some(difference) => difference.majority.clone(),
     };
+    // A leader of 0 means that none is known.
     sources.retain(|source| *source != node && *source != 0);
     // The leader comes last, because its snapshot may need a transfer (R41).
     sources.order_by_key(|source| *source == leader);
     Ok(sources)
 }
 
-/// On a leader, returns its last index, after appending an empty entry if that is `above`.
+/// On a leader, returns an index of its log that is higher than `above`. If the log ends at
+/// `above`, this appends an empty entry, so that the source can take a snapshot above the pause.
 fn advance(core: &mut Core, above: Index) -> Result<Index> {
     // `above` is committed, so a leader whose log is shorter has been deposed.
     if !core.is_leader() || core.stopping || core.last_index() < above {
@@ -247,6 +250,8 @@ fn install(
     snapshots.set_newest(&meta);
     core.raw.mut_store().set_snapshot(meta.clone());
 
+    // The install goes right behind the jobs that the snapshot covers. All jobs are held until the
+    // batch `apply_barrier`, which records the snapshot, is durable.
     jobs.append(&mut core.store.held);
     let at = if zoo::has(Bug::ResyncCoversLater) { jobs.len() } else { split(&mut jobs, index) };
     jobs.insert(at, Effect::Store(Job::Install { meta: Box::new(meta) }));
@@ -291,7 +296,8 @@ fn compact(core: &mut Core, index: Index, mut batch: LogBatch) -> u64 {
     backpressure::count_compaction(core, index);
     let through = core.raw.mut_store().compact(index);
     core.sessions.forget_below(index);
-    // Older files are needed until the batch is durable. The end of the installation deletes them.
+    // `keep_snapshot: 0` deletes no file: older snapshots are needed until the batch is durable.
+    // The end of the installation deletes them.
     core.out.push(Effect::Compact { through, keep_snapshot: 0 });
     number
 }

@@ -8,6 +8,9 @@
 //!   then treats as urgent.
 //! - A staged backup is deleted when its entry is compacted, which is urgent anyway (R27).
 //!
+//! The driver reads the files, and reports each damaged one, which becomes a *finding* here.
+//! *Urgent* means that `snapshots::policy` takes a snapshot without waiting for the log to grow.
+//!
 //! A hosted group has no schedule: the pass of group 0 reads its files, and only damage wakes it.
 //!
 //! Invariants:
@@ -41,7 +44,8 @@ const REPLACED: &str = "a damaged file was replaced";
 struct Finding {
     file: FileId,
     what: String,
-    /// The generation of the newest snapshot when the damage was found.
+    /// `Snapshots::generation` when the damage was found. It changes with each new snapshot, even
+    /// at the same position.
     generation: u64,
     /// The last report about the repair.
     state: Option<Repair>,
@@ -121,7 +125,8 @@ impl Scrub {
         let Some(period) = core.checks.scrub_every.filter(|_| has_files) else { return false };
         match self.schedule {
             Schedule::First => {
-                // Members that have started together begin one after the other.
+                // Members that have started together begin one after the other: with three members
+                // and a long period, after 100, 200 and 300 seconds.
                 let members = core.members();
                 let rank = members.iter().position(|m| m.raft_id == core.raft_id()).unwrap_or(0);
                 let latest = core.config.ticks(period.min(FIRST_WITHIN));
@@ -205,7 +210,9 @@ impl Scrub {
             core.status_changed = true;
         }
 
-        // The snapshot policy treats a snapshot through `damaged_through` as urgent.
+        // `damaged_through` asks the snapshot policy for a snapshot and a compaction through that
+        // index. A damaged snapshot needs one if it holds the initial state, or lies above the
+        // newest snapshot. A damaged segment needs one through the index that the log has named.
         let has_snapshot = snapshots.newest() > 0;
         let is_initial = |f: &Finding| matches!(f.file, FileId::Snapshot(_)) && !has_snapshot;
         let coverable = snapshots.newest() + 1..=core.store.emitted;

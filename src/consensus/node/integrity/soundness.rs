@@ -2,6 +2,10 @@
 //!
 //! `comparison` finds the differences, defines the *verdict*, and draws the consequences. This
 //! module holds that state, and writes it behind the membership record of the log.
+//!
+//! A *move* replaces one replica of a hosted group by another. A *side* is a set of members with
+//! equal states. The *membership record* is the part of the log that holds the members;
+//! `Core::record` calls `Soundness::extend` whenever it writes that record.
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -50,9 +54,10 @@ pub(super) enum Backup {
 pub(in crate::consensus::node) struct Soundness {
     pub(super) verdict: Verdict,
     pub(super) replies: Replies,
-    /// Whether the log's record holds the verdict. It also holds the end of a difference, so that a
-    /// member which has missed that cannot bring it back, and the last agreement, after which a copy
-    /// is no second opinion.
+    /// Whether the membership record includes the verdict. Once set, this stays set after the
+    /// difference has ended, so that a member with an older verdict cannot bring the difference
+    /// back. It is also set by a comparison in which all members agree, because `agreed_at` decides
+    /// which copies count towards a majority.
     is_recorded: bool,
     /// Whether that record is out of date.
     pub(super) is_changed: bool,
@@ -72,7 +77,8 @@ pub(in crate::consensus::node) struct Soundness {
     pub(super) backup: Backup,
 }
 
-/// What [`Soundness::extend`] has added to a membership record.
+/// Reads what [`Soundness::extend`] has appended to a membership record. The default if the record
+/// cannot be decoded.
 pub(crate) fn extension(record: &[u8]) -> RecordExtension {
     let extension = RecordExtension::decode(record).ok();
     extension.filter(|_| !zoo::has(Bug::VerdictForgotten)).unwrap_or_default()

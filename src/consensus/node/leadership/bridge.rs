@@ -12,6 +12,10 @@
 //!   comes to rest.
 //! - The former leader reports the link as broken until one of its own pings is answered. Until
 //!   then, no optional transfer goes to either end.
+//!
+//! Probes travel as attachments of heartbeat responses. The `true` in `Ask`, `Ping` and `Pong` has
+//! no meaning: a protobuf variant needs a value. `health::mesh` uses the same probes to watch the
+//! links between followers.
 
 use prost::Message as _;
 

@@ -103,8 +103,9 @@ impl Failover {
             return true;
         }
 
-        // The candidate would vote for this node, too. If both won a pre-vote, they could split the
-        // vote, so the one that is ahead in the order campaigns instead of answering.
+        // With equal logs, the candidate would vote for this node, too. If both won a pre-vote,
+        // they could split the vote, so the one that is ahead in the order campaigns instead of
+        // answering. A pre-vote carries the candidate's next term, hence the `- 1`.
         let is_equal =
             (m.term - 1, m.log_term, m.index) == (raft.term, log.last_term(), log.last_index());
         let is_ahead = rank(core, core.raft_id()) < rank(core, from);
@@ -148,7 +149,7 @@ impl Vacancy {
         Self { gone, due: turn(core, &[gone]), ends: core.tick + core.limits.election_tick }
     }
 
-    /// Schedules the campaign for this tick, unless it is due earlier.
+    /// Moves the campaign forward to this tick, unless it is due earlier. None changes nothing.
     fn advance(&mut self, due: Option<u64>) {
         self.due = self.due.into_iter().chain(due).min();
     }
@@ -171,6 +172,7 @@ fn may_campaign(core: &Core) -> bool {
 /// groups, each has an order of its own, so that their leaders spread over the nodes.
 fn rank(core: &Core, raft_id: RaftId) -> impl Ord + use<> {
     let member = core.members().iter().find(|m| m.raft_id == raft_id);
+    // The lowest tuple campaigns first. False sorts before true, so `first` precedes the others.
     let place = core.hosting.order.map(|(first, seed)| (raft_id != first, mix(seed, raft_id)));
     (Reverse(member.map(Member::leader_weight)), place, raft_id)
 }

@@ -224,6 +224,8 @@ impl Leadership {
         let differs = core.is_avoided(core.raft_id());
 
         // How long the problem has lasted, and for how many election timeouts it is tolerated.
+        // `u64::MAX` stands for a problem without a known start. It counts from the election,
+        // below.
         let (ticks, timeouts) = match state {
             _ if differs => (u64::MAX, 0),
             _ if full || uncallable => (u64::MAX, HANGING_TIMEOUTS),

@@ -34,7 +34,8 @@ impl Preference {
         let tick = core.tick;
         let timeout = core.limits.election_tick;
 
-        // A voter that has stepped down for a slow snapshot has not failed as leader (R41).
+        // `followed.0` is the previous leader. If that was the target, and it has stepped down for
+        // a slow snapshot, it has not failed as leader (R41).
         let took_over = core.is_new_leader() && core.election.followed.0 == self.target;
         if took_over && core.peers[self.target].has_slow_snapshot() {
             self.attempts = 0;
@@ -56,6 +57,7 @@ impl Preference {
         for (weight, id) in heavier {
             let since = *core.peers.entry(id).preferred_since.get_or_insert(tick);
             if tick - since >= (WAIT_TIMEOUTS << attempts(id)) * timeout {
+                // The highest weight wins, and then the highest raft id.
                 best = best.max(Some((weight, id)));
             }
         }

@@ -1,5 +1,10 @@
 //! Measures how well members keep up with the log, in rounds (Raft thesis, section 4.2.1). On that
 //! basis a leader promotes learners that have caught up and, if configured, removes dead voters.
+//!
+//! A *round* begins with the last index of the log as its target, and ends when the member has
+//! acknowledged that index. If that took less than an election timeout, the member has *caught up*.
+//! An *apply round* does the same for the commit index and the Store of the member, without a time
+//! limit. `Changes::tick` calls this module on a leader.
 
 use raft_rs::ProgressState;
 
@@ -44,7 +49,7 @@ pub(super) fn advance_rounds(core: &mut Core) {
         }
 
         let round = peer.apply_round.get_or_insert(ApplyRound { target: commit, reached: None });
-        if peer.applied >= Some(round.target) {
+        if peer.applied.is_some_and(|applied| applied >= round.target) {
             *round = ApplyRound { target: commit, reached: Some((round.target, tick)) };
         }
     }

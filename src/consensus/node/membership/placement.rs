@@ -1,5 +1,9 @@
 //! Brings the members of a hosted group in line with those that the catalogue lists (R42, R44).
 //!
+//! The *catalogue* is the state of group 0, and the *placement* is what it wants of this group. A
+//! *move* removes the replica `from` and adds the replica `to`. Either may be 0 for none, and a
+//! move without `to` is a *removal*. `Changes::tick` calls `follow` on a leader.
+//!
 //! The catalogue gives each new replica of a group a higher raft id than all before. So a leader
 //! whose node has applied only an older catalogue undoes nothing. Invariants:
 //! - A raft id is admitted only if it is above every id that the group has ever had.
@@ -30,6 +34,8 @@ pub(super) fn follow(core: &mut Core, leadership: &mut Leadership) -> bool {
     // The members are those that the catalogue lists, so only the end of a move can remain.
     let is_listed = missing(core).is_none() && unlisted(core).count() == 0;
     let placement = &core.hosting.placement;
+    // A cancelled removal is undone by an entry that raises `next_raft_id`. After that entry,
+    // `is_reached` ignores the older placement that ordered the removal.
     if let Some(fence) = placement.fence()
         && is_listed
         && !core.is_released(placement.from)
@@ -60,7 +66,7 @@ pub(super) fn follow(core: &mut Core, leadership: &mut Leadership) -> bool {
         Ok(Verdict::Append(plan)) => propose(core, plan).map(|()| true),
         Ok(Verdict::TransferFirst(mut to)) => {
             to.retain(|id| !core.is_avoided(*id));
-            // Of equal voters the last one is chosen.
+            // Of equal voters the last one is chosen, so the preferred leader is sorted to the end.
             to.order_by_key(|id| *id == core.hosting.placement.leader);
             leadership.force_transfer(core, &to).map(|()| false)
         }

@@ -173,6 +173,8 @@ impl<'a> Planner<'a> {
             return Some(Err(error));
         }
 
+        // A directory that was admitted at the tick `at` and not heard since may still be starting.
+        // `heard` is None if it was never heard, which compares as less than any tick.
         let starts = |at| peer.heard < Some(at) && core.tick - at <= STARTUP_TIMEOUTS * timeout;
         let may_run =
             core.silent_ticks_as_leader(id) <= timeout || peer.admitted.is_some_and(starts);
@@ -198,6 +200,7 @@ impl<'a> Planner<'a> {
     /// Adds a learner, which is promoted once it has caught up unless `learner_only` is set.
     fn plan_add(&self, node_id: NodeId, addr: &str, learner_only: bool) -> Result<Verdict, Error> {
         let Some(known) = self.membership.by_node(node_id) else {
+            // Incarnation 0 marks a member whose data directory has not joined yet.
             let expected = joiner(node_id, Incarnation::from_u128(0), addr, learner_only);
             check_new(&expected)?;
             let raft_id = next_raft_id(self.membership);
@@ -439,6 +442,7 @@ fn record(known: &Member, wanted: Member) -> Verdict {
     if *known == wanted {
         return DONE;
     }
+    // A `next_raft_id` of 0 leaves the counter as it is.
     let change = pb::MembershipChange { upsert: vec![wanted.to_pb()], next_raft_id: 0 };
     Verdict::Append(Plan::Record(change))
 }

@@ -1,6 +1,10 @@
 //! Appends the entry that raises the version of the user's program ahead of the commands and wakes
 //! that should see it (R22, R51). `versions` decides how far the version may rise.
 //!
+//! `Changes::poll_versions` calls this on a leader whose program is newer than the version in the
+//! log. A *wake* is the no-op entry that a timer appends. A *raise* is an entry without commands
+//! whose metadata names the new version.
+//!
 //! Invariants:
 //! - Nothing waits for the commit of that entry, because its place in the log is enough.
 //! - Commands wait for other members only in a term that began before the first command of a new or
@@ -68,7 +72,8 @@ impl Raise {
     }
 }
 
-/// For how many election timeouts the first commands wait for what delays the raise now.
+/// For how many election timeouts the first commands wait for the raise: one if a member has not
+/// reported its version, `MAX_WAIT_TIMEOUTS` if another change must come first, and otherwise none.
 fn patience(core: &Core, is_blocked: bool) -> u64 {
     if !core.hosting.is_hosted() && versions::lowest(core, |v| v.program).is_none() {
         return 1;

@@ -15,8 +15,9 @@ use crate::consensus::node::envelope::Packer;
 use crate::error::Error;
 use crate::types::{BackupId, Index};
 
-/// A resume needs the index of a group's last restore (R60). The sessions hold that index, but are
-/// not stored while they are blank. So an entry first gives them the lowest agreed time.
+/// Makes sure that the sessions of a hosted group are not blank before a restore. They hold the
+/// index of the last restore, which a resume needs (R60), and blank sessions are not stored. So
+/// this appends an entry without commands whose time is 1, the lowest agreed time.
 pub(super) fn prepare(core: &mut Core) -> Result<(), Error> {
     let is_needed = core.hosting.is_hosted() && core.protocol() >= RESTORE_RECORDS;
     if !is_needed || !core.sessions.current.is_blank() {
@@ -51,6 +52,9 @@ pub(in crate::consensus::node) fn delete_backups(core: &mut Core) {
     }
 
     let known = &mut core.replacements;
+    // A backup file is named after the membership index at which it was sent. The oldest entry in
+    // the log gives the lowest one that is still needed. Without such an entry, only a backup for
+    // the current membership can still be restored.
     let below = known.entries.values().next().map_or(current, |backup| backup.membership);
     if below > known.deleted_below && core.store.emitted >= current {
         known.deleted_below = below;

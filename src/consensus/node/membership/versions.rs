@@ -135,7 +135,7 @@ pub(super) fn raise_protocol(core: &mut Core) -> bool {
 /// The lowest version among the members that have joined. None if one is unknown or silent.
 pub(super) fn lowest(core: &Core, version: impl Fn(Versions) -> u32) -> Option<u32> {
     let joined = core.members().iter().filter(|m| m.has_joined()).map(|m| m.raft_id);
-    // None sorts before every version.
+    // None sorts before every version, so one unknown version makes the minimum None.
     joined.map(|id| of(core, id).filter(|_| core.is_active(id)).map(&version)).min()?
 }
 

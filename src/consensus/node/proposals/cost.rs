@@ -4,7 +4,8 @@
 //! apart: smaller batches do not relieve a Store whose time goes into syncs, they overload it.
 //! So the estimate is a straight line through the sizes and times of the recent batches.
 //!
-//! All times are in seconds.
+//! If 10 commands take 6 ms and 50 take 10 ms, a command costs 0.1 ms, and a batch 5 ms on top.
+//! `pacing` and `shedding` use the result. All times are in seconds.
 
 use crate::consensus::node::event::Work;
 

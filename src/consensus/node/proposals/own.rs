@@ -1,5 +1,9 @@
 //! This node's session: sequence numbers for the retryable commands of its local callers (R23).
 //!
+//! A command is *open* while this node keeps a second reply handle for it, the *twin*: after it was
+//! forwarded, or when its outcome is unknown. The first of the two handles to answer counts.
+//! `settled` is the lowest number that this node may still retry.
+//!
 //! Invariants:
 //! - A command keeps its number while a copy of it may be in flight. If it certainly had no effect,
 //!   it gets a new one.
@@ -123,7 +127,8 @@ impl Own {
         Some(proposal)
     }
 
-    /// Whether the local Store has applied a queued command, or is about to.
+    /// Whether the local Store has applied a queued retry, or is about to. A queued command with a
+    /// number is open until then, or until its caller has gone.
     pub(super) fn is_applied(&self, proposal: &Proposal) -> bool {
         self.number_of(proposal).is_some_and(|number| !self.open.contains(number))
     }

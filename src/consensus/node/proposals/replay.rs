@@ -63,6 +63,8 @@ impl Replay {
             self.target.get_or_insert(core.commit());
         }
 
+        // A membership at index 1 is that of the bootstrap. From there on, the wait lasts until
+        // more than half of the members that are meant to vote do so (R48).
         if let Some(m) = core.membership.as_ref().filter(|m| self.awaits_voters || m.index == 1) {
             let members = m.members.iter().filter(|member| !member.learner_only).count();
             self.awaits_voters = 2 * m.conf_state.voters.len() <= members;

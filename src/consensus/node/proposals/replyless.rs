@@ -3,6 +3,10 @@
 //!
 //! Invariant: such a caller learns that its command was applied only after the Store has passed the
 //! entry. A committed command is not applied if every Store fails at it, and it is skipped (R3).
+//!
+//! `release` then calls `leave_to_twin`, which leaves the answer to the second reply handle of the
+//! command, if it has one. `leave_undecided` is used where this node cannot be sure that the
+//! command was applied: the outcome is then unknown, unless that second handle answers.
 
 use std::collections::VecDeque;
 

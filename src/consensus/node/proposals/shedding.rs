@@ -1,5 +1,9 @@
 //! Decides which of the commands that a leader holds are refused, and which may pass a list (R69).
 //!
+//! A command is *held* while `pacing` keeps it in the queue. A *list* is a set of commands that
+//! were proposed together, and must keep their order. A *portion* is the amount of work that
+//! `pacing` appends at a time.
+//!
 //! A queue that grows serves each command just before its deadline, and the reply comes too late.
 //! So once a command has missed its deadline, or clearly will, the leader is *overloaded*: it
 //! refuses each held command that has just about the time left that its way through the log would

@@ -32,8 +32,9 @@ impl Checkpoint {
         self.keep_until = core.after_timeouts(KEEP_TIMEOUTS);
     }
 
-    /// Whether a checkpoint would delete a file that is still useful. Once the log above the file
-    /// is larger than the file, a new snapshot is cheaper.
+    /// Whether a checkpoint would delete a file that is pinned for a peer, or was used recently. A
+    /// recent use stops counting once the log above the file exceeds both the file and
+    /// `Config::snapshot_bytes`, because a new snapshot is then cheaper to send.
     pub(super) fn is_file_in_use(&self, core: &Core) -> bool {
         let Some(meta) = core.cache().snapshot_meta() else { return false };
         let limit = core.config.snapshot_bytes.max(meta.size);
@@ -56,6 +57,7 @@ impl Snapshots {
     pub(in crate::consensus::node) fn on_checkpoint_declined(&mut self, core: &mut Core) {
         core.store.syncs = false;
         self.capturing = false;
+        // The snapshot need not wait for the pause that the checkpoint may have begun.
         self.schedule.pressure_after = 0;
     }
 
@@ -85,6 +87,7 @@ impl Snapshots {
             return;
         }
 
+        // The size is 0, because a checkpoint has no file.
         self.advance(index, 0);
         // If a snapshot has just failed, the status keeps reporting why.
         if core.tick >= self.schedule.retry_after {

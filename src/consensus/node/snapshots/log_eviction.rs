@@ -1,7 +1,17 @@
-//! Evicts applied log entries from memory, so that memory follows the state and not the log (R28).
+//! Drops old log entries from memory, and reads them back from disk for a peer that lags (R28).
 //!
-//! A node evicts entries only if its log can read them back, which a leader does for a peer that
-//! needs them. Invariants:
+//! The engine reads entries from `LogCache`, a copy of the log in memory, which would otherwise
+//! grow until the next compaction. An *evicted* entry is still in the log on disk, and the cache
+//! keeps only its term and size. The cache calls that *unloaded*. The *window* is how many bytes of
+//! applied entries may stay in memory. It is None if the log cannot read entries back, and then
+//! nothing is evicted.
+//!
+//! `Node` calls `tick` and `poll`. If a peer needs an evicted entry, a leader takes these steps:
+//! 1. `read_back_for` emits `Effect::ReadLog`.
+//! 2. `on_log_read` puts the entries into the cache for that peer, and lets the engine send them.
+//! 3. `tick` frees them once the peer has acknowledged them.
+//!
+//! Invariants:
 //! - Only entries that are durable here and were queued for the Store are evicted.
 //! - At most one read is outstanding. A peer gets the next one once it has acknowledged most of the
 //!   previous one.
@@ -22,12 +32,13 @@ use crate::types::{Entry, Index, RaftId};
 /// gets a snapshot instead.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The eviction window is for the entries that a leader's peers lack. Of the other entries,
-/// `1 / SPARE_SHARE` of the window stays in memory, so that a new leader rarely needs its disk.
+/// Only the entries that a peer of this leader lacks may fill the whole window. Of the entries that
+/// no peer lacks, and on a follower, `1 / SPARE_SHARE` of the window stays in memory. With those, a
+/// follower that becomes leader rarely has to read its disk.
 const SPARE_SHARE: u64 = 4;
 
-/// Between ticks, entries are evicted whenever the log has grown by this many bytes. A fast disk
-/// takes several windows in one tick.
+/// Between ticks, entries are evicted whenever the log has grown by this many bytes. Evicting only
+/// on ticks would be too late, because a fast disk can write several windows in one tick.
 const STEP: u64 = 1 << 20;
 
 /// When entries are evicted next, and the outstanding read of evicted entries.
@@ -75,13 +86,18 @@ impl LogEviction {
         let Some(window) = core.limits.eviction_window else { return };
 
         let log = &core.raw.raft.raft_log;
+        // An entry may go once it is durable and queued for the Store, which the engine calls
+        // applied.
         let mut through = log.persisted.min(log.applied);
         if zoo::has(Bug::UnloadUnapplied) {
             through = log.persisted;
         }
 
+        // `replicated` is the index up to which no member lacks an entry. A follower sends no
+        // entries, so there it equals `through`.
         let members = core.members().iter().filter(|_| core.is_leader());
         let replicated = members.map(|m| core.matched(m.raft_id)).fold(through, Index::min);
+        // Each call evicts up to the index, but keeps the given number of bytes below that index.
         core.raw.mut_store().unload(through, window);
         core.raw.mut_store().unload(replicated, window / SPARE_SHARE);
     }
@@ -89,6 +105,8 @@ impl LogEviction {
     /// Starts a read for a peer whose next entry is evicted. Until it completes, the engine sends
     /// that peer empty appends, which also reveal whether the peer has lost entries.
     fn read_back(&mut self, core: &mut Core) {
+        // Usually there is nothing to read: all evicted entries are compacted or known to be
+        // unreadable, or every peer is past them.
         let evicted = core.cache().unloaded_through();
         if !core.is_leader()
             || evicted <= core.cache().gone_through()
@@ -97,6 +115,7 @@ impl LogEviction {
             return;
         }
 
+        // The loop counts positions, because `read_back_for` borrows all of `core` mutably.
         for at in 0..core.members().len() {
             if let Some(peer) = core.members().get(at).map(|member| member.raft_id) {
                 self.read_back_for(core, peer);
@@ -104,6 +123,7 @@ impl LogEviction {
         }
     }
 
+    /// Starts a read if the next entry for this peer is evicted, and the peer is ready for more.
     fn read_back_for(&mut self, core: &mut Core, peer: RaftId) {
         let Some(p) = core.progress(peer) else { return };
         let from = p.next_idx;
@@ -112,8 +132,11 @@ impl LogEviction {
             return;
         }
 
+        // The entries of the next read replace those of the last one in the cache. So the read
+        // waits until the unacknowledged entries are at most a quarter of the window.
         let in_flight = if probing { 0 } else { core.cache().bytes_between(p.matched, from - 1) };
-        if Some(in_flight * 4) <= core.limits.eviction_window
+        let has_room = core.limits.eviction_window.is_some_and(|window| in_flight * 4 <= window);
+        if has_room
             && self.reading.is_none()
             && core.is_active(peer)
             && !pins::withholds_entries(core, peer)
@@ -121,13 +144,17 @@ impl LogEviction {
             self.reading = Some(Reading { peer, from, since: core.tick, failure: None });
             core.out.push(Effect::ReadLog { from });
         }
-        // Pause the probe here: the engine does so only after sending entries, and it sent none.
+        // In the Probe state, the engine sends one append and then pauses until the response. It
+        // pauses only after an append with entries, and this peer gets empty ones. So the pause is
+        // set here, and `on_log_read` ends it.
         if probing && let Some(p) = core.raw.raft.mut_prs().get_mut(peer) {
             p.pause();
         }
     }
 
-    /// Retries a failed read. The cause may be transient, such as a lack of file descriptors.
+    /// Reviews the outstanding read on each tick: forgets it if it is no longer needed, gives up
+    /// after `READ_TIMEOUT`, and repeats it if it has failed. The cause may be transient, such as a
+    /// lack of file descriptors.
     fn retry_read(&mut self, core: &mut Core) {
         let Some(mut reading) = self.reading.take() else { return };
         let from = reading.from;
@@ -146,6 +173,8 @@ impl LogEviction {
         self.reading = Some(reading);
     }
 
+    /// Takes the result of `Effect::ReadLog`, and sends the entries to the peer that waits for
+    /// them.
     pub(in crate::consensus::node) fn on_log_read(
         &mut self,
         core: &mut Core,
@@ -177,6 +206,8 @@ impl LogEviction {
 }
 
 impl Reading {
+    /// Marks all evicted entries as unreadable. The engine then treats them as compacted, and sends
+    /// a snapshot to a peer that needs one of them.
     fn give_up(self, core: &mut Core, reason: &str) {
         slog::warn!(core.logger, "log entries cannot be read back from disk, so a peer gets a \
             snapshot instead: check the disk";

@@ -12,6 +12,11 @@
 //! - `stragglers`: keeping the log for members that have fallen behind on full disks.
 //! - `log_eviction`: dropping applied entries from memory, and reading them back.
 //!
+//! A local snapshot goes through these steps:
+//! 1. `maybe_capture` queues `Job::Capture`, and the Store writes the file.
+//! 2. `on_built` writes the *record*, which names the snapshot in the log.
+//! 3. `on_recorded` makes it the newest snapshot. Only now may it be sent, and the log compacted.
+//!
 //! Invariant: if the file of a snapshot is unreadable, it is not sent again, and another snapshot
 //! is taken, at the same index if necessary. Until that one is durable and recorded, the old file,
 //! its record and the log above it are kept.
@@ -69,7 +74,7 @@ pub(super) struct Snapshots {
     unrecorded: Option<unrecorded::Unrecorded>,
     /// Whether the next poll tries to compact the log.
     compaction_due: bool,
-    /// The last request to delete snapshot files.
+    /// The last request to delete snapshot files, so that it is not repeated on each tick.
     deleted: Option<Obsolete>,
     /// Whether an older snapshot is damaged, so that none is kept as a fallback (R36).
     spare_is_damaged: bool,
@@ -162,6 +167,7 @@ impl Snapshots {
         }
         self.checkpoint.keep_file(core);
         for (index, purpose, reply) in std::mem::take(&mut self.requests) {
+            // `Rewrite` accepts only a file that this run of the program has written.
             match readable(core).filter(|_| self.is_own || purpose != Purpose::Rewrite) {
                 Some(meta) if meta.position.index >= index => reply.send(Ok(meta.clone())),
                 _ if reply.is_closed() => {}
@@ -232,6 +238,7 @@ impl Snapshots {
 
     /// This percentage of a snapshot has arrived from a peer. None if the transfer has ended.
     pub(super) fn on_receiving(&mut self, core: &mut Core, from: RaftId, percent: Option<u8>) {
+        // The end of one peer's transfer must not erase the progress of another peer's.
         let other = self.receiving.filter(|(sender, _)| *sender != from);
         self.receiving = percent.map(|p| (from, p.min(100))).or(other);
         if percent.is_some() {

@@ -1,5 +1,9 @@
 //! Pins a snapshot and the log above it for a peer that has received a part of it (R24).
 //!
+//! `transfer` creates a *pin* when a transfer makes progress, and `retention` spares what is
+//! pinned. The pins are reviewed on each tick. "With a database" means that the Store takes
+//! checkpoints, and that the log can evict entries from memory.
+//!
 //! The peer can resume only the same file, and needs the log above it afterwards. So the leader
 //! keeps offering the pinned snapshot even if there is a newer one. A pin is released when:
 //! - The peer has the snapshot and the entries that were committed during the transfer. With a
@@ -43,6 +47,8 @@ impl Pin {
         self.size.min(core.config.max_apply_lag.saturating_mul(factor))
     }
 
+    /// Whether none of the reasons for a release in the module doc applies. `Snapshots::on_sent`
+    /// handles the unreadable file.
     fn is_needed(&self, core: &Core, to: RaftId) -> bool {
         let Some(progress) = core.progress(to) else { return false };
         let recent = core.time_since(self.progressed) < RESUME_WITHIN;
@@ -152,6 +158,7 @@ fn follow_peer(core: &mut Core, to: RaftId) {
     let is_far = emitted.saturating_sub(matched) > core.config.snapshot_trailing_entries
         || core.bytes_emitted_after(matched) > core.config.snapshot_trailing_bytes
         || withholds_entries(core, to);
+    // While a transfer runs or the applied index is unknown, 0 leaves the pin where it is.
     let applied = core.applied_by(to).filter(|_| core.peers[to].transfer.is_none());
     let applied = applied.unwrap_or(0).min(matched);
 

@@ -2,6 +2,10 @@
 //!
 //! One is taken when the log has grown enough, the disk is nearly full, the last attempt failed,
 //! the newest snapshot is lost, or a peer or a caller needs one. At most one is taken at a time.
+//!
+//! `Node::poll` calls `maybe_capture`. A *checkpoint* lets a durable Store sync its own state, and
+//! writes no file. So it serves only to compact the log: whenever there is a `Need` for a file, a
+//! snapshot is taken. A snapshot that is due may still wait for its *turn*, which `slow` decides.
 
 use super::slow::{Need, Turn};
 use super::{RETRY_TIMEOUTS, Snapshots, pins, retention};
@@ -32,12 +36,14 @@ pub(super) struct Schedule {
     /// The earliest tick for a periodic snapshot. After a snapshot was taken for a peer, the next
     /// one waits, so that the transfer can begin and pin its file (R24).
     pub(super) periodic_after: u64,
-    /// A snapshot has waited for its turn, and begins again in the next poll. Its first attempt has
-    /// advanced the ticks above, so they do not apply.
+    /// Among many groups: a snapshot had to wait because too many others were being written, and
+    /// may now begin in the next poll. Its first attempt has advanced the ticks above, so they do
+    /// not apply.
     has_turn: bool,
 }
 
 impl Snapshots {
+    /// The driver has put the capture off, and has now reserved a turn for it.
     pub(in crate::consensus::node) fn on_capture_turn(&mut self) {
         self.capturing = false;
         self.schedule.has_turn = true;
@@ -91,7 +97,8 @@ impl Snapshots {
         let need = if replaces || resumes {
             Some(Need::FileNow)
         } else {
-            // The need for a declined snapshot outlasts the leadership, and the caller.
+            // If the Store has declined a snapshot, the need for it is remembered. So it is still
+            // taken after this node has given up leadership, or the caller has gone.
             let need = self.need_of_callers().or(wanted.then_some(Need::Peer));
             need.or(self.postponed.need)
         };
@@ -103,7 +110,8 @@ impl Snapshots {
         self.capture(core, newest, pressed, need);
     }
 
-    /// Begins the snapshot or the checkpoint that is due, unless it is the turn of another member.
+    /// Begins the snapshot or the checkpoint that is due, unless `slow` postpones it. `newest` is
+    /// the index of the last one, and `pressed` is the result of `is_under_pressure`.
     #[cold]
     fn capture(&mut self, core: &mut Core, newest: Index, pressed: bool, need: Option<Need>) {
         let Some(position) = position(core) else { return };
@@ -147,7 +155,8 @@ impl Snapshots {
         } else {
             !self.failure.is_empty() && !core.uses_checkpoints()
         };
-        // A checkpoint is cheap, so it does not pause while the log takes the reserve.
+        // A checkpoint is cheap. So it ignores `pressure_after` once the log has grown by an eighth
+        // of the disk reserve.
         let has_grown = || {
             let bytes = core.bytes_emitted_after(self.newest.max(core.compacted()));
             core.uses_checkpoints()
@@ -211,6 +220,8 @@ fn position(core: &Core) -> Option<Position> {
 /// Lowers a threshold according to this node's rank among the members, so that a quorum is rarely
 /// busy with snapshots at the same time. The periods differ, not only their phases, so members that
 /// have a snapshot at the same index, as after a transfer, drift apart again.
+///
+/// With three members, the thresholds are 15/15, 14/15 and 13/15 of the configured one.
 fn staggered(core: &Core, threshold: u64) -> u64 {
     let members = core.members();
     let Some(rank) = members.iter().position(|m| m.raft_id == core.raft_id()) else {

@@ -1,4 +1,25 @@
-//! Retention: log compaction, and deleting old snapshots.
+//! Decides how far the log is compacted, and which old snapshot files are deleted.
+//!
+//! `Node::poll` calls `compact_log`, which acts once something has set `compaction_due`, usually a
+//! new snapshot. Old files are reviewed on each tick, and before each new snapshot. The driver does
+//! the deleting.
+//!
+//! The log could be dropped up to the snapshot, but a follower that lacks a dropped entry needs a
+//! whole snapshot. So `compaction_point` weighs these needs, and a later one overrides an earlier
+//! one:
+//! 1. A *trailing window* of entries below the snapshot is kept.
+//! 2. *Urgent* entries must leave the log soon, even from that window. `last_to_drop` lists them.
+//! 3. The entries above a snapshot that a peer is receiving are kept, because the peer needs them
+//!    next. `pins` keeps them across interrupted transfers.
+//!
+//! Suppose the snapshot is at 10,000, and the window has 1,000 entries. The log is compacted
+//! through 9,000. If entry 9,500 restores a backup, it is compacted through 9,500. If a peer is
+//! still receiving the snapshot at 8,000, it is compacted only through 8,000. The result is then
+//! rounded down to an index at which the sessions were saved.
+//!
+//! A *checkpoint* is a snapshot without a file: a durable Store has synced its own state. A
+//! *straggler* is a member that has fallen behind, and for which such a Store keeps entries
+//! (`stragglers`).
 //!
 //! Invariants:
 //! - The log is compacted only below a snapshot whose file and record are durable (R10), or below a
@@ -27,10 +48,13 @@ impl Snapshots {
 
         self.review_pins(core);
         let is_checkpoint = core.cache().snapshot_meta().is_none();
+        // The files below `keep_snapshot` are deleted. A checkpoint needs no file, so it also
+        // deletes one at its own index. A file that is pinned for a peer always stays.
         let keep_snapshot =
             pins::files(core).min().unwrap_or(self.newest + u64::from(is_checkpoint));
 
-        // The log may start only at an index whose sessions are known and recorded (R23).
+        // A restart rebuilds the sessions from the start of the log. So the log may start only at
+        // an index whose sessions were saved (R23).
         let start = core.compacted();
         let through = core.sessions.last_saved(compaction_point(core, self.newest));
         if through > start && core.sessions.is_saved(through) && core.membership.is_some() {
@@ -40,6 +64,8 @@ impl Snapshots {
             core.persist(LogBatch { membership, ..LogBatch::default() }, None);
         }
 
+        // After a checkpoint, the effect is needed even if no entry is dropped: it deletes the
+        // files.
         if through > start || is_checkpoint {
             backpressure::count_compaction(core, through);
             let through = core.raw.mut_store().compact(through);
@@ -48,7 +74,9 @@ impl Snapshots {
         }
     }
 
-    /// Deletes old snapshot files, unless the previous request was the same.
+    /// Asks the driver to delete the files below the newest snapshot, except those that peers need
+    /// and perhaps one fallback. Does nothing if the previous request was the same, or while the
+    /// newest snapshot is unreadable or being restored.
     pub(super) fn delete_old_snapshots(&mut self, core: &mut Core) {
         let Some(newest) = readable(core).filter(|_| core.store.installing.is_none()) else {
             return;
@@ -58,6 +86,9 @@ impl Snapshots {
 
         let in_use = transfer::indices(core).chain(pins::files(core));
         let kept: Vec<Index> = in_use.filter(|index| *index < below).collect();
+        // `spare` keeps the previous snapshot as a fallback. It is given up whenever it would be a
+        // third file: beside one that a peer needs, one that is arriving, or one that a caller
+        // awaits.
         let expects_file =
             self.receiving.is_some() || (self.capturing && !self.requests.is_empty());
         let spare = kept.is_empty()
@@ -73,12 +104,14 @@ impl Snapshots {
         }
     }
 
-    /// Repeats the last deletion, which may have failed for lack of file descriptors.
+    /// Makes the next tick repeat the last deletion, which may have failed for lack of file
+    /// descriptors.
     pub(in crate::consensus::node) fn retry_deletion(&mut self) {
         self.deleted = None;
     }
 
-    /// While this is set, no older snapshot is kept as a fallback.
+    /// Sets whether an older snapshot file is damaged. While one is, no fallback is kept, so that
+    /// the next deletion removes the damaged file (R36).
     pub(in crate::consensus::node) fn drop_spare(&mut self, is_damaged: bool) {
         self.spare_is_damaged = is_damaged;
     }
@@ -92,17 +125,20 @@ impl Snapshots {
     }
 }
 
-/// Whether the log below this snapshot still holds entries that must go soon. A crash, a transfer or
-/// a member that was behind may have delayed that.
+/// Whether the log must be compacted again below the existing snapshot at this index. Asked on each
+/// tick. A crash, a transfer or a straggler may have kept urgent entries in the log, or entries
+/// that a nearly full disk must drop.
 pub(super) fn must_repeat(core: &Core, snapshot: Index) -> bool {
     let is_urgent = last_to_drop(core, snapshot) > 0;
     if (is_urgent || core.disk.is_low()) && stragglers::keep_above(core).is_some() {
+        // Stragglers may still need the entries, so repeat only if the log would really shrink.
         return core.sessions.last_saved(compaction_point(core, snapshot)) > core.compacted();
     }
     is_urgent
 }
 
-/// The last entry that may be dropped, given a durable snapshot at this index.
+/// The last entry that may be dropped, given a durable snapshot at this index. The module doc has
+/// the steps and an example.
 fn compaction_point(core: &Core, snapshot: Index) -> Index {
     if zoo::has(Bug::CompactToApplied) {
         return core.store.emitted;
@@ -110,41 +146,52 @@ fn compaction_point(core: &Core, snapshot: Index) -> Index {
 
     let cache = core.cache();
     let config = &core.config;
+    // Stragglers need the entries above this index. If it is Some, `stragglers` has already allowed
+    // for a nearly full disk. Otherwise such a disk shrinks the trailing window here.
     let keep_above = stragglers::keep_above(core);
     let must_shrink = core.disk.is_low() && keep_above.is_none();
     let trailing_bytes = if !must_shrink {
         config.snapshot_trailing_bytes
     } else if core.uses_checkpoints() {
-        // A follower that is a little behind would need a snapshot, for which there is no space.
+        // A small window stays. Without it, a follower that is a little behind would need a
+        // snapshot file, for which there is no space.
         stragglers::fallback_bytes(core)
     } else {
+        // Free as much as possible: no entry below the snapshot stays, not even for a peer.
         return snapshot;
     };
 
-    // The trailing window is limited in entries and in bytes.
+    // Step 1: the trailing window is limited both in entries and in bytes.
     let by_count = snapshot.saturating_sub(config.snapshot_trailing_entries);
     let range = by_count.max(core.compacted())..snapshot;
     // Entries that were applied during a checkpoint count towards the window.
     let end = if core.uses_checkpoints() { core.store.emitted } else { snapshot };
     let start = stragglers::window_start(core, range, end, trailing_bytes);
+
+    // Step 2: the urgent entries. The first kind is an entry that restores a backup (R27).
     let mut through = start.max(core.replacements.last(snapshot));
 
-    // An entry in `Config::skip_apply` or in a damaged segment must leave the log. The log can only
-    // start where the sessions were saved, and the snapshot is such an index (R23).
+    // An entry in `Config::skip_apply` or in a damaged segment must leave the log. Compacting just
+    // through that entry could be rounded down to below it, so the whole window is dropped: the
+    // sessions are always saved at the snapshot (R23).
     if last_skipped(core, snapshot) > 0 || last_damaged(core, snapshot) > 0 {
         through = snapshot;
     }
 
-    // Entries that no member lacks would take the space that this one needs to catch up.
+    // If a shared log must shrink, or the disk is nearly full, the window keeps only the entries
+    // that some member still lacks. The other entries only take up space.
     if last_trimmed(core, snapshot) > 0 || (core.disk.is_low() && keep_above.is_some()) {
         let peers = core.members().iter().map(|m| m.raft_id).filter(|id| *id != core.raft_id());
-        // Only a member that takes entries may keep any amount of them.
+        // A peer that keeps up holds back all entries that it lacks. Any other peer counts only
+        // through `keep_above`, which is bounded.
         let heard = peers.filter(|id| core.is_leader() && core.keeps_up(*id));
         let needed = heard.map(|id| core.matched(id)).chain(keep_above);
         through = through.max(needed.fold(snapshot, Index::min));
     }
 
-    // Entries above a snapshot that is being sent are kept, up to a limit.
+    // Step 3: the entries above a snapshot that is being sent are kept, unless they exceed
+    // `snapshot_bytes`. Those above a pinned snapshot are always kept, because a pin has its own
+    // limits.
     let sending = transfer::indices(core).min().unwrap_or(through);
     if cache.bytes_between(sending, snapshot) <= config.snapshot_bytes {
         through = through.min(sending);
@@ -152,10 +199,13 @@ fn compaction_point(core: &Core, snapshot: Index) -> Index {
     pins::log_start(core).map_or(through, |pinned| through.min(pinned))
 }
 
-/// The last entry up to `limit` that must be compacted soon; 0 if there is none. A backup file is
-/// kept as long as its entry is in the log (R27). An entry in `Config::skip_apply` must never reach
-/// a Store that is started without that setting (R32). A damaged segment is needed as long as one
-/// of its entries is (R36). A log that many groups share must stay small (R42).
+/// The last *urgent* entry in the log up to `limit`; 0 if there is none. These entries are urgent:
+/// - An entry that restores a backup, because the backup file is kept as long as the entry (R27).
+/// - An entry in `Config::skip_apply`, because it must never reach a Store that is started without
+///   that setting (R32).
+/// - The entries of a damaged segment, because the segment is needed until they are gone (R36).
+/// - The entries that a hosted group was asked to *trim*, because a log that many groups share must
+///   stay small (R42).
 pub(super) fn last_to_drop(core: &Core, limit: Index) -> Index {
     let unwanted = last_damaged(core, limit).max(last_trimmed(core, limit));
     core.replacements.last(limit).max(last_skipped(core, limit)).max(unwanted)
@@ -169,6 +219,7 @@ fn last_trimmed(core: &Core, limit: Index) -> Index {
     if_in_log(core, core.hosting.trim_through, limit)
 }
 
+/// Returns `index` if it is not compacted yet and at most `limit`, and otherwise 0 for none.
 fn if_in_log(core: &Core, index: Index, limit: Index) -> Index {
     if index > core.compacted() && index <= limit { index } else { 0 }
 }

@@ -1,5 +1,8 @@
 //! Keeps slow snapshots away from the leader (R41).
 //!
+//! `policy` asks `turn` or `urgent_turn` before each snapshot, and `leadership` asks
+//! `choose_successor` on each tick. `Slow` goes from `No` to `Due`, `Taking` and `Resting`.
+//!
 //! A Store that applies nothing while it captures a large state declines a snapshot. The
 //! node then reports to its leader that a slow snapshot is due, and takes it as a follower. Writes
 //! do not wait for it there, because the leader replies to forwarded commands. A leader first
@@ -62,8 +65,8 @@ pub(super) struct Postponed {
     offered: Option<Need>,
     /// The need for the snapshot that the Store has declined.
     pub(super) need: Option<Need>,
-    /// The `least_for_peer` for which this node has last given up the leadership. It does so once
-    /// for each, or the leadership could circle for ever.
+    /// The value of `least_for_peer` when this node last gave up leadership to take a snapshot for
+    /// a peer. It does so only once for each value, or leadership could circle for ever.
     for_peer: Index,
 }
 
@@ -117,7 +120,9 @@ impl Snapshots {
         }
     }
 
-    /// Decides about any other snapshot. Only a leader that can expect a successor postpones it.
+    /// Decides about a snapshot that is not merely periodic: it has a `need`, or the log holds an
+    /// entry that must be compacted soon. It is postponed only on a leader that can expect a
+    /// successor, and on a follower whose Store has already declined it.
     pub(super) fn urgent_turn(&mut self, core: &Core, newest: Index, need: Option<Need>) -> Turn {
         let is_declined = matches!(self.slow, Slow::Due { .. });
         let is_repeated =
@@ -176,7 +181,9 @@ impl Snapshots {
             return None;
         }
 
-        // The lowest index that the successor's own snapshot may have.
+        // The lowest index that the successor's own snapshot may have; 0: any. If another voter
+        // has, or will soon have, a snapshot for the peer, only a voter with such a snapshot may
+        // take over.
         let mut least = 0;
         let is_for_peer = self.postponed.need == Some(Need::Peer);
         if is_for_peer && core.incoming_voters().iter().any(|id| will_serve_peer(core, *id)) {
@@ -194,6 +201,7 @@ impl Snapshots {
         *has_transferred = true;
         if is_for_peer {
             self.postponed.for_peer = least_for_peer(core);
+            // The successor sends its own snapshot, so this node need not take one for the peer.
             if least > 0 {
                 self.postponed.need = None;
             }
@@ -230,7 +238,8 @@ fn successor(core: &Core, accepts: impl Fn(RaftId) -> bool) -> Option<RaftId> {
     if !may_transfer || pins::must_keep_leading(core) {
         return None;
     }
-    // The voter with the newest snapshot can lead for the longest time.
+    // The highest weight wins, then the newest snapshot, then the lowest raft id. The voter with
+    // the newest snapshot can lead for the longest time before its own next one is due.
     let rank = |member: &Member| {
         let id = member.raft_id;
         let received = core.peers[id].report.as_ref()?;
@@ -242,7 +251,8 @@ fn successor(core: &Core, accepts: impl Fn(RaftId) -> bool) -> Option<RaftId> {
     Some(best)
 }
 
-/// A snapshot at this index or above lists every member, so it suits any peer (H13).
+/// The index of the last membership change. A snapshot at or above it lists every member, so any
+/// peer accepts it (H13).
 fn least_for_peer(core: &Core) -> Index {
     core.membership.as_ref().map_or(0, |membership| membership.index)
 }
@@ -271,10 +281,12 @@ fn may_take(core: &Core, since: u64, has_transferred: bool) -> bool {
         let has_failed = has_transferred && core.raw.raft.lead_transferee.is_none();
         return has_failed || zoo::has(Bug::SlowSnapshotOnLeader);
     }
-    // A leader trusts a report for one heartbeat interval, and its transfer takes time, too.
+    // The leader must first learn of this slow snapshot, or it might transfer leadership to this
+    // node. It relies on an earlier report for one heartbeat interval, and a transfer takes time,
+    // too.
     let notice = 2 * core.limits.heartbeat_tick + 2;
-    // Only the local Store replies to the commands that this node appended while it led. An entry
-    // of the current term follows all of them.
+    // Only the local Store replies to the commands that this node appended while it led, so they
+    // must be queued before the snapshot. They are, once an entry of the current term is.
     core.raw.raft.leader_id != 0
         && core.tick >= since.max(core.election.known_since) + notice
         && core.cache().term_at(core.store.emitted) == Some(core.term())

@@ -4,6 +4,11 @@
 //! appends. On such disks a snapshot fits at neither end, so that member can only catch up from the
 //! log. The leader's heartbeats name the entries to keep, because leadership moves while the disks
 //! fill.
+//!
+//! `retention` compacts the log only up to `keep_above`. The leader computes that index from the
+//! progress of the members, and a follower takes it from the last heartbeat. The *reserve* is the
+//! free space below which a leader refuses commands. The *fallback window* is the small amount of
+//! log that is kept for a member whose position is unknown.
 
 use std::ops::Range;
 
@@ -28,6 +33,8 @@ pub(in crate::consensus::node) fn keep_above(core: &Core) -> Option<Index> {
         return None;
     }
 
+    // At most `limit` bytes are kept. A member that is further behind needs a snapshot. If no
+    // member is within reach, the result is `emitted`, which keeps nothing.
     let share = if core.hosting.is_hosted() { core.hosting.straggler_bytes } else { u64::MAX };
     let patience = SCARCE_TIMEOUTS * core.limits.election_tick;
     let is_scarce = core.disk.scarce_since.is_some_and(|since| core.tick - since > patience);
@@ -76,12 +83,13 @@ fn kept_for(core: &Core, id: RaftId) -> Option<Index> {
     let timeouts = if is_tight { ABSENCE_TIMEOUTS } else { 1 };
     let is_absent = core.silent_ticks_as_leader(id) > timeouts * core.limits.election_tick;
 
-    // A member that restarts or drops appends has acknowledged nothing to a new leader, and its
-    // Store may be far behind its log.
+    // `end` estimates where the member's log ends; 0: unknown. A member that restarts or drops
+    // appends has acknowledged nothing to a new leader, and its applied index may be far behind its
+    // log. So the index that was kept so far, perhaps by the previous leader, is assumed.
     let matched = core.matched(id);
     let is_unknown = matched == 0 && (is_tight || peer.applied.is_none());
     let assumed = core.hosting.keep_above.filter(|_| is_unknown);
-    let end = assumed.max(peer.applied).unwrap_or(0).max(matched);
+    let end = assumed.unwrap_or(0).max(peer.applied.unwrap_or(0)).max(matched);
 
     // The fallback windows of many groups together would take the whole reserve.
     if core.hosting.is_hosted() {
@@ -91,6 +99,7 @@ fn kept_for(core: &Core, id: RaftId) -> Option<Index> {
         return Some(end);
     }
 
+    // The member is absent, or its position is unknown: keep at most the fallback window.
     let emitted = core.store.emitted;
     Some(window_start(core, end.max(core.compacted())..emitted, emitted, fallback_bytes(core)))
 }

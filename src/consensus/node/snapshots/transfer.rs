@@ -60,8 +60,10 @@ impl Snapshots {
         let may_refuse = core.differs_from(to);
         let peer = core.peers.entry(to);
         let Some(transfer) = peer.transfer.take() else { return };
+        // This resets the backoff. It is set again below if the next transfer must wait.
         let failures = std::mem::take(&mut peer.backoff).failures;
         if may_refuse || matches!(how, Transferred::Broken) {
+            // The delay is 1, 2, 4 and so on, in ticks. The limit of 16 keeps the shift in range.
             let delay = (1 << failures.min(16)).min(RETRY_TIMEOUTS * core.limits.election_tick);
             peer.backoff = Backoff { failures: failures + 1, until: core.tick + delay };
         }

@@ -1,5 +1,9 @@
 //! Serves backups and resyncs from a replica that keeps its old snapshot and log (R57).
 //!
+//! If a replay has changed replies, `Core::keeps_history` holds: the old snapshot and the log must
+//! stay, so that the old program can rebuild the right state. A backup or a resync still needs a
+//! current file. `Snapshots::on_built` passes that file here, and does not record it in the log.
+//!
 //! Invariant: the file gets no record, so it never becomes the newest snapshot, and frees no log.
 //! It is deleted once its callers have had time to open it. A caller that is too late asks again.
 
@@ -22,7 +26,8 @@ pub(super) struct Unrecorded {
 }
 
 impl Snapshots {
-    /// Refuses the callers whose snapshot would take the place of older history.
+    /// Refuses every request but those for a backup or a resync. The other purposes need a lasting
+    /// snapshot, which would take the place of the old snapshot and log.
     pub(super) fn refuse_lasting(&mut self) {
         let lasts = |purpose| !matches!(purpose, Purpose::Backup | Purpose::Resync);
         for (.., reply) in self.requests.extract_if(.., |(_, purpose, _)| lasts(*purpose)) {
@@ -44,8 +49,8 @@ impl Snapshots {
         }
     }
 
-    /// Deletes the file if that is due. No snapshot may begin before, because it could get the same
-    /// name.
+    /// Deletes the file once its time is over. Until then `maybe_capture` begins no snapshot,
+    /// because the new file could get the same name.
     #[inline]
     pub(super) fn delete_unrecorded(&mut self, core: &mut Core) {
         let expired = self.unrecorded.take_if(|file| core.tick >= file.until || core.stopping);

@@ -1,5 +1,9 @@
 //! Appends a no-op when the deadline of a typed state is due and no command brings the time (R38).
 //!
+//! A state machine can ask to be *woken* at a *deadline*. Replicas see only the *agreed time*,
+//! which advances with the timestamps of log entries. So without writes, the leader must append an
+//! entry that carries nothing but the time: the *no-op*. `Node` calls `tick`.
+//!
 //! Every replica decides from the log alone when it wakes its state. The leader only sees to it that
 //! there is an entry, so a needless no-op does no harm, and nothing here must survive a restart.
 //! Invariants:

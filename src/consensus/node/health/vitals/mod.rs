@@ -8,6 +8,10 @@
 //!
 //! A member reports with each vote, so that a new leader knows the clocks of a quorum at once.
 //! After that it reports with each response to a periodic heartbeat, and once per tick.
+//!
+//! `Node::send` calls `attach` for each outgoing message, and `Node::on_message` calls `receive`.
+//! The fixed fields travel in `Message::aside`, and the rest as an encoded `Attachment` in
+//! `Message::vitals`.
 
 use prost::Message as _;
 
@@ -213,6 +217,8 @@ impl Vitals {
 
         if kind == MessageType::MsgHeartbeat {
             if from == core.raw.raft.leader_id {
+                // In a heartbeat, `applied` carries the index above which the log is kept for
+                // members that are behind (`stragglers`), plus one; 0: none.
                 core.hosting.keep_above = extra.applied.checked_sub(1);
                 self.snapshot_failure = snapshot_failure.map(|reason| (core.term(), reason));
 

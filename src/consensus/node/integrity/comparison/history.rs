@@ -1,6 +1,8 @@
 //! The digests of this Store's recent replies, which `replies` compares with the leader's (R33).
 //!
 //! The history keeps running sums, so the digest of any range is the difference of two of them.
+//! If the entries 11, 12 and 13 have the digests a, b and c, it stores a, a + b and a + b + c. A
+//! range `(after, through)` excludes `after`, so the digest of (11, 13) is (a + b + c) - a.
 //!
 //! Invariant: the history answers only for entries that the Store has applied in this run, and
 //! since its last restore.
@@ -13,8 +15,8 @@ use crate::types::digest::ReplyDigest;
 
 /// The most entries with commands that are kept, in 1 MiB. Documented in docs/internals/repair.md.
 const CAPACITY: usize = 1 << 16;
-/// A range is split into at most this many parts, so three questions narrow the whole history down
-/// to one entry.
+/// A range is split into at most this many parts. The leader asks again about the first part that
+/// differs, so three questions narrow 65,536 entries down to one: 1,024, 16, 1.
 const PARTS: u64 = 64;
 
 /// Covers the entries after `after`, up to `through`.
@@ -28,7 +30,8 @@ pub(super) struct History {
     sums: VecDeque<(Index, ReplyDigest)>,
 }
 
-/// Splits a range into parts of equal length, each as `(after, through)`.
+/// Splits a range into at most `PARTS` parts, each as `(after, through)`. Only the last part may be
+/// shorter than the others.
 pub(super) fn parts(after: Index, through: Index) -> impl Iterator<Item = (Index, Index)> {
     let length = through.saturating_sub(after).div_ceil(PARTS);
     let part = move |after: Index| {
@@ -43,6 +46,8 @@ impl History {
         Self { after: index, through: index, ..Self::default() }
     }
 
+    /// Adds the digest of the replies to the next entry. A full history forgets its oldest entry.
+    /// The caller advances `through` separately.
     pub(super) fn push(&mut self, index: Index, digest: ReplyDigest) {
         let sum = self.sums.back().map_or(self.base, |(_, sum)| *sum).plus(digest);
         if self.sums.len() == CAPACITY
@@ -77,6 +82,7 @@ impl History {
         Range { after, through, sums: sums.collect() }
     }
 
+    /// The running sum at the last entry with commands at or below `index`.
     fn running_sum(&self, index: Index) -> ReplyDigest {
         let count = self.sums.partition_point(|(entry, _)| *entry <= index);
         count.checked_sub(1).and_then(|last| self.sums.get(last)).map_or(self.base, |(_, sum)| *sum)

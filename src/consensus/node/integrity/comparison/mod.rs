@@ -9,6 +9,7 @@
 //! | round | One comparison of whole states, at one log index. |
 //! | origin | A member's program, and where its state comes from. |
 //! | verdict | Which members are known to differ. The leader changes it, and all keep a copy. |
+//! | report | A member's finding that its replay after a restart has changed a reply (R57). |
 //! | class | Members that the verdict lists as equal. Each class is one *side* of a difference. |
 //!
 //! This file is a member's part; the rest is in submodules:
@@ -20,6 +21,9 @@
 //! - `verdict`: which members are known to differ.
 //! - `soundness`: what such a member may still do.
 //! - `wire`: the messages.
+//!
+//! `Node` calls `Comparer` on each tick and with the results of the Store. `health::vitals` carries
+//! its questions and answers in Raft messages.
 
 mod history;
 mod leader;
@@ -120,6 +124,8 @@ impl Comparer {
         let is_database = core.store.syncs && is_single;
         self.origin.reply_format = is_database.then_some(core.checks.reply_format);
 
+        // The Store already holds the entries up to its floor, and gives no replies to them. If it
+        // resumes inside the next entry, the history begins above that entry too.
         let floor = if zoo::has(Bug::HistoryFromZero) { 0 } else { core.store.floor };
         self.history =
             program.compares_replies.then(|| History::at(floor + u64::from(program.resumes)));
@@ -152,6 +158,7 @@ impl Comparer {
         if !zoo::has(Bug::HistoryOutlivesRestore) {
             self.history.iter_mut().for_each(|history| *history = History::at(index));
         }
+        // The node's own snapshot at startup continues its earlier state. Any other replaces it.
         if self.own_snapshot.take() != Some(index) {
             self.on_replaced(core, index);
         }
@@ -165,6 +172,7 @@ impl Comparer {
     /// The state at this index does not come from this node's earlier state.
     pub(in crate::consensus::node) fn on_replaced(&mut self, core: &mut Core, index: Index) {
         if index > self.origin.replaced_at {
+            // The source is 0 unless the state comes from a resync.
             let source = self.resync.take_if(|(at, _)| *at == index).map_or(0, |(_, node)| node);
             self.origin.replaced_at = index;
             self.origin.source = source;
@@ -182,6 +190,8 @@ impl Comparer {
     pub(in crate::consensus::node) fn digest_at(&mut self, core: &mut Core, emitted: Index) {
         if let Some((task, _)) = self.task.as_mut().filter(|(task, _)| task.is_due(emitted)) {
             task.start(core, emitted);
+            // The task has a result this early only if it has missed its index. The Store was then
+            // not asked, so the node stays unchecked.
             self.is_unchecked &= task.result.is_some();
         }
     }
@@ -241,7 +251,9 @@ impl Comparer {
         self.leader.iter_mut().for_each(|leader| leader.is_granted = true);
     }
 
-    /// In how many ticks this leader compares the states without a cause.
+    /// In how many ticks this leader begins a routine round: the periodic one, or an earlier one
+    /// for a member that has restarted or got a snapshot. None if this node does not lead, is the
+    /// only member, or has periodic comparisons turned off.
     pub(in crate::consensus::node) fn due_in(&self, core: &Core) -> Option<u64> {
         let leader = self.leader.as_ref()?;
         let period = core.checks.compare_every?;
@@ -251,7 +263,8 @@ impl Comparer {
         let period = if last.is_none() && !is_hosted { period.min(FIRST_ROUND) } else { period };
         let mut wait = core.config.ticks(period);
         if leader.has_unchecked(core) {
-            // One of many groups is awake now, and its node limits the rate.
+            // A hosted group is awake now and may soon sleep, and its node limits the rate of
+            // comparisons. So it waits one election timeout after an earlier round, or not at all.
             let timeouts = if is_hosted { last.is_some().into() } else { RESTART_TIMEOUTS };
             wait = wait.min(timeouts * core.limits.election_tick);
         }
@@ -356,8 +369,9 @@ impl Comparer {
         }
     }
 
-    /// The answer for an outgoing message: to the open question, or else the verdict with a vote. So
-    /// a new leader knows that it differs before it sends a snapshot.
+    /// The answer to attach to an outgoing message. A heartbeat response answers the open question.
+    /// While a difference is known, a vote response carries the verdict, so that a new leader knows
+    /// whether it differs before it sends a snapshot.
     pub(in crate::consensus::node) fn take_answer(
         &mut self,
         core: &Core,
@@ -392,6 +406,7 @@ impl Comparer {
             |kind, detail: &str| Alarm { kind, node: core.identity.node_id, detail: detail.into() };
 
         let difference = core.soundness.verdict.difference(core).map(|difference| {
+            // The alarm names a node only if exactly one differs from the majority; 0: none.
             let (kind, node) = match (&difference.majority[..], &difference.others.concat()[..]) {
                 ([], _) => (Kind::NoQuorumAgrees, 0),
                 (_, [node]) => (Kind::ReplicaDiffers, *node),
@@ -439,6 +454,7 @@ impl Comparer {
         let verdict = &core.soundness.verdict;
         let history = self.history.as_ref();
         let task = self.task.as_ref().map(|(task, _)| task);
+        // The polled entry as a range of one entry. `question.entry` is 0 if none is polled.
         let entry = question.entry.checked_sub(1).map(|after| (after, question.entry));
         let is_newer = verdict.is_newer_than(question.verdict.as_ref());
 
@@ -493,6 +509,7 @@ impl Comparer {
             core.status_changed = true;
         }
 
+        // A repeated comparison is needed only while a difference or a changed replay is known.
         leader.recheck &= core.soundness.has_difference();
         self.leader = Some(leader);
         self.begin_round(core);

@@ -13,6 +13,10 @@
 //! | 5. stop the rollout | `rollout`, [`Core::sides`] |
 //! | 6. end the report | [`Core::accept_cleared_replay`] |
 //!
+//! A report is identified by its `run`, the start of the member that has made it. It is *open*
+//! until witnesses *clear* it, by showing that the replayed state is right. `rollout` defines
+//! *opposed*. The *classes* of the verdict are the sets of members with equal states.
+//!
 //! The verdict lists the reports beside its classes, and [`Core::sides`] combines the two. So a
 //! report that ends leaves no trace in the classes. Invariants:
 //! - A member with a report counts towards no majority, until all members are found equal.
@@ -31,8 +35,8 @@ use crate::consensus::node::integrity::replies::{Replies, Start};
 use crate::status::alarm::{Alarm, Kind};
 use crate::types::{Index, RaftId};
 
-/// The digest of a reply waits this long for further ones, which leaves the rest of a second for
-/// the next tick and the disk.
+/// The digest of a reply is written to the log after this time, together with all later ones. R57
+/// promises one second, and the rest is left for the next tick and the disk.
 const RECORD_AFTER: Duration = Duration::from_millis(700);
 
 impl Verdict {
@@ -53,6 +57,7 @@ impl Verdict {
     /// Records what a member reports now. Returns whether that is a new report.
     pub(super) fn set_replay(&mut self, id: RaftId, report: Option<&ChangedReplay>) -> bool {
         let run = report.map(|report| report.run);
+        // A known report of the same run is kept, because the leader may have added to it.
         self.changed_replays.retain(|known| known.id != id || Some(known.run) == run);
         let new = report.filter(|_| self.changed_replays.iter().all(|known| known.id != id));
         self.changed_replays.extend(new.map(|report| ChangedReplay { id, ..report.clone() }));
@@ -86,6 +91,7 @@ impl Core {
             sides.classes.push(Class { members, ..class });
             sides.classes.push(Class { members: changed, is_majority: false });
         }
+        // No member has left. This only drops the empty classes.
         sides.prune(|_| true);
         Cow::Owned(sides)
     }
@@ -105,6 +111,7 @@ impl Core {
         let format = self.checks.reply_format;
         let start = Start { floor, commit: self.commit(), format, report };
         self.soundness.replies.start(start);
+        // `replaced.0` is the index at which a snapshot or a backup has last replaced the state.
         self.soundness.replies.on_replaced(self.soundness.replaced.0);
         if !self.soundness.replies.is_checking() {
             self.on_replay_checked();
@@ -117,6 +124,8 @@ impl Core {
     pub(super) fn on_replay_checked(&mut self) {
         self.status_changed = true;
         let Some(report) = &self.soundness.replies.report else { return };
+        // The setting accepts the program versions up to its value. None is below every `Some`, so
+        // it accepts none.
         if self.checks.accept_changed_replay >= Some(self.config.program_version) {
             slog::warn!(self.logger, "the replay has changed replies, and the settings accept that";
                 "difference" => describe(report));
@@ -138,7 +147,9 @@ impl Core {
         }
     }
 
-    /// Whether the verdict has what this member reports, or no leader would take that.
+    /// Whether the verdict agrees with this member about its report, or about having none. Also
+    /// true if the verdict cannot change: there is no leader, or the protocol version has no
+    /// reports.
     #[cfg(feature = "groups")]
     pub(in crate::consensus::node) fn is_replay_judged(&self) -> bool {
         let own = self.soundness.replies.report.as_ref().map(|report| report.run);
@@ -181,7 +192,9 @@ impl Core {
         let replies = &self.soundness.replies;
         let is_sound =
             !replies.is_checking() && self.own_replay().is_none_or(|own| own.precedes(report));
-        // An upgraded member may have applied the entry under the new rule without knowing.
+        // If the report comes from an upgrade, and this member is upgraded too, it may have applied
+        // the entry under the new rule without noticing. It is then a witness only if its state has
+        // the result of that entry from an earlier version.
         let is_upgraded =
             report.given_by < report.replayed_by && report.given_by < self.config.program_version;
         is_sound && (!is_upgraded || report.last <= replies.inherited_through)

@@ -3,6 +3,14 @@
 //!
 //! The leader's replies may be the wrong ones. So a mismatch with one member decides nothing; only
 //! the digests of all members for one entry do.
+//!
+//! The leader has a `Cursor` for each member, and at most one `Poll`:
+//! 1. The cursor asks for the digests of the entries that are not compared yet, in up to 64 parts.
+//! 2. It asks again about the first part that differs, until that part is a single entry.
+//! 3. A poll collects the digest of every member for that entry, and groups the members by it.
+//!
+//! A digest has two halves. The *outcomes* are which commands were rejected, and must be equal in
+//! all programs. The *content* of the replies may change with the program.
 
 use litemap::LiteMap;
 
@@ -19,7 +27,7 @@ use crate::types::{Index, RaftId};
 pub(super) struct Cursor {
     /// The entries up to this index need no further comparison.
     pub(super) checked: Index,
-    /// The replies differ at or below this index, if it is above `checked`.
+    /// The end of the part that has differed. The search runs while this is above `checked`.
     suspect: Index,
     /// The member runs another program, and has given other replies with the same outcomes since
     /// the last round that it has caused.
@@ -27,7 +35,8 @@ pub(super) struct Cursor {
 }
 
 impl Cursor {
-    /// The range to ask for next.
+    /// The range to ask for next. None if nothing is left to compare. The entries up to `floor` are
+    /// skipped, because the states were found equal there.
     pub(super) fn question(&mut self, own: &History, floor: Index) -> Option<Range> {
         self.checked = self.checked.max(own.after).max(floor);
         let through = if self.suspect > self.checked { self.suspect } else { own.through };
@@ -120,7 +129,8 @@ impl Poll {
             verdict::group(&samples.collect::<Vec<_>>())
         };
 
-        // Outcomes must be equal in all programs. The contents of replies count only within one.
+        // Outcomes must be equal in all programs, so all samples get the same program id, 0. The
+        // contents of replies are compared only within one program.
         let by_outcomes = group(|_, digest| (0, digest.outcomes));
         if by_outcomes.len() > 1 || zoo::has(Bug::RepliesUncompared) {
             return Some(by_outcomes);

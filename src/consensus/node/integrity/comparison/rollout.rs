@@ -4,11 +4,15 @@
 //! witness against it. Every member computes that from the verdict, in which a voter that is down
 //! keeps its last answer. A report is *settled* once a comparison has found all members equal.
 //!
+//! A *rollout* restarts the nodes one by one with a new program, and waits for each to be ready. So
+//! a node stops it by not becoming ready, and a *hold* is the reason for that. With many groups,
+//! the *catalogue* (group 0) collects the holds of all replicas of its node.
+//!
 //! Invariants:
 //! - A witness has no opposed report, so only a minority of the voters has one.
 //! - With many groups, only a minority of the nodes turns unready.
-//! - A report that is not opposed stops nothing. Its member acknowledges new writes,
-//!   so going back would lose data too.
+//! - A report that is not opposed stops nothing. Its member acknowledges new writes, so a return to
+//!   the old program would lose data too.
 
 use crate::base::internal::ChangedReplay;
 use crate::consensus::node::core::Core;
@@ -29,8 +33,9 @@ impl Core {
     #[cold]
     pub(super) fn is_opposed(&self, report: &ChangedReplay) -> bool {
         let verdict = &self.soundness.verdict;
-        // The same build gives other replies if they hold a duration or a local id. Only a state
-        // that differs too shows that a setting has changed a rule.
+        // Even the same build replays to other replies if they contain a duration or a local id. So
+        // a report of the same build counts only if a comparison has confirmed that the state
+        // differs from the majority. That shows that a setting has changed a rule.
         let is_deploy =
             !report.is_same_build || (verdict.outvotes(report.id) && !verdict.is_unconfirmed);
         let can_witness = |id| {
@@ -75,7 +80,8 @@ impl Core {
         if !self.hosting.is_catalogue {
             return self.own_hold();
         }
-        // The node waits for the checks of its replicas as it does for their logs, with a bound.
+        // `Checking` is left out here. The node waits for the checks of its replicas together with
+        // their logs, and that wait is bounded.
         self.hold_of_groups().filter(|hold| *hold == ReplayHold::Opposed)
     }
 
@@ -85,8 +91,9 @@ impl Core {
         self.hosting.replays.filter(applies)
     }
 
-    /// In the catalogue: whether the nodes with an opposed replica are no minority. Each group may
-    /// have that replica on another node.
+    /// In the catalogue: whether at least half of the nodes have an opposed replica. In each group
+    /// such replicas are a minority, but they may be on different nodes. The holds then do not
+    /// apply, because only a minority of the nodes may turn unready.
     pub(in crate::consensus::node) fn has_many_opposed_nodes(&self) -> bool {
         let known = &self.soundness.verdict.opposed_nodes;
         let is_new = self.has_opposed_replica() == Some(true) && !known.contains(&self.raft_id());

@@ -3,6 +3,13 @@
 //! A round appends nothing. Its index is the leader's last one, and every later append and
 //! heartbeat names the round. So a member learns of it no later than of a commit above that index,
 //! and can stop its Store there.
+//!
+//! 1. The leader creates a `Round`. Each member that learns of it creates a `Task`.
+//! 2. When a member has given its Store exactly the entries up to the index, it queues
+//!    `Job::Digest`.
+//! 3. The member returns the digest in a heartbeat response, and the leader records it.
+//! 4. `Round::finish` groups the members by digest, once each has answered or is *left out*, for
+//!    example because it is unreachable or too slow.
 
 use litemap::LiteMap;
 
@@ -66,12 +73,14 @@ impl Task {
 pub(super) struct Round {
     pub(super) id: RoundId,
     pub(super) started: u64,
+    /// The tick at which members without a result are left out as too slow.
     deadline: u64,
     /// A move or a leadership transfer waits for it, so a Store that hangs must not delay it long.
     pub(super) is_urgent: bool,
     /// The Store of the leader has declined, and counts as one without a digest.
     pub(super) is_declined: bool,
-    /// The changed replays that were known at its start. Only those can it clear.
+    /// The `run` of each report of a changed replay that was known when the round began. The round
+    /// can clear only these reports.
     pub(super) replays: Vec<u64>,
     /// The program of each member that has acknowledged the round, and its result once known.
     members: LiteMap<RaftId, (u64, Option<Result<StateDigest, LeftOut>>)>,
@@ -110,6 +119,8 @@ impl Round {
             self.members.insert(id, (program, result));
         }
 
+        // The first member that finishes shortens the deadline for the others. A leader that has
+        // declined does not count, because its answer shows nothing about the time of a digest.
         let has_worked = !(self.is_declined && id == core.raft_id());
         if has_worked && matches!(result, Some(Ok(_) | Err(LeftOut::NoDigest))) {
             let grace = core.after_timeouts(GRACE_TIMEOUTS) + SLOWER * (core.tick - self.started);
@@ -171,7 +182,7 @@ impl Round {
         self.is_urgent && has_waited && is_behind && has_result && !is_needed
     }
 
-    /// None while the round still waits for this member.
+    /// The digest of a member, or why it is left out. None while the round still waits for it.
     fn outcome(&self, core: &Core, id: RaftId, compares: bool) -> Option<Result<Sample, LeftOut>> {
         let is_overdue =
             core.tick >= self.started + ACKNOWLEDGE_TIMEOUTS * core.limits.election_tick;

@@ -7,6 +7,15 @@
 //! - The majority can be wrong. So a member keeps its state as a backup before the snapshot of
 //!   another side replaces it, and only the operator gives up a member of a minority.
 //! - The verdict is in the log, so it survives a restart of all members.
+//!
+//! The rest of the node asks these methods before it relies on a replica. `Core::sides` is the
+//! verdict, in which members with an opposed replay (`rollout`) count as different. A *side* is a
+//! set of members with equal states.
+//!
+//! A *move* replaces a replica of one of many groups: it removes `from` and adds `to`, and either
+//! may be 0 for none. The old replica is deleted, so the states are compared first: `is_checked`
+//! asks for that comparison, and `end_check` decides whether to repeat it. The operator can
+//! *release* the old replica, which means to give it up whatever its state.
 
 use crate::base::zoo::{self, Bug};
 use crate::config::Durability;
@@ -59,8 +68,9 @@ impl Core {
         is_certain && differs && !zoo::has(Bug::MinorityIsSource)
     }
 
-    /// Whether this replica differs, and has sent its state to a member on the operator's order. The
-    /// verdict shows that a moment later, and as the leader that member could not finish its resync.
+    /// Whether `id` has got the state of this replica, which is in the minority, by a resync that
+    /// the operator has ordered. The verdict shows that only a moment later. Leadership must not go
+    /// to that member meanwhile, because a leader cannot finish its resync.
     fn is_copy_of_minority(&self, id: RaftId) -> bool {
         let known = &self.soundness;
         known.named == Some((self.raft_id(), id))
@@ -129,8 +139,8 @@ impl Core {
         from != 0 && !self.is_released(from) && self.silent_ticks_as_leader(from) <= limit
     }
 
-    /// Whether the states were compared for this move. If not, this asks for a comparison, and the
-    /// caller must keep the old replica and ask again later.
+    /// Whether the states were compared for the move `ends`, or comparisons are turned off. If not,
+    /// this asks for a comparison, and the caller must keep the old replica and ask again later.
     pub(in crate::consensus::node) fn is_checked(&mut self, ends: Move) -> bool {
         let check = self.soundness.check;
         if self.checks.compare_every.is_none() || check == Check::Done(ends) {
@@ -151,13 +161,15 @@ impl Core {
     pub(super) fn end_check(&mut self, found: &Comparison) {
         let Check::Running(ends @ (from, to)) = self.soundness.check else { return };
 
-        // No repetition overcomes these two reasons, and a rollout may need moves.
+        // A Store without a digest, or with another program, would be left out of every repetition.
+        // The move goes ahead without it, because a rollout may need moves.
         let is_final = |why: &LeftOut| matches!(why, LeftOut::NoDigest | LeftOut::OtherProgram);
         let missing = |id| {
             let left_out = found.left_out.iter().find(|(node, _)| *node == self.node_of(id));
             left_out.map(|(_, why)| *why).filter(|why| !is_final(why))
         };
 
+        // The counts of an earlier move do not apply.
         let misses = Some(self.soundness.misses).filter(|m| m.of == ends).unwrap_or_default();
         let is_kept = from != 0 && !self.is_released(from);
         let in_a_row = match missing(from) {
@@ -169,7 +181,9 @@ impl Core {
 
         let lacks_new = missing(to).is_some();
         let may_retry = in_a_row < MAX_MISSES;
-        // Only a working replica is worth keeping for ever. The round has waited for a slow one.
+        // The repetitions are unbounded only while the old replica gives digests or may still
+        // return: only such a replica is worth keeping. If it is unreachable or too slow, the wait
+        // for it is over, and only a missing new replica causes a repetition.
         let repeats = match missing(from) {
             _ if !is_kept => lacks_new && may_retry,
             None => lacks_new,
@@ -179,6 +193,7 @@ impl Core {
         };
 
         if repeats {
+            // 1, 2, 4 and so on, in election timeouts.
             let pause = 2_u64.saturating_pow(count - 1).min(LONGEST_PAUSE_TIMEOUTS);
             let retry_at = self.after_timeouts(pause);
             self.soundness.check = Check::None;

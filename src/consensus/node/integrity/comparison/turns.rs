@@ -1,6 +1,8 @@
 //! Decides when a leader hashes a state that is slow to hash, which pauses all writes (R41).
 //!
-//! A routine round compares only the followers, and no round transfers leadership.
+//! A *round* is one comparison of whole states. The Store of a leader may *decline* a round, and
+//! `Leader::finish_round` then asks here whether the round must be repeated with the leader. So a
+//! routine round of a slow state compares only the followers. No round transfers leadership.
 //!
 //! Invariants:
 //! - The leader hashes only for a caller, to decide or clear a difference or a changed replay, for
@@ -17,7 +19,8 @@ use crate::status::comparison::{Comparison, LeftOut};
 /// because every state must be compared (R33).
 const LEFT_OUT_PERIODS: u64 = 2;
 
-/// Whether the Store of this leader may leave a round to the followers.
+/// Whether the Store of this leader may leave a round to the followers. `left_out_since` is the
+/// tick of the first round that it has declined since its last digest.
 pub(super) fn may_decline(core: &Core, left_out_since: Option<u64>) -> bool {
     let is_overdue =
         left_out_since.zip(core.checks.compare_every).is_some_and(|(since, period)| {
@@ -40,8 +43,11 @@ pub(super) fn needs_leader(
         return false;
     }
 
+    // A follower in the leader's class stands in for the leader. Without such a follower, the
+    // leader's side was not compared at all.
     let is_on_side = |own| groups.iter().flatten().any(|id| verdict.class_of(*id) == Some(own));
     let is_represented = verdict.class_of(core.raft_id()).is_some_and(is_on_side);
+    // Only replies have differed so far, and the round has seen only one of the sides.
     let is_undecided = verdict.is_unconfirmed && groups.len() == 1 && !verdict.is_joined_by(groups);
     !is_represented || is_undecided
 }

@@ -1,5 +1,9 @@
 //! Remembers the replies that this replica has given, and checks a replay against them (R57).
 //!
+//! After a restart, the Store *replays* entries that it has applied before. A new program with
+//! another rule in `apply` may then give other results than the callers got. A *run* lasts from one
+//! start of the node to the next. `Comparer` passes in the digests of the Store's replies.
+//!
 //! A *span* is the digest of the replies to a range of entries (`spans`). The spans are part of the
 //! membership record, so every log stores them, also one that many groups share. These are the
 //! first three steps of R57:
@@ -30,9 +34,11 @@ const MERGE_AT: usize = 256;
 /// The replies of earlier runs, and those of this one.
 #[derive(Debug, Default)]
 pub(super) struct Replies {
-    /// An empty span with the version and the format of this program. None: nothing is remembered.
+    /// The template for new spans: empty, with the version, the format and the build of this
+    /// program. None before `start`, and if this replica does not record its replies.
     blank: Option<ReplySpan>,
-    /// The spans of earlier runs. Empty once this run's replies have taken their place.
+    /// The recorded spans of earlier runs: the replies that callers were given. Empty once the
+    /// replay has matched them, or its report has ended.
     given: Vec<ReplySpan>,
     /// The spans of this run.
     own: Vec<ReplySpan>,
@@ -50,7 +56,8 @@ pub(super) struct Replies {
     program_version: u32,
     /// Up to this index, the state has the results of earlier versions, or accepted results.
     pub(super) inherited_through: Index,
-    /// The indices at which the last two snapshots have begun.
+    /// The indices of the last two snapshots, the older one first. A replay may begin at either, so
+    /// no span is merged across them.
     cuts: [Index; 2],
     /// Whether the record lacks a reply or a report.
     is_unrecorded: bool,
@@ -64,9 +71,9 @@ struct Check {
     /// The position in `given` of the span that is being replayed, and its new replies.
     position: usize,
     replayed: ReplySpan,
-    /// It has a range once a span has differed.
+    /// The report in the making. Its `replayed` is None until a span has differed.
     report: ChangedReplay,
-    /// The digest of the new replies in that range.
+    /// The digest of the new replies in the range `report.replayed`.
     sum: ReplyDigest,
 }
 
@@ -98,7 +105,9 @@ impl Replies {
         let version = report.replayed_by;
         let blank = ReplySpan { version, format, build: self.build, ..ReplySpan::default() };
 
-        // A span in which a database resumes has no sum to compare with, so it is dropped.
+        // Only a span that the Store replays completely can be compared. The others are dropped:
+        // those at or across the floor, where a database resumes, and those beyond the commit
+        // index.
         let mut end = floor;
         self.given.retain(|span| {
             let is_replayed = end < span.first && span.first <= span.last && span.last <= commit;
@@ -196,7 +205,8 @@ impl Replies {
         self.cuts = [self.cuts[1], index];
     }
 
-    /// For how many ticks the record has lacked a reply.
+    /// For how many ticks the record has lacked a reply, counted from the first call that has seen
+    /// the lack. None if the record is complete.
     pub(super) fn unrecorded_ticks(&mut self, tick: u64) -> Option<u64> {
         self.is_unrecorded.then(|| tick - *self.unrecorded_since.get_or_insert(tick))
     }
@@ -218,7 +228,8 @@ impl Replies {
         let mut later = Vec::from_iter(later.copied());
         spans::merge(&mut later, &self.all_cuts());
 
-        // A database may commit the changed entry long before the check ends.
+        // A database may commit the changed entry long before the check ends. After a crash it
+        // would not replay that entry again, so the unfinished report is recorded too.
         let early = self.check.as_ref().map(|check| &check.report).filter(|r| r.replayed.is_some());
         RecordExtension {
             replies: [&self.given[..], &later].concat(),
@@ -287,12 +298,14 @@ impl Replies {
     }
 }
 
-/// The one report of a state that results from two changed replays. A report that an earlier deploy
-/// has left gives way, so that the next rollout is judged by itself.
+/// Chooses the report to keep if the state results from two changed replays. The later report wins
+/// if it comes from a new deploy, so that each rollout is judged by its own report. The earlier one
+/// stays after a restart of the same build, or after a return to an older version.
 fn combine(earlier: ChangedReplay, later: ChangedReplay) -> ChangedReplay {
     let is_next_deploy =
         !later.is_same_build && (earlier.is_same_build || earlier.replayed_by <= later.replayed_by);
     let kept = if is_next_deploy { later } else { earlier };
-    // The replies to the earlier entries are gone, so only an equal state clears both.
+    // The replies to the earlier entries are gone, so equal replies could not vouch for both
+    // changes. Without `replayed`, only an equal state clears the report.
     ChangedReplay { replayed: None, ..kept }
 }

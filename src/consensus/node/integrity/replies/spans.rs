@@ -1,16 +1,28 @@
-//! The digests of many replies in little space: exact for the newest entries, and summed over
-//! ranges that grow with their age.
+//! Stores the digests of many replies in little space, for the check of a replay (R57).
+//!
+//! The parent module writes these digests into one record of the log, so it cannot keep one for
+//! each entry. A *span* is the sum of the digests of the entries `first..=last`. Each entry begins
+//! as a span of its own, and `merge` joins old neighbours. So the newest spans are single entries,
+//! and older ones are ever longer.
+//!
+//! After a restart, the parent module sums the new replies over the same ranges. `matches` detects
+//! that a span has changed, and `locate` tries to name the entry.
+//!
+//! For that, a span has a second sum, `weighted`, in which each digest is multiplied by the index
+//! of its entry. Suppose only entry 12 of the span 10..=13 has changed, and its digest by 5. The
+//! plain sum then changes by 5, and the weighted sum by 60 = 12 * 5, which reveals the index. All
+//! this arithmetic wraps at 32 bits.
 
 use crate::base::internal::ReplySpan;
 use crate::types::Index;
 use crate::types::digest::ReplyDigest;
 
-/// Up to this many spans stay apart. Beyond that, their number grows with the logarithm of the
-/// entries.
+/// `merge` never reduces the list below this many spans. Beyond that, their number grows with the
+/// logarithm of the number of entries.
 const UNMERGED: usize = 16;
 
 impl ReplySpan {
-    /// The replies to one entry, given by the program of `self`.
+    /// The span of one entry. `self` supplies only the version, the format and the build.
     #[inline]
     pub(super) fn for_entry(self, index: Index, digest: ReplyDigest) -> Self {
         let weighted = digest.content.wrapping_mul(index as u32);
@@ -39,23 +51,36 @@ impl ReplySpan {
         }
     }
 
-    /// The entry whose replies differ in `replayed`, if it is the only one. Then the weighted sums
-    /// differ by its index times the difference of the plain ones.
+    /// The entry whose replies differ in `replayed`. None unless exactly one index of the span
+    /// explains both sums, which usually means that several entries have changed.
+    ///
+    /// The module doc has an example. A wrapped product cannot simply be divided, so each index is
+    /// tried.
     pub(super) fn locate(self, replayed: Self) -> Option<Index> {
         let plain = self.digest().minus(replayed.digest()).content;
         let weighted = self.weighted.wrapping_sub(replayed.weighted);
         let mut fits =
             (self.first..=self.last).filter(|i| plain.wrapping_mul(*i as u32) == weighted);
-        fits.next().filter(|_| fits.next().is_none())
+        let index = fits.next()?;
+        let is_unique = fits.next().is_none();
+        is_unique.then_some(index)
     }
 }
 
-/// Merges neighbours of one program, the oldest first. No span gets longer than what follows it, so
-/// a replay that begins inside one is still checked for half of its length. None reaches across a
-/// cut, so a replay that begins there is checked completely.
+/// Merges neighbouring spans, the oldest first, until `UNMERGED` are left or no pair may merge.
+///
+/// A replay begins at a snapshot or where a database has stopped. If that is inside a span, the
+/// span cannot be checked, because only a part of its sum is replayed. Two rules limit that loss:
+/// - A merged span is no longer than the range of entries after it. So at least half of any replay
+///   is checked. If the last entry is 100, the span 61..=80 is allowed, and 61..=81 is not.
+/// - No span has entries on both sides of a *cut*, an index at which a replay is likely to begin.
+///   So a replay that begins there is checked completely.
+///
+/// Spans of different programs are never merged.
 pub(super) fn merge(spans: &mut Vec<ReplySpan>, cuts: &[Index]) {
     let end = spans.last().map_or(0, |span| span.last);
     let mut excess = spans.len().saturating_sub(UNMERGED);
+    // `dedup_by` passes the later element first, and removes it if the closure returns true.
     spans.dedup_by(|later, earlier| {
         let merges = excess > 0
             && later.last - earlier.first < end - later.last

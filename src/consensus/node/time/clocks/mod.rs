@@ -1,6 +1,9 @@
 //! Chooses the timestamp that a leader puts on commands, and detects clock skew (R29).
 //!
 //! The *quorum time* is the latest time that the clocks of a quorum of voters have reached.
+//! If three voters show 10:00, 10:01 and 12:00, it is 10:01. The *agreed time* is the clock that
+//! all replicas derive from the timestamps in the log.
+//!
 //! Invariants:
 //! - A timestamp lies between the quorum time and [`SLACK`] above it. So a minority of wrong clocks
 //!   neither advances nor stops the agreed time, even if the leader's clock is among them.

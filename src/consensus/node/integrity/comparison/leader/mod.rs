@@ -5,6 +5,11 @@
 //! 3. [`Leader::judge`] updates the verdict from all answers so far, on each tick.
 //!
 //! None of this state outlasts the term. Only the verdict passes to the next leader.
+//!
+//! `Comparer` calls all three, and the parent module defines *round*, *origin* and *verdict*. A
+//! *report* says that a member's replay after a restart has changed a reply, and `replays` defines
+//! the *witnesses* against it. Only `trace_copies` deals with the other kind of witness: the
+//! members that count towards a majority (`verdict`).
 
 mod results;
 mod upgrades;
@@ -39,6 +44,7 @@ struct Member {
     answered: u64,
     /// How far its replies have been compared with the leader's.
     cursor: Cursor,
+    /// Signs that the member applies commands differently because it runs another program.
     evidence: Evidence,
     /// The tick of the last question.
     asked: Option<u64>,
@@ -49,9 +55,13 @@ struct Member {
     awaits_turn: bool,
     /// This field and the next four are copied from the member's last `Answer` (R57).
     is_replaying: bool,
+    /// The member's own report.
     changed_replay: Option<Box<ChangedReplay>>,
+    /// The reports against which the member is a witness.
     witnesses: Vec<Witness>,
+    /// The `run` of each report against which the member is no witness.
     abstentions: Vec<u64>,
+    /// In group 0: whether a replica on the member's node has an opposed report (`rollout`).
     has_opposed_replica: Option<bool>,
     /// The first entry of its changed replay whose replies differ from the leader's.
     changed_entry: Option<Index>,
@@ -74,7 +84,7 @@ pub(super) struct Leader {
     round: Option<Round>,
     /// How many rounds have begun in this term.
     rounds: u64,
-    /// A round in which this leader takes part is due, however slow its Store is.
+    /// The next round begins at once, and the Store of this leader may not decline it (R41).
     pub(super) takes_part: bool,
     /// A member with another program has given other replies since the last round began.
     pub(super) doubts_upgrade: bool,
@@ -85,15 +95,19 @@ pub(super) struct Leader {
     pub(super) recheck: bool,
     /// The comparison for `recheck` does not begin before this tick.
     pub(super) recheck_after: u64,
-    /// Among many groups: the node lets a periodic comparison begin.
+    /// Among many groups: the node, which limits how many of its groups compare at a time, lets a
+    /// periodic comparison begin.
     pub(super) is_granted: bool,
     /// The tick at which this leader has last changed what is known about a difference.
     pub(super) judged: Option<u64>,
 }
 
 impl Member {
-    /// As [`Cursor::on_answer`]. It also narrows a changed replay down to one entry, for which the
-    /// contents of the replies count across programs.
+    /// Compares the member's digests of `range` with the leader's. Returns the first entry that
+    /// differs and the member's digest of it, once the search has narrowed it down.
+    ///
+    /// A report of a changed replay may name only a range of entries. While the exact entry is
+    /// sought, the contents of the replies are compared even between different programs.
     fn find_difference(
         &mut self,
         own: &History,
@@ -121,13 +135,15 @@ impl Leader {
         self.members.get(&id)?.origin
     }
 
-    /// The question for an append: only the round, until the member has acknowledged it.
+    /// The question for an append. It names only the running round, and is None once the member has
+    /// acknowledged that round.
     pub(super) fn announcement(&self, to: RaftId) -> Option<Question> {
         let round = self.round.as_ref().filter(|round| !round.is_known_to(to))?;
         Some(Question { round: Some(round.id), ..Question::default() })
     }
 
-    /// The question for a heartbeat. Each member gets a whole one once per tick.
+    /// The question for a heartbeat. Reads cause many heartbeats, so only the first one to a member
+    /// in each tick has the full question.
     pub(super) fn question(
         &mut self,
         core: &Core,
@@ -140,7 +156,8 @@ impl Leader {
             return self.announcement(to);
         }
 
-        // A member that is known to differ is compared only as far as that may lower `since`.
+        // If a member is known to differ from this leader, its replies are compared only up to
+        // `since`, the lowest index of the difference. Only there can an earlier one be found.
         let classes = verdict.class_of(to).zip(verdict.class_of(core.raft_id()));
         let is_known = classes.is_some_and(|(a, b)| a != b) && cursor.checked >= verdict.since;
         let history = history.filter(|_| origin.is_some() && !is_known);
@@ -183,13 +200,14 @@ impl Leader {
         let has_new_report = member.changed_replay.as_deref() != answer.changed_replay.as_ref();
         member.is_replaying = answer.is_replaying;
         member.changed_replay = answer.changed_replay.clone().map(Box::new);
-        // The round for a report can end before its witness has learned of the report.
+        // The member has become a witness against a further report. The round for that report may
+        // have ended before the member learned of the report, so another round is needed.
         self.recheck |= self.round.is_none() && answer.witnesses.len() > member.witnesses.len();
         member.witnesses.clone_from(&answer.witnesses);
         member.has_opposed_replica = answer.has_opposed_replica;
         if !answer.is_replaying && member.abstentions != answer.abstentions {
             member.abstentions.clone_from(&answer.abstentions);
-            // A group must not fall asleep before the verdict has them.
+            // This keeps a group awake until the verdict holds the new abstentions.
             self.judged = Some(core.tick);
         }
 
@@ -203,9 +221,12 @@ impl Leader {
             core.status_changed = true;
         }
 
-        // Replies wait for the check of a replay, whose report may explain their difference.
+        // Replies are not compared while either side checks its replay, because the report of that
+        // check may explain a difference.
         let is_checked = !answer.is_replaying && !core.soundness.replies.is_checking();
-        // The range of a first answer continues the former cursor.
+        // If `is_new`, the range answers a question from before the cursor was reset, and is
+        // ignored. A differing entry begins a poll of all members about that entry, unless the poll
+        // of an earlier entry must be evaluated first.
         if let (Some(range), Some(history), Some(own)) = (&answer.range, history, own)
             && !is_new
             && is_checked
@@ -223,6 +244,7 @@ impl Leader {
             core.status_changed = true;
         }
 
+        // The member's digest of the entry that is being polled.
         if let (Some(entry), Some(poll)) = (&answer.entry, &mut self.poll)
             && let [digest] = entry.sums[..]
             && entry.through == poll.index
@@ -253,13 +275,15 @@ impl Leader {
         self.round.is_some()
     }
 
+    /// The Store of this leader has left the round `id` to the followers (R41).
     pub(super) fn on_declined(&mut self, id: RoundId) {
         self.round.iter_mut().for_each(|round| round.is_declined |= round.id == id);
     }
 
     /// Whether a member has answered since the verdict last changed.
     pub(super) fn has_informed(&self, id: RaftId) -> bool {
-        let is_current = |m: &Member| m.origin.is_some() && Some(m.answered) > self.judged;
+        let is_current =
+            |m: &Member| m.origin.is_some() && self.judged.is_none_or(|at| m.answered > at);
         self.members.get(&id).is_some_and(is_current)
     }
 
@@ -301,7 +325,8 @@ impl Leader {
         }
         self.callers.retain(|caller| !caller.is_closed());
 
-        // A member that was away when the difference was found may decide the majority.
+        // A member that was away when the difference was found may decide the majority. So the
+        // members are still asked about the entry at which the replies have differed.
         if self.poll.is_none() && verdict.in_replies {
             self.poll = Some(Poll::new(core, verdict.since));
         }
@@ -352,9 +377,11 @@ impl Leader {
         }
     }
 
-    /// Updates which members can witness against each changed replay, and which nodes have an
-    /// opposed one. A member that gives no answer stays as it was last known.
+    /// Updates two lists of members in the verdict: for each report, the members that are no
+    /// witness against it, and the nodes that have an opposed replica.
     fn count_opposition(&self, core: &Core, verdict: &mut Verdict) {
+        // `answer` returns whether a member belongs in `list`. If it returns None, or the member
+        // has not answered lately, the member stays in or out of the list as before.
         let update = |list: &mut Vec<RaftId>, answer: &dyn Fn(&Member) -> Option<bool>| {
             let known = |id: &RaftId| answer(self.members.get(id).filter(|m| m.origin.is_some())?);
             let ids = core.members().iter().map(|member| member.raft_id);
@@ -377,7 +404,9 @@ impl Leader {
         self.members.get(&id)?.witnesses.iter().find(|witness| witness.run == run)
     }
 
-    /// Updates the verdict for the members that have replaced their states.
+    /// While a difference is known, updates the verdict for each member whose state was replaced.
+    /// The member moves to the class of its source. It counts towards a majority after a resync,
+    /// but not after a snapshot that may have held the difference (R49).
     fn trace_copies(&self, core: &Core, verdict: &mut Verdict) {
         if !verdict.has_difference() {
             return;
@@ -389,32 +418,42 @@ impl Leader {
 
         for (id, origin) in self.members.iter().filter_map(|(id, m)| Some((*id, m.origin?))) {
             let source = match origin.source {
+                // 0 means that no resync took place: the state is taken to be the leader's.
                 0 => Some(core.raft_id()),
                 node => core.members().iter().find(|m| m.node_id == node).map(|m| m.raft_id),
             };
 
-            // Without writes, the repair of an earlier difference has the same index as this one.
+            // Only a resync since this difference began is a decision about it. Without writes, the
+            // resync for an earlier difference can have the index `since`, too. All members have
+            // agreed after that resync, so `agreed_at` excludes it.
             let is_new = origin.replaced_at >= verdict.since.max(verdict.agreed_at + 1);
-            match origin.source {
-                1.. if is_new => verdict.note_resync(id, source),
-                _ if origin.replaced_at > trusted => verdict.note_copy(id),
-                _ => {}
+            let is_resync = origin.source != 0;
+            if is_resync && is_new {
+                verdict.note_resync(id, source);
+            } else if origin.replaced_at > trusted {
+                verdict.note_copy(id);
             }
             verdict.follow(id, origin.replaced_at, source);
         }
     }
 
-    /// A state that was copied above this index may have brought the difference with it, which can be
-    /// older than the comparison that has found it.
+    /// The highest index at which a member may have received a snapshot and still count towards a
+    /// majority.
+    ///
+    /// A difference can be older than the comparison that has found it, so a snapshot from before
+    /// `since` may already have held it. The limit is therefore usually `agreed_at`, the last index
+    /// at which all members were found equal.
     fn trusted_through(&self, core: &Core, verdict: &Verdict) -> Index {
         let before = verdict.since.saturating_sub(1);
-        // Every member of a new single group is a copy of the first one.
+        // Every member of a new single group is a copy of the first member, so none of those copies
+        // may be struck out. Without periodic comparisons, `agreed_at` is no useful limit either.
         let is_new = verdict.agreed_at == 0 && !core.hosting.is_hosted();
         if is_new || core.checks.compare_every.is_none() {
             return before;
         }
 
-        // The restore of a backup replaces all states alike.
+        // The restore of a backup replaces the states of all members at the same index, and must
+        // not make all of them copies. So the lowest index of a replacement is trusted too.
         let replaced = self.members.values().filter_map(|member| Some(member.origin?.replaced_at));
         verdict.agreed_at.max(before.min(replaced.min().unwrap_or(0)))
     }

@@ -1,4 +1,9 @@
 //! What a leader concludes from a comparison of states.
+//!
+//! `Leader::judge` calls `finish_round` on each tick. The result of a round is its `groups`: the
+//! members with equal digests, the largest group first. One group means that no difference was
+//! found. A round is *declined* if the leader's Store has left it to the followers (`turns`).
+//! `replays` defines the reports of changed replays, and the witnesses against them.
 
 use super::{Ended, Leader};
 use crate::base::internal::Verdict;
@@ -9,8 +14,9 @@ use crate::consensus::node::integrity::comparison::turns::{is_other_side_away, n
 use crate::consensus::node::integrity::comparison::verdict::Groups;
 use crate::status::comparison::{Comparison, LeftOut};
 
-/// After a round that differing replies have caused in vain, the next such round waits this many
-/// times as long as it took, but at most [`LONGEST_PAUSE_TIMEOUTS`] election timeouts.
+/// Differing replies cause a round. If that round does not confirm the difference, the next such
+/// round waits this many times as long as it took, but at most [`LONGEST_PAUSE_TIMEOUTS`] election
+/// timeouts.
 const PAUSE_FACTOR: u64 = 10;
 const LONGEST_PAUSE_TIMEOUTS: u64 = 60;
 
@@ -24,7 +30,8 @@ impl Leader {
         self.clear_replays(core, verdict, &round, &groups);
         self.weigh_states(core, &round);
 
-        // A round with callers is never declined.
+        // If the leader's digest is needed, this round is dropped and repeated. No caller is
+        // dropped with it, because a round with callers is never declined.
         self.takes_part = round.is_declined
             && (needs_leader(core, verdict, &groups, &comparison)
                 || self.may_clear_replay(core, verdict, &round)
@@ -63,7 +70,10 @@ impl Leader {
             let mut equal = groups.iter().filter(|group| group.contains(&report.id)).flatten();
             let witness = |id: &_| self.witness(*id, report.run);
 
-            // If the version was not raised, a member that has lagged may know only the new rule.
+            // If the rule has changed without a new program version, a member that had lagged may
+            // have applied the entry only under the new rule, and still counts as a witness. It
+            // then has the same replies as the replay. Such a witness clears the report only if all
+            // members have those replies.
             let agrees = |id| id == report.id || witness(&id).is_some_and(|w| w.has_same_replies);
             let is_disputed = report.given_by == report.replayed_by
                 && !core.members().iter().all(|member| agrees(member.raft_id));
@@ -83,9 +93,11 @@ impl Leader {
         found: &Comparison,
         took: u64,
     ) {
+        // Members that the verdict lists as different have equal states.
         let is_refuted = groups.len() == 1 && verdict.is_joined_by(groups);
         let lacks = |why| found.left_out.iter().any(|(_, reason)| *reason == why);
-        // A member with a full disk misses every round, and must not delay what a quorum has shown.
+        // A round that a member has missed is repeated, unless a quorum has shown the difference. A
+        // member with a full disk misses every round, and would delay the result for ever.
         let is_proven =
             groups.len() > 1 && groups.iter().any(|group| core.is_quorum(|id| group.contains(&id)));
         let is_missed =
@@ -102,7 +114,8 @@ impl Leader {
         }
         verdict.replace(groups, found.index);
 
-        // The next answer of a member that was away causes another comparison.
+        // The origin of an unreachable member is forgotten. `Leader::on_answer` then takes its next
+        // answer as that of a new run, which causes another comparison.
         for (id, member) in self.members.iter_mut().filter(|_| verdict.has_findings()) {
             let was_away = found.left_out.contains(&(core.node_of(*id), LeftOut::Unreachable));
             member.origin.take_if(|_| was_away);

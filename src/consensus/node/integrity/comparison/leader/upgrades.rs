@@ -21,21 +21,24 @@ pub(super) struct Evidence {
     in_replies: Option<(Index, u64)>,
     /// The first tick at which further differing replies cause another round.
     next_round: u64,
-    /// As in the last round in which both gave a digest.
+    /// Whether the states differed in the last round in which both gave a digest.
     in_state: bool,
 }
 
 impl Member {
     /// Updates the evidence after an answer. Returns whether the states are to be compared.
+    /// `origin` is that of the member, and `own` that of the leader.
     ///
-    /// The first differing reply may be only reworded, and a later one may follow a changed rule.
-    /// The pauses between rounds double, or a reworded reply would keep all databases hashing.
+    /// One round is not enough: the first differing reply may be only reworded, and a later one may
+    /// follow a changed rule. The pauses between rounds double, or a reworded reply would keep all
+    /// databases hashing.
     pub(super) fn weigh_replies(
         &mut self,
         core: &Core,
         origin: Origin,
         own: Option<Origin>,
     ) -> bool {
+        // `run` changes with each restart, so it is left out.
         let of = Origin { run: 0, ..origin };
         if self.evidence.of != of {
             self.evidence = Evidence { of, ..Evidence::default() };
@@ -56,6 +59,7 @@ impl Member {
 
         self.cursor.has_other_content = false;
         let (_, first_tick) = *evidence.in_replies.get_or_insert((self.cursor.checked, core.tick));
+        // The pause is as long as the time since the first difference, so it doubles each time.
         evidence.next_round = core.tick + (core.tick - first_tick).max(core.limits.election_tick);
         true
     }
@@ -83,6 +87,7 @@ impl Leader {
         };
         let (other, since) = self.members.iter().find_map(differing)?;
 
+        // The pairs are `(program version, raft id)` with unequal versions, so the version decides.
         let (old_version, old) = own.min(other);
         let (version, upgraded) = own.max(other);
 

@@ -1,17 +1,42 @@
-//! What is known about which replicas are equal. The leader changes it, and every member keeps a
-//! copy, so that it survives a change of leader.
+//! The *verdict*: which replicas are known to hold different states, and which of them are the
+//! majority (R33, R49).
 //!
-//! A *class* is a set of members with equal states. The verdict has no classes while no difference
-//! is known, and otherwise at least two. The *witnesses* of a difference are the voters at the time
-//! when it was found (R49). They are unrelated to the witnesses against a changed replay.
+//! The leader updates the verdict in `Leader::judge`, and sends it in its heartbeats. Every member
+//! keeps a copy, so that it survives a change of leader. `proto/internal.proto` defines the fields.
+//!
+//! | word | meaning |
+//! | --- | --- |
+//! | group | Members with equal digests in one comparison. A group is an input to the verdict. |
+//! | class | Members that the verdict lists as equal, from all comparisons so far. |
+//! | majority | The class that is taken to have the right state. There may be none. |
+//! | copy | A member whose state may come from a snapshot that already held the difference. |
+//! | witness | A member that counts towards a majority. |
+//!
+//! The verdict has no classes while no difference is known, and otherwise at least two. The side of
+//! a member without a class is unknown.
+//!
+//! A copy agrees with its source whether or not that source is right, so it must not count. Suppose
+//! the voters 1, 2 and 3 have the classes {1} and {2}, and node 3 is down. All three are witnesses,
+//! and no class is a quorum. Node 3 returns, and gets a snapshot from the leader, node 1. The next
+//! comparison finds the class {1, 3}, with two of three voters. But node 3 is no witness any more,
+//! so there is still no majority. If the operator had ordered that copy with a resync, node 3 would
+//! count.
+//!
+//! So `Verdict::witnesses` goes through these steps:
+//! 1. It is empty until a difference is found. An empty list means that all members count.
+//! 2. `call_witnesses` fills it with the voters of that moment.
+//! 3. `note_copy` strikes a member out, and `note_resync` adds a member.
+//! 4. `prune` empties it when the difference ends.
+//!
+//! The *witnesses against a changed replay* in `replays` are unrelated to this list.
 //!
 //! Invariants:
-//! - A member gets a class of its own only if its digest has differed from another at one index.
-//!   It may still equal a class that took no part then; a comparison of states joins the two.
+//! - A member gets a class of its own only if its digest has differed from another at one index. It
+//!   may still equal a class that took no part then; a comparison of states joins the two.
 //! - Equal replies never join two classes, because the states may still differ. Only equal states
 //!   and a replaced state do.
-//! - A copy is no second opinion: only witnesses make a class the majority. It stays the majority
-//!   until it splits, or the operator copies another class over one of its members.
+//! - A class becomes the majority only if its witnesses are a quorum. It stays the majority until
+//!   it splits, or the operator resyncs a member from another class.
 
 use crate::base::internal::{Class, Placed, Verdict};
 use crate::base::sort::Sort;
@@ -32,9 +57,13 @@ pub(super) struct Sample {
     pub(super) digest: u64,
 }
 
-/// Groups members by their digests, the largest group first. Equal digests agree whatever the
-/// program. Unequal ones count only within one program, so a group without a member that runs that
-/// program is omitted.
+/// Groups members by their digests, the largest group first. A result with two or more groups
+/// proves a difference.
+///
+/// Equal digests agree whatever the program. Unequal digests prove a difference only between
+/// members that run the same program, because another program may encode the same state differently
+/// (R33). So the result has only the groups in which one such program occurs. If no program occurs
+/// in two groups, the result is the largest group alone.
 pub(super) fn group(samples: &[Sample]) -> Groups {
     let mut groups: Vec<Vec<Sample>> = Vec::new();
     for sample in samples {
@@ -74,12 +103,15 @@ impl Class {
 }
 
 impl Verdict {
+    /// Whether this verdict was written after `other`: in a later term, or in the same term with a
+    /// higher serial number. None stands for the initial verdict, which no leader has changed.
     pub(super) fn is_newer_than(&self, other: Option<&Self>) -> bool {
         (self.term, self.serial) > other.map_or((0, 0), |other| (other.term, other.serial))
     }
 
     /// Whether the verdict fits into a heartbeat.
     pub(super) fn is_within_limit(&self) -> bool {
+        // An empty class counts as one member, so that the number of classes is bounded too.
         let placed = self.classes.iter().map(|class| class.members.len().max(1)).sum::<usize>();
         let lists =
             [placed, self.witnesses.len(), self.changed_replays.len(), self.opposed_nodes.len()];
@@ -96,6 +128,7 @@ impl Verdict {
         self.has_difference() || !self.changed_replays.is_empty()
     }
 
+    /// The position in `classes` of the class of a member. None if its side is unknown.
     pub(super) fn class_of(&self, id: RaftId) -> Option<usize> {
         self.classes.iter().position(|class| class.has(id))
     }
@@ -107,13 +140,16 @@ impl Verdict {
         })
     }
 
-    /// Whether all members of different groups are already known to differ.
+    /// Whether these groups show no new difference: they are fewer than two, or all their members
+    /// have a class and no class is spread over several groups.
     pub(super) fn explains(&self, groups: &Groups) -> bool {
         let is_placed = groups.iter().flatten().all(|id| self.class_of(*id).is_some());
         groups.len() < 2 || (is_placed && self.classes.iter().all(|c| c.spread(groups).len() < 2))
     }
 
-    /// Records that these groups differ at `index`. It joins no classes.
+    /// Records that these groups differ at `index`, by splitting each class that is spread over
+    /// several groups. It joins no classes. `in_replies`: the digests were of replies, not of
+    /// states.
     pub(super) fn split(&mut self, groups: &Groups, index: Index, in_replies: bool) {
         if groups.len() < 2 {
             return;
@@ -126,7 +162,8 @@ impl Verdict {
                 self.classes.push(class);
                 continue;
             }
-            // A member that took no part could be on either side, so it is dropped.
+            // The class becomes one class for each group. A member that took no part in the
+            // comparison could belong to any of them, so it loses its class.
             self.classes.extend(spread.into_iter().map(|g| {
                 let members = class.members.iter().filter(|m| position(groups, m.id) == Some(g));
                 let seen = |m: &Placed| Placed { seen_at: m.seen_at.max(index), ..*m };
@@ -134,8 +171,8 @@ impl Verdict {
             }));
         }
 
-        // A member without a class joins that of its equals, or begins a new one. If its equals are
-        // in several classes, its side stays unknown.
+        // A member without a class joins the class of the other members of its group. If those have
+        // no class, it begins a new one. If they have several, its side stays unknown.
         for (group, id) in groups.iter().flat_map(|group| group.iter().map(move |id| (group, *id)))
         {
             if self.class_of(id).is_some() {
@@ -151,9 +188,11 @@ impl Verdict {
         }
     }
 
-    /// Records a comparison of whole states at `index`, which overrides what is known from lower
-    /// indices.
+    /// Records a comparison of whole states at `index`. Its groups become the classes, so it can
+    /// also join classes that had differed at a lower index.
     pub(super) fn replace(&mut self, groups: &Groups, index: Index) {
+        // A member was placed at a higher index, and may have diverged after `index`. Equal states
+        // at `index` then prove nothing, so only the differences are recorded.
         if self.classes.iter().flat_map(|class| &class.members).any(|m| m.seen_at > index) {
             return self.split(groups, index, false);
         }
@@ -174,17 +213,24 @@ impl Verdict {
             let spread = class.spread(groups);
             class.members.retain(|member| position(groups, member.id).is_none());
             match spread[..] {
+                // No member of the class took part, so it stays as it was.
                 [] => self.classes.push(class),
+                // The new classes have the positions of the groups.
                 [only] => {
                     self.classes[only].members.append(&mut class.members);
                     self.classes[only].is_majority |= class.is_majority;
                 }
+                // The class has split, so the side of its absent members is unknown.
                 _ => {}
             }
         }
     }
 
-    /// Records that a member has replaced its state by that of `source` at `index`.
+    /// Moves a member to the class of `source`, whose state it has copied at `index`. If the source
+    /// or its class is unknown, the member loses its class.
+    ///
+    /// Does nothing if the member has no class, or was placed at or after `index`: that comparison
+    /// has already seen the copied state.
     pub(super) fn follow(&mut self, id: RaftId, index: Index, source: Option<RaftId>) {
         let is_outdated = |member: &Placed| member.id == id && member.seen_at < index;
         let from = self.class_of(id);
@@ -201,7 +247,8 @@ impl Verdict {
         }
     }
 
-    /// Drops former members, and forgets the difference if one class is left.
+    /// Drops former members and those beyond `MAX_LISTED`. Forgets the difference if fewer than two
+    /// classes are left.
     pub(super) fn prune(&mut self, is_member: impl Fn(RaftId) -> bool) {
         let mut left = MAX_LISTED;
         // The smallest classes come first, so that the limit never hides a difference.
@@ -230,16 +277,27 @@ impl Verdict {
         }
     }
 
-    /// Records that the state of a member is a copy of the leader's. Its place among the witnesses
-    /// becomes 0, because an empty list would mean that all members count.
+    /// Strikes a member from the witnesses, because its state is a copy of the leader's.
+    ///
+    /// Its id is overwritten with 0, which is no raft id. Removing the id could empty the list, and
+    /// an empty list means that all members count.
     pub(super) fn note_copy(&mut self, id: RaftId) {
-        let known = self.witnesses.iter_mut().filter(|witness| **witness == id);
-        known.filter(|_| !zoo::has(Bug::CopyIsWitness)).for_each(|witness| *witness = 0);
+        if zoo::has(Bug::CopyIsWitness) {
+            return;
+        }
+        for witness in &mut self.witnesses {
+            if *witness == id {
+                *witness = 0;
+            }
+        }
     }
 
-    /// Records that the operator has chosen the state of `source` for a member.
+    /// Records that the operator has chosen the state of `source` for a member. That decision makes
+    /// the member a witness although it is a copy. Any class but that of `source` loses its mark as
+    /// the majority.
     pub(super) fn note_resync(&mut self, id: RaftId, source: Option<RaftId>) {
         if !self.witnesses.contains(&id) && self.witnesses.len() < MAX_LISTED {
+            // The list gets a real id, so it no longer needs the zeros of `note_copy`.
             self.witnesses.retain(|witness| *witness != 0);
             self.witnesses.push(id);
         }
@@ -249,8 +307,10 @@ impl Verdict {
         }
     }
 
-    /// Marks the majority, so that later changes of the members do not move it.
+    /// Sets `is_majority` on the class that is the majority now. That class then stays the majority
+    /// when voters are added or removed.
     pub(super) fn mark_majority(&mut self, core: &Core) {
+        // `majority` returns a shared reference, so the class is looked up again by a member.
         let first = self.majority(core).and_then(|class| class.members.first()).map(|m| m.id);
         if let Some(majority) = first.and_then(|id| self.class_of(id)) {
             self.classes[majority].is_majority = true;
@@ -263,7 +323,7 @@ impl Verdict {
         self.class_of(id).is_some() && majority.is_some_and(|class| !class.has(id))
     }
 
-    /// The members that differ from a quorum.
+    /// The members that have a class other than the majority. Empty if there is no majority.
     pub(super) fn minority(&self, core: &Core) -> Vec<RaftId> {
         let Some(majority) = self.majority(core) else { return Vec::new() };
         let all = self.classes.iter().flat_map(|class| &class.members).map(|member| member.id);
@@ -283,13 +343,16 @@ impl Verdict {
         others.retain(|group| !group.is_empty() && *group != majority);
         others.order();
 
+        // Without a majority, the result names the members that do not count towards one.
         let is_copy = |id| self.class_of(id).is_some() && !self.counts(id) && majority.is_empty();
         let copies = core.members().iter().filter(|m| is_copy(m.raft_id)).map(|m| m.node_id);
         let copies = copies.collect();
 
         let Self { since, in_replies, equal_at, .. } = *self;
+        // Equal states are reported only if they were found before the difference; 0: none.
         let equal_at = if equal_at < since { equal_at } else { 0 };
-        (others.len() + usize::from(!majority.is_empty()) > 1).then_some(Difference {
+        let sides = others.len() + usize::from(!majority.is_empty());
+        (sides > 1).then_some(Difference {
             since,
             in_replies,
             equal_at,
@@ -300,8 +363,11 @@ impl Verdict {
         })
     }
 
-    /// The class that is marked as the majority, or else one with a quorum of witnesses.
+    /// The class that is marked as the majority, or else the class whose witnesses are a quorum of
+    /// the voters. None if there is neither.
     pub(super) fn majority(&self, core: &Core) -> Option<&Class> {
+        // A member whose replay has changed a reply counts only if its report is cleared, or all
+        // states were found equal since (R57).
         let counts =
             |id| self.counts(id) && self.replay_of(id).is_none_or(|report| report.is_settled);
         let has_quorum = |class: &&Class| core.is_quorum(|id| class.has(id) && counts(id));
@@ -309,12 +375,14 @@ impl Verdict {
         marked.or_else(|| self.classes.iter().find(has_quorum))
     }
 
-    /// Whether a member counts towards a majority.
+    /// Whether a member is a witness. All members are, until `call_witnesses` has filled the list.
     fn counts(&self, id: RaftId) -> bool {
         self.witnesses.is_empty() || self.witnesses.contains(&id)
     }
 
-    /// Keeps the lowest index at which a difference was seen. Call it before you add the classes.
+    /// Lowers `since` to `index`, so that it is the lowest index at which a difference was seen. At
+    /// the same index, a difference in replies takes precedence. Call it before you add the
+    /// classes, because it recognises a new difference by their absence.
     pub(super) fn note_difference(&mut self, index: Index, in_replies: bool) {
         if !self.has_difference() || index < self.since || (index == self.since && in_replies) {
             self.since = index;

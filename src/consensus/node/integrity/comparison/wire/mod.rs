@@ -6,6 +6,8 @@ use crate::base::internal::{Compared, Hashed, NodeIds};
 use crate::status::comparison::{Comparison, LeftOut};
 use crate::types::digest::StateDigest;
 
+/// The code of each reason on the wire. In `Hashed`, 0 means that there is a digest. An unknown
+/// code is read as `Failed`.
 const REASONS: [(u32, LeftOut); 7] = [
     (1, LeftOut::Unreachable),
     (2, LeftOut::OlderRelease),
