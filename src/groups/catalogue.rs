@@ -1,4 +1,9 @@
 //! This node's replica of the catalogue: the Store of group 0, and the calls that change it.
+//!
+//! The *catalogue* lists the nodes, the groups, and where their replicas are. Its rules are in
+//! `consensus::multi_raft::catalogue`. The apply task of group 0 changes it through
+//! `CatalogueStore`, and the rest of `groups` reads it directly through `LocalCatalogue`. Such a
+//! read may be stale, unless it follows a `read_index` of group 0, whose Mailbox is called `root`.
 
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
@@ -26,7 +31,7 @@ const MAGIC: &[u8] = b"\xffcatalogue";
 #[derive(Debug, Default)]
 pub(super) struct LocalCatalogue {
     catalogue: RwLock<Catalogue>,
-    /// The groups that have changed since they were last taken.
+    /// The groups that have changed since `reconcile` last called `take_changed`.
     changed: Mutex<Vec<GroupId>>,
     version: watch::Sender<u64>,
 }
@@ -84,6 +89,7 @@ impl LocalCatalogue {
 pub(super) async fn propose(root: &Mailbox, command: Command) -> Result<Option<Refusal>> {
     let encoded = Proposal { command: Some(command) }.encode_to_vec();
     match root.propose([MAGIC, &encoded].concat()).await {
+        // The reply is empty, or has the code of a refusal in one byte.
         Ok(reply) => Ok(reply.first().and_then(|code| Refusal::try_from(i32::from(*code)).ok())),
         // Every caller looks at the catalogue afterwards.
         Err(Error::ReplyLost) => Ok(None),

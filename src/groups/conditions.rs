@@ -4,6 +4,10 @@
 //! Every node tracks the conditions, so that a new leader of the catalogue knows how long a node
 //! has been silent. Time advances by a fixed amount with each update, and not by the clock, so that
 //! a pause of this process does not make other nodes count as lost (H15).
+//!
+//! `steering` calls `update` and `age` periodically, and passes the results to the planner. Besides
+//! the conditions, these are the moves that are *overdue* because they take long, and the nodes
+//! that a group *shuns* because its last new replica was broken there.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;

@@ -2,6 +2,10 @@
 //!
 //! Invariant: a group counts as gone only once its deletion is complete. Until then some of its
 //! replicas may still take calls.
+//!
+//! `Kind` comes here if its own copy of the catalogue does not have a name, and a handle does if
+//! its group turns out to be gone. A *draft* is a group that holds its name while it is filled from
+//! a backup. No caller can reach a draft.
 
 use std::time::Duration;
 
@@ -62,7 +66,9 @@ impl Directory<'_> {
         if is_listed() { Err(not_ready(BEING_DELETED)) } else { Ok(()) }
     }
 
-    /// Returns the group with this name, which may have existed before, or the caller's own draft.
+    /// Creates the group with this name unless it exists, and returns its id. It retries until the
+    /// timeout. `shards` is the number of shards of the kind if the group is one, and otherwise 0.
+    /// With `draft`, a new group is a draft.
     pub(super) async fn create(
         &self,
         name: &str,
@@ -97,12 +103,17 @@ impl Directory<'_> {
             let is_free = holder().is_none();
             if is_free {
                 self.shared.catalogue.record_nodes(&root).await?;
-                // A failure here leaves an objection, or else only delays what the nodes do anyway.
+                // The first group of a kind needs all nodes to have that kind (R51), so their
+                // programs are recorded first. A failure can be ignored: the nodes retry it in the
+                // background, and the next line objects for as long as it matters.
                 clock::timeout(retry.remaining() / 2, self.shared.record_programs()).await;
                 objection = self.shared.objection_to_kind(self.kind);
             }
 
             if is_free && objection.is_none() {
+                // These waits let the group begin with the right program version (R51), with known
+                // zones, and in a term that the clock has passed (R61). Each takes at most half of
+                // the time that is left, and the creation goes on if it ends in vain.
                 self.shared.await_first_version(retry.remaining() / 2).await;
                 self.await_zones(retry.remaining() / 2).await;
                 clock::timeout(retry.remaining() / 2, self.shared.await_floor()).await;
@@ -162,7 +173,9 @@ impl Directory<'_> {
         };
         let silent: Vec<RaftId> = nodes.filter(is_unfit).collect();
 
-        // The catalogue would take the command, but its reserve is for deletes.
+        // Refuse the group if this node's disk is short, and no node is fit for a replica. The
+        // catalogue would accept the command, but it would use the disk reserve, which is for
+        // deletes.
         let own = self.shared.root.replica.status.borrow();
         if own.disk_short && silent.len() >= own.members.len() {
             let free = own.disk_free.unwrap_or(0);

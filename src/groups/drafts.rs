@@ -2,6 +2,11 @@
 //!
 //! A *draft* is a group that the catalogue lists, but that no caller reaches yet. Its *founder* is
 //! its first replica, on the node of the call. `from_backup` lists the steps.
+//!
+//! The call and the replica run in different tasks. The call leaves its backup here with
+//! `Founding::begin`, under a random number, which it also writes into the catalogue. The founder
+//! reads that number there, and takes the backup with `Drafts::take` (`life::founder`). A refill
+//! (`restore`) passes its backup in the same way.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -25,7 +30,7 @@ struct Job {
     backup: Option<Backup>,
     position: Position,
     term: Term,
-    /// Closes when the call ends.
+    /// Carries a failure of the founder to the call. It closes when the call ends.
     caller: mpsc::Sender<Error>,
 }
 
@@ -68,6 +73,7 @@ impl<'a> Founding<'a> {
     pub(super) fn begin(drafts: &'a Drafts, backup: Backup, term: Term) -> Result<Self> {
         let call = random_number()?;
         let (caller, failures) = mpsc::channel(1);
+        // The new log begins above every index that the backup's cluster may have reached since.
         let index = numbering::index_above(backup.meta.position.index, wall_clock());
         let position = Position { index, ..backup.meta.position };
 

@@ -46,6 +46,7 @@ pub(super) async fn run(shared: &GroupsState, settings: &Settings, dir: &Path) -
     let logger = &shared.hub.host.logger;
     loop {
         sleep(settings.erase_within / 2).await;
+        // `erase` begins a round in the log. It returns false if the last round is unfinished.
         if let Ok(false) = shared.hub.read(|log| Ok(log.erase())).await {
             warn!(
                 logger,
@@ -71,6 +72,8 @@ async fn remove_leftovers(shared: &GroupsState, settings: &Settings, dir: &Path)
     });
     let mut left: Vec<_> = names.await?.iter().filter_map(|name| ReplicaId::of_dir(name)).collect();
 
+    // A group with an id above `last_group` is not deleted, but unknown: this node's catalogue is
+    // behind.
     left.retain(|id| {
         let catalogue = shared.catalogue.read();
         let is_gone = catalogue.group(id.group).is_none_or(|entry| entry.is_deleting);
@@ -95,6 +98,7 @@ async fn remove_leftovers(shared: &GroupsState, settings: &Settings, dir: &Path)
         // A failure does not keep the other directories from being removed.
         let mut result = Ok(());
         for id in left {
+            // `false`: the backups of replaced states are removed, too.
             let removed = Files::open(vfs.clone(), dir, id).and_then(|files| files.destroy(false));
             result = result.and(removed.map_err(StorageError::io("remove", &id.dir(dir))));
         }

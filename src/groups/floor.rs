@@ -14,6 +14,11 @@
 //! - The catalogue records each jump of a term before the group makes it.
 //! - A correct clock has passed the term of a jump before a group uses that term. So the next
 //!   cluster, which knows only the clock, begins above it.
+//!
+//! `directory`, `from_backup`, `restore` and `life::recovery` call it. "The clock is above a term"
+//! means that the seconds since 1970 exceed that term. `await_clock_above` waits for that, unless
+//! the clock is so far behind that it counts as wrong. `known` is always the highest term that a
+//! group or a cluster is known to have reached.
 
 use std::time::Duration;
 
@@ -44,7 +49,9 @@ impl GroupsState {
         self.hub.host.view().cluster().map(|(id, _)| id)
     }
 
-    /// The term of the clock for a new group, and whether the group begins at least there.
+    /// Returns `Create::clock_term` and `Create::begins_at_clock` for a new group: the term of the
+    /// clock, and whether the group begins at least there. If it does, the term is `LAG` behind the
+    /// clock, so that the creation need not wait.
     pub(super) fn clock_term(&self) -> (Term, bool) {
         let clock = numbering::term_of(wall_clock());
         if self.has_floor() { (clock.saturating_sub(LAG), true) } else { (clock, false) }
@@ -81,7 +88,8 @@ impl GroupsState {
             });
         }
 
-        // A value without an origin has the cluster id 0.
+        // Only the backup of another cluster raises the floor. The cluster id 0 marks a state that
+        // the program has built from a value, and that comes from no cluster (`from_value`).
         if is_own || source == ClusterId::from_u128(0) {
             return Ok(known);
         }
@@ -95,7 +103,8 @@ impl GroupsState {
         await_clock_above(known).await;
         let needed = floor_above(known, wall_clock());
 
-        // A floor that an earlier restore has just recorded is used again.
+        // A floor that an earlier restore has just recorded is used again. Below, group 0 stands
+        // for the floor.
         let mut floor = self.catalogue.read().floor();
         let is_too_old = floor.saturating_add(SHARED_FOR) <= needed;
         if floor <= known || is_too_old {

@@ -155,6 +155,8 @@ impl Untyped {
             let began = Time::now();
             let founder = self.restored(id, first).await;
 
+            // The time for the transfers is the size of the state at the slowest accepted rate,
+            // plus twice what the founder has needed. A `snapshot_rate` of 0 sets no limit.
             let rate = Some(shared.config.snapshot_rate / 2).filter(|rate| *rate > 0);
             let seconds = meta.size / rate.unwrap_or(u64::MAX).min(SLOWEST_RATE);
             // The calls on this node share its rate.
@@ -190,7 +192,8 @@ impl Untyped {
     }
 
     /// Waits until the founder has restored its snapshot at this index, and has applied its first
-    /// entry as the leader. [`Untyped::failure`] reports if it never will.
+    /// entry as the leader. Returns the founder's Mailbox. It never returns if the founder fails,
+    /// so callers race it against [`Untyped::failure`].
     pub(super) async fn restored(&self, id: GroupId, index: Index) -> Mailbox {
         loop {
             if let Some(hosted) = self.shared.hub.hosted(id) {
@@ -203,13 +206,19 @@ impl Untyped {
         }
     }
 
-    /// Waits until a majority of the replicas has restored the state and votes, and for a while
-    /// also for the other replicas whose nodes are heard. A transfer may exceed the timeout by
-    /// `allowed`.
+    /// Waits until a majority of the replicas is *ready*: it votes, and its Store answers a read.
+    ///
+    /// It then also waits for the other replicas whose nodes are heard, until twice the time that
+    /// the majority has taken, plus the timeout.
+    ///
+    /// Without a ready majority, it fails one timeout after the earlier of two moments: the end of
+    /// `allowed`, which is the time for the transfers, and the last time that a majority was ready
+    /// or heard.
     async fn spread(&self, draft: &Target, founder: &Mailbox, allowed: Duration) -> Result<()> {
         let shared = &self.shared;
         let began = Time::now();
-        // When a majority was first ready, and when a majority was last ready or heard.
+        // When a majority was first ready, and when a majority was last ready or heard. Both count
+        // from `began`.
         let mut first_ready_at = None;
         let mut last_reachable_at = Duration::ZERO;
         let mut ready = vec![shared.node()];

@@ -2,6 +2,10 @@
 //!
 //! A value becomes a backup in memory at the position of its origin, and `from_backup` does the
 //! rest. Invariant: a group gets every key of its origin that is not assigned to another group.
+//!
+//! The *origin* is the backup from which a value was read. Its *keys* are the idempotency keys that
+//! the old state remembers. A program uses this to split one state into many groups: each new group
+//! gets its part of the state, and the keys by which it recognises a repeated command.
 
 use std::any::TypeId;
 use std::collections::BTreeMap;
@@ -112,6 +116,8 @@ impl Origin {
     /// Builds a backup in memory from an encoded state. `check` takes the place of the checksum, by
     /// which `create_from` recognises a repeated call.
     fn backup(&self, mut body: Bytes, check: u32) -> Backup {
+        // A value without an origin gets a made-up membership. `floor` recognises it by the cluster
+        // id 0.
         let no_cluster = || Membership {
             cluster_id: ClusterId::from_u128(0),
             index: 1,
@@ -152,6 +158,8 @@ impl<M: StateMachine> Kind<M> {
         let keys = origin.keys.clone();
         let numbers = origin.keys_of(name);
         let encode = move || -> Result<(Vec<u8>, u32, u32), BoxError> {
+            // Returns the body, a hash of its keys and its state, and the protocol version that the
+            // encoding needs.
             let mut body = Vec::new();
             keys.write(&numbers, &mut body)?;
             let check = crc32fast::hash(&body);

@@ -184,6 +184,7 @@ impl Untyped {
         self.shared.root.with_timeout(self.timeout)
     }
 
+    /// Looks a name up in this node's catalogue, which may be stale.
     pub(super) fn find(&self, name: &str) -> Option<GroupId> {
         let catalogue = self.shared.catalogue.read();
         catalogue.find(&self.name, name).filter(|entry| entry.is_visible()).map(|entry| entry.id)
@@ -213,6 +214,7 @@ impl Untyped {
         Ok(Some(Target { lookup, ..self.target(id, name).await }))
     }
 
+    /// `shards` is the number of shards of the kind if the group is one, and otherwise 0.
     async fn open(&self, name: &str, shards: u32) -> Result<Target> {
         if let Some(known) = self.known(name, true).await? {
             return Ok(known);

@@ -6,6 +6,10 @@
 //! - The group has answered a call of the handle.
 //! - This node has read the group in the catalogue, linearizably, after a later *notice*. The node
 //!   that deletes a group sends such a notice to the others before the deletion begins.
+//!
+//! Notices are numbered from 0 as they arrive, and a lookup remembers how many had arrived before
+//! it. Suppose a lookup follows 5 notices, and the group is found after notice number 5. That
+//! notice came after the lookup, so the lookup was not stale.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
@@ -57,6 +61,7 @@ impl Notices {
         confirmed.push_front((group, notice));
     }
 
+    /// Whether the group is known to have existed after this lookup.
     pub(super) fn has_outlived(&self, group: GroupId, lookup: &Lookup) -> bool {
         self.has_outlived_notices(group, lookup.notices)
     }

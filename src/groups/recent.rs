@@ -3,6 +3,9 @@
 //! A *survey* asks all nodes about their replicas (`survey`). A *flaw* makes a replica unsound: it
 //! has failed, is not ready, or differs (R49). A *lapse* is any other reason why a replica may not
 //! help a quorum, such as being behind (R62).
+//!
+//! `operations` and `reconcile::promises` read the result with `Recent::get`. If it is too old, a
+//! task in `steering` takes a new survey.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -40,6 +43,7 @@ pub(super) struct Lapses {
     pub(super) stuck: BTreeSet<(GroupId, RaftId)>,
     /// The nodes that any node hears.
     pub(super) running: BTreeSet<RaftId>,
+    /// Pairs of nodes that have both answered, and of which the first does not hear the second.
     pub(super) broken: Vec<Link>,
 }
 

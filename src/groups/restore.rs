@@ -3,6 +3,11 @@
 //! While a replica has a state, this is the restore of a single Raft (R27), coordinated from here.
 //! Otherwise the group is *refilled*: the catalogue lists one new replica on this node, which begins
 //! with the backup (`life::founder`).
+//!
+//! `restore_once` chooses between the two, or creates a group that does not exist. In a restore of
+//! many groups, it first *claims* the group: it records in the catalogue what it is about to
+//! change, so that a resume does not replace the group twice (`restoring::claims`). To *stage* a
+//! backup is to check it and keep a copy in the data directory, so that it can be read again.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -152,6 +157,7 @@ impl Untyped {
         consent: Consent,
         run: Option<&Run>,
     ) -> Result<Option<Target>> {
+        // `Some((_, None))` is a group that exists, and in which no working replica has a state.
         let mut found = self.examine(name, &backup, consent).await?;
         if consent.drop_failed && matches!(found, Some((_, None))) {
             // The failed replicas may have the only state that a Store can read. So the backup is
@@ -196,7 +202,9 @@ impl Untyped {
             }
 
             claim.membership = Some(members.index);
-            // An attempt that commits after this check ends `members`, so this one then fails (R27).
+            // An earlier attempt may still commit its restore entry after this check. That entry
+            // ends the membership `members`, and this attempt is bound to that membership, so this
+            // attempt then fails and the state is replaced only once (R27).
             if run.has_restored(&entry, &target).await? || !run.claim(claim).await? {
                 return Ok(None);
             }
@@ -206,7 +214,8 @@ impl Untyped {
         Ok(Some(target))
     }
 
-    /// Makes the checks of a restore, or without `replace` of a creation, and keeps the backup.
+    /// Checks that the backup could be restored, changes no group, and returns a staged copy of it.
+    /// Without `replace`, it checks that the group could be created from the backup.
     pub(super) async fn prepare(
         &self,
         name: &str,
@@ -317,6 +326,7 @@ impl Untyped {
         let unconfirmed = |error| Error::unknown(format!("{error}: restore the backup again"));
         root.read_index().await.map_err(unconfirmed)?;
 
+        // Ends if the catalogue has refused this refill, or another one has followed it.
         let replaced = async {
             while shared.catalogue.read().group(group).is_some_and(|e| e.refill == Some(call)) {
                 self.pause().await;
@@ -340,6 +350,8 @@ impl GroupsState {
         survey::ask(self, &question, limit).await
     }
 
+    /// Prepares the restore of R27 for a group with these members, coordinated from this node. The
+    /// node need not have a replica of the group, so its link has the raft id 0.
     pub(super) fn coordinator(&self, group: u64, members: Membership) -> Result<Restore> {
         let attached = self.hub.attached().now_or_never().ok_or(Error::ShuttingDown)?;
         let link = self.hub.lane(&attached, ReplicaId { group, raft_id: 0 });

@@ -155,6 +155,7 @@ impl GroupsState {
     fn agreed_versions(&self) -> (u32, u32) {
         // A group must not use the new protocol before the catalogue does.
         let is_catalogue_ready = !self.records_programs() || self.catalogue.read().is_upgraded();
+        // The version 0 lets no group raise its protocol.
         let protocol = if is_catalogue_ready { self.hub.host.view().protocol() } else { 0 };
         let program = self.root.replica.status.borrow().program_version;
         (protocol, program)

@@ -1,4 +1,9 @@
 //! The kinds of a node as its service for clients calls them: in bytes, and by the id of a group.
+//!
+//! A client opens a group by its name once, and then sends the id with each call. A *lookup* in
+//! this node's catalogue can be stale, and name a group that is deleted. So the id is either
+//! confirmed first, or comes with the number of deletion *notices* that this node had received, by
+//! which the node can later judge the lookup (R50, `lookup`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -71,8 +76,9 @@ impl ServedKind {
         self.kind.shards(count).shard(number).await
     }
 
-    /// The id of the group that a handle's name has now. A client keeps it, so it must not be stale.
-    /// The group confirms it, or else the catalogue, so one of the two may lack a quorum.
+    /// The id of the group that a handle's name has now. A client keeps it, so it must not be
+    /// stale. A linearizable read of the group confirms it. If that takes longer than a heartbeat,
+    /// the catalogue is asked too, so the call works while either of the two has a quorum.
     pub(crate) async fn confirmed(&self, group: &Group<Raw>) -> Result<GroupId> {
         let kind = &self.kind.kind;
         let target = &group.target;

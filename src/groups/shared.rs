@@ -68,6 +68,7 @@ struct Arrivals {
 
 /// The state of a node with many groups. Every handle and every background task holds it.
 pub(super) struct GroupsState {
+    /// The way to the event loop, the shared log and the other nodes.
     pub(super) hub: Arc<Hub>,
     /// The handle of group 0.
     pub(super) root: Mailbox,
@@ -76,15 +77,18 @@ pub(super) struct GroupsState {
     pub(super) config: Arc<Config>,
     /// None until the node starts.
     pub(super) settings: OnceLock<Settings>,
-    /// A random number for this run.
+    /// A random number for this run. It is part of the session of routed commands (R23).
     pub(super) token: u64,
     /// The routing state of each group that was called while no replica of it served on this node.
     pub(super) routes: Mutex<BTreeMap<GroupId, Arc<Route>>>,
+    /// The backups that wait for the first replica of a new or refilled group.
     pub(super) drafts: Drafts,
     pub(super) restores: Restores,
     /// The kinds that the program has divided into shards, and into how many.
     pub(super) shard_counts: Mutex<BTreeSet<(Arc<str>, u32)>>,
+    /// For how long each node has been heard or silent, for the planner.
     pub(super) conditions: Conditions,
+    /// What the nodes have last reported about their replicas.
     pub(super) surveyed: Recent,
     /// The backups that raftctl downloads and uploads.
     pub(super) transfers: Transfers,
@@ -93,6 +97,7 @@ pub(super) struct GroupsState {
     /// Held while a group migrates without a call, so that a rollout occupies one Store at a time.
     #[cfg(feature = "sqlite")]
     pub(super) migrating: tokio::sync::Mutex<()>,
+    /// The announced deletions, by which a handle judges whether its lookup was stale.
     pub(super) notices: Notices,
     tallies: Mutex<BTreeMap<String, Arc<Tally>>>,
     arrivals: Mutex<Arrivals>,
@@ -220,6 +225,8 @@ impl GroupsState {
         let mut arrivals = lock(&self.arrivals);
         let is_own = |entry: &Entry| !entry.is_deleting && self.own_replica(entry).is_some();
         let is_listed = self.catalogue.read().group(group).is_some_and(is_own);
+        // `hosted` is checked again under the lock. The replica may have started since the first
+        // check, and then no later `settle` would release this caller.
         if !is_listed || arrivals.failed.contains_key(&group) || self.hub.hosted(group).is_some() {
             return None;
         }

@@ -1,6 +1,10 @@
 //! Keeps checked backups in the data directory until a restore uses them.
 //!
 //! Invariant: a file lasts as long as its [`Staged`]. The next start removes what a crash has left.
+//!
+//! A backup arrives as a stream, which can be read only once. A restore of many groups checks all
+//! backups before it replaces any state, and a restore that drops failed replicas tries the backup
+//! out first. Both *stage* the backup: they copy it to a file, which they can read again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

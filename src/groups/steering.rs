@@ -1,6 +1,11 @@
 //! Keeps the catalogue's record of the nodes current, and on its leader proposes what the planner
 //! wants (R45). The planner runs after the catalogue or the condition of a node has changed, and
 //! periodically while a group moves or a replica is not sound. It always gets a new survey (R49).
+//!
+//! The *planner* decides which replicas move where (`consensus::multi_raft::planner`). Its input is
+//! the catalogue and a `Situation`. That holds the *condition* of each node, such as steady or
+//! lost, and the *flaws* of the replicas, which a *survey* of all nodes finds. `reconcile` calls
+//! `run` on every node.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -62,6 +67,7 @@ impl GroupsState {
         let mut situation = Situation { flaws, ..self.situation() };
         for (node, condition) in &mut situation.nodes {
             if !nodes.contains(node) {
+                // Conditions are ordered from best to worst, so a lost node stays lost.
                 *condition = Condition::Silent.max(*condition);
             }
         }
@@ -167,6 +173,8 @@ async fn lead(shared: &Arc<GroupsState>) -> Infallible {
             let mut steered = Ok(());
             if input != planned || replan_at.is_some_and(|at| at <= Instant::now()) {
                 let situation = shared.survey_situation().await;
+                // `survey_situation` turns a node that has not answered into a silent one. So the
+                // conditions are unchanged only if every node that is heard has answered.
                 let have_all_answered =
                     input.iter().all(|(_, heard)| heard.nodes == situation.nodes);
                 let is_calm = have_all_answered && situation.flaws.is_empty();
@@ -207,6 +215,7 @@ async fn steer(shared: &Arc<GroupsState>, situation: Situation) -> Result<()> {
     let moves = plan.moves.len() + plan.repairs.len();
     let cancels = plan.cancels.len();
     let leaders = plan.leaders.len();
+    // None: the catalogue has not refused the plan.
     if propose(&shared.root, Command::Plan(plan)).await?.is_none() {
         info!(shared.hub.host.logger, "the planner is placing groups"; "moves" => moves,
             "cancelled" => cancels, "leaders" => leaders);

@@ -1,4 +1,7 @@
 //! The state of a node that all its replicas share, and that each step borrows.
+//!
+//! `MultiRaft` owns it, and passes it to `Slot::step`. To *trim* a log is to take a snapshot and
+//! compact the log before that would be due.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -42,7 +45,9 @@ pub(super) struct Common {
     pub(super) share_of_log: Option<u64>,
     /// How much log each replica that is awake may keep for members that take no entries, in bytes.
     pub(super) straggler_bytes: u64,
+    /// The replicas that wait for a turn to trim their logs.
     pub(super) trim_queue: VecDeque<GroupId>,
+    /// How many replicas have such a turn now.
     pub(super) trimming: usize,
     /// The groups whose leadership this node must still hand over before it stops.
     pub(super) handing: BTreeSet<GroupId>,

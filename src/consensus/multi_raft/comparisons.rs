@@ -2,6 +2,9 @@
 //!
 //! All groups become due together after a start, and each comparison reads a whole state on every
 //! replica. A comparison that a caller, a move or a difference asks for does not wait here.
+//!
+//! A *comparison* checks that the replicas of a group have the same state. `MultiRaft` calls
+//! `schedule` after the steps of a replica, and `grant` on each tick.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,7 +34,8 @@ impl Comparisons {
         let due_in = due_in.filter(|_| !(is_asleep && zoo::has(Bug::SleeperUncompared)));
         let at = due_in.map(|ticks| now.saturating_add(ticks));
         let is_known = match (slot.compare_at, at) {
-            // One that is overdue keeps its place in the queue.
+            // A comparison that is overdue counts as due now, so that it keeps its place in the
+            // queue.
             (Some(old), Some(new)) => {
                 let tolerance = if is_asleep { 0 } else { slack };
                 old.max(now).abs_diff(new) <= tolerance

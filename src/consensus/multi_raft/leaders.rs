@@ -1,6 +1,11 @@
 //! Returns the leadership of a group to its preferred leader, and hands it over when the node stops
 //! (R45).
 //!
+//! The catalogue names a *preferred leader* for each group, to spread the leaders over the nodes. A
+//! *return* is a transfer of the leadership to that replica, and it is *owed* while it should still
+//! happen. Each `Slot` has a `Return`, and calls it around every step. An *order* is the
+//! `MsgTimeoutNow` with which a leader tells its successor to take over.
+//!
 //! Leadership returns only after one of these events: the preferred leader has changed, its node
 //! has failed, declined to lead or had a broken link, or there was an election. A requested transfer,
 //! or one away from an unhealthy leader, is not such an event.
@@ -50,7 +55,7 @@ pub(super) struct Return {
 }
 
 impl Return {
-    /// The node of the preferred leader has failed, or declines to lead.
+    /// Makes a return owed again, without a pause. Called after each event that the module lists.
     pub(super) fn renew(&mut self) {
         self.is_done = false;
         self.attempts = 0;
@@ -107,7 +112,8 @@ impl Return {
         is_due && !zoo::has(Bug::LeaderStays)
     }
 
-    /// Called after each step of the replica. Before it, a leader that has exited may still be known.
+    /// Updates whether a return is owed. Called after each step of the replica, because before the
+    /// step the replica may still take a leader that has exited for current.
     pub(super) fn observe(&mut self, node: &Node, pulses: &Pulses) {
         let was_transferred = self.detect_election(node);
         let leader = node.leader_raft_id();
@@ -142,7 +148,9 @@ impl Return {
         was_transferred
     }
 
-    /// Called before each step of the replica. `timeout` is the election timeout in ticks.
+    /// Tries to transfer the leadership to the preferred leader, if a return is due. Called before
+    /// each step of the replica. `timeout` is the election timeout in ticks, and `ticks` is true if
+    /// that step ticks.
     pub(super) fn step(&mut self, node: &mut Node, pulses: &Pulses, timeout: u64, ticks: bool) {
         if std::mem::take(&mut self.must_pause) {
             self.not_before = pulses.tick + PAUSE_TIMEOUTS * timeout;
@@ -153,6 +161,8 @@ impl Return {
         }
 
         let until = *self.until.get_or_insert(pulses.tick + timeout * pulses.common_pace());
+        // An attempt ends when the transfer begins, or when the preferred leader has not become fit
+        // in time. The pause before the next attempt doubles each time.
         if ticks && (node.offer_leadership(node.preferred()) || pulses.tick >= until) {
             self.not_before = pulses.tick + (PAUSE_TIMEOUTS << self.attempts) * timeout;
             self.attempts = MAX_DOUBLINGS.min(self.attempts + 1);

@@ -31,7 +31,7 @@ pub(super) struct Measured {
     full: Vec<Option<Volume>>,
     /// The size of the entries of this turn, in bytes.
     taken: u64,
-    /// Counts the changes.
+    /// Counts the changes. A slot passes the figures to its replica only if this has changed.
     pub(super) version: u64,
 }
 
@@ -67,6 +67,8 @@ impl Measured {
         (!self.full.is_empty(), self.full.iter().any(|disk| !before.contains(disk)))
     }
 
+    /// The free space of the log's disk, less the entries of this turn, which are rounded down to a
+    /// multiple of `STEP`.
     pub(super) fn space(&self) -> Option<FreeSpace> {
         let taken = self.taken - self.taken % STEP;
         self.space.map(|space| FreeSpace { free: space.free.saturating_sub(taken), ..space })

@@ -90,7 +90,7 @@ pub(crate) struct Output {
 /// Why a replica is stepped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Cause {
-    /// It has left the queue.
+    /// The replica has input, and was taken from the queue.
     Input,
     Tick,
     /// The node stops, and must take the input that was deferred.
@@ -107,8 +107,8 @@ pub(crate) struct MultiRaft {
     leaderless: BTreeSet<GroupId>,
     replays: replays::Replays,
     queue: Queue,
-    /// The replicas that have not had the current tick yet. The next one waits for them, so an
-    /// overloaded node ticks less often.
+    /// The replicas that have not had the current tick yet. The next round of ticks begins only
+    /// once this is empty, so an overloaded node ticks less often.
     ticking: Vec<GroupId>,
     /// The tick of this node at which all awake replicas have last begun a tick of their own.
     ticked: u64,
@@ -120,6 +120,7 @@ pub(crate) struct MultiRaft {
     nodes: Vec<RaftId>,
     period: Duration,
     next_tick: Uptime,
+    /// While all logs together are larger than this, busy replicas trim theirs.
     max_log_bytes: u64,
     /// The protocol version that the log has been told.
     announced: u32,
@@ -436,13 +437,15 @@ impl MultiRaft {
     }
 
     fn tick(&mut self, now: Now, out: &mut Output) {
-        // A pause counts as one tick (H15).
+        // A pause counts as one tick (H15): missed ticks are not made up for, and the next tick is
+        // at least a quarter period away.
         self.next_tick = (self.next_tick + self.period).max(now.uptime + self.period / 4);
         self.common.pulses.tick(self.awake.len());
         self.common.pulses.name_next_silent(&self.nodes);
 
         let (is_full, has_filled) = self.common.measured.check_disks();
         let readiness = if is_full { Readiness::Full } else { Readiness::Ready };
+        // Announce a changed readiness. A node that is stopping stays so.
         if ![readiness, Readiness::Stopping].contains(&self.common.pulses.readiness) {
             self.common.pulses.readiness = readiness;
             self.wake_outdated();
@@ -459,6 +462,8 @@ impl MultiRaft {
 
         let common = &mut self.common;
         common.waiting.shrink(self.awake.len());
+        // While all logs together are too large, a busy replica trims its log if that has more than
+        // half of the average size for each replica that is awake.
         let share = common.log_bytes / (2 * self.awake.len().max(1) as u64);
         common.share_of_log =
             (common.log_bytes > self.max_log_bytes).then(|| share.max(TRIM_BYTES));
@@ -488,6 +493,7 @@ impl MultiRaft {
             return;
         }
 
+        // Only a step for input has taken the replica out of the queue.
         slot.queued.is_ready &= cause != Cause::Input;
         let runs = slot.step(&mut self.common, due);
         self.wakes.move_alarm(group, alarm, slot.alarm);

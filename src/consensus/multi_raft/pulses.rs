@@ -187,13 +187,16 @@ impl Pulses {
         true
     }
 
+    /// Records a pulse that shows a broken link of this node. Such pulses form a *run* while they
+    /// are at most an election timeout apart.
     fn suspect_link_of(&mut self, node: RaftId) {
         let Some(peer) = self.peers.get_mut(&node) else { return };
         let run = peer.suspected.filter(|(_, last)| self.tick - last <= self.timeout);
         let first = run.map_or(self.tick, |(first, _)| first);
         peer.suspected = Some((first, self.tick));
-        // The nodes notice the exit of another one up to an election timeout apart, and leaders
-        // leave a broken link after two.
+        // The link counts as broken once the run has lasted for 1.5 election timeouts. Up to one
+        // timeout proves nothing, because the nodes notice the exit of another node that far apart.
+        // After two, leaders already leave a broken link.
         if self.tick - first > self.timeout * 3 / 2 {
             peer.ready_ticks = 0;
             peer.was_cut_off = true;
@@ -210,6 +213,7 @@ impl Pulses {
     /// Counts a tick, at which this many replicas are awake.
     pub(super) fn tick(&mut self, awake: usize) {
         self.tick += 1;
+        // The pace is 1, plus one for each step that is reached: with 600 awake replicas it is 3.
         self.pace = self.timeout.min(1 + PACE_STEPS.partition_point(|step| *step <= awake) as u64);
         let is_early = self.tick <= STARTUP_TIMEOUTS * self.timeout;
         if is_early && awake >= MANY_AWAKE && self.recent_starts >= MANY_STARTS {
@@ -225,7 +229,8 @@ impl Pulses {
             let is_ready = peer.pulse.is_some_and(|pulse| pulse.beat.readiness == Readiness::Ready);
             peer.ready_ticks = if is_ready { peer.ready_ticks + 1 } else { 0 };
             if peer.ready_ticks == u64::from(STEADY_TIMEOUTS) * self.timeout {
-                // Its leaders have left by transfers, which alone would not bring them back.
+                // The leaders on that node have left it by transfers, after which no leadership
+                // returns by itself (`leaders`). `Declines` makes the returns owed.
                 if std::mem::take(&mut peer.was_cut_off) {
                     self.news.push((*node, News::Declines));
                 }
@@ -289,6 +294,8 @@ impl Pulses {
     /// affect (R29). None if that node is silent.
     pub(super) fn clock_of(&self, replica: RaftId) -> Option<u64> {
         let pulse = self.peers.get(&node_of(replica))?.pulse?;
+        // Add the time since the pulse arrived. The ticks bound that time, in case this node's
+        // clock has jumped ahead.
         let by_clock = self.clock.saturating_sub(pulse.arrived_millis);
         let by_ticks = (self.tick - pulse.arrived_tick + 1).saturating_mul(self.tick_millis);
         Some(pulse.beat.clock.saturating_add(by_clock.min(by_ticks)))

@@ -22,6 +22,8 @@ pub(super) struct Repeats(BTreeMap<RaftId, u64>);
 impl Repeats {
     /// Records a request. Returns false if it may have been delivered before.
     pub(super) fn admit(&mut self, node: RaftId, id: u64) -> bool {
+        // The ids may wrap around. An id is old if it is the last one, or less than `WINDOW` below
+        // it. For a higher id the subtraction wraps, and gives a large number.
         let is_new = self.0.get(&node).is_none_or(|last| last.wrapping_sub(id) >= WINDOW);
         if is_new {
             self.0.insert(node, id);

@@ -1,4 +1,8 @@
 //! Sums up the replay checks of all replicas for group 0, which decides for the node (R57).
+//!
+//! After a start, each replica replays its log, and checks that the Store gives the same replies as
+//! before. The node is not ready while a check runs (`Checking`), or if a replay has changed a
+//! reply and a quorum can show that (`Opposed`). The event loop calls `report_replays`.
 
 use std::collections::BTreeSet;
 
@@ -42,7 +46,8 @@ impl MultiRaft {
         if std::mem::replace(&mut self.common.has_many_opposed_nodes, are_many) == are_many {
             return;
         }
-        // The health of a sleeping replica would keep saying whether a node is ready.
+        // The health of a replica whose group differs depends on that flag. A sleeping replica
+        // would keep its old health, so it gets a step.
         for slot in self.slots.values_mut().filter(|slot| slot.replica.node().is_divided()) {
             self.queue.push(slot);
         }

@@ -6,6 +6,10 @@
 //! - A leader sleeps only after a quorum has accepted, and every other member is silent or absent.
 //! - A follower that is awake and misses heartbeats wakes its leader.
 //! - A replica without a leader sleeps only while no quorum of the nodes is heard.
+//!
+//! `Slot` calls `Sleep::decide` at the end of each step. A leader with nothing to do sends an
+//! *offer* with the end of its log. A follower whose log ends there *accepts*, and sleeps. A member
+//! is *silent* if its node sends no pulses, and *absent* if its node runs no replica of the group.
 
 use super::bundle::Signal;
 use super::node_of;

@@ -1,4 +1,13 @@
 //! One running replica among many: what waits for its next step, the step, and its effects.
+//!
+//! `MultiRaft` has a `Slot` for each replica, and calls `Slot::step` when the replica has input or
+//! a tick is due. The step passes the shared state of the node to the replica, gathers its input,
+//! steps it, adds its messages and log writes to those of the turn, and decides whether it sleeps.
+//!
+//! - The *port* is the replica's link to the driver: its inbox and its Store.
+//! - To *rouse* a replica is to keep it awake in its next step.
+//! - To *trim* a log is to take a snapshot and compact the log before that would be due.
+//! - The *lag* is the size of the entries that wait for the disk or the Store.
 
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -186,7 +195,8 @@ impl Slot {
         match signal {
             Signal::Offer(at) => self.sleep.on_offer(from, at),
             Signal::Accept(at) => self.sleep.on_answer(from, Some(at)),
-            // The follower may keep a faster pace, if it does not hear the node that sets this one's.
+            // The leader sends heartbeats at once, not at its next tick. The follower may tick
+            // faster, if it does not hear the busy node that slows this node's ticks (`pulses`).
             Signal::Wake if self.replica.node().is_leader() => self.contact_peers(),
             Signal::Wake => self.sleep.rouse(),
             Signal::Started => {
@@ -266,6 +276,7 @@ impl Slot {
         let is_roused = self.sleep.is_roused() && !zoo::has(Bug::BriefWakeIgnored);
         let is_awake = self.sleep.since.is_none() || is_roused;
         let will_sleep = self.decide_sleep(common, ticks);
+        // The replica falls asleep, stays asleep, or is awake after this step.
         match (is_awake, will_sleep) {
             (true, true) => return self.fall_asleep(common),
             (false, true) => self.shrink(),
@@ -305,7 +316,8 @@ impl Slot {
         input.messages.iter().for_each(|(_, message)| self.back.on_message(message));
         input.requests.splice(..0, self.events.drain(..));
 
-        // The last heartbeat before a sleep may be answered after it has begun.
+        // A message wakes the replica, unless it can be deferred or answers a heartbeat. The last
+        // heartbeat before a sleep may be answered after the sleep has begun.
         let is_called = input
             .messages
             .iter()
@@ -373,6 +385,8 @@ impl Slot {
             Trim::No => {
                 let for_sleep =
                     self.sleep.is_near(common.heartbeat_tick, ticked).then_some(TRIM_BYTES);
+                // The size from which the log is trimmed: a small one before a sleep, and otherwise
+                // the replica's share while all logs are too large. None: it is not trimmed.
                 let least = for_sleep.or_else(|| common.share_of_log.filter(|_| ticked));
                 if self.sleep.since.is_none() && least.is_some_and(|l| node.is_worth_trimming(l)) {
                     self.trim = Trim::Waits;
@@ -418,6 +432,8 @@ impl Slot {
         // A replica without a leader names the silent members, but only after the grace period.
         let node = self.replica.node_mut();
         let pulses = &common.pulses;
+        // The leader id is 0 without a leader, and the grace ticks are 0 once that period has
+        // ended. During the grace period, the replica sets an alarm for its end.
         let (silent, wake_in) = match (node.leader_raft_id(), pulses.grace_ticks()) {
             (0, 0) => (node.others().filter(|id| !pulses.hears(*id)).collect(), None),
             (0, grace) => (Vec::new(), Some(grace)),
@@ -440,7 +456,8 @@ impl Slot {
 
     /// Called after each step that leaves the replica asleep.
     fn shrink(&mut self) {
-        // No tick would follow.
+        // Deferred input waits for the next tick at the latest. A sleeping replica gets none, so no
+        // input may be deferred.
         self.deferrable = Deferrable::default();
         self.events = Vec::new();
         self.replica.shrink();

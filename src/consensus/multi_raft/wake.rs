@@ -1,5 +1,9 @@
 //! Wakes sleeping replicas for the events that no message of their own group announces (R43).
 //!
+//! `MultiRaft` calls `spread_news` when the pulses show a change of another node, and `wake_due` on
+//! each tick. An *alarm* is a time at which a sleeping replica must wake. An *absence* is the
+//! notice to the followers that their leader no longer leads.
+//!
 //! | event | what wakes |
 //! | --- | --- |
 //! | a node goes silent, or has restarted | the followers of its leaders, which then campaign in order; leaders that have lost their quorum, which step down; replicas without a leader, for their health; the other leaders, a few hundred on each tick |
@@ -123,7 +127,9 @@ impl MultiRaft {
                 News::Back => self.on_back(node),
                 News::Declines => self.renew_returns(node),
                 News::Filled => {
-                    // Asleep, they would accept a command that takes the reserve of a quorum (R19).
+                    // Wake the leaders with a member on that node. A leader that still sleeps would
+                    // not know of the full disk, and would accept a command that takes the reserve
+                    // of a quorum (R19).
                     let leaders = self.slots.values().filter(|s| s.replica.node().is_leader());
                     let due = leaders.filter(|s| s.volume.is_some() && s.member_on(node).is_some());
                     self.wakes.leaders.extend(due.map(|slot| slot.id.group));
@@ -144,7 +150,8 @@ impl MultiRaft {
         self.wakes.leaders.extend(leaders.map(|slot| slot.id.group));
     }
 
-    /// A full disk keeps a leader from raising its versions, but not from falling asleep.
+    /// Wakes the leaders that have not raised their groups to the agreed versions. A full disk may
+    /// have kept them from that, and they have fallen asleep since.
     pub(super) fn wake_outdated(&mut self) {
         let leaders = self.slots.values().filter(|s| s.replica.node().leads_below_agreed());
         self.wakes.leaders.extend(leaders.map(|slot| slot.id.group));
@@ -190,6 +197,7 @@ impl MultiRaft {
             let own = slot.replica.node();
             let peer = slot.member_on(node);
             let is_asleep = slot.sleep.since.is_some();
+            // `Some`: this replica leads, and has a member on that node.
             let has_input = match peer.filter(|_| own.is_leader()) {
                 // The silence has lasted as long as check-quorum would wait.
                 Some(_) if !own.is_quorum_with(hears) => {
@@ -197,7 +205,8 @@ impl MultiRaft {
                     slot.sleep.rouse();
                     true
                 }
-                // It may be about to sleep, or stream entries that are lost.
+                // An awake leader is told at once: it may be about to sleep, or be streaming
+                // entries that are lost.
                 Some(peer) if !is_asleep => {
                     slot.events.push(Event::Unreachable { peer });
                     true

@@ -2,6 +2,9 @@
 //!
 //! Invariant: a replica learns that a batch is durable, and its acknowledgements are sent, only after
 //! the write that holds it, and all earlier writes, are durable (R2).
+//!
+//! A *turn* is one step of `MultiRaft`. Each slot pushes the log batches of its replica, and `take`
+//! makes them one `Write`, so that all groups share a sync.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -84,12 +87,15 @@ impl Writes {
     /// Takes the batches of the oldest write, if its number is at most `durable`.
     pub(super) fn take_durable(&mut self, durable: u64, tick: u64) -> Option<Vec<Awaited>> {
         self.pending.front().filter(|pending| pending.number <= durable)?;
+        // Writes that complete in the same tick count once.
         self.completions += u64::from(mem::replace(&mut self.waits_since, tick) != tick);
         self.pending.pop_front().map(|pending| pending.batches)
     }
 
-    /// Whether the disk is stalled (R12): it has completed no write for more than `each` ticks, or
-    /// the oldest has waited for more than `limit` while every write took that long.
+    /// Whether the disk is stalled (R12). That is so in two cases:
+    /// - A write is pending, and none has completed for more than `each` ticks.
+    /// - The disk crawls: the oldest write has waited for more than `limit` ticks, and the writes
+    ///   that have completed meanwhile have taken more than `each` ticks on average.
     pub(super) fn is_stalled(&self, tick: u64, limit: u64, each: u64) -> bool {
         self.pending.front().is_some_and(|Pending { queued: (at, completions), .. }| {
             let age = tick - at;

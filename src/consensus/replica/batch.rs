@@ -2,6 +2,12 @@
 //!
 //! It does no IO and never calls the Store. A batch holds whole entries. It never replies to a
 //! proposer of an entry that does not count as applied.
+//!
+//! The apply task builds a `Batch`, calls the Store, passes the results to `examine`, and replies
+//! to the callers with `answer`. If the Store has failed, `Failed` names the entry and the command
+//! as exactly as the results allow, because an operator can skip only what is known (`suspects`,
+//! `skip`). A *position* is the number of a command in its entry, from 1. A *wake* is the call for
+//! the timers that are due, which precedes the commands of an entry.
 
 use std::any::Any;
 use std::collections::{BTreeSet, TryReserveError};
@@ -121,6 +127,8 @@ impl<'a> Batch<'a> {
     fn withhold(&mut self, positions: &Positions, handling: Handling) {
         for (position, command) in (1..).zip(&mut self.proposals) {
             command.position = position;
+            // With `UNDER_KEY`, the refusal also becomes the outcome for the command's key (R58).
+            // `ALL` stands for every command of the entry, and `WAKE` for its wake.
             command.is_refused = positions.contains(&(position | UNDER_KEY));
             let is_listed = positions.contains(&position) || positions.contains(&ALL);
             // A skip comes first, because it also holds for the retries of its key.
@@ -191,7 +199,9 @@ impl Failed {
         Self { remedy, ..failed }
     }
 
-    /// None of these entries counts as applied. A database also rolls back those before the wake.
+    /// The Store has panicked in a wake. `entries` holds the commands from the first entry that
+    /// does not count as applied. That may be an earlier entry than that of the wake, because a
+    /// database rolls those back too.
     fn in_wake(entries: &[store::Command<'_>], wake: &WakePanicked) -> Self {
         let reason = wake.reason.clone();
         let first = entries.first().map_or(0, |c| c.context.index);

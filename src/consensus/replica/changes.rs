@@ -2,6 +2,9 @@
 //!
 //! Invariant: a change from a peer is validated like one from a caller, so the node only gets
 //! changes that can be replicated.
+//!
+//! A node that does not lead forwards a change with `to_request`, and the leader decodes it with
+//! `from_pb` or `from_join`. `done` and `progress` encode and decode the leader's answer.
 
 use bytes::Bytes;
 

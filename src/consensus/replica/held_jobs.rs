@@ -3,6 +3,10 @@
 //! A leader passes them on at once. A follower collects small ones for a moment, because waking
 //! the Store's runtime costs more than the rest of a small write. After a start, the restore of
 //! the local snapshot waits while the leader may send a newer one. Jobs keep their order.
+//!
+//! `Replica` pushes each job here, and asks `is_due` at the end of a step. The *weight* of a job is
+//! the size of its entries. A job that must not wait weighs `MAX_BYTES`, which releases all at
+//! once.
 
 use std::time::Duration;
 use std::vec::Drain;

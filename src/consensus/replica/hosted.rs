@@ -1,5 +1,8 @@
-//! The step of a replica among many groups. Its node decides when it ticks, and when its Store
-//! gets the jobs.
+//! The step of a replica among many groups.
+//!
+//! A single Raft keeps its own time in `Replica::step`. With many groups, `multi_raft` keeps the
+//! time for all replicas. Its `Slot` calls `step_hosted`, and says whether the replica ticks, and
+//! whether the jobs for its Store may wait.
 
 use super::Replica;
 use super::held_jobs::HeldJobs;
@@ -10,9 +13,10 @@ use crate::consensus::node::hosted::buffers::Buffers;
 /// The ticks of one step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct StepTicks {
-    /// One that was due earlier. It precedes the messages, or it would count as silence after them.
+    /// A tick that was due earlier. It runs before the messages, because after them it would count
+    /// as time in which the leader was silent.
     pub(crate) overdue: bool,
-    /// One at the end of the step.
+    /// A tick at the end of the step.
     pub(crate) now: bool,
 }
 

@@ -8,6 +8,10 @@
 //! - Queries with `Freshness::Stale` go to the front, and take turns with the other jobs (R15).
 //!
 //! `Config::max_apply_lag` bounds the entries (R19).
+//!
+//! The driver pushes the jobs that the replica emits, and the apply task pops them. *Work* is the
+//! estimated time that the Store needs for some commands, in seconds. While an overloaded leader
+//! holds commands back, a *portion* is the work that one batch should have (R69).
 
 use std::collections::VecDeque;
 use std::mem;
@@ -140,6 +144,8 @@ impl JobQueue {
                     entries.append(more);
                 }
                 Some(Job::Query(reads)) => {
+                    // Once a query waits behind the batch, the batch grows by at most a heartbeat
+                    // of work.
                     max_work = max_work.min(work + config.heartbeat.as_secs_f32());
                     passed.append(reads);
                 }

@@ -7,6 +7,9 @@
 //! - after an unknown outcome the change is not sent again, because that could undo another
 //!   caller's change. The call polls the membership, or only waits for the promotion;
 //! - once an attempt may have had an effect, every error of the call has an unknown outcome.
+//!
+//! The caller loops: it sends `request`, and passes the answer to `on_answer`, until that returns a
+//! result. If there is no request, it polls `is_in_effect`. At its deadline it calls `give_up`.
 
 use crate::consensus::node::event::Change;
 use crate::error::{Error, Result};
@@ -104,6 +107,8 @@ impl ChangeCall {
             | Change::Announce { node_id, incarnation, .. }
             | Change::Leave { node_id, incarnation } => {
                 let is_member = m.by_incarnation(*node_id, *incarnation).is_some();
+                // A leave is in effect once the node is no member, and the other two once it is
+                // one.
                 is_member != matches!(self.change, Change::Leave { .. })
             }
         }
@@ -111,6 +116,8 @@ impl ChangeCall {
 
     /// The error of a call whose deadline has passed.
     pub(crate) fn give_up(self) -> Error {
+        // The last progress is reported only if the call was still sending its change, and waiting
+        // for a node to catch up.
         let progress = self.request().and(self.awaited().zip(self.progress));
         match progress {
             None => self.lost.or(self.refused).unwrap_or(Error::Timeout),

@@ -2,6 +2,11 @@
 //!
 //! Invariant: an outcome never becomes more certain in transit. What is unknown stays unknown,
 //! and a code that is not understood is unknown.
+//!
+//! The leader encodes with `refuse`, `outcome` and `proposed`. The node that has forwarded the
+//! request decodes with `error` and `applied`, and `resolve` decides whether a command is sent
+//! again. A forwarded command can have a second reply handle, its *twin*, through which the local
+//! Store answers the same caller.
 
 use bytes::BytesMut;
 use prost::Message as _;

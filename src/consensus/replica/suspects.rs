@@ -9,6 +9,11 @@
 //!
 //! Invariant: `Config::skip_apply` is advised only if the failure cannot be narrowed further, for
 //! an entry that this node has never applied, and if nothing points to an exhausted resource.
+//!
+//! Example: the Store panics in a batch of the entries 10 to 20. The next run applies those one at
+//! a time, and fails at entry 14. If that entry has several commands and the failure names none,
+//! the third run *splits* it: each command gets a call of its own. A *note* is a record in the data
+//! directory that carries such a finding to the next run.
 
 use std::ops::RangeInclusive;
 
@@ -181,7 +186,8 @@ impl Suspects {
     /// The last index that may be in one batch with the entry at `first`.
     fn batch_end(&self, first: Index) -> Index {
         let tail = self.replay_end.saturating_sub(TAIL - 1)..=self.replay_end;
-        // The entries in `single` are applied one at a time, and an earlier batch ends before them.
+        // The entries in `single` are applied one at a time. A batch that begins before them ends
+        // just before them, and one that begins after them has no limit.
         let end = |single: &RangeInclusive<Index>| {
             if first > *single.end() {
                 Index::MAX

@@ -3,6 +3,10 @@
 //! Ticks keep the period and the phase that they had at the start. The phase differs between nodes,
 //! so followers that lose their leader do not campaign at the same moment. A pause counts as one
 //! tick: if missed ticks were made up for, every node would campaign (H15).
+//!
+//! `Replica::step` calls it. Example: the period is 100 ms, and a follower's tick is due at 100.
+//! Its timer is set to 250. If a heartbeat arrives at 130, the tick runs then, just before the
+//! heartbeat. If none arrives, the timer fires at 250, and the ticks of 100 and 200 run.
 
 use std::time::Duration;
 
@@ -53,6 +57,8 @@ impl Ticks {
         if now < self.timer(leads) {
             return false;
         }
+        // If the delayed timer of a follower has fired, the next tick is overdue too, and stays on
+        // the schedule. After a pause of the process, the missed ticks are dropped instead.
         let skipped = !leads && !self.silence && now < self.next + self.period * 2;
         self.next = if skipped { self.next + self.period } else { self.on_time(now) };
         self.silence = true;

@@ -1,4 +1,8 @@
 //! Interprets what the Store returns from a sync or a restore.
+//!
+//! The apply task makes those calls, and passes their results here. A failure becomes the
+//! `Error::StoreFailed` that stops the node, with a *remedy*: the advice for the operator, which
+//! depends on the cause. A `Result<_, Panic>` around a result holds the panic of the call.
 
 use super::batch::{Panic, cause_of, panicked, reason_of};
 use super::suspects::Cause;

@@ -1,4 +1,8 @@
 //! Answers whether a node of a cluster with many groups may stop (R62).
+//!
+//! It takes a *survey*, which asks all nodes about their replicas, and checks that group 0 and
+//! every other group would keep a quorum without the node. A *wipe* is a stop after which the
+//! node's data is gone, so it must also not destroy the only right state of a group.
 
 use super::Cluster;
 use crate::base::lock::lock;
@@ -37,10 +41,13 @@ impl Cluster {
         self.root().may_restart(node).await
     }
 
+    /// Succeeds if the node may stop in this way. Otherwise `NotReady` says what would be lost.
     pub(in crate::groups) async fn check_stop(&self, node: NodeId, stop: Stop) -> Result<()> {
         let (raft_id, _) = self.member(node).await?;
         let mut surveyed = survey::ask_flaws(&self.shared).await;
-        // A silent node may be cut off, and take writes together with the other silent ones.
+        // If no node hears this one, it may only be cut off, and take writes together with other
+        // silent nodes. So all nodes then count as running, and no group is taken for down just
+        // because its nodes are silent.
         if !surveyed.lapses.running.contains(&raft_id) {
             let catalogue = self.shared.catalogue.read();
             surveyed.lapses.running.extend(catalogue.nodes().map(|node| node.raft_id));
@@ -52,7 +59,8 @@ impl Cluster {
         let known = lock(&self.shared.root.replica.replicas).clone();
         let catalogue = self.shared.catalogue.read();
 
-        // A wipe must not destroy a state that may be the only right one (R49).
+        // A wipe must not destroy a state that may be the only right one (R49). That concerns a
+        // replica that differs from the majority, and every replica if no majority agrees.
         let is_disputed = known.difference.is_some_and(|d| d.majority.is_empty());
         let catalogue_differs = is_disputed || known.minority.contains(&raft_id);
         let of_catalogue = catalogue_differs.then(|| "the catalogue".into());

@@ -153,6 +153,7 @@ impl Cluster {
         let (source, _) = self.member(from).await?;
         let (target, target_duty) = self.member(to).await?;
         // A replica that is known to differ before the move is given up, as documented above.
+        // `is_irreplaceable` is true for such a replica, and `release` lets the group remove it.
         let gives_up_source = self.is_irreplaceable(&self.entry(group)?, source).await;
 
         loop {
@@ -171,9 +172,11 @@ impl Cluster {
                     }
                 }
                 _ if entry.moving.is_some() => {} // Another move must end first.
+                // The move is done.
                 (None, Some(_)) => return Ok(()),
                 (None, None) => return refuse(format!("node {from} has no replica of {group}")),
                 (Some(_), Some(_)) => return refuse(format!("node {to} has a replica of {group}")),
+                // No move runs. If this call has begun one, that move was cancelled.
                 (Some(_), None) if has_begun || !self.takes_replicas(target, target_duty) => {
                     return refuse(format!(
                         "node {to} is draining or silent, its disk has recently been full, or the new replica \
@@ -183,6 +186,8 @@ impl Cluster {
                 }
                 (Some(replica), None) => {
                     let order = Order { group: entry.id, from: replica, to: target };
+                    // `order` returns None unless the catalogue refuses. A `leader` of 0 keeps the
+                    // preferred leader.
                     has_begun = self.order(Command::Pin(Pin { order, leader: 0 })).await?.is_none();
                 }
             }
@@ -214,6 +219,7 @@ impl Cluster {
         let lacks = || Error::Membership(format!("node {node} has no replica of {group}"));
         let leader = entry.replica_on(raft_id).ok_or_else(lacks)?;
 
+        // With 0 for both ends, the order moves no replica.
         let order = Order { group: entry.id, from: 0, to: 0 };
         match self.order(Command::Pin(Pin { order, leader })).await? {
             None => Ok(()),
@@ -227,6 +233,7 @@ impl Cluster {
     /// `NoSuchGroup`; those of [`Mailbox::propose`].
     pub async fn unpin(&self, group: &str) -> Result<()> {
         self.root().read_index().await?;
+        // A pin with neither a move nor a leader, which are all 0, removes the pin.
         let order = Order { group: self.entry(group)?.id, from: 0, to: 0 };
         self.order(Command::Pin(Pin { order, leader: 0 })).await.map(drop)
     }
@@ -245,7 +252,8 @@ impl Cluster {
         Retry::on_any_executor(self.shared.config.heartbeat).within(self.timeout)
     }
 
-    /// Proposes a command, and waits until this node's catalogue has it.
+    /// Proposes a command, and waits until this node's catalogue has applied it. Returns why the
+    /// catalogue has refused it, if it has.
     async fn order(&self, command: Command) -> Result<Option<Refusal>> {
         let refusal = propose(&self.root(), command).await?;
         // The command has taken effect, so a failure of this read must not be reported as a refusal.
@@ -274,10 +282,12 @@ impl Cluster {
         self.shared.catalogue.record_nodes(&self.root()).await
     }
 
-    /// Looks a node up linearizably.
+    /// Looks a node up linearizably. Returns its raft id in group 0, and its *duty*, which says
+    /// whether it is active, draining or abandoned.
     async fn member(&self, node: NodeId) -> Result<(RaftId, Duty)> {
         self.catch_up().await?;
         let find = |catalogue: &Catalogue| catalogue.node(node).map(|n| (n.raft_id, n.duty()));
+        // `catch_up` may have just proposed the record of this node, which is not applied here yet.
         if find(&self.shared.catalogue.read()).is_none() {
             self.root().read_index().await?;
         }

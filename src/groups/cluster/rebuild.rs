@@ -3,6 +3,10 @@
 //! It takes two moves: the group removes the old replica, and then admits the new one. The old one
 //! helped no quorum, so the group tolerates no fewer failures in between. If the caller goes away
 //! after the first move, the planner orders the second.
+//!
+//! A resync calls `rebuild` first (`admin::resync`). A replica is *damaged* if it runs, but its
+//! Store cannot take a snapshot. The facts come from *surveys*, in which each node reports a *row*
+//! about its replica. In an `Order`, 0 stands for no replica or no node.
 
 use super::Cluster;
 use super::views::row_of;
@@ -118,6 +122,7 @@ impl Cluster {
         }
 
         let sound = others().filter(|id| surveyed.is_sound(entry.id, *id)).count();
+        // The sound replicas must be a majority of the voters, which still include the old replica.
         if 2 * sound <= others().count() + 1 {
             return Err(not_ready(
                 "too few of the other replicas work to build a new one. Start their nodes, or see \
@@ -168,6 +173,8 @@ impl Cluster {
         loop {
             let (entry, reports) = self.look_at(group).await?;
             let row = |id| row_of(&reports, &entry, id);
+            // The leader is the source of the new replica's state. `led_term` is 0 on a follower,
+            // so this finds the leader with the highest term, or any replica if none leads.
             let leader = entry.replicas.iter().max_by_key(|id| row(**id).map(|row| row.led_term));
             let lacks_replica = entry.replicas.len() < entry.wanted as usize;
             let elsewhere = entry.staying().find(|id| *id >= next);

@@ -1,5 +1,9 @@
 //! The calls of a [`Cluster`] that repair groups: after a Store has failed, and after the loss of a
 //! quorum (R46).
+//!
+//! Both begin with a *survey*, in which each node reports a *row* about its replica of the group. A
+//! recovery chooses one replica, the *survivor*, and records that in the catalogue. The node of the
+//! survivor then makes it the only voter (`life::recovery`).
 
 use super::views::row_of;
 use super::{Cluster, Duty};
@@ -88,7 +92,8 @@ impl Cluster {
     }
 }
 
-/// The best replica of a group that can never have a quorum again. None if it has one.
+/// Chooses the replica from which a group without a quorum continues. Returns None if the group can
+/// still elect a leader. Fails if a replica has not reported, or none with a state runs.
 fn survivor(catalogue: &Catalogue, entry: &Entry, reports: &Reports) -> Result<Option<RaftId>> {
     let members = || entry.replicas.iter().copied().filter(|id| catalogue.is_member(*id));
     let rows: Vec<(RaftId, &Row)> =
@@ -100,7 +105,9 @@ fn survivor(catalogue: &Catalogue, entry: &Entry, reports: &Reports) -> Result<O
         has_quorum(&row.voters) && (row.outgoing.is_empty() || has_quorum(&row.outgoing))
     };
 
-    // A replica that is behind may have a membership that no longer holds, and cannot be elected.
+    // The group needs no recovery if a quorum of the voters runs, in the membership of a replica
+    // that leads or has the newest log. A replica that is behind does not count: its membership may
+    // no longer hold, and it cannot be elected.
     let position = |row: &Row| (row.last_term, row.last_index);
     let newest = rows.iter().map(|(_, row)| position(row)).max();
     let has_leader_candidate = rows
@@ -124,8 +131,10 @@ fn survivor(catalogue: &Catalogue, entry: &Entry, reports: &Reports) -> Result<O
         }
     }
 
+    // A replica without voters is empty.
     let survivors = rows.iter().filter(|(_, row)| !row.voters.is_empty());
     // A replica that differs is chosen last: a longer log does not make up for a wrong state (R49).
+    // So the key below compares first whether a replica agrees, and then its last term and index.
     let differs = |id| rows.iter().any(|(_, row)| row.differing.contains(id));
     let best = match zoo::has(Bug::RecoveryDropsTail) {
         false => survivors.max_by_key(|(id, row)| (!differs(id), position(row))),

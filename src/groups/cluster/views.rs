@@ -1,5 +1,9 @@
 //! The calls of a [`Cluster`] that only read. They use this node's catalogue and the nodes that
 //! answer, so they also work without a quorum. None wakes a group.
+//!
+//! Most calls take a *survey*: each node that is heard sends a report, with a *row* for each of its
+//! replicas that the question names. In a row, `replica` is 0 unless the replica runs, and
+//! `led_term` is 0 unless it leads. This file combines the rows into what `raftctl` shows.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,6 +24,7 @@ use crate::status::{Audience, Level};
 use crate::storage::log::shared::GroupId;
 use crate::types::RaftId;
 
+/// The option that a remedy adds to a command of `raftctl`.
 const GROUP: &str = " --group KIND/NAME";
 
 impl Cluster {
@@ -57,6 +62,7 @@ impl Cluster {
         Ok(on_thread("plan", move || Ok(plan(&local.read(), &situation))).await??)
     }
 
+    /// Takes a survey. A question that makes the nodes read their logs may use the whole timeout.
     pub(in crate::groups) async fn ask(&self, question: Question) -> Reports {
         let patience = self.shared.config.election_timeout() * PATIENCE;
         let limit = if question.reads_log { self.timeout } else { self.timeout.min(patience) };
@@ -79,6 +85,7 @@ impl Cluster {
                 is_heard: report.is_some(),
                 is_draining: !node.is_active(),
                 is_full: situation.of(raft_id) == Condition::Full,
+                // The loads leave out the replicas that are moving away.
                 replicas: catalogue.loads().of(None, raft_id).replicas + leaving as u64,
                 awake: report.map_or(0, |report| report.awake),
                 leaders: report.map_or(0, |report| report.leaders),
@@ -89,7 +96,8 @@ impl Cluster {
         nodes
     }
 
-    /// The selected groups, in order.
+    /// The ids of the selected groups that follow the group `after`, which is `KIND/NAME` or empty.
+    /// They are ordered by kind and name, or for `Busiest` by their rate.
     pub(in crate::groups) fn select(
         &self,
         which: Selection,
@@ -186,13 +194,14 @@ fn status(
     let mut replicas: Vec<ReplicaStatus> = entry.replicas.iter().map(replica).collect();
     replicas.order_by_key(|replica| replica.node);
 
+    // The newest comparison: the highest index, and whether that comparison was partial.
     let compared = rows().map(|(_, row)| (row.compared_at, row.is_partial)).max();
     let is_disputed = rows().any(|(_, row)| row.is_disputed);
     let leader = rows().filter(|(_, row)| row.led_term > 0).max_by_key(|(_, row)| row.led_term);
     let serves = leader.is_some_and(|(_, leader)| takes_calls(entry, reports, leader));
 
-    // The worst problem gives the level and the cause. Among problems of one level, a root cause
-    // wins.
+    // The worst problem gives the level and the cause. Each problem is ranked by (level, whether it
+    // is a root cause), so among problems of one level a root cause wins.
     let reported = rows().map(|(id, row)| {
         let is_root_cause = row.has_failed || row.withheld_from != 0;
         ((row.level(), is_root_cause), format!("node {}: {}", catalogue.node_id_of(id), row.cause))
@@ -206,7 +215,7 @@ fn status(
         Some(((level, _), cause)) if level > Level::Healthy => (level, cause),
         Some(_) | None => (Level::Healthy, String::new()),
     };
-    // A replica that is unavailable does not make its group so.
+    // A group that takes calls is at worst at risk, even if one of its replicas is unavailable.
     let level = if serves { level.min(Level::AtRisk) } else { level };
 
     let name = names::full(&entry.kind, &entry.name);

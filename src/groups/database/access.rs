@@ -2,6 +2,10 @@
 //!
 //! Invariant: no method that may block runs in the user's runtime, and the number of threads
 //! grows only with the number of groups whose reads hang.
+//!
+//! The Stores of the groups (`member`) call it. A read runs on a blocking thread of the runtime, a
+//! restore or removal on a thread of its own, and all writes and syncs on the one thread of
+//! `writer`. Each call goes through the `Guard`, which holds the database and catches its panics.
 
 use std::pin::pin;
 use std::sync::{Arc, Mutex, mpsc};
@@ -51,6 +55,7 @@ impl Access {
         let mut open = self.guard.open.subscribe();
         // A database usually syncs when it closes. Without a thread, that happens here.
         drop(tasks::thread("raftline-database", move || drop(self)));
+        // Nothing is sent on this channel, so the wait ends when the `Guard` is dropped.
         let _ = open.changed().await;
     }
 
@@ -109,6 +114,7 @@ impl Access {
         done.await.map_err(internal)?.raise()
     }
 
+    /// Queues a job for the writer. The first job starts the writer's thread.
     fn send(&self, job: Job) -> Result<()> {
         let mut jobs = lock(&self.jobs);
         let jobs = match &mut *jobs {

@@ -1,7 +1,18 @@
 //! The Store of one replica in a shared database.
 //!
-//! It keeps the invariants of [`Durable`](crate::Durable), with the same marks. But it never blocks:
-//! it waits for the threads of the database, so that it needs none of its own.
+//! All groups of a kind can keep their rows in one `SharedDatabase`. The apply task of a replica
+//! needs a `Store`, so a `Member` presents the rows of one group as one. The methods of the
+//! database may block, so a `Member` passes each call to another thread through `Access`, and
+//! awaits the result. That is why a replica needs no thread of its own.
+//!
+//! A *mark* says up to which log index the rows of a group are applied, and to which data directory
+//! they belong. Each change of the rows writes the new mark in the same transaction. So after a
+//! crash, the mark shows where the replay of the log must begin. `Durable` does the same for the
+//! database of a single Raft, and both compute their marks with `Marks`.
+//!
+//! A call of the database ends as a `Called`, which holds its result or its panic. `resume`
+//! continues a panic in this task, and otherwise returns the result. `raise` also turns an error of
+//! the database into a failure of the Store.
 
 use std::marker::PhantomData;
 use std::path::PathBuf;
@@ -22,13 +33,19 @@ use crate::store::stream::{BoxError, Capture, Snapshot};
 use crate::store::{Command, Store};
 use crate::types::{Incarnation, Index};
 
+/// The rows of one group in a database of type `D`, as a `Store`.
 pub(super) struct Member<D> {
     access: Arc<Access>,
     group: u64,
+    /// How far the rows are applied. It computes the mark of each write.
     marks: Marks,
-    /// The mark that the database holds.
+    /// The mark that the database holds. Each write carries it, so that after a failed transaction
+    /// the writer can check that the write was rolled back.
     stored: Option<Mark>,
+    /// Limits the reads of this group, so that its slow queries leave room for other groups.
     reads: Arc<Semaphore>,
+    /// `Access` holds the database as a trait object. `D` only supplies the checks that take no
+    /// `self`.
     database: PhantomData<fn() -> D>,
 }
 
@@ -40,6 +57,8 @@ impl<D> Member<D> {
         Ok(Self { access, group, marks, stored, reads, database: PhantomData })
     }
 
+    /// Calls `read` with the database and the id of this group, on a blocking thread. The outer
+    /// error means that the call could not be made.
     async fn read<T: Send + 'static>(
         &self,
         read: impl FnOnce(&dyn SharedDatabase, u64) -> Result<T, BoxError> + Send + 'static,
@@ -49,6 +68,8 @@ impl<D> Member<D> {
         self.access.read(permit, move |database| read(database, group)).await
     }
 
+    /// Commits the commands and the mark, in a transaction that other groups may share. With
+    /// `sync`, it also waits until that transaction is durable.
     async fn write(&mut self, commands: &[Command<'_>], mark: Mark, sync: bool) -> Result<Replies> {
         let write = Write::new(Batch::new(self.group, commands, mark), self.stored);
         let replies = self.access.write(Some(write), sync).await?;
@@ -65,10 +86,12 @@ impl<D> Member<D> {
 #[async_trait]
 impl<D: SharedDatabase> Store for Member<D> {
     async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
+        // An apply needs no sync: after a crash, the log replays the entries above the mark.
         let written = match self.marks.after(batch) {
             Ok(mark) => self.write(batch, mark, false).await,
             Err(error) => Err(error),
         };
+        // A rejection concerns one command. A failed write gives a single error for the batch.
         match written {
             Ok(replies) => replies.into_iter().map(|r| r.map_err(Error::Rejected)).collect(),
             Err(error) => vec![Err(error)],
@@ -88,6 +111,8 @@ impl<D: SharedDatabase> Store for Member<D> {
     }
 
     async fn digest(&self) -> Result<Option<DigestView>> {
+        // The rows hold only the first commands of an entry (R35). That is the state of no log
+        // index, so it cannot be compared with other replicas.
         if self.marks.commands > 0 {
             return Ok(None);
         }
@@ -97,6 +122,8 @@ impl<D: SharedDatabase> Store for Member<D> {
     async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
         let group = self.group;
         let mark = self.marks.of_snapshot(snapshot);
+        // The restore runs on another thread, which must own the snapshot. An empty snapshot takes
+        // its place meanwhile.
         let lent = mem::replace(snapshot, Snapshot::new(mark.index(), 0, io::empty()));
         let restore = self.access.replace(lent, move |db, lent| db.restore(group, lent, mark));
         let (lent, restored) = restore.await?;
@@ -110,10 +137,12 @@ impl<D: SharedDatabase> Store for Member<D> {
     }
 
     async fn sync_through(&mut self, index: Index) -> Result<bool> {
+        // Write only a mark for `index`, without commands, and sync.
         self.write(&[], self.marks.through(index), true).await?;
 
-        // The mark is read back, so that the caller finds out if `apply` has skipped the mark of a
-        // batch without commands.
+        // A faulty `SharedDatabase::apply` may ignore a batch without commands, and not write its
+        // mark. So the mark is read back: the apply task then compares `Store::applied` with
+        // `index`, and stops the replica if they differ.
         let stored = self.read(|database, group| database.mark(group)).await?.raise()?;
         self.marks.applied = stored.map_or(0, Mark::index);
         Ok(true)

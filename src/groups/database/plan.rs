@@ -6,6 +6,11 @@
 //!   request for each replica.
 //! - A sync answers only requests whose write was committed before it began.
 //! - A request is blamed only for the failure of a transaction that held nothing else.
+//!
+//! One thread (`writer`) commits the writes of all groups, many in each transaction. If a
+//! transaction fails, the error does not show which write is the cause. So the plan tries the
+//! writes again in halves. With the writes A, B, C and D, of which C is faulty: ABCD fails, AB
+//! commits, CD fails, C fails alone and gets the error, and D commits.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -41,9 +46,11 @@ pub(super) enum Step<R> {
 
 #[derive(Debug)]
 pub(super) struct Plan<R> {
+    /// The requests that no transaction has taken yet.
     waiting: VecDeque<R>,
     /// The parts of failed transactions. The last is tried next.
     parts: Vec<Vec<R>>,
+    /// The requests that wait only for the next sync.
     unsynced: Vec<R>,
 }
 
@@ -90,7 +97,7 @@ impl<R: Request> Plan<R> {
         writes
     }
 
-    /// Returns the request if it is complete.
+    /// Returns the request if it is complete. Otherwise the plan keeps it until the next sync.
     pub(super) fn on_committed(&mut self, request: R) -> Option<R> {
         if !request.needs_sync() {
             return Some(request);

@@ -5,6 +5,9 @@
 //!   left nothing behind.
 //! - It holds the database only during a step, and answers afterwards. So the database closes as
 //!   soon as the node and its Stores are gone.
+//!
+//! `Access` sends it a `Job` for each write or sync of a replica. The *mark* of a group says how
+//! far its rows are applied, and each write stores a new one together with its commands.
 
 use std::io;
 use std::sync::{Weak, mpsc};
@@ -25,7 +28,7 @@ const NOT_ROLLED_BACK: &str = "a transaction of the shared database has failed, 
 /// A [`Batch`] that can be sent to another thread.
 pub(super) struct Write {
     group: u64,
-    /// The mark that the database holds.
+    /// The mark that the database holds before this write.
     before: Option<Mark>,
     mark: Mark,
     /// The data and the key of each command, one after the other.
@@ -58,6 +61,7 @@ impl Write {
     }
 }
 
+/// What one replica asks of the thread: a write, a sync, or a write and then a sync.
 pub(super) struct Job {
     pub(super) write: Option<Write>,
     pub(super) needs_sync: bool,
@@ -144,6 +148,8 @@ fn apply(guard: &Guard, plan: &mut Plan<Job>, jobs: Vec<Job>) -> Answers {
     answers
 }
 
+/// Pairs the jobs of a committed transaction with their replies. Returns those that are finished.
+/// The plan keeps the jobs that also need a sync.
 fn on_committed(plan: &mut Plan<Job>, jobs: Vec<Job>, replies: Vec<Replies>) -> Answers {
     let given = replies.len();
     let asked = jobs.len();

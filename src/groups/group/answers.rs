@@ -1,12 +1,15 @@
 //! Interprets the responses to commands that this node has routed to another node.
+//!
+//! `router` calls it. A command is *in doubt* once an attempt has ended with an unknown outcome.
 
 use crate::base::pb::{self, refused::Code::UnknownOutcome, response::Kind as Answer};
 use crate::consensus::node::event::Proposal;
 use crate::error::Error;
 use crate::transport::wire::Frame;
 
-/// The response, if it has the Store's reply to each command. A late refusal must not count,
-/// because a later attempt may have been applied.
+/// Filters a response that has arrived after its attempt was given up. Returns it only if it has
+/// the Store's reply to each command. A late refusal must not count, because a later attempt may
+/// have been applied.
 pub(super) fn with_replies(frame: Frame) -> Option<Answer> {
     use pb::outcome::Kind::{Rejected, Reply};
     let Frame::Response(response) = frame else { return None };

@@ -2,6 +2,10 @@
 //!
 //! A handle from a stale lookup can name a group that was deleted earlier. The call then looks the
 //! name up again, and goes on with the group that has the name now (R50).
+//!
+//! `Target` and `Group` make one `Attempts` for each call. They pass each answer to `answered`, and
+//! each error to `recover`, which decides whether the call is repeated. `lookup` explains when a
+//! lookup counts as stale.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -53,7 +57,7 @@ impl Attempts<'_> {
         }
     }
 
-    /// Passes on an answer of this consistency.
+    /// Returns the answer. If it is linearizable, a quorum has answered, which confirms the group.
     pub(super) fn answered<T>(&self, answer: T, consistency: Consistency) -> T {
         if consistency == Consistency::Linearizable {
             self.confirm();
@@ -61,7 +65,8 @@ impl Attempts<'_> {
         answer
     }
 
-    /// The index from which the replica on this node may answer. None if another one must.
+    /// Waits until the replica on this node is as fresh as `consistency` asks, and returns the
+    /// index that it has reached. Returns None if the caller must ask another replica.
     pub(super) async fn read_locally(
         &mut self,
         replica: &Mailbox,
@@ -97,7 +102,9 @@ impl Attempts<'_> {
         Err(error)
     }
 
-    /// Ends with `NoSuchGroup` once the deletion is complete, unless the call has another group.
+    /// Handles a group that turns out to be deleted. Waits until the deletion is complete, and
+    /// looks the name up again if the handle may be stale. Returns `Ok` if `target` now names
+    /// another group, and otherwise `NoSuchGroup` or the error of the lookup.
     pub(super) async fn look_again(&mut self) -> Result<()> {
         let old = self.target.id;
         let name = &*self.target.name;

@@ -1,4 +1,7 @@
 //! Why the replicas have refused a routed call, so that it does not end with a bare timeout.
+//!
+//! `router` tries one node after the other until the deadline. It passes each response to `record`,
+//! and its final result to `explain`.
 
 use std::sync::Mutex;
 

@@ -1,5 +1,10 @@
 //! Follows the changes of a group from one replica to the next, on any node.
 //!
+//! A stream of changes calls `Poller::poll` again and again, with its position. A replica keeps
+//! recent changes in memory, but only once it has been asked for them. It reports a *gap* if it no
+//! longer has those after the position. It *retracts* its changes if its state turns out to differ
+//! from that of the others.
+//!
 //! Invariants:
 //! - Each poll names the position after the last one, so each change comes once.
 //! - A gap is reported only if no replica on a node that is heard has the changes, or if one
@@ -74,6 +79,8 @@ impl Poller {
         if nodes.iter().any(|node| shared.hub.hears(*node)) {
             nodes.retain(|node| shared.hub.hears(*node));
         }
+        // Begin at `self.node`, and wrap around: `false` sorts first. With the nodes 1, 3 and 5 and
+        // `self.node` 2, the order is 3, 5, 1.
         nodes.order_by_key(|node| (*node < self.node, *node));
         Ok(nodes)
     }

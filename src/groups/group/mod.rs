@@ -144,6 +144,7 @@ impl<M: Queryable> Group<M> {
         command: M::Command,
     ) -> Result<M::Reply> {
         let command = encode_command::<M, MessagePack>(command)?;
+        // 0: the key has no `since`, so the command is never rejected for the age of its key.
         let answer = self.target.propose(Some((key.as_ref(), 0)), command).await?;
         decode_reply::<M, MessagePack>(&answer.data)
     }
@@ -209,6 +210,7 @@ impl<M: Queryable> Group<M> {
         Self::typed(&target, target.hosted()).ok_or_else(|| target.not_here())
     }
 
+    /// The typed handle of this replica, if there is one, with the timeout of `target`.
     fn typed(target: &Target, hosted: Option<Arc<Hosted>>) -> Option<Handle<M>> {
         let hosted = hosted?;
         let service: &dyn Any = &*hosted.service;

@@ -4,6 +4,10 @@
 //! session of this node, so a retry is applied once at most (R23). Commands that must keep their order
 //! have none, and are not sent again after an unknown outcome. A query goes to any replica.
 //! A call that has had no effect by its deadline fails with the cause of its last refusal.
+//!
+//! `Target` also comes here if the local replica cannot serve. A *hint* is the leader that a
+//! refusal names. The `Route` of a group remembers between calls which node to ask next, and the
+//! sequence numbers of this node.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -73,6 +77,7 @@ struct Unanswered<'a> {
 impl Drop for Unanswered<'_> {
     fn drop(&mut self) {
         if let Some(node) = self.node {
+            // No node needs to have this id: `Route::choose` takes the first one from here on.
             lock(&self.route.state).next = node + 1;
         }
     }
@@ -108,6 +113,8 @@ impl Route {
         Ok(routes.entry(target.id).or_insert_with(|| Arc::new(new())).clone())
     }
 
+    /// Checks the size of a command and the limits of calls in flight. Returns the handle through
+    /// which the command is answered, and the waiter of its caller.
     fn admit(&self, target: &Target, data: &[u8]) -> Result<(Reply<Applied>, Waiter<Applied>)> {
         let size = data.len() as u64;
         let limit = target.shared.config.max_entry_size;
@@ -148,13 +155,14 @@ impl Route {
         let is_any_reachable = nodes().any(is_reachable);
         let candidates = || nodes().filter(|node| is_reachable(*node) || !is_any_reachable);
 
-        // The nodes take turns in the order of their ids.
+        // The nodes take turns in the order of their ids, from `next` on. `next` is 0 before the
+        // first failure, and then the first listed replica is asked.
         let later = candidates().filter(|node| *node >= next).min().or_else(|| candidates().min());
         Ok(if next == 0 { candidates().next() } else { later })
     }
 
-    /// Chooses the next node after `asked` has not served the call. Returns whether `hint` names
-    /// another node as the leader.
+    /// Chooses the next node after `asked` has not served the call. `hint` is the node id of the
+    /// leader that `asked` has named, or 0. Returns whether it names another node.
     fn move_on(&self, target: &Target, asked: RaftId, hint: NodeId) -> bool {
         let view = target.shared.hub.host.view();
         let leader = view.membership.as_ref().and_then(|m| m.by_node(hint)).map(|m| m.raft_id);
@@ -194,6 +202,8 @@ pub(super) async fn propose(
     })
 }
 
+/// Proposes one command under a new sequence number, and retries it until the timeout. `keyed` is
+/// true if `data` begins with an idempotency key.
 async fn propose_numbered(
     target: &Target,
     data: Bytes,
@@ -274,6 +284,8 @@ async fn send(
             proposals.retain(|proposal| proposal.reply.begin());
             let Some(first) = proposals.first_mut() else { return };
             if let Some(number) = number {
+                // No command below the lowest open number is sent again, so the replicas can forget
+                // those numbers (R23).
                 let settled = lock(&route.state).open.first().copied().unwrap_or(number);
                 first.again = Again::Of(Arc::new(Sender { session, settled }), number);
             }
@@ -288,10 +300,12 @@ async fn send(
             let call = Call::Request(request, Some(Gate { program, patience }));
             let asked = clock::Time::now();
             let response = route.ask(target, &mut attempts, node, call).await;
-            // A leader of release 0.5 also reports an unknown outcome if its Store is only slow.
+            // Only a prompt report of an unknown outcome counts towards `MAX_UNDECIDED`, because a
+            // leader of release 0.5 also reports one if its Store is only slow.
             let is_prompt = asked.elapsed() < shared.config.request_timeout / 2;
 
-            // Only the attempt that was applied gets the reply. A retry would end in `ReplyLost`.
+            // A late response to an earlier attempt is preferred. Only the attempt that was applied
+            // gets the Store's reply, and a retry would end in `ReplyLost`.
             let mut late = attempts.late_responses().find_map(with_replies);
             let is_lost = late.is_none() && response.as_ref().is_err_and(Error::outcome_unknown);
             if is_lost && number.is_none() {
@@ -299,6 +313,8 @@ async fn send(
             }
             let response = late.map_or(response, Ok);
 
+            // The node has refused the commands at the `Gate`, where they wait for the program
+            // version that they need. So this attempt had no effect.
             if let Err(Error::NotReady { reason }) = &response {
                 proposals.iter().for_each(|proposal| proposal.reply.retract());
                 return fail(proposals, || Error::NotReady { reason: reason.clone() });
@@ -309,6 +325,7 @@ async fn send(
             undecided += u32::from(is_prompt && response.as_ref().is_ok_and(is_undecided));
 
             let limit = shared.config.max_entry_size;
+            // Answer the callers whose outcome is final, and keep the proposals to send again.
             proposals = match number {
                 Some(_) => forward::finish_unordered(proposals, response, limit).collect(),
                 None => forward::finish_ordered(proposals, response, limit).0,
@@ -386,6 +403,8 @@ pub(super) async fn query(
                     route.ask(target, &mut Attempts::new(&target.shared.hub), node, call).await;
                 cause.record(target, node, &response);
 
+                // The error of a Store arrives as an unknown outcome. Its text already has the
+                // prefix of `Error::fatal`, which is removed so that it does not appear twice.
                 let has_run = query.is_some() && matches!(response, Ok(Answer::Proposed(_)));
                 match response.and_then(answer_of) {
                     Err(Error::Unknown { reason }) if has_run => {
@@ -446,9 +465,11 @@ async fn ask(
     node: RaftId,
     call: Call,
 ) -> Result<Answer> {
+    // `forward::response` uses the leader only for the address in an error, so a blank one does.
     let leader = Leader { id: 0, addr: String::new() };
     let response = match attempts.call_any_way(node, target.id, call).await {
         Ok(Frame::Response(response)) => Ok(response),
+        // The text says why the `Gate` of the call has stayed closed.
         Ok(Frame::Chunk(closed)) => {
             return Err(Error::NotReady { reason: String::from_utf8_lossy(&closed).into_owned() });
         }

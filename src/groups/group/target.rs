@@ -1,4 +1,19 @@
-//! The calls of a group in bytes: to the replica on this node if one serves, otherwise to the router.
+//! Carries out the calls of a `Group` in bytes, and chooses the replica that gets each.
+//!
+//! `Group` and the service for clients call a `Target`. If this node has a replica that can serve,
+//! the call goes to its `Mailbox`. Otherwise, or if that replica stops before the call has had an
+//! effect, `router` sends the call to another node.
+//!
+//! Each call has two layers:
+//! - `read`, `propose` and `propose_many` loop over *attempts*. The handle may come from a stale
+//!   catalogue, and name a group that is deleted. `Attempts::recover` then looks the name up again,
+//!   and returns `Ok` if the call is to be repeated at the group that has the name now (R50). It
+//!   returns any other error, which ends the loop. `Attempts::answered` and `confirm` record that
+//!   the group has answered, after which the handle never changes to another group.
+//! - `try_read`, `try_propose` and `try_propose_many` make one attempt at one group.
+//!
+//! A command may need a newer protocol or program than some nodes run. `versions` is that pair:
+//! (protocol version, program version). A call is *gated* when it has waited for those versions.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -26,9 +41,11 @@ pub(in crate::groups) struct Target {
     pub(in crate::groups) id: GroupId,
     pub(in crate::groups) kind: Arc<str>,
     pub(in crate::groups) name: Arc<str>,
+    /// `Store::check` of the kind, which validates a command before it is routed.
     pub(in crate::groups) check: Check,
     pub(in crate::groups) timeout: Duration,
-    /// None if `id` is final. Otherwise see [`Target::current`].
+    /// Set if `id` was read from this node's catalogue, which may be stale. A later lookup may then
+    /// replace the id, so use [`Target::current`]. None if `id` is final.
     pub(in crate::groups) lookup: Option<Arc<Lookup>>,
 }
 
@@ -39,8 +56,11 @@ impl Target {
         hosted.replica.view().membership.is_some().then_some(hosted)
     }
 
-    /// The replica on this node, if it can serve calls. It cannot if it differs, hangs, may miss
-    /// entries for lack of space, or if a move may remove it before a call has its answer.
+    /// The replica on this node, if it can serve calls. It cannot in these cases:
+    /// - A move adds or removes it, so it may be gone before a call has its answer.
+    /// - Its Store hangs while another replica leads.
+    /// - It is a follower and a disk of this node is full, so it may miss entries.
+    /// - Its state differs from that of the majority (R49).
     pub(super) fn serving(&self) -> Option<Arc<Hosted>> {
         let stays = |hosted: &Arc<Hosted>| !hosted.is_moving.load(Ordering::Relaxed);
         let is_full = self.shared.hub.disks.is_full();
@@ -48,11 +68,13 @@ impl Target {
         self.hosted().filter(|h| stays(h) && keeps_up(h) && h.replica.check_sound().is_ok())
     }
 
-    /// The replica that serves, unless this read would wait for its backlog.
+    /// As `serving`, for a read. None also if the local Store is behind, and the read would have to
+    /// wait for it while another replica leads and can answer.
     pub(super) fn reading(&self, consistency: Consistency) -> Option<Arc<Hosted>> {
         self.serving().filter(|hosted| !hosted.lags_for(consistency.into()))
     }
 
+    /// The Mailbox of this replica, if there is one, with the timeout of this target.
     pub(super) fn mailbox(&self, hosted: Option<Arc<Hosted>>) -> Option<Mailbox> {
         let mut mailbox = Mailbox::new(hosted?.replica.clone());
         mailbox.timeout = self.timeout;
@@ -63,6 +85,7 @@ impl Target {
         Error::NoSuchGroup { name: names::full(&self.kind, &self.name) }
     }
 
+    /// The error for a caller that needs a replica on this node, when none runs.
     pub(super) fn not_here(&self) -> Error {
         match self.shared.exists(self.id) {
             true => Error::NotHere { name: names::full(&self.kind, &self.name) },
@@ -70,8 +93,10 @@ impl Target {
         }
     }
 
-    /// Interprets the result of a call to the replica on this node. Returns None if the call had no
-    /// effect because that replica has stopped, so that the caller should ask another replica.
+    /// Interprets the result of a call to the replica on this node.
+    /// - `Ok(None)`: the call had no effect because the replica has stopped. Ask another replica.
+    /// - `NoSuchGroup`: the call had no effect, and the group is deleted.
+    /// - Any other result is passed on.
     pub(super) fn settle<T>(&self, result: Result<T>) -> Result<Option<T>> {
         match result {
             Err(e) if e.outcome() == Outcome::NotApplied && !self.shared.exists(self.id) => {
@@ -103,10 +128,12 @@ impl Target {
             let read = hosted.read(query.clone(), consistency.into(), Some(self.timeout));
             let read = clock::timeout(self.timeout, read).await;
 
-            // A replica that is behind or leaderless gives up after `request_timeout`. A caller with
-            // more time goes on with all replicas.
+            // A replica that is behind or leaderless gives up after `request_timeout`. That is
+            // *early* if the caller has a longer timeout, which has not ended yet.
             let is_early =
                 || (self.shared.config.request_timeout..self.timeout).contains(&began.elapsed());
+            // The empty arms go on to the router: the replica has stopped, has given up early, or
+            // has refused the read for overload while the caller has most of its time left (R70).
             match self.settle(read.unwrap_or(Err(Error::Timeout))) {
                 Ok(Some(answer)) => return Ok(answer.into()),
                 Ok(None) => {}
@@ -125,7 +152,9 @@ impl Target {
         router::probe(self, node).await
     }
 
-    /// A key comes with the `since` of [`Mailbox::propose_since`].
+    /// Proposes a command. `key` is its idempotency key, with the `since` of
+    /// [`Mailbox::propose_since`]. Unless `since` is 0, the command is rejected if the group may
+    /// have forgotten a key that it got after that index (R39).
     pub(in crate::groups) async fn propose(
         &self,
         key: Option<(&[u8], Index)>,
@@ -136,6 +165,7 @@ impl Target {
         let mut call = self.attempts();
         loop {
             match call.target.try_propose(key, &data, versions).await {
+                // A commit involves a quorum, so it confirms the group as a linearizable read does.
                 Ok(answer) => return Ok(call.answered(answer, Consistency::Linearizable)),
                 Err(error) => call.recover(error).await?,
             }
@@ -168,6 +198,7 @@ impl Target {
         Box::pin(routed).await.map(Answer::from)
     }
 
+    /// Proposes commands in order, and returns an outcome for each.
     pub(super) async fn propose_many(&self, commands: Vec<Encoded>) -> Replies {
         let versions = remote::versions(&commands);
         let mut call = self.attempts();
@@ -179,6 +210,7 @@ impl Target {
         loop {
             let mut replies = call.target.try_propose_many(&commands, &needed, versions).await;
 
+            // Whether this command has had an effect, or may have had one.
             let is_sent =
                 |r: &Result<_>| !r.as_ref().is_err_and(|e| e.outcome() == Outcome::NotApplied);
             let may_repeat = !replies.iter().any(is_sent);
@@ -196,6 +228,9 @@ impl Target {
                 Err(Error::NoSuchGroup { .. }) => return replies,
                 result => result.err(),
             };
+            // `NoSuchGroup` would be wrong now: the lookup has failed, or has found a new group
+            // that the commands cannot be repeated at. `Error` is not `Clone`, so only the first
+            // such command gets the error of the lookup. The others get `Dropped`.
             for reply in replies.iter_mut().filter(|reply| is_gone(reply)) {
                 *reply = Err(error.take().unwrap_or(Error::Dropped));
             }
@@ -203,6 +238,9 @@ impl Target {
         }
     }
 
+    /// Proposes the commands at the local replica, and routes those that it has not taken. `needed`
+    /// has the program version of each command. If the wait for the versions fails, `none_sent`
+    /// uses it to give the error to the command that needs the newest version.
     async fn try_propose_many(
         &self,
         commands: &[Bytes],
@@ -222,8 +260,9 @@ impl Target {
         if let Some(mailbox) = local {
             replies = mailbox.propose_many(commands.to_vec()).await;
 
-            // The commands that the replica has refused because it stopped go to other nodes,
-            // unless an unknown outcome could break their order.
+            // If the replica has stopped, the last replies are `ShuttingDown`. They are removed, so
+            // that those commands are routed below. That is not done after an unknown outcome: an
+            // earlier command could then be applied after a later one.
             let has_stopped = |r: &Result<_>| matches!(r, Err(Error::ShuttingDown));
             let is_in_doubt = replies.iter().any(|r| r.as_ref().is_err_and(Error::outcome_unknown));
             if !is_in_doubt {
@@ -253,7 +292,8 @@ impl Target {
     }
 
     /// Waits until every member can apply a command that needs these versions of the protocol and
-    /// the program. Returns the Mailbox with the rest of its timeout.
+    /// the program, and until the schema of a database is migrated. Returns the Mailbox with the
+    /// rest of its timeout.
     async fn gated(
         &self,
         mut mailbox: Mailbox,

@@ -3,6 +3,9 @@
 //!
 //! Invariant: the founder's log is empty until its snapshot is durable and has passed the Store's
 //! check (R1). So the founder leads with the state of the backup, or never.
+//!
+//! `life::start` calls `fill` at every start of a replica. The *call* is the `create_from` or the
+//! restore that runs on this node, and has left its backup in `drafts`.
 
 use std::sync::Arc;
 
@@ -74,6 +77,7 @@ pub(super) async fn fill(
         biased;
         // The thread is not awaited: it may hang in a read of a pipe, and writes nothing more.
         () = caller.closed() => return Err(given_up()),
+        // Three things can fail: the thread, the creation of the file, and the copy.
         written = on_thread("copy", write) => written???,
     }
 
@@ -82,7 +86,8 @@ pub(super) async fn fill(
     shared.hub.read(move |log| log.load_replica(replica)).await.map(Some)
 }
 
-/// The call that fills this replica, if it is a founder.
+/// The number of the call that fills this replica, if it is the founder of a draft, or the only
+/// replica after a refill whose call still runs.
 fn call_of(shared: &GroupsState, entry: &Entry, replica: ReplicaId) -> Option<u64> {
     let is_due =
         |call: &u64| entry.replicas == [replica.raft_id] && shared.drafts.is_running(*call);

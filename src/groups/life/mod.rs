@@ -1,5 +1,11 @@
 //! The life of one replica on this node: created, started, perhaps failed and started again, dropped.
 //!
+//! `reconcile` runs one task with a `Life` for each replica, and sends it what the catalogue wants
+//! (`Wanted`). `Life::run` is the outline: `start` opens the Store, `supervise` follows the running
+//! replica, and `end` drops it. The *log* is the one that all groups of the node share, and the
+//! *hub* is the way to that log and to the event loop. The *census* lists the problems of the
+//! node's replicas for its health.
+//!
 //! Invariants:
 //! - Its Store is opened only after the log has recorded the replica, so no Store is left behind.
 //! - A drop goes in this order: out of the event loop, the record `Dropping`, the report to the
@@ -191,6 +197,8 @@ impl Life {
         }
 
         let mut remains = Remains::of(None);
+        // A replica that is new or never runs is known to have had no term. The last term of any
+        // other replica is unknown (None) until it has started.
         remains.term = (self.is_new || self.about.is_void).then_some(0);
         while !self.is_dropping && !self.about.is_void {
             self.starts += 1;
@@ -206,6 +214,7 @@ impl Life {
             };
 
             let last = Remains::of(running);
+            // None is less than any term, so a start that has failed keeps the known term.
             remains = Remains { term: last.term.max(remains.term), ..last };
             let Some(skip) = self.await_restart(stop, &mut remains, &mut wanted).boxed().await
             else {
@@ -240,6 +249,8 @@ impl Life {
         remains: &mut Remains,
         wanted: &mut watch::Receiver<Wanted>,
     ) -> Option<Vec<Index>> {
+        // After a failure, the replica waits for the operator's retry, which brings the entries to
+        // skip. A planned restart has them already. `fail` returns None if the node must stop.
         let (retried, listed) = match stop {
             Stop::Ended => return None,
             Stop::Restarts { skip } => (None, skip),
@@ -363,10 +374,14 @@ impl Life {
         }
         hub.census.forget(group);
 
+        // Only the replica of a deleted group reports. The catalogue counts these reports, and
+        // completes the deletion once no quorum can run again (R42).
         let is_due = |e: &Entry| {
             e.is_deleting && e.replicas.contains(&raft_id) && !e.stopped.contains(&raft_id)
         };
         let report = async {
+            // `is_placed` tells the catalogue that this replica has seen all listed replicas vote.
+            // Without that, a minority of them might be a quorum, and the deletion waits for all.
             let are_voters = |all: &Vec<RaftId>| {
                 all.len() == voters.len() && all.iter().all(|id| voters.contains(id))
             };
@@ -421,6 +436,8 @@ impl Life {
         let vfs = self.settings()?.vfs.clone();
         let dir = self.place.attached.dir.clone();
         let id = self.id;
+        // A replica that has only moved away leaves the backups of its replaced states (R49). A
+        // group above `last_group` is not deleted, but unknown to a catalogue that is behind.
         let is_deleted = {
             let catalogue = self.shared().catalogue.read();
             let is_gone = catalogue.group(id.group).is_none_or(|entry| entry.is_deleting);

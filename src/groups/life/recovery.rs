@@ -3,6 +3,10 @@
 //!
 //! Invariant: one record commits the survivor's whole log and replaces its membership. That
 //! membership's next raft id shows that the recovery is done, so it never runs twice.
+//!
+//! The operator's `Cluster::recover` records the survivor in the catalogue, with a *next raft id*
+//! that is higher than that of any earlier membership of the group. `supervise` then stops the
+//! replica, and `start` calls `apply` before the replica runs again.
 
 use slog::warn;
 
@@ -21,6 +25,7 @@ pub(super) fn wanted(wanted: &Wanted) -> RaftId {
     if let Wanted::Run { recovery, .. } = wanted { *recovery } else { 0 }
 }
 
+/// Whether this running replica has not carried out the recovery yet. False for 0, which is none.
 pub(super) fn is_due(replica: &ReplicaHandle, next_raft_id: RaftId) -> bool {
     replica.view().membership.as_ref().is_some_and(|m| m.next_raft_id < next_raft_id)
 }

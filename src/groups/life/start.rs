@@ -64,6 +64,8 @@ pub(super) async fn start(
     }
 }
 
+/// Starts the replica once fewer than the limit are starting, and turns a panic into an error.
+/// `took_backup` is set if the start has consumed the backup of a call (`founder`).
 async fn start_in_turn(life: &Life, recovery: RaftId, took_backup: &mut bool) -> Result<Running> {
     let turn = life.place.starts.acquire().await;
     let starting = AssertUnwindSafe(start_now(life, recovery, took_backup)).catch_unwind();
@@ -90,6 +92,7 @@ async fn start_now(life: &Life, recovery: RaftId, took_backup: &mut bool) -> Res
     let loaded = filled?.unwrap_or(loaded);
     let loaded = recovery::apply(life, loaded, recovery).await?;
 
+    // Replicas share the settings, unless this one has entries to skip or a higher version.
     let mut config = shared.config.clone();
     let tally = shared.tally(&life.about.kind);
     // A replica that has got its state after a skip never sees that entry.
@@ -125,6 +128,7 @@ async fn start_now(life: &Life, recovery: RaftId, took_backup: &mut bool) -> Res
     let directory = life.replica().directory;
     let read = move || read_state(&handle, replica_files, loaded, identity, applied);
     let state = if files.has_directory() { blocking(read).await } else { read() };
+    // `applied` is None for a Store in memory, which is never ahead of the log.
     let (boot, storage, origin) = match state {
         Err(error) if last_index > 0 && applied > Some(last_index) => {
             return Err(explain_ahead(store, directory, error).await);

@@ -1,5 +1,10 @@
 //! Passes what the catalogue wants to a running replica, and reports to the catalogue how far that
 //! replica's membership has come (R44).
+//!
+//! `Life::run` calls `supervise` for as long as the replica runs. A *placement* says which replicas
+//! the group is to have. In its *move*, `from` is the replica that leaves and `to` the one that
+//! comes, and either may be 0 for none. The group's leader carries the move out, and the catalogue
+//! learns the result only from the reports of the replicas.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -42,6 +47,8 @@ impl Life {
         let replica = running.replica.clone();
         let ended =
             |failure: Option<Error>| failure.map_or(Stop::Ended, |e| Stop::Failed(e.into()));
+        // Ends when a retry asks to skip an entry at which the Store hangs. With SQLite, it also
+        // maintains the database meanwhile.
         let mut database = Box::pin(async {
             #[cfg(feature = "sqlite")]
             tokio::select! {
@@ -70,6 +77,7 @@ impl Life {
                 failure = running.ended() => break ended(failure),
                 stop = &mut database => break stop,
                 never = self.report(&replica, placement.as_deref()) => match never {},
+                // The channel closes when the node stops.
                 changed = wanted.changed() => if changed.is_err() {
                     // The requests in flight may still finish. No caller waits for a migration.
                     drop(database);
@@ -84,6 +92,7 @@ impl Life {
         stop
     }
 
+    /// Passes a placement to the event loop, and records whether its move concerns this replica.
     fn place(&self, placement: &Placement) {
         let hub = &self.shared().hub;
         let ReplicaId { group, raft_id } = self.id;
@@ -134,6 +143,8 @@ impl Life {
             return;
         }
         loop {
+            // `is_done` is false if the move was undone. `max` below picks an end of the move that
+            // is not 0. A *witness* is a voter that reports the end of a move.
             if let Some(is_done) = outcome() {
                 let is_due = |e: &Entry| e.moves(from.max(to)) && !e.is_deleting;
                 let report = Moved { group, witness: raft_id, from, to, is_done, next_raft_id };

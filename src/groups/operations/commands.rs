@@ -1,4 +1,7 @@
 //! Executes the commands of `raftctl` about groups, and answers in JSON.
+//!
+//! `admin` has decoded the command, and calls `execute` through `Operations`. Most commands are one
+//! call of `Cluster`. A *survey* (`ask`) collects a *row* about each replica from the nodes.
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -193,6 +196,8 @@ async fn longest_log(cluster: &Cluster, group: GroupId) -> Result<NodeId> {
 
     let rows = reports.iter().filter_map(|(node, report)| Some((*node, report.rows.get(&group)?)));
     let differs = |id| rows.clone().any(|(_, row)| row.differing.contains(&id));
+    // A replica without voters is empty. In the key, `true` is greater, so a replica that agrees
+    // wins over any that differs.
     let best = rows
         .clone()
         .filter(|(_, row)| !row.voters.is_empty())

@@ -3,6 +3,11 @@
 //! A replica that the log holds starts at once, so groups work without a quorum of the catalogue.
 //! Invariant: nothing is created or dropped before this node has applied the catalogue as far as
 //! any record of its log has seen it. So a replay brings no replica back without its vote.
+//!
+//! Each replica has a task (`life`), which this file spawns, and to which it sends what the
+//! catalogue wants. `run` also drives the periodic work of the node. The *census* lists the
+//! problems of the replicas for the node's health. A problem under `census::ALL` concerns all
+//! groups.
 
 mod promises;
 mod report;
@@ -181,6 +186,7 @@ impl Lives {
         let version = catalogue.version();
         let own = entry.and_then(|entry| Some((entry, shared.own_replica(entry)?)));
 
+        // A replica that has reported its stop for a deletion must not be created again.
         let is_new = |(entry, id): &(&Entry, RaftId)| !entry.stopped.contains(id);
         if let Some((entry, raft_id)) =
             own.filter(|o| !self.wanted.contains_key(&group) && is_new(o))
@@ -196,11 +202,14 @@ impl Lives {
 
         if let Some((raft_id, wanted)) = self.wanted.get(&group) {
             match own.filter(|(entry, id)| id == raft_id && !entry.is_deleting) {
+                // A group that is as it was founded needs no placement.
                 Some((entry, _)) if entry.is_as_founded() && *wanted.borrow() == Wanted::RUN => {}
                 Some((entry, own)) => {
                     let new = Wanted::of(&catalogue, entry, own);
                     wanted.send_if_modified(|old| std::mem::replace(old, new.clone()) != new);
                 }
+                // The catalogue lists no replica on this node, or another one, or deletes the
+                // group.
                 None => _ = wanted.send_replace(Wanted::Drop { catalogue: version }),
             }
         }

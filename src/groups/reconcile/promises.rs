@@ -1,5 +1,9 @@
 //! Makes two promises in the health of a node hold for its groups too (R62): that the node is
 //! ready, and how many nodes may fail without the loss of a quorum. No group is woken for this.
+//!
+//! `report` calls both `watch` methods periodically. `CatchUp` concerns the readiness. `Spare`
+//! concerns the *spare voters*, which is the number of nodes that may fail. It computes them from a
+//! *survey*, which asks all nodes about their replicas.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,8 +32,10 @@ const SURVEY_TIMEOUTS: u32 = 3;
 /// Keeps a node unready until the replicas with which it has started have caught up, so that a
 /// rollout which waits for readiness does not stop the next node too early.
 pub(super) struct CatchUp {
-    /// None until the node has loaded its replicas.
+    /// The groups that have not caught up since the start. None until the node has loaded its
+    /// replicas.
     behind: Option<Vec<GroupId>>,
+    /// When the last of them has caught up, or the loading has ended.
     progressed: Instant,
 }
 
@@ -107,8 +113,8 @@ impl Spare {
         }
     }
 
-    /// A survey that has found nothing stays valid until a node comes, goes or reports a problem.
-    /// So a cluster at rest sends none.
+    /// How old a survey may be before a new one is taken. A survey that has found nothing stays
+    /// valid until a node comes, goes or reports a problem. So a cluster at rest sends none.
     fn max_age(&self, shared: &GroupsState) -> Duration {
         let timeout = shared.config.election_timeout();
         let known = lock(&shared.root.replica.replicas);

@@ -1,5 +1,9 @@
 //! Keeps the alarms and the gauges of the node current. It visits the groups that are unhealthy or
 //! moving only after the census or the catalogue has changed, and wakes none.
+//!
+//! The *census* lists the problems of this node's replicas, and a problem is reported once it has
+//! lasted for the *grace* period. A *tally* holds the metrics and counts of one kind. A node is
+//! *loading* from its start until its replicas have started.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -38,6 +42,8 @@ fn watch_loading(shared: &GroupsState, loading: &mut Loading) {
     }
 
     let census = &shared.hub.census;
+    // The census counts problems by their text. The first text stays until the node knows which
+    // replicas it has, and each replica has the second one until it has started.
     let knows_all = census.count(super::STARTING) == 0;
     let starting = census.count(life::STARTING);
     if starting != loading.starting || !knows_all {

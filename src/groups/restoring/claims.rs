@@ -69,6 +69,7 @@ impl Run {
         let reports = shared.survey_members(entry.id, root.timeout()).await;
         members(&shared.catalogue.read(), entry, &reports, false)?;
         let mut rows = reports.values().filter_map(|report| report.rows.get(&entry.id));
+        // The claim has taken effect if a restore entry follows the membership for which it holds.
         Ok(rows.any(|row| row.restored_at > membership))
     }
 }
@@ -124,6 +125,8 @@ impl Record {
             return members(&shared.catalogue.read(), &entry, &reports, true).map(drop);
         };
 
+        // If no replica knows a later membership than that of the claim, the claim can still take
+        // effect.
         if newest.index <= index {
             shared.coordinator(entry.id, Membership { index, ..newest })?.fence().await?;
         }
@@ -135,11 +138,13 @@ impl Record {
         target.read(None, Consistency::Linearizable).await.map(drop)
     }
 
-    /// Makes a resume or an undo leave this group, which was just restored alone.
+    /// Records that this group was just restored by itself, so that a resume or an undo of the
+    /// unfinished restore does not replace it again.
     pub(in crate::groups) async fn keep(&self, name: String) -> Result<()> {
         if self.shared.catalogue.read().unfinished_restore().is_none() {
             return Ok(());
         }
+        // This step holds for whichever restore is unfinished, so it needs no id.
         self.step(0, Step::Keep(name)).await.map_err(|error| {
             Error::unknown(format!(
                 "the group is restored, but `raftctl restore --resume` or `--undo` may replace it \

@@ -1,5 +1,10 @@
 //! Records a restore of many groups in the catalogue, and reports it in the health of each node.
 //!
+//! Such a restore replaces the groups one by one, so a crash can leave some restored and others
+//! not. The *record* shows that to the operator, who can resume, undo or abandon the restore.
+//! `uploads` restores from backup files, and `archived` from the archive. Both write the record
+//! through `Record`, and a node holds a `Run` while it restores groups.
+//!
 //! Invariants (R60):
 //! - The record is committed before the first group is replaced.
 //! - A node begins a group only while the record names its restore, and has no cause to stop.
@@ -93,6 +98,7 @@ impl Record {
         )
     }
 
+    /// Proposes a change of the record. The catalogue ignores it if another restore is recorded.
     async fn step(&self, id: u64, step: Step) -> Result<()> {
         let step = RestoreStep { id, step: Some(step) };
         propose(&self.root, Command::Restore(step)).await.map(drop)
@@ -116,6 +122,7 @@ impl Record {
         }
     }
 
+    /// Records that this restore may begin no further group. The node 0 stands for the operator.
     async fn stop(&self, id: u64) -> Result<()> {
         let stop = RestoreStop { node: 0, cause: "an operator has halted it".to_owned() };
         self.step(id, Step::Stop(stop)).await
@@ -277,6 +284,7 @@ async fn take_part(record: &Record) {
 
     let run = Run::new(record.clone(), id);
     let batch = lock(&shared.restores.waiting).remove(&id);
+    // An empty cause means that all groups of the batch are restored.
     let cause = match batch {
         Some(batch) => Box::pin(uploads::restore(&run, batch)).await.unwrap_or_default(),
         None => {

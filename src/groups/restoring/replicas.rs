@@ -1,4 +1,16 @@
-//! Checks whether the replicas of groups can take a backup.
+//! Checks whether the replicas of groups can take a backup, before a restore changes anything.
+//!
+//! A restore replaces the state on every replica of a group, so each replica must run, and its
+//! Store must support restores (R52). A restore of many groups checks all of them first, so that it
+//! does not stop halfway for a reason that was known (R60). `uploads` and `archived` call that
+//! check, and `restore` and `claims` call `members` for a single group.
+//!
+//! The facts come from a *survey*, which asks every node about its replicas. The report of a node
+//! has a *row* for each of them.
+//!
+//! If no replica has a state, the group is *refilled*: the catalogue replaces its replicas by a
+//! single new one, the *founder*, which begins with the backup. `drop_failed` is the operator's
+//! permission to give up replicas that have failed, so that the group can be refilled.
 
 use crate::admin::wire::quoted;
 use crate::base::protocol::GROUP_IDENTITY;
@@ -34,13 +46,15 @@ pub(super) async fn check_replicas(
     )))
 }
 
-/// Those of these groups with a replica that cannot take a backup, each with the reason.
+/// Returns the name of each of these groups that cannot be restored now, with the reason: `members`
+/// refuses it, or the disk of a replica is full. The names are `KIND/NAME`.
 pub(in crate::groups) async fn unfit_groups(
     shared: &GroupsState,
     root: &Mailbox,
     groups: &[String],
     drop_failed: bool,
 ) -> Result<Vec<(String, String)>> {
+    // Wait for protocol version 4, which a restore needs, and for a current catalogue.
     root.await_versions(GROUP_IDENTITY, 0).await?;
     root.read_index().await?;
 
@@ -74,22 +88,30 @@ pub(in crate::groups) async fn unfit_groups(
     Ok(failed)
 }
 
-/// The newest membership that a replica of this group knows. None if no replica has a state, or can
-/// get one, so that the group must be refilled (R52).
+/// Checks that every replica of this group can take a backup, and returns the newest membership
+/// that any of them knows. Returns None if no replica has a state, so that the group must be
+/// refilled (R52). `reports` must answer a question with `lists_members`.
 ///
-/// Fails if a replica on a member cannot take a backup. With `drop_failed`, replicas that have
-/// failed are ignored, but only if no other replica has a state.
+/// Replicas on nodes that were removed from the cluster are ignored. With `drop_failed`, so are
+/// replicas that have failed, but only if no other replica has a state.
+///
+/// # Errors
+/// `NotReady` with advice for the operator, if a replica cannot take a backup.
 pub(in crate::groups) fn members(
     catalogue: &Catalogue,
     entry: &Entry,
     reports: &Reports,
     drop_failed: bool,
 ) -> Result<Option<Membership>> {
+    // The memberships of the replicas that have a state, and the first node with a failed replica.
     let mut known = Vec::new();
     let mut failed = None;
     for id in entry.replicas.iter().copied().filter(|id| catalogue.is_member(*id)) {
         let row = reports.get(&node_of(id)).and_then(|report| report.rows.get(&entry.id));
         let node = catalogue.node_id_of(id);
+        // The row names a running replica in `replica`, and a failed one in `failed`. If it names
+        // this replica in neither, the replica has not started, or the row is about an earlier
+        // replica on that node.
         let Some(row) = row.filter(|row| [row.replica, row.failed].contains(&id)) else {
             return Err(not_ready(format!(
                 "every replica needs the backup, and the one on node {node} does not run: start that \
@@ -103,12 +125,14 @@ pub(in crate::groups) fn members(
             )));
         }
 
-        // A replica that has failed may have intact data, and may run again. The exception is the
-        // founder of an earlier refill, which never had any data.
+        // A replica that has failed blocks the restore, because its data may be intact and it may
+        // run again. The exception is the founder of an earlier refill that has not got its state:
+        // it is the only listed replica, and has not reported that it votes.
         let is_unfilled = entry.replicas == [id] && entry.refill.is_some() && entry.awaits(id);
         if row.has_failed && !is_unfilled && failed.is_none() {
             failed = Some(node);
         }
+        // Only a running replica with a state reports a membership.
         if !row.membership.is_empty() {
             known.push(Membership::decode(row.membership.clone().into()).map_err(Error::fatal)?);
         }

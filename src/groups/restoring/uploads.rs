@@ -4,6 +4,9 @@
 //! 2. Each node confirms that the replicas of its groups still run.
 //! 3. raftctl has the restore recorded. From then on it only watches.
 //! 4. Each node that finds itself in the record restores its batch.
+//!
+//! A *batch* is the set of backups that one node holds for one restore, and the *record* is the
+//! catalogue's entry for that restore (`restoring`).
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -43,6 +46,7 @@ pub(in crate::groups) async fn execute(record: Record, command: OnRestore) -> Re
     match command {
         OnRestore::Last => return Ok(json(&last(&record).await?)),
         OnRestore::NewId => {
+            // No id if the cluster cannot record restores. The id 0 stands for no restore.
             return Ok(json(&record.is_supported().then_some(random_number()?.max(1))));
         }
         OnRestore::IsDone(group) => {
@@ -75,6 +79,9 @@ pub(in crate::groups) async fn execute(record: Record, command: OnRestore) -> Re
                 ..Restoring::default()
             };
 
+            // `follows` is the id of the unfinished restore that this one takes over from, or 0.
+            // That restore is *fenced*, so that none of its nodes replaces a group later
+            // (`claims`).
             if resumes {
                 // A resume needs the fence only for the groups that --force leaves out.
                 record.try_fence(follows).await;

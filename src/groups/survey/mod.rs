@@ -4,6 +4,10 @@
 //! [`Row`] for each replica that it describes. No question wakes a group: the answers come from the
 //! last published statuses, the log, and the *census*, which lists the problems of a node's
 //! replicas.
+//!
+//! A *flaw* makes a replica unsound: it has failed, is not ready, or differs (R49). A *lapse* is
+//! any other reason why it may not help a quorum, such as being behind (R62).
+//! `proto/internal_groups.proto` describes the fields of the three messages.
 
 mod damage;
 mod flaws;
@@ -50,6 +54,7 @@ impl Row {
     /// Whether the row can be about this replica. It may instead be about an earlier replica of the
     /// group on the same node, which is being dropped.
     pub(super) fn is_of(&self, replica: RaftId) -> bool {
+        // `self.replica` is 0 unless a replica runs, and `self.failed` is 0 unless one has failed.
         [0, replica].contains(&self.replica) && [0, replica].contains(&self.failed)
     }
 
@@ -69,6 +74,7 @@ pub(super) type Reports = BTreeMap<RaftId, Report>;
 pub(super) async fn ask(shared: &GroupsState, question: &Question, limit: Duration) -> Reports {
     let nodes: Vec<RaftId> = shared.catalogue.read().nodes().map(|node| node.raft_id).collect();
     let call = |node: RaftId, question: Question| async move {
+        // A query to group 0 is a survey: the receiving node passes it to `answer`.
         let call = Call::Query(question.encode_to_vec().into(), Freshness::Linearizable, None);
         let call = shared.hub.call(node, 0, call);
         let Frame::Chunk(report) = clock::timeout(limit, call).await?.ok()? else { return None };
@@ -119,6 +125,7 @@ pub(super) fn flaws_in(catalogue: &Catalogue, reports: &Reports) -> Surveyed {
 /// to retry a replica that has failed.
 pub(super) async fn answer(shared: &GroupsState, question: Bytes) -> Result<Bytes> {
     let question = Question::decode(question).map_err(|e| Error::Invalid(e.to_string()))?;
+    // This is no question, but the notice that a group is about to be deleted (`lookup`).
     if question.deletes != 0 {
         return shared.confirm_lookups(question.deletes).await.map(|()| Bytes::new());
     }
@@ -227,6 +234,8 @@ fn flawed_rows(
     };
 
     let mut groups = [&shared.hub.census.troubled(), unhealthy].concat();
+    // The census also reports a failed shared database under `ALL`. That must not look like a node
+    // that does not know its replicas.
     groups.retain(|group| *group != ALL || failed_kinds.is_empty());
     groups.into_iter().filter_map(flawed).collect()
 }

@@ -1,4 +1,8 @@
 //! The quorums of the catalogue and of the groups, according to a survey (R62).
+//!
+//! A *survey* asks all nodes about their replicas. This file rates each voter from the answers, and
+//! builds a `Quorum`, which can say whether a node may stop (`cluster::may_stop`), and how many
+//! voters are *spare*, so that they may fail.
 
 use std::collections::BTreeSet;
 
@@ -15,6 +19,8 @@ use crate::types::RaftId;
 
 const CATALOGUE: GroupId = 0;
 
+/// Collects the *lapses* from the reports: the replicas that are behind or stuck, the nodes that
+/// run, and the links that are broken.
 pub(super) fn lapses_in(catalogue: &Catalogue, reports: &Reports) -> Lapses {
     let mut lapses = Lapses::default();
     for (node, report) in reports {
@@ -30,7 +36,8 @@ pub(super) fn lapses_in(catalogue: &Catalogue, reports: &Reports) -> Lapses {
             let behind = lagging.chain(row.is_behind.then_some(*node));
             lapses.behind.extend(behind.map(|node| (*group, node)));
 
-            // Only a replica that runs reports that it is behind.
+            // `is_stuck` is also set for a Store that does not open. Only a replica that runs
+            // reports that it is behind, so the two flags together mean that a running Store hangs.
             let hangs = row.is_stuck && row.is_behind && !row.has_failed;
             if hangs {
                 lapses.hanging.insert((*group, *node));

@@ -1,5 +1,9 @@
 //! The wire form of the traffic of many groups: one message of group 0 for each node and lane.
 //!
+//! Thousands of groups would each send their own small messages. So `MultiRaft` collects the
+//! *items* of a turn in `Bundles`, and sends them together. A bundle can also be a *pulse*, the
+//! sign of life that each node sends on each tick (`pulses`).
+//!
 //! A *lane* is one of the two queues of a transport: one for votes and heartbeats, one for entries.
 //!
 //! A bundle is an ordinary [`Message`] of a type that Raft never sends, so every transport carries
@@ -93,7 +97,8 @@ pub(super) fn header(bundle: &Message) -> (u64, Option<Beat>) {
     let inner = &bundle.inner;
     let known =
         [Readiness::Ready, Readiness::Full].into_iter().find(|r| *r as u64 == inner.log_term);
-    // A later release may have further reasons to take nothing.
+    // An unknown readiness counts as `Stopping`, so that the node gets no leaderships or replicas.
+    // A later release may have further reasons to refuse them.
     let readiness = known.unwrap_or(Readiness::Stopping);
     let beat =
         Beat { clock: inner.index, pace: inner.commit, readiness, silent: inner.reject_hint };
@@ -193,6 +198,8 @@ impl Bundles {
 
         let out = &mut open.items;
         encode_varint(group, out);
+        // The kind and the length are known only after the body is encoded, so they are filled in
+        // afterwards.
         let head = out.len();
         out.put_bytes(0, KIND_AND_LENGTH);
         let kind = encode(item, out);
@@ -211,6 +218,7 @@ impl Bundles {
     /// Makes the next bundle to this node a pulse.
     pub(super) fn pulse(&mut self, to: RaftId, beat: Beat) {
         let open = self.open.entry((to, false)).or_default();
+        // A clock of 0 would mean that the bundle is no pulse.
         open.beat = Beat { clock: beat.clock.max(1), ..beat };
     }
 

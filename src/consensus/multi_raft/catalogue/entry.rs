@@ -2,6 +2,11 @@
 //!
 //! The *founders* are the replicas with which the group was created. A *move* adds a replica,
 //! removes one, or does both. A *draft* is a group that is being filled from a backup.
+//!
+//! The lower 32 bits of a replica's raft id are the raft id of its node in group 0. The upper bits
+//! are its *generation*: 0 for a founder, and one more for each replica that is added. So if a
+//! group's first move goes to node 4, the new replica has the raft id `1 << 32 | 4`. The raft id 0
+//! stands for no replica.
 
 use super::records::{Draft, Entry, Move};
 use crate::consensus::multi_raft::node_of;
@@ -48,7 +53,8 @@ impl Entry {
         })
     }
 
-    /// Every replica so far has a lower raft id, and every later one at least this.
+    /// The first raft id of the next generation. Every replica so far has a lower raft id, and
+    /// every later one at least this.
     pub(crate) fn next_raft_id(&self) -> RaftId {
         (u64::from(self.generation) + 1) << 32
     }

@@ -79,6 +79,7 @@ impl Catalogue {
     ) -> Option<RaftId> {
         let is_free = |node: &RaftId| staying.iter().all(|replica| node_of(*replica) != *node);
         candidates.filter(|node| is_free(node) && !self.lacks(*node, kind)).min_by_key(|node| {
+            // The tuple is compared from left to right. Its last part is a hash that breaks ties.
             let replicas = [Some(kind), None].map(|kind| loads.of(kind, *node).replicas);
             (self.zone_mates(*node, staying), replicas, mix(mix(0, group), *node))
         })

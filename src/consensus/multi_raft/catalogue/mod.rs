@@ -7,6 +7,11 @@
 //!   node with an empty disk can never found a group a second time.
 //! - The name of a deleted group is free only once no quorum of its replicas can ever run again.
 //!   That of a draft is free at once, because no caller has reached it.
+//!
+//! It is a plain state machine: the Store of group 0 (`groups::catalogue`) calls `apply` for each
+//! committed command. `proto/internal_groups.proto` describes the commands, and the `Entry` of a
+//! group. The *founders* are the replicas with which a group is created. A *draft* is a group that
+//! is being filled from a backup. A *move* adds a replica, removes one, or does both (`moves`).
 
 mod entry;
 pub(crate) mod loads;
@@ -40,10 +45,12 @@ pub(crate) struct Catalogue {
     version: u64,
     /// The index of the membership of group 0 that `nodes` reflects.
     membership: u64,
-    /// Counts the plans, and the other changes after which a plan is outdated.
+    /// Counts the plans, and the other changes after which a plan is outdated. A plan names the
+    /// epoch for which it was made, and is refused in any other (R45).
     epoch: u64,
-    /// Counts the commands that are neither a plan nor a report, and the repairs. Within one era, the
-    /// planner moves no group back to a node.
+    /// Within one era, the planner moves no group back to a node that it has moved the group off. A
+    /// new era begins with a repair, and with every command that is neither a plan nor a report of
+    /// progress.
     era: u64,
     /// Every node that has ever been a member, by its raft id in group 0.
     nodes: BTreeMap<RaftId, NodeRecord>,
@@ -276,6 +283,7 @@ impl Catalogue {
 
         let silent = Vec::from_iter(self.nodes.keys().copied().filter(|id| create.is_silent(*id)));
         let Create { kind, name, replicas, max_replicas, shards, protocol, draft, .. } = create;
+        // The first shard of a kind fixes their number. Until then the count is 0.
         if shards > 0 && ![0, shards].contains(&self.shard_count(&kind)) {
             return Err(Refusal::OtherShardCount);
         }
@@ -303,7 +311,9 @@ impl Catalogue {
             return Err(Refusal::Full);
         }
 
-        // The first founder becomes the preferred leader.
+        // The first founder becomes the preferred leader. So the founders are sorted: those that
+        // are heard first, then by how many groups of this kind prefer them, then by how many of
+        // all kinds.
         let leaders = |node| [Some(&*kind), None].map(|kind| self.loads.of(kind, node).leaders);
         founders.order_by_key(|node| (silent.contains(node), leaders(*node)));
 
@@ -316,6 +326,7 @@ impl Catalogue {
         let named = Entry { id, kind, name, protocol, ..Entry::default() };
         let mut entry = Entry { founders, replicas, leader, wanted, ..named };
 
+        // Choose the first term of the group, so that its fencing tokens repeat none (`terms`).
         let mut least = draft.as_ref().map_or(0, |draft| draft.term);
         if create.begins_at_clock && !zoo::has(Bug::GroupIgnoresClock) {
             least = least.max(create.clock_term);
@@ -353,9 +364,12 @@ impl Catalogue {
         let has_stopped = |id: &RaftId| {
             entry.stopped.contains(id) || !self.is_member(*id) || zoo::has(Bug::DeleteEarly)
         };
+        // If a majority has stopped, the rest can form no quorum.
         let lacks_quorum =
             |all: &Vec<RaftId>| 2 * all.iter().filter(|id| has_stopped(id)).count() > all.len();
-        // Until all listed replicas vote, a minority of them may be a quorum.
+        // Until all listed replicas vote, a minority of them may be a quorum, so all must stop.
+        // They are known to vote if none was added to the founders, or a stopped replica has seen
+        // it.
         let all_vote = entry.generation == 0 || entry.is_placed;
         entry.replicas.iter().all(has_stopped)
             || (all_vote && entry.configurations().iter().all(lacks_quorum))

@@ -5,6 +5,14 @@
 //! - A group has one move at a time.
 //! - A replica is unlisted only after a majority of the remaining ones has recorded its removal, or
 //!   its node is no member any more. Until then the others may need its vote.
+//!
+//! `Catalogue::apply` calls these methods. In a `Move`, `from` is the replica that leaves and `to`
+//! the one that comes. Either may be 0: a move without `to` is a *removal*. To move a group from
+//! the nodes 1, 2, 3 to 1, 2, 4:
+//! 1. `begin` lists a replica on node 4 beside the three others.
+//! 2. The group's leader swaps the replicas on 3 and 4.
+//! 3. Each voter reports that, and `witness` counts the reports.
+//! 4. With two reports from the nodes 1, 2 and 4, the replica on node 3 is unlisted.
 
 use super::records::{
     Choice, Count, Duty, Entry, Move, Moved, Nodes, Order, Pin, Plan, Recover, Refill, Refusal,
@@ -42,7 +50,8 @@ impl Catalogue {
         }
     }
 
-    /// Unlists the replicas whose nodes are no members. Those of a move wait for its end.
+    /// Unlists the replicas whose nodes are no members. Those of a move wait for its end. If a new
+    /// data directory has joined under the same node id, that *heir* gets a new replica at once.
     fn replace_lost(&self, entry: &mut Entry) {
         if entry.is_deleting {
             return;
@@ -57,6 +66,8 @@ impl Catalogue {
             let heir = heir.filter(|n| n.is_active() && entry.replica_on(n.raft_id).is_none());
             let heir = heir.filter(|node| !self.lacks(node.raft_id, &entry.kind));
             let successor = heir.map_or(0, |node| entry.add_replica(node.raft_id));
+            // A lost voter without a successor counts against the quorum until the group removes
+            // it.
             if successor == 0 && !entry.awaits(lost) {
                 entry.lost.push(lost);
             }
@@ -113,12 +124,14 @@ impl Catalogue {
             _ = self.begin(order, changed);
         }
         for order in plan.moves {
-            // Balance may return to a node that has only given up a surplus replica: the choice can
-            // have been forced by a silence, and a group may have no other node to go to.
+            // Remember the node that a group leaves, so that the planner does not move it back in
+            // this era (`would_undo`). A removal is not remembered: a silent node may have forced
+            // that choice, and the group may have no other node to go to.
             let is_move = order.from != 0 && order.to != 0;
             if self.begin(order, changed).is_ok()
                 && let Some(entry) = self.groups.get_mut(&order.group).filter(|_| is_move)
             {
+                // Forget the nodes of an earlier era.
                 entry.left.retain(|_| entry.left_in == self.era);
                 entry.left.push(node_of(order.from));
                 entry.left_in = self.era;
@@ -132,7 +145,9 @@ impl Catalogue {
         for Choice { group, replica } in plan.cancels {
             self.change(group, changed, |_, entry| {
                 if let Some(moving) = entry.moving.as_mut().filter(|moving| moving.to == replica) {
-                    // See `Placement::fence`.
+                    // The replica 0 cancels a removal. That begins a new generation of raft ids, by
+                    // which the group's leaders recognise the order to remove as outdated (R44,
+                    // `Placement::fence`).
                     entry.generation += u32::from(replica == 0 && !moving.is_cancelled);
                     moving.is_cancelled = true;
                 }
@@ -166,6 +181,7 @@ impl Catalogue {
             let may_join = self.active().any(|node| node == to)
                 && entry.replica_on(to).is_none()
                 && !self.lacks(to, &entry.kind);
+            // A removal must leave a replica, and a new replica needs a node that can take it.
             let is_whole = if to == 0 { from != 0 && entry.replicas.len() > 1 } else { may_join };
             let is_free = entry.is_visible() && entry.moving.is_none();
             is_free && is_whole && (from == 0 || entry.replicas.contains(&from))
@@ -192,12 +208,15 @@ impl Catalogue {
     /// longer change, because the deletion counts them.
     pub(super) fn witness(&self, entry: &mut Entry, report: Moved) {
         let Moved { witness, from, to, is_done, next_raft_id, .. } = report;
-        // A late report may be about an earlier removal of the same replica.
+        // A report that a removal was undone counts only if that removal is the cancelled one in
+        // the catalogue now. A late report may be about an earlier removal of the same replica, and
+        // then has an older `next_raft_id`.
         let is_cancelled = entry.leaving() == 0 && next_raft_id == entry.next_raft_id();
         if to == 0 && !is_done && !is_cancelled {
             return;
         }
 
+        // If the move was undone, the new replica is the one that goes.
         let (gone, successor) = if is_done { (from, to) } else { (to, from) };
         let is_current = |m: &&mut Move| (m.from, m.to) == (from, to) && !entry.is_deleting;
         let Some(moving) = entry.moving.as_deref_mut().filter(is_current) else { return };

@@ -1,5 +1,10 @@
 //! The record of the last restore of many groups (R60).
 //!
+//! `groups::restoring` proposes the steps, and `Catalogue::apply` passes them here. In the record,
+//! `left` counts the groups that are not done, and a `cause` that is not empty stops the restore. A
+//! *claim* says that a node is about to change a group. A group is *kept* if another call has
+//! restored it meanwhile, so that this restore must leave it.
+//!
 //! Invariant: an unfinished record ends only when its last group is done, when the operator abandons
 //! it, or when a restore that has seen it takes its place.
 
@@ -34,6 +39,7 @@ impl Catalogue {
             (Some(Step::Keep(name)), Some(record)) => record.keep(name),
             (Some(Step::Done(name)), Some(record)) => record.add_done(name),
             (Some(Step::Stop(RestoreStop { node, cause })), Some(record)) => {
+                // The node 0 stands for the operator. The first cause stays.
                 let counts = node == 0 || record.nodes.contains(&node);
                 if counts && record.cause.is_empty() {
                     record.cause = cause;
@@ -60,7 +66,8 @@ impl Catalogue {
                 let Restoring { left, nodes, cause, arguments, .. } = new;
                 Restoring { id, total: old.total.max(left), left, nodes, cause, arguments, ..old }
             }
-            // An undo must not lead back to half a restore.
+            // The new restore replaces an unfinished one. It inherits `undo_after`, so that an undo
+            // leads back to the state before both, and not to half a restore.
             Some(old) => {
                 let kept = if new.is_undo { old.kept } else { Vec::new() };
                 Restoring { undo_after: old.undo_after, kept, ..new }

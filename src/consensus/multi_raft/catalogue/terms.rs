@@ -3,6 +3,11 @@
 //!
 //! A majority of a deleted group reports its terms, and one of those replicas has each committed
 //! entry. If that majority is lost, the clock takes its place, as after a recovery.
+//!
+//! A fencing *token* begins with the term of its entry. If a group is deleted in term 9, a later
+//! group with its name must not begin in term 1. So the catalogue keeps one term, the *floor*, and
+//! raises it to the last term of each deleted group. A `clock` here is a term too: the seconds
+//! since 1970.
 
 use super::Catalogue;
 use super::records::{Entry, Leap, Stopped};
@@ -26,6 +31,9 @@ const TOLERANCE: Term = 4;
 
 /// The highest term that the lost replicas of a group may have reached after `known`. None if the
 /// clock is wrong. It is never so far ahead that the caller cannot wait for the clock (R61).
+///
+/// With `known` 1000, the clock 1000 gives 1002, the clock 1010 gives 1010, and the clock 1050
+/// gives 1016. A much later clock gives the term `LAG` behind it: 2000 gives 1936.
 pub(crate) fn after_loss(known: Term, clock: Term) -> Option<Term> {
     let least = known.saturating_add(MIN_UNSEEN_ELECTIONS);
     let most = known.saturating_add(UNSEEN_ELECTIONS);
@@ -50,6 +58,9 @@ impl Catalogue {
         if !self.is_term_unsure {
             return self.term;
         }
+        // The last term of a deleted group is unknown, so the floor must rise above any that it may
+        // have had. With `begins_at_clock`, `clock_term` is `LAG` behind the clock. Without it, or
+        // with a wrong clock, a fixed margin is added instead.
         let term = after_loss(self.term, clock_term.saturating_add(LAG));
         term.filter(|_| begins_at_clock).unwrap_or(self.term.max(clock_term).saturating_add(MARGIN))
     }
@@ -86,6 +97,8 @@ impl Catalogue {
     /// The deletion of this group is complete.
     pub(super) fn note_end(&mut self, entry: &Entry) {
         if self.is_upgraded() {
+            // If fewer than half of the voters have reported their terms, the others may have
+            // committed entries in a later term.
             let witnesses = entry.stopped.iter().filter(|id| !entry.awaits(**id)).count();
             let voters = entry.staying().count() + entry.lost.len();
             self.term = self.term.max(entry.term);

@@ -2,6 +2,12 @@
 //!
 //! Each kind is balanced by itself, and then the sum of all kinds, by steps that leave every kind as
 //! even as it was.
+//!
+//! The planner calls `balance` last, when no node is silent or has just come. A group is *calm* if
+//! it may be moved for balance: it is not pinned or moving, and all its replicas are sound and
+//! agree. A `kind` of None stands for all kinds together, and `what` says whether replicas or
+//! preferred leaders are counted. With 10, 10 and 4 replicas on three nodes, `level` moves one at a
+//! time from the fullest node to the emptiest, until each has 8.
 
 use std::collections::BTreeMap;
 
@@ -11,9 +17,10 @@ use crate::consensus::multi_raft::catalogue::records::Entry;
 use crate::consensus::multi_raft::node_of;
 use crate::types::RaftId;
 
-/// Two nodes count as even if they differ by one, or by at most these fractions. That leaves every
-/// node within 5 % of the mean. Leaders need less, because nodes that share no group even out only
-/// through a third one.
+/// Two nodes count as even if they differ by one, or by at most the lower count divided by these
+/// numbers: 4 % for replicas, and 2 % for leaders. That leaves every node within 5 % of the mean.
+/// Leaders need the smaller tolerance, because nodes that share no group even out only through a
+/// third one.
 const REPLICA_TOLERANCE: u64 = 25;
 const LEADER_TOLERANCE: u64 = 50;
 /// A plan changes this many preferred leaders for each move that it may begin.
@@ -22,9 +29,11 @@ const LEADERS_PER_MOVE: usize = 4;
 /// The groups that each node could give up, and how far they were searched for each receiver.
 #[derive(Default)]
 struct Offers<'a> {
+    /// For each node, the groups with a replica there, or that prefer it as their leader.
     held: BTreeMap<RaftId, Vec<&'a Entry>>,
     /// Those of them that may move to a zone.
     by_zone: BTreeMap<(RaftId, &'a str), Vec<&'a Entry>>,
+    /// For each giver and receiver, the place in the giver's list at which the search goes on.
     searched: BTreeMap<(RaftId, RaftId), usize>,
 }
 
@@ -115,6 +124,8 @@ impl<'a> Planner<'a> {
                 takers.contains(to) && (what == Reason::Leaders || self.has_room(**to))
             };
 
+            // `nodes` is sorted from the emptiest to the fullest. Try the emptiest receiver first,
+            // and for each receiver the fullest giver first.
             let found = nodes.iter().filter(may_take).find_map(|to| {
                 nodes.iter().rev().take_while(|from| is_uneven(from, to)).find_map(|from| {
                     let offers = offers.get_or_insert_with(|| Offers::of(entries, what));
@@ -123,6 +134,8 @@ impl<'a> Planner<'a> {
             });
             let Some((entry, from, to)) = found else { return };
 
+            // A step names the replica on a node. The receiver of a move has none yet, so the step
+            // names the node itself.
             let on = |node| entry.replica_on(node).unwrap_or(node);
             self.order(entry, on(from), on(to), what);
         }
@@ -156,6 +169,9 @@ impl<'a> Planner<'a> {
                 .or_insert_with(|| held.iter().copied().filter(keeps_zones).collect())
         };
 
+        // A preference can go only to a node with a replica, and a replica only to a node without
+        // one. The giver must have more of the group's kind, so that the kind stays as even as it
+        // was.
         let fits = |entry: &&Entry| {
             let of_kind = |node| self.count(Some(&entry.kind), what, node);
             entry.replica_on(to).is_some() == (what == Reason::Leaders)

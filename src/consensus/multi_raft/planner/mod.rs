@@ -9,6 +9,11 @@
 //! - It gives up no replica that differs, and no sound one in place of another that is not (R49).
 //! - A step for zones or balance makes the placement strictly more even, and never worsens an
 //!   earlier aim. So no step undoes another, and a cluster comes to rest.
+//!
+//! `groups::steering` calls `plan`. A *move* adds a replica, removes one, or does both, and the
+//! raft id 0 stands for no replica or node. A *repair* replaces a replica on a lost node, and a
+//! *drain* empties a node at the operator's request. A replica is *sound* if it is heard, votes,
+//! and has none of the `Flaws`.
 
 mod balance;
 mod flaws;
@@ -30,7 +35,8 @@ pub(crate) const MAX_MOVES: usize = 256;
 /// A node with this many overdue moves to it gets no further one.
 const MAX_OVERDUE: usize = 64;
 
-/// What the planner's node knows about a node.
+/// What the planner's node knows about a node. The variants are ordered from best to worst, and the
+/// code compares them: a node is heard if its condition is less than `Silent`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Condition {
     /// It has been heard for a while.
@@ -94,6 +100,7 @@ impl Situation {
     }
 
     /// Whether a majority of the voters of this group runs, not counting the replica `without`.
+    /// With 0, all replicas count.
     fn has_quorum(&self, entry: &Entry, without: RaftId) -> bool {
         let voters = || entry.replicas.iter().filter(|id| **id != without && !entry.awaits(**id));
         let runs =
@@ -273,6 +280,8 @@ impl<'a> Planner<'a> {
 
             let is_lost = |id: RaftId| situation.of(id) == Condition::Lost;
             let is_overdue = is_overdue && !is_outage;
+            // A group has one move at a time. So an overdue move off a node that works keeps the
+            // group from replacing a replica on a lost node.
             let delays_repair =
                 is_overdue && situation.hears(entry.leaving()) && entry.staying().any(is_lost);
             // The operator may have ordered the move of a pinned group.
@@ -287,6 +296,7 @@ impl<'a> Planner<'a> {
                     && !zoo::has(Bug::MoveForEver)
             };
 
+            // A cancellation names the new replica in `from`, or 0 for a removal.
             let cancel = |from| Step { group: entry.id, from, to: 0, reason: Reason::Cancel };
             self.out.steps.extend(new.filter(is_unfit).map(cancel));
             if situation.cancels_removals && situation.blocks_removal(entry) {
@@ -318,6 +328,7 @@ impl<'a> Planner<'a> {
                 return;
             }
 
+            // A group with too many replicas only removes one, so `to` is 0 below.
             let is_surplus = entry.replicas.len() > entry.wanted as usize;
             // If a drained replica and one that is not sound can both go, the latter goes first.
             let yields = self.situation.outlasts_another(entry, from)
@@ -388,6 +399,8 @@ impl<'a> Planner<'a> {
 
     /// The replica that a group with too many can spare best.
     fn surplus(&self, entry: &Entry) -> RaftId {
+        // The greatest tuple leaves. In order: a replica that is not sound, one that is broken, one
+        // in the fullest zone, one on the fullest node, and one that is not the preferred leader.
         let cost = |id: &RaftId| {
             let is_unsound = !self.situation.is_sound(entry, *id);
             let is_broken = self.situation.flaws.is_broken(entry.id, *id);
@@ -411,6 +424,8 @@ impl<'a> Planner<'a> {
         best(false).or_else(|| best(true))
     }
 
+    /// Whether this node lacks the group's kind, or a new replica of that kind has recently failed
+    /// there.
     fn is_doubted(&self, entry: &Entry, node: RaftId) -> bool {
         self.doubted.contains(&(&*entry.kind, node)) || self.catalogue.lacks(node, &entry.kind)
     }

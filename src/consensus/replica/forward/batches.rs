@@ -7,6 +7,9 @@
 //! A second batch needs no pause once it is as large as the open one. So with a near leader, busy
 //! callers form two large batches that take turns. If it left at once, it would hold only the first
 //! callers that a response has woken, and still cost a request, and a sync on every node.
+//!
+//! The forwarder of a follower has one `Batches` for its leader. A batch is *open* from when it is
+//! sent until its response. With three open batches, the next one leaves 6 ms after the last.
 
 use std::time::Duration;
 

@@ -1,4 +1,8 @@
 //! Forwarded commands on the wire: the follower packs them, and the leader unpacks them.
+//!
+//! A command is *numbered* if it has a sequence number in the session of its sender, by which the
+//! replicas drop a repeat (R23). On the wire, the number 0 means that it has none. A command is
+//! *keyed* if its data begins with an idempotency key.
 
 use std::collections::BTreeSet;
 use std::iter;
@@ -87,6 +91,8 @@ pub(crate) fn unpack(
     mut admit: impl FnMut(&[u8], bool) -> Result<()>,
 ) -> (Vec<Proposal>, BatchWaiter<Applied>) {
     let pb::Propose { commands, session, numbers, keyed } = request;
+    // The numbers come from the network. If one is invalid, all commands of the request are
+    // refused.
     let is_possible =
         session.iter().all(|&pb::Session { origin, start, token, settled, .. }| {
             let run = |first| pb::Run { origin, start, token, settled, first, count: 1 };
@@ -146,6 +152,7 @@ pub(super) fn answers(
         let size = proposal.data.len() as u64;
         let answer = match &mut all {
             Ok(all) => outcomes::applied(all.next().unwrap_or_default(), size, limit),
+            // The whole request had no effect. `NoLeader` makes each command be sent again.
             Err(error) if outcomes::may_retry(error) => Err(Error::NoLeader),
             // `Error` is not `Clone`, so each copy is made from its wire form.
             Err(error) => Err(outcomes::error(&outcomes::refuse(error, None), 0, 0)),

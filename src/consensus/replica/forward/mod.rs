@@ -10,6 +10,10 @@
 //! - ordered commands are sent in one request after the other, and none is sent or retried once a
 //!   later one may have been applied;
 //! - a request lasts for as long as one of its callers waits, unless the leader fails.
+//!
+//! A *numbered* command has a sequence number, by which the replicas drop a repeat. *Ordered*
+//! commands (`Again::Never`) have none, and must be applied in their order. A command is *in doubt*
+//! if an attempt has ended with an unknown outcome.
 
 pub(crate) mod batches;
 pub(crate) mod commands;
@@ -97,6 +101,7 @@ impl Forwarding {
             },
             Forward::Change { change, reply } => reply.begin().then(|| changes::to_request(change)),
             Forward::Transfer { to, reply } => {
+                // The node id 0 lets the leader choose its successor.
                 reply.begin().then(|| Kind::Transfer(pb::Transfer { to: to.unwrap_or(0) }))
             }
         }
@@ -148,6 +153,8 @@ impl Forwarding {
             (Forward::Propose(current), Some(mut later)) => {
                 // The rest of a list is shed with it, so that the list gets no hole (R69).
                 if response.as_ref().is_ok_and(commands::ends_shed) {
+                    // The commands of one list have the same deadline, by which they are recognised
+                    // here.
                     let last = current.last().map(|proposal| proposal.deadline);
                     for batch in &mut later {
                         let rest = batch.extract_if(.., |proposal| Some(proposal.deadline) == last);

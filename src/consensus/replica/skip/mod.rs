@@ -16,6 +16,18 @@
 //! - A node that has failed in a call asks the members about its entries, in every run, until it
 //!   has applied the last one. Only the answers of all members show that an entry is not skipped.
 //! - An entry that release 0.2 can read is skipped whole and without a failure, as 0.2 does it.
+//!
+//! Terms:
+//! - An entry is *listed* if it is in `Config::skip_apply`, and *covered* if the state includes it
+//!   from an earlier run or from a snapshot.
+//! - A *position* is the number of a command in its entry, from 1. The position 0 means that the
+//!   command is unknown, and `ALL` stands for the whole entry.
+//! - In a *trial*, the Store is given a listed entry, to find out whether and where it fails.
+//!
+//! Example: the Stores of all three voters panic at command 2 of entry 70. The operator lists 70,
+//! and restarts them. Each member finds its note of the failure, and asks the others. A quorum has
+//! failed at position 2 and no member has applied the entry, so `Skips::decide` returns
+//! `Verdict::Skip` with that position, and the other commands of the entry are applied.
 
 pub(crate) mod refusal;
 
@@ -146,7 +158,7 @@ impl Skips {
                     new.failure.get_or_insert((first, last, if first == last { ALL } else { 0 }));
                 }
                 Note::NoSpace { .. } | Note::Refused { .. } => {}
-                // The disk was the cause.
+                // An `unapplied` of 0 marks a failure of the disk, for which no command is skipped.
                 Note::Failed { unapplied: 0, .. } | Note::SkippedKey(_) => {}
                 Note::Failed { first, last, culprit, .. } => {
                     let position = match culprit {
@@ -175,8 +187,9 @@ impl Skips {
         new
     }
 
-    /// Checks the setting at a start. Returns the notes to add and to remove. The setting of a
-    /// node whose cluster may have run release 0.2 is accepted, because 0.2 records no skips.
+    /// Checks the setting at a start. Returns the notes to add, and the notes to remove. If the
+    /// cluster may have run release 0.2, a listed entry is accepted although the state includes it:
+    /// that release records no skips, so it may have skipped the entry.
     ///
     /// # Errors
     /// `Config` if this node has applied a listed entry.
@@ -325,6 +338,8 @@ impl Skips {
     /// # Errors
     /// `Config` if a member has applied what this node would skip.
     pub(crate) fn decide(&self, index: Index, is_whole: bool, poll: &Poll) -> Result<Verdict> {
+        // The entry is the next one, so this run has not applied it: any lower index would do for
+        // 0.
         let own = self.standing(index, 0);
         let all = || poll.answers.iter().map(|(_, vote)| vote).chain([&own]);
         let skipped: Positions = all().flat_map(|s| &s.skipped).copied().collect();
@@ -338,12 +353,16 @@ impl Skips {
             });
         }
 
-        // A snapshot does not show whether its entries were skipped, nor does a state of 0.2.
+        // Refuse the setting if a member has applied what this node would skip. A state that covers
+        // the entry proves that only if no member has skipped anything of it, and the cluster
+        // records skips: neither a snapshot nor a state of release 0.2 shows a skip.
         let trusts_state = skipped.is_empty() && self.held.protocol >= SKIPS_BY_COMMAND;
         let has_applied = |vote: &SkipVote| {
             if vote.skipped.is_empty() {
                 return vote.has_applied || (vote.is_covered && !vote.is_listed && trusts_state);
             }
+            // The member has skipped some commands. It has applied the others, so its skips must
+            // include those of this node, and the command at which this node has failed.
             let theirs: Positions = vote.skipped.iter().copied().collect();
             let ours = own.skipped.iter().copied().chain(own.failure_beyond(&theirs));
             vote.is_past() && !theirs.contains(&ALL) && !theirs.is_superset(&ours.collect())
@@ -381,7 +400,9 @@ impl Skips {
     }
 }
 
-/// The next command to skip, if a quorum of the voters has failed and the command is known.
+/// The next command to skip, if a quorum of the voters has failed and the command is known. One
+/// member that knows the position is enough. If none does, the whole entry is skipped only if a
+/// quorum has failed at it as a whole. Fails if two members name different commands.
 fn culprit(index: Index, own: &SkipVote, skipped: &Positions, poll: &Poll) -> Result<Option<u32>> {
     let all = poll.answers.iter().map(|(node, vote)| (*node, vote)).chain([(poll.own, own)]);
     let failures: Vec<(NodeId, u32)> =

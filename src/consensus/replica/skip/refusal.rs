@@ -125,7 +125,8 @@ pub(crate) struct Refusals {
 impl Refusals {
     /// The state includes the entries up to `floor`, and the log ends at `last`.
     pub(crate) fn new(found: &[Note], floor: Index, last: Index) -> Self {
-        // A crash may undo the last commits of a database, after their callers were answered.
+        // Any entry in the log may have been applied in an earlier run, even above `floor`: a crash
+        // may undo the last commits of a database, after their callers were answered.
         let unapplied = if zoo::has(Bug::ReplayRefused) { floor } else { last } + 1;
         let mut new = Self { unapplied, ..Self::default() };
         for note in found {
@@ -202,6 +203,7 @@ impl Refusals {
             return Step::Resume(decision.refused);
         }
 
+        // `decide(None)` proposes another attempt, which frees the members from their reports.
         let decide = |refused| Step::Propose(Decision { index, round, refused });
         match all {
             _ if situation.has_room && zoo::has(Bug::ReportNotBinding) => Step::Resume(None),
@@ -244,8 +246,11 @@ impl Refusals {
     }
 }
 
-/// How far an attempt has come. Only the command that has stopped the furthest one fits nowhere.
-/// It comes after any part of the entry that a member has committed.
+/// Ranks how far an attempt at an entry has come: None for the entry as a whole is lowest, then the
+/// wake before its commands, then each command by its position.
+///
+/// The members may run out of space at different commands, and the furthest one is refused. An
+/// earlier command has fitted on some member, which may have committed it.
 fn progress(position: u32) -> Option<u32> {
     match position {
         ALL => None,
