@@ -1,10 +1,28 @@
 //! Finds members whose addresses have changed, and announces a new address of this node.
 //!
-//! A node that has moved sends its new address to the leader. Members that know only the old one
-//! cannot reach it, so it has to ask for the leader. A node that has no leader, or a leader with
-//! silent members, sends `Info` to every address that it knows, and then to the addresses in the
-//! answers. So members find each other even after swapping addresses, and a node that has moved
-//! also finds members that joined meanwhile. Invariants:
+//! The membership records one address for each member. A node that restarts at another address has
+//! *moved*. The others still connect to its old address, and correcting the membership needs a
+//! leader, which may itself need the vote of the moved node. So the nodes must be able to find each
+//! other without the membership.
+//!
+//! `run` runs beside the event loop for the whole life of the node, and makes one round in each
+//! election timeout. A round does nothing unless this node has moved or has lost contact:
+//!
+//! 1. *Probe.* Send an `Info` request to every known address. A node answers with its identity, its
+//!    leader, its membership, and the further addresses that it knows.
+//! 2. Probe the addresses that were new in those answers.
+//! 3. Record in the host's `View` where each member has answered, and give these addresses to the
+//!    transport. The membership itself does not change.
+//! 4. *Announce.* If this node has moved, ask the leader to commit its new address.
+//!
+//! Suppose nodes 1 and 2 restart with each other's address. Node 1 probes its own old address,
+//! where node 2 answers, and from then on sends its Raft messages for node 2 there. Node 2 does the
+//! same. Now they can elect a leader, and both announce their addresses to it.
+//!
+//! A node that runs on a *copy* of a data directory also looks as if it had moved. The difference
+//! is that the *original* still answers at the old address. The copy then stops (R56).
+//!
+//! Invariants:
 //! - the address of a member is changed only to one where it has just answered, and the handshake
 //!   still verifies its identity;
 //! - addresses in answers are probed, not trusted, and their number is limited.
@@ -57,6 +75,8 @@ impl Search {
         // Do not search in the first election timeout without contact: the cause may be an ordinary
         // election.
         match status.role {
+            // A leader searches in the rounds 2, 10, 18 and so on. Any other node searches in every
+            // round from the second on.
             Role::Leader => self.rounds % LEADER_INTERVAL == 2,
             _ => self.rounds > 1,
         }
@@ -66,7 +86,8 @@ impl Search {
 /// Whether this node has lost contact with a member that it needs: any member if it leads,
 /// otherwise the leader.
 fn has_lost_contact(status: &Status) -> bool {
-    // A member that has not joined yet cannot be found.
+    // An empty incarnation marks a member that was added but has not joined yet. Such a member
+    // cannot be found.
     let silent = |m: &MemberStatus| m.reachable == Some(false) && !m.incarnation.is_empty();
     let leads = |m: &MemberStatus| m.id == status.leader_id;
     match status.role {
@@ -74,6 +95,8 @@ fn has_lost_contact(status: &Status) -> bool {
         // A learner never campaigns, so it may still name a dead leader. Also, a leader whose
         // messages arrive may have moved away from the address to which this node replies.
         _ => {
+            // `refusal` is not empty if the process at the member's address rejects this node. A
+            // `leader_id` of 0 means that no leader is known.
             let lost = |m: &MemberStatus| silent(m) || !m.refusal.is_empty();
             status.leader_id == 0 || status.members.iter().any(|m| leads(m) && lost(m))
         }
@@ -81,7 +104,7 @@ fn has_lost_contact(status: &Status) -> bool {
 }
 
 /// Announces this node's address and searches for missing members, once per election timeout.
-/// Returns when the node stops.
+/// `addr` is the address that this node advertises. Returns when the node stops.
 pub(crate) async fn run(replica: &Arc<ReplicaHandle>, addr: &str) {
     let period = replica.config.election_timeout();
     let mut pace = interval_at(Instant::now() + period, period);
@@ -93,24 +116,33 @@ pub(crate) async fn run(replica: &Arc<ReplicaHandle>, addr: &str) {
     }
 }
 
+/// The loop of `run`, with one round for each tick of `pace`. It returns only after it has reported
+/// a fatal error, because this node runs on a copy.
 async fn run_at(replica: &Arc<ReplicaHandle>, addr: &str, mut pace: Interval) {
     let mut search = Search::default();
-    // Announce only once, so that an address that an operator sets later is not overwritten.
+    // Whether the leader has had this node's address at some time in this run. The node announces
+    // nothing after that, so that an address that an operator sets later is not overwritten.
     let mut announced = zoo::has(Bug::MoveUnannounced);
     let mut last_error = None;
     loop {
         let begun = Instant::now();
         let view = replica.view();
         let due = search.is_due(&replica.status.borrow());
+        // The local membership has the right address, but a later entry that this node has not
+        // applied yet may have another one. So the leader must confirm the address. The local
+        // membership is then checked again, because it may have changed during the request.
         if !announced && moved(&view, addr).is_none() {
             let recorded = is_recorded(replica, &view, addr).await;
             announced = recorded && moved(&replica.view(), addr).is_none();
         }
 
+        // This node's identity, if it still has to announce its address.
         let moved = moved(&replica.view(), addr).filter(|_| !announced);
         if due || moved.is_some() {
             let answers = probe_addresses(replica, &view, addr).await;
             if let Some(identity) = moved {
+                // If another process answers under this node's raft id, this node has not moved: it
+                // runs on a copy, and must stop.
                 let is_original =
                     |info| view.cluster().is_some_and(|(_, me)| view.is_twin(me, addr, info));
                 if let Some((at, _)) = answers.iter().find(|(_, info)| is_original(info)) {
@@ -139,7 +171,8 @@ async fn run_at(replica: &Arc<ReplicaHandle>, addr: &str, mut pace: Interval) {
     }
 }
 
-/// Before a node resumes, checks that no other process answers at the address of its member (R56).
+/// Checks that no other process runs as this member at the address that the membership has for it
+/// (R56). `enter` calls this before a node starts from a directory that has a cluster.
 ///
 /// # Errors
 /// That this node runs on a copy, and what to do.
@@ -148,16 +181,21 @@ pub(super) async fn refuse_copy(replica: &ReplicaHandle) -> Result<()> {
     let Some((identity, (cluster, me))) = view.identity.zip(view.cluster()) else { return Ok(()) };
     let member = view.membership.as_ref().and_then(|m| m.by_raft(me));
     let Some((member, caller)) = member.zip(replica.host.caller()) else { return Ok(()) };
-    // Only one process can listen at an address, but a copy of the settings advertises it, too.
+    // This node listens at the member's address, so no other process can. That does not follow with
+    // `advertise_addr`: a copy with the same settings advertises the same address, but listens
+    // elsewhere.
     if member.addr == view.addr && replica.config.advertise_addr.is_none() {
         return Ok(());
     }
 
     let limit = replica.config.election_timeout() / 2;
     let addrs = BTreeSet::from([member.addr.clone()]);
-    // The limit also covers a slow resolver. The other members then ask the same question.
+    // The outer timeout also covers a slow DNS lookup. If it expires, the start continues: the
+    // other members ask the old address too, before they accept a new one.
     let answers = tokio::time::timeout(limit, ask(&caller, cluster, &addrs, limit)).await;
 
+    // The request may have reached this very process. An answer comes from another process if it
+    // has another address or another boot counter (the number of starts of the directory).
     let is_original = |(_, info): &(String, InfoAnswer)| {
         info.raft_id == me && (info.addr != view.addr || info.boot != identity.boot)
     };
@@ -175,9 +213,12 @@ fn copy_error(Identity { node_id, .. }: Identity, original: &str) -> Error {
     ))
 }
 
-/// Whether the leader has recorded this address. The local membership may be out of date.
+/// Whether the leader's membership has `addr` as the address of this node. False if the leader
+/// cannot be asked. The caller has checked that the local membership has `addr`.
 async fn is_recorded(replica: &Arc<ReplicaHandle>, view: &View, addr: &str) -> bool {
     if replica.leads() {
+        // The local membership is that of the leader. It is current once all committed entries are
+        // applied.
         let status = replica.status.borrow();
         return status.applied >= status.commit;
     }
@@ -188,6 +229,7 @@ async fn is_recorded(replica: &Arc<ReplicaHandle>, view: &View, addr: &str) -> b
     };
 
     let answers = caller.infos(&[leader.addr], replica.config.election_timeout()).await;
+    // Only the answer of a node that still considers itself the leader counts.
     let leads = |info: &&InfoAnswer| info.leader_id == info.node_id;
     let recorded =
         answers.iter().map(|(_, info)| info).find(leads).and_then(|info| info.membership.as_ref());
@@ -195,7 +237,10 @@ async fn is_recorded(replica: &Arc<ReplicaHandle>, view: &View, addr: &str) -> b
     member.is_some_and(|member| member.addr == addr)
 }
 
-/// Probes all known addresses, and records where members answered.
+/// Steps 1 to 3 of a round: probes the addresses, records where members have answered, and returns
+/// all answers from this cluster. `addr` is this node's own address.
+///
+/// If an answer shows that this node was removed, it also begins the end of the node.
 async fn probe_addresses(replica: &Arc<ReplicaHandle>, view: &View, addr: &str) -> Answers {
     let Some((cluster, me)) = view.cluster() else { return Vec::new() };
     let Some(caller) = replica.host.caller() else { return Vec::new() };
@@ -205,6 +250,9 @@ async fn probe_addresses(replica: &Arc<ReplicaHandle>, view: &View, addr: &str) 
     let named = named(&answers, |at| at != addr && !known.contains(at));
     answers.extend(ask(&caller, cluster, &named, timeout).await);
 
+    // Ignore this node's own answer, and answers whose boot counter shows that they come from a
+    // copy of a data directory. `boot_counters` is a lock guard. While it is held, no handshake can
+    // record a peer's address.
     let boot_counters = replica.host.boot_counters();
     let runs = |info: &InfoAnswer| boot_counters.check(info.raft_id, info.boot, &info.addr).is_ok();
     let running = || answers.iter().filter(|(_, info)| info.raft_id != me && runs(info));
@@ -213,9 +261,11 @@ async fn probe_addresses(replica: &Arc<ReplicaHandle>, view: &View, addr: &str) 
         // handshake.
         info!(replica.logger, "this node was removed from the cluster");
         replica.note_removal();
+        // This wakes `leave::end_when_removed`, which stops the node.
         replica.host.departure.notify_one();
     }
 
+    // The raft id of each peer, with the address at which it has answered.
     let there = running().map(|(at, info)| (info.raft_id, at.clone())).collect();
     let mut has_changed = false;
     replica.update_view(|View { membership, addresses, generation, .. }| {
@@ -223,6 +273,8 @@ async fn probe_addresses(replica: &Arc<ReplicaHandle>, view: &View, addr: &str) 
         // reported a newer address.
         let same = *generation == view.generation;
         let Some(m) = membership.as_ref().filter(|_| same) else { return };
+        // `found` records the addresses of the members that this node knows. `met` adds the peers
+        // whose join this node has not applied yet.
         has_changed = addresses.found(m, &there);
         for peer in running().filter_map(|(at, info)| answering_peer(at, info)) {
             has_changed |= addresses.met(m, peer);
@@ -244,7 +296,9 @@ fn removes(info: &InfoAnswer, me: RaftId) -> bool {
     membership.is_some_and(|m| m.is_ok_and(|m| m.was_removed(me)))
 }
 
-/// The peer that gave this answer, according to its own membership.
+/// The peer that has answered at `at`. An answer has no field for the incarnation (the random id of
+/// the data directory), so that is taken from the peer's own entry in its membership. None if there
+/// is no such entry.
 fn answering_peer(at: &str, info: &InfoAnswer) -> Option<Peer> {
     let member = info.membership.as_ref()?.members.iter().find(|m| m.raft_id == info.raft_id)?;
     Some(Peer {
@@ -268,18 +322,20 @@ async fn ask(
     answers
 }
 
-/// The addresses to probe first. They include this node's old address, which another member may
-/// have now.
+/// The addresses to probe first: those in the membership, those learned since, and the configured
+/// ones, except this node's own `addr`. They include this node's old address, which another member
+/// may have now.
 fn known(view: &View, addr: &str) -> BTreeSet<String> {
     let places = view.membership.iter().flat_map(|m| view.addresses.places(m));
     let all = places.chain(view.seeds.iter().map(String::as_str));
     all.filter(|at| *at != addr).map(str::to_owned).collect()
 }
 
-/// The new addresses that the answers contain.
+/// The valid addresses in the answers for which `new` is true, at most `MAX_NAMED` of each answer.
 fn named(answers: &Answers, new: impl Fn(&str) -> bool) -> BTreeSet<String> {
     let of_one = |info: &InfoAnswer| {
         let members = info.membership.iter().flat_map(|m| &m.members);
+        // `places` holds the addresses that the peer knows besides those in its membership.
         let all = info.places.iter().chain(members.map(|member| &member.addr));
         let fit = all.filter(|at| new(at) && changes::check_addr(at).is_ok());
         fit.take(MAX_NAMED).cloned().collect::<Vec<_>>()
@@ -287,7 +343,8 @@ fn named(answers: &Answers, new: impl Fn(&str) -> bool) -> BTreeSet<String> {
     answers.iter().flat_map(|(_, info)| of_one(info)).collect()
 }
 
-/// The identity of this node, if the membership has another address for it.
+/// The identity of this node if it has moved, that is, if the local membership has another address
+/// for it than `addr`. None otherwise, also if that membership lacks this node.
 fn moved(view: &View, addr: &str) -> Option<Identity> {
     let (_, me) = view.cluster()?;
     let member = view.membership.as_ref()?.by_raft(me)?;
@@ -312,16 +369,19 @@ async fn announce(
     let Some(caller) = replica.host.caller() else { return Err(Error::ShuttingDown) };
     let cluster = cluster.map(|(id, _)| id);
 
-    // A partitioned member may name an old leader, so try each one.
+    // A partitioned member may name an old leader, so try every leader that an answer names. A
+    // member that knows no leader sends an empty address.
     let leaders: BTreeSet<&String> = answers.iter().map(|(_, info)| &info.leader_addr).collect();
     let mut result = Err(Error::NoLeader);
     for leader in leaders.into_iter().filter(|at| !at.is_empty()) {
         let mut kind = changes::to_request(&change);
         if let Kind::Change(change) = &mut kind {
+            // The leader needs the boot counter to detect an older copy of this directory.
             change.boot = boot;
         }
         result = match caller.call(leader, cluster, kind, timeout).await {
             Ok(Some(Answer::Done(_))) => return Ok(()),
+            // The two zeros are a size and its limit, which matter only for `TooLarge`.
             Ok(Some(Answer::Refused(refused))) => Err(outcomes::error(&refused, 0, 0)),
             Ok(_) => Err(Error::unknown("the leader sent a response of the wrong kind")),
             Err(e) => Err(Error::Unreachable { addr: leader.clone(), reason: e.to_string() }),

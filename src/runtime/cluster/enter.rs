@@ -1,7 +1,20 @@
 //! Brings a node into its cluster: it resumes, bootstraps or joins. `start` chooses among these.
 //!
+//! `raft::unstarted` calls `enter` once, after it has opened the data directory and before the
+//! event loop starts. `enter` takes one of four ways:
+//!
+//! - The node was removed, and `Config::rejoin` is set: it joins again as a new member (`rejoin`).
+//! - The directory belongs to a cluster: `resume`.
+//! - The directory is empty, and the node has *partners*, other nodes with which it must form the
+//!   first membership: `bootstrap_together`.
+//! - Otherwise `join_or_lead` joins a cluster, or creates a cluster of one.
+//!
+//! `Purpose` says which public call has started the node. A `Reopen` is a function that deletes the
+//! log, so that the node can give up its cluster for another one.
+//!
 //! Invariants:
-//! - a directory with a write always stays in its cluster, whatever addresses it is given;
+//! - a directory whose log holds a write always stays in its cluster, whatever addresses it is
+//!   given;
 //! - an empty one bootstraps only if every known address is silent or empty (R47);
 //! - one that has agreed to a bootstrap does nothing else until the result of that is known;
 //! - an empty one checks its addresses and settings in the same way, whichever call has started it.
@@ -54,6 +67,7 @@ pub(crate) async fn enter(
     }
 
     cx.host().update_view(|view| view.may_rejoin = false);
+    // From here on, `reopen` is Some only if deleting the log would lose no data.
     let reopen = reopen.filter(|_| is_disposable(cx, &opened));
     let opened = match opened.identity.cluster {
         Some((cluster, _)) => resume(cx, opened, cluster, &all, reopen).await?,
@@ -73,13 +87,17 @@ pub(crate) async fn enter(
         }
     };
 
+    // For the rest of the run, check in the background for another cluster at the listed addresses.
     Watch::new(cx, origin(cx, &opened), &all).spawn();
     Ok(opened)
 }
 
-/// Whether the directory holds nothing that the Store does not: no write, and no other initial
-/// contents. Those in the Store are kept as a backup if the node joins a cluster (R48).
+/// Whether the log can be deleted without losing data: it holds no write, and the state with which
+/// its cluster began is empty, or is still in the Store. The contents of the Store are kept as a
+/// backup if the node then joins another cluster (R48).
 fn is_disposable(cx: &Context, opened: &Opened) -> bool {
+    // `own` is what the Store holds now, and `initial` is what the directory has recorded as the
+    // first state of its cluster. None means unknown.
     let has_contents = match (cx.host().view().standing.own, opened.founding.initial) {
         (Some(own), Some(initial)) => initial.size == 0 || own.equals(&initial),
         (Some(_), None) => opened.recovered.entries.is_empty(),
@@ -88,8 +106,10 @@ fn is_disposable(cx: &Context, opened: &Opened) -> bool {
     has_contents && opened.has_no_writes()
 }
 
-/// The list with which `lead` or `join` continues a bootstrap. The node may know further addresses,
-/// but a list that differs from that of the other initial members would end their start.
+/// The members of the bootstrap record that this node has agreed to in an earlier run, if `lead` or
+/// `join` must continue with exactly that list. The node may know further addresses, but a list
+/// that differs from that of the other initial members would make their start fail. None: the node
+/// uses its ordinary list.
 fn agreed_list(
     cx: &Context,
     opened: &Opened,
@@ -109,6 +129,8 @@ fn agreed_list(
 fn has_partners(cx: &Context, opened: &Opened, purpose: Purpose, list: &[String]) -> Result<bool> {
     let config = &cx.host().config;
     let lists_others = !cx.others(list).is_empty();
+    // Whether the settings forbid a cluster of one. An unset `bootstrap_expect` is less than
+    // `Some(1)`, and `&&` binds more tightly than `||`.
     let is_required = config.bootstrap_expect > Some(1) || config.min_members > 1 && lists_others;
     let agreed = opened.agreed()?;
     let has_agreed = agreed.is_some();
@@ -123,9 +145,12 @@ fn has_partners(cx: &Context, opened: &Opened, purpose: Purpose, list: &[String]
         Purpose::NewCluster | Purpose::AnyCluster => is_required && lists_others || continues,
         Purpose::Join => continues,
     };
+    // A bootstrap that has already written its record to the log is completed by `join_or_lead`.
     Ok(has_partners && opened.interrupted_bootstrap()?.is_none())
 }
 
+/// How the cluster of this node began. A very high term shows an offline restore or recovery, and
+/// the node that has bootstrapped alone has the raft id 1.
 fn origin(cx: &Context, opened: &Opened) -> Origin {
     let view = cx.host().view();
     if numbering::is_raised(opened.recovered.hard_state.term) {
@@ -180,11 +205,14 @@ async fn resume(
             node needs it to join again if it loses its disk"; "reason" => reason);
     }
 
+    // The node has joined, but stopped before its first snapshot. It must ask for the members.
     if opened.membership()?.is_none() {
         cx.announce_peers(opened.identity, join::find_membership(cx, known, own).await);
     }
 
     discovery::refuse_copy(&cx.replica).await?;
+    // A node that is alone in its cluster waits here while a listed peer shows a conflicting
+    // cluster. If its own log may be deleted, it gets the id of that cluster instead, and joins.
     let other = Watch::new(cx, origin(cx, &opened), known).hold_start(reopen.is_some()).await;
     let Some((other, reopen)) = other.zip(reopen) else { return Ok(opened) };
 
@@ -195,8 +223,9 @@ async fn resume(
     rejoin::replace_log(cx, opened, identity, joined, reopen).await
 }
 
-/// Joins the cluster that this node means, or bootstraps a cluster of one. With `reopen`, the log
-/// holds only an interrupted bootstrap.
+/// Joins the cluster that `search` finds, or bootstraps a cluster of one. `search` may also send
+/// the node into a bootstrap with other nodes. If `reopen` is Some, the log holds only an
+/// interrupted bootstrap, and may be deleted.
 async fn join_or_lead(
     cx: &Context,
     mut opened: Opened,
@@ -229,6 +258,7 @@ async fn join_or_lead(
             return Err(interrupted_error(&opened));
         }
         let Some(joined) = join::join_unless_gone(cx, &identity, sighting, known).await? else {
+            // That cluster has disappeared, so search again.
             continue;
         };
         return match reopen {

@@ -1,6 +1,12 @@
 //! Removes this node from its cluster: transfer leadership, request the removal, wait until the
 //! others know, stop.
 //!
+//! `Mailbox::leave` calls `leave`. `end_when_removed` runs on every node, and handles a removal
+//! that another node has requested. In both cases the removed node *lingers* before it stops: a
+//! voter that has not applied the removal still counts this node, and may need its vote. An
+//! `Inquiry` asks the members whether they have applied the removal, and an `Awareness` counts
+//! those that have.
+//!
 //! Invariants:
 //! - a leader never removes itself while another voter could lead (H1);
 //! - after an unknown outcome, the other members are asked, because the leader stops replicating to
@@ -42,6 +48,8 @@ pub(crate) fn leave(replica: &Arc<ReplicaHandle>, timeout: Duration) -> BoxFutur
             return Err(e);
         }
 
+        // The removal is committed. Even if that took the whole timeout, the others get four
+        // election timeouts to learn of it.
         let until = deadline.max(Instant::now() + replica.config.election_timeout() * 4);
         if timeout_at(until, linger(&replica.host)).await.is_err() {
             return Err(Error::unknown(
@@ -100,6 +108,7 @@ async fn remove_self(replica: &Arc<ReplicaHandle>, deadline: Instant) -> Result<
 
         match step(replica, &identity, membership, deadline).await {
             Ok(true) => return Ok(()),
+            // This node has handed leadership over, and asks the new leader in the next attempt.
             Ok(false) => continue,
             Err(_) if replica.host.was_removed() => return Ok(()),
             Err(e) if e.outcome_unknown() => {
@@ -185,7 +194,9 @@ async fn linger(host: &Host) {
 /// How many of the other members know that this node was removed.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Awareness {
+    /// How many other members know of the removal.
     members: usize,
+    /// How many other members there are.
     of_members: usize,
     /// For each half of a joint configuration: how many voters know of the removal, and how many
     /// voters there are. Outside a joint configuration, the two pairs are equal.
@@ -199,7 +210,9 @@ pub(crate) struct Inquiry {
     me: RaftId,
     newest: Membership,
     addresses: KnownAddresses,
+    /// The addresses that `ask` has returned so far.
     asked: BTreeSet<String>,
+    /// The nodes whose membership shows the removal.
     informed: BTreeSet<NodeId>,
 }
 
@@ -216,7 +229,8 @@ impl Inquiry {
         addrs.filter(|addr| self.asked.insert(addr.clone())).collect()
     }
 
-    /// Records the membership that a node returned.
+    /// Counts `node` as informed if its membership shows the removal, and keeps that membership if
+    /// it is the newest. Any other membership is ignored.
     pub(crate) fn record(&mut self, node: NodeId, theirs: Membership) {
         if theirs.cluster_id == self.newest.cluster_id && theirs.was_removed(self.me) {
             self.informed.insert(node);
@@ -226,7 +240,8 @@ impl Inquiry {
         }
     }
 
-    /// Asks the members and these addresses, then the members that they name.
+    /// Asks the members and the addresses in `also`, and then the further members that their
+    /// answers name.
     pub(crate) async fn run(mut self, caller: &Caller, also: &[String], timeout: Duration) -> Self {
         let mut addrs = [&self.ask(), also].concat();
         while !addrs.is_empty() {
@@ -243,6 +258,7 @@ impl Inquiry {
     /// The addresses of the members, if this node was removed and a majority of the voters knows
     /// it.
     pub(crate) fn remaining(&self) -> Option<impl Iterator<Item = &String>> {
+        // `true` asks only for a quorum of the voters, and not for all members.
         let is_free = self.newest.was_removed(self.me) && self.end().is_enough(true);
         is_free.then(|| self.newest.members.iter().map(|m| &m.addr))
     }
@@ -285,6 +301,8 @@ impl Awareness {
         Self {
             members: others.iter().filter(knows).count(),
             of_members: others.len(),
+            // Outside a joint configuration there are no outgoing voters, and the first pair is
+            // repeated.
             voters: [incoming, if outgoing.1 == 0 { incoming } else { outgoing }],
         }
     }

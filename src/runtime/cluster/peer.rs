@@ -1,4 +1,18 @@
-//! What one machine has answered to a node that looks for its cluster.
+//! Interprets the answer that another machine has given to a node that looks for its cluster.
+//!
+//! A node with an empty data directory must either join a cluster or bootstrap (create) one. If it
+//! bootstraps while a peer has a cluster, or is about to create one, there are two clusters. So it
+//! first asks its peers. `Peer::of` turns each answer into a `State`. `search` decides from these
+//! states, and `bootstrap` checks them for a `Peer::obstacle`.
+//!
+//! Terms:
+//! - A *place* is the address of one machine. A configured DNS name may resolve to several places.
+//! - The *contents* of a Store are a fingerprint of the data that it holds before the log has
+//!   changed it, such as an existing database. The node with the largest contents must be the one
+//!   that bootstraps, because its state replaces that of the others (R48).
+//! - A node *claims* the bootstrap by reporting that it is about to create a cluster of one (R47).
+//! - A *founder* takes part in the bootstrap of a cluster with several initial members.
+//! - A `Standing` is the part of an answer that says how far the start of the node has come.
 
 use crate::base::pb::InfoAnswer;
 use crate::base::zoo::{self, Bug};
@@ -6,42 +20,49 @@ use crate::runtime::host::peer_request::info::{has_claim, may_hold_data};
 use crate::runtime::host::standing::{Contents, Standing};
 use crate::types::{ClusterId, Membership, NodeId};
 
-/// A machine that is not silent.
+/// A machine that has answered, or has refused the request. A silent machine has no `Peer`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Peer {
-    /// The address that was asked. A name may lead to several machines.
+    /// The address that was asked, which may be a name for several machines. The constructors leave
+    /// it empty, and `search` sets it.
     pub(super) asked: String,
-    /// The address of this machine behind it.
+    /// The address of the one machine, among those that `asked` resolves to, that has answered.
     pub(super) place: String,
-    /// The address that it advertises.
+    /// The address that the peer advertises. Empty if the peer has refused the request.
     pub(super) addr: String,
+    /// 0 if the peer has refused the request, or has not opened its data directory.
     pub(super) node_id: NodeId,
     pub(super) state: State,
-    /// What its Store holds, while it has no cluster.
+    /// What the peer's Store holds. None if that is unknown, or the peer has a cluster.
     pub(super) contents: Option<Contents>,
+    /// Whether the peer is configured not to vote (`Config::auto_promote` is false).
     pub(super) is_learner: bool,
-    /// The addresses at which it looks for its cluster, while it has none.
+    /// The addresses at which the peer looks for its cluster. Empty once it has a cluster.
     pub(super) list: Vec<String>,
 }
 
 /// How far a peer is on its way into a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) enum State {
+    /// It belongs to this cluster. The membership is None if the answer has no valid one.
     Member(ClusterId, Option<Membership>),
     /// It has refused the request, for this reason.
     Refuses(String),
     /// It has not opened its data directory, which may belong to a cluster.
     Unopened,
-    /// Its data directory is empty, and its program has not called `lead` or `join` yet.
+    /// It has not opened its data directory, but that is known to be empty. Its program has not
+    /// called `lead` or `join` yet, so the contents of its Store are unknown.
     Paused,
-    /// It is reading the contents of its Store.
+    /// It takes a snapshot of its Store to compute the contents, which are unknown until then.
     Measures,
     /// It is about to bootstrap a cluster of one.
     Claims,
     /// It was started with `start`, and has agreed to bootstrap a cluster without this node.
     Agreed,
-    /// It was started with `start`, and waits for its list, or for the machines behind one name.
+    /// It was started with `start`, and waits for the other initial members.
     Founder {
+        /// Whether it expects several initial members but lists only one address, which may be a
+        /// DNS name for all of them.
         is_behind_name: bool,
     },
     /// It has no cluster, and creates none before it has asked its peers.
@@ -55,9 +76,11 @@ impl Peer {
         Self { place: place.to_owned(), state: State::Refuses(reason), ..Self::default() }
     }
 
-    /// The machine at `place`, which has given this answer to the node at `own`.
+    /// Interprets the answer of the machine at `place`. `own` is the address of the node that has
+    /// asked.
     pub(super) fn of(place: &str, info: &InfoAnswer, own: &str) -> Self {
-        // An earlier release does not report its contents, or which of its places it lists.
+        // A release before 0.5 sends no `Standing`. It never reports contents, so it counts as
+        // having finished measuring them. `usize::MAX` makes all of its `places` count as its list.
         let earlier = Standing { is_measured: true, listed: usize::MAX, ..Standing::default() };
         let standing = Standing::of(info).unwrap_or(earlier);
         let mut peer = Self {
@@ -83,7 +106,8 @@ impl Peer {
             return Self { state, addr: founder.addr.clone(), list: founder.addrs.clone(), ..peer };
         }
 
-        // A node reports the id 0 until it has opened its data directory.
+        // A node reports the id 0 until it has opened its data directory. The first arm that
+        // matches decides, so a node that is still measuring does not count as a claim.
         let state = match info.node_id {
             0 if zoo::has(Bug::UnopenedIsEmpty) => State::Empty,
             0 if may_hold_data(info) => State::Unopened,
@@ -92,10 +116,17 @@ impl Peer {
             _ if has_claim(info) && !zoo::has(Bug::ClaimIgnored) => State::Claims,
             _ => State::Empty,
         };
+        // `places` begins with the peer's own list, which has `listed` addresses. The rest are
+        // nodes that have contacted the peer.
         Self { state, list: info.places.iter().take(standing.listed).cloned().collect(), ..peer }
     }
 
-    /// Why no node may bootstrap a cluster beside this peer, whichever call has started it (R47).
+    /// The reason why no cluster may be bootstrapped while this peer is in its present state, as a
+    /// status text: the peer may hold data, but cannot say so yet (R47). It applies to `start` and
+    /// to `lead` alike.
+    ///
+    /// None does not mean that a bootstrap is allowed. The callers handle the other states, such as
+    /// a claim or an existing cluster, by their own rules.
     pub(super) fn obstacle(&self) -> Option<String> {
         let place = &self.place;
         match &self.state {

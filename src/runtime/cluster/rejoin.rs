@@ -1,8 +1,11 @@
 //! A removed node comes back as a new member, with its data directory (`Config::rejoin`, R25).
 //!
+//! `enter` calls `members_if_removed` at a start, and then `enter_again` if the node was removed.
+//! The node joins with a new incarnation (the random id of the directory), and gets a new raft id.
+//!
 //! It never bootstraps a cluster, and never joins another one. Invariants:
-//! - the node gives its old identity up only when a removed node may end: until then, a voter that
-//!   has not heard of the removal may need its vote;
+//! - the node keeps its old identity until a majority of the voters knows of the removal: a voter
+//!   that has not heard of the removal may need its vote;
 //! - the node deletes its old log only after the cluster has committed its new membership.
 
 use slog::info;
@@ -37,7 +40,8 @@ pub(super) async fn enter_again(
     replace_log(cx, opened, new, joined, reopen).await
 }
 
-/// Makes a directory with a log that of the new member that a cluster has admitted.
+/// Deletes the log of the directory, and gives the directory the identity under which a cluster has
+/// just admitted it. The transport then gets the members of that cluster.
 pub(super) async fn replace_log(
     cx: &Context,
     opened: Opened,

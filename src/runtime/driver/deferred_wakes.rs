@@ -5,6 +5,10 @@
 //! Invariants:
 //! - Only the wake-up is deferred. The command is in the inbox at once, and any turn takes it.
 //! - No call of the program or of another batch is delayed.
+//!
+//! The service for clients polls the calls of a batch inside `DeferredWakes::during`. Each call
+//! reaches `request`, which then only remembers its inbox. Dropping the `DeferredWakes` wakes them
+//! all.
 
 use std::cell::RefCell;
 use std::sync::Arc;

@@ -112,12 +112,13 @@ impl Inbox {
 
     /// Sets whether a new applied index wakes the loop. At first it does.
     pub(crate) fn await_store(&self, awaits: bool) {
+        // The flag is the opposite of `awaits`, so if the two differ, nothing changes.
         if self.ignores_store.load(Ordering::Relaxed) != awaits {
             return;
         }
         self.ignores_store.store(!awaits, Ordering::Relaxed);
-        // A batch may have ended since the loop took its input. The lock orders every later one
-        // behind the change.
+        // The Store may have finished a batch, without a wake-up, since the loop took its input.
+        // Any batch that is posted after this lock sees the new flag, and wakes the loop itself.
         if awaits && !lock(&self.state).input.completions.is_empty() {
             self.nudge();
         }
@@ -172,6 +173,7 @@ impl Inbox {
 
     /// Asks the loop to stop. The more urgent [`Stop`] wins.
     pub(crate) fn stop(&self, how: Stop) {
+        // `None` is less than every `Some`, and `Stop::Now` is greater than `Stop::Drain`.
         self.post(|state| state.input.stop = state.input.stop.max(Some(how)));
     }
 

@@ -1,5 +1,9 @@
 //! Starts, supervises and stops the components of a node, which do all of its IO.
 //!
+//! `Raft` owns one `Driver`. `Driver::serve` starts the *host*, the thread or task that runs the
+//! transport, so that peers get answers while the node still looks for its cluster. `Driver::run`
+//! then starts the other components, and waits until the node ends. Its future is the *supervisor*.
+//!
 //! ```text
 //! user's runtime   lead/join future (supervisor)   apply task (owns the Store)
 //! host             event loop, transport tasks, snapshot transfers
@@ -209,6 +213,7 @@ impl Driver {
         let Start { store, boot, storage: Storage { log, snapshots, .. }, origin } = start;
         let replica = &self.replica;
         let transport = self.transport.clone();
+        // Only a log that can read entries back lets the node drop applied entries from memory.
         let window = log.reads_back().then_some(WINDOW.max(replica.config.snapshot_trailing_bytes));
         let node = parts::node(replica, (boot, &store, &origin), window, |_| ())?;
 
@@ -222,6 +227,7 @@ impl Driver {
         // wait for it anyway.
         let (holds, store_gone) = mpsc::channel();
         let link = link::direct(transport.clone());
+        // Group 0 has no separate permits for small snapshots, so both of their limits are 0.
         let parts = Parts::new(replica, (snapshots, disk), link, Turns::new(0, 0));
         let applying = parts.apply.start(store, origin, holds.clone());
         let held = holds.clone();

@@ -3,6 +3,11 @@
 //! It does not diagnose causes: a firewall, a rejected certificate and a wrong address all appear
 //! as failed calls, and the health report gets the last error. It probes only while the leader is
 //! known and unchanged, because the status already covers the other cases.
+//!
+//! `Driver` runs `watch` beside the event loop. There are two *paths*: forwarding a write to the
+//! leader, and a linearizable read. A *probe* is an empty call on a path, and `replica.calls` keeps
+//! the results of probes and real calls. `watch` also tells the node which members it cannot call
+//! (`Event::Links`), so that leadership can move away from a broken link (R30).
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -87,6 +92,7 @@ async fn probe(replica: &ReplicaHandle) {
         let now = status.borrow();
         (now.id, now.leader_id, now.term)
     };
+    // This forgets the failures under an earlier leader.
     replica.calls.follow(term, leader_id == own, failure_period(&replica.host));
     let Some(leader) = replica.leader() else { return };
 

@@ -3,6 +3,9 @@
 //!
 //! It never decides what is refused: the node does (R19). But the node learns of a full disk up to
 //! a second late, so a Store is also checked right before it writes.
+//!
+//! The apply task asks the `StoreDisk` before a write. The log's thread calls `Monitor::report`
+//! whenever it measures the free space of the log. The *reserve* is `Config::disk_reserve`.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
@@ -49,6 +52,7 @@ struct Watched {
     path: Option<PathBuf>,
     snapshots: SnapshotDir,
     reserve: u64,
+    /// By how much the Store's file grows next, if it grows in large steps.
     growth: Option<Arc<Growth>>,
 }
 
@@ -104,6 +108,8 @@ impl StoreDisk {
         let room = self.room()?;
         let next = self.growth().map_or(0, |growth| growth.next.load(Ordering::Relaxed));
         let left = FreeSpace { free: room.free.saturating_sub(bytes), ..room };
+        // A write may use the reserve down to its last quarter. So it needs its own bytes, the next
+        // growth of the file, and that quarter.
         left.is_exhausted().then(|| bytes.saturating_add(next).saturating_add(room.reserve / 4))
     }
 

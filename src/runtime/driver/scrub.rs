@@ -193,6 +193,7 @@ impl Reading {
             let (step, same) = tasks::blocking(move || (check.step(max), check)).await?;
             check = same;
             match step {
+                // The file is intact, or is no longer needed.
                 Ok(0) => return Ok(None),
                 Ok(bytes) => {
                     self.bytes += bytes as u64;
@@ -202,6 +203,7 @@ impl Reading {
                     }
                 }
                 Err(error) if was_damaged || damage(&error).is_none() => return Ok(Some(error)),
+                // After an error, the check starts at the beginning of the file again.
                 Err(_) => was_damaged = true,
             }
         }

@@ -2,6 +2,10 @@
 //!
 //! Only the event loop writes here, so watching a leadership sends nothing and wakes no replica.
 //! Invariant: a group has at most one tenure that is not over, and that one is listed.
+//!
+//! A *tenure* is the time for which the local replica leads its group in one term. The event loop
+//! begins and ends tenures through the replica's `Seat`. A task learns of new tenures from
+//! `Tenures::subscribe`, and waits on a `Tenure` for commits or for its end.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::SeqCst;

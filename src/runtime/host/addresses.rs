@@ -14,6 +14,10 @@
 //! - a member that answers at its current address keeps it, even if it has other names;
 //! - of ids that the membership does not know, at most [`MAX_UNKNOWN`], the lowest ones: ids are
 //!   assigned in sequence.
+//!
+//! A *hello* is the handshake of a connection, and *discovery* (`cluster::discovery`) asks known
+//! addresses who runs there. `KnownAddresses::addr` prefers the address that discovery has found,
+//! then the hint, and then the address in the membership.
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -27,6 +31,7 @@ use crate::types::{Member, Membership, RaftId};
 /// The maximum number of self-reported addresses (hints) kept for peers outside the membership.
 const MAX_UNKNOWN: usize = 8;
 
+/// The address `at` which discovery has found a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Found {
     at: String,
@@ -38,6 +43,7 @@ struct Found {
 /// discovery found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct KnownAddresses {
+    /// The hints: each peer, with the address that it has reported itself.
     by_raft: LiteMap<RaftId, Peer>,
     /// The addresses at which discovery found members.
     found: LiteMap<RaftId, Found>,
@@ -81,11 +87,16 @@ impl KnownAddresses {
         for member in m.members.iter().filter(|member| member.has_joined()) {
             let id = member.raft_id;
             let answers = |at: &str| answered.contains(&(id, at.to_owned()));
+            // `self.found` was emptied above, so this is the hint or the address in the membership.
             let reported = self.addr(member);
             let old = before.get(&id).map(|found| found.at.as_str()).filter(|at| answers(at));
+            // All addresses at which this member has answered. The set is sorted by raft id, and
+            // the empty string comes before every address.
             let all = || answered.range((id, String::new())..).take_while(|(who, _)| *who == id);
 
-            // A member that answers at its current address keeps it, even if it has other names.
+            // Keep the address of an earlier discovery if the member still answers there. Otherwise
+            // record nothing if it answers at its hint or its address in the membership, even if it
+            // has other names. Only then take the first address that has answered.
             let at = match old {
                 None if answers(reported) => None,
                 None => all().next().map(|(_, at)| at.as_str()),

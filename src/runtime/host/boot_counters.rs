@@ -2,6 +2,10 @@
 //! older copy has a lower counter, and a copy that runs at the same time has another address.
 //!
 //! The *boot counter* is the number of starts that a data directory has recorded (R18).
+//!
+//! `requests::handler::moves` records each *hello*, the handshake of a peer's connection. A copy
+//! that has been started has a higher counter, just like a member that has restarted elsewhere. For
+//! that case `moves` makes an *inquiry*, a request to the old address, whose state is kept here.
 
 use litemap::LiteMap;
 
@@ -15,6 +19,8 @@ pub(crate) const MAX_SENDERS: usize = 4096;
 /// The latest boot counter and address of each peer.
 #[derive(Debug, Default)]
 pub(crate) struct BootCounters {
+    /// The highest boot counter of each peer, and the address that came with it. The address is
+    /// empty if the peer's release sends none.
     by_raft: LiteMap<RaftId, (u64, String)>,
     /// The members that have reported a new address, and may still run at their old one.
     inquiries: LiteMap<RaftId, Inquiry>,
@@ -23,6 +29,7 @@ pub(crate) struct BootCounters {
 /// The state of the question whether a member still runs at its old address.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Inquiry {
+    /// Whether the request to the old address is in progress.
     pub(crate) is_running: bool,
     /// Whether the member has answered there when it was last asked.
     pub(crate) has_answered: bool,

@@ -1,5 +1,9 @@
 //! Requests to other nodes from outside the node's runtime.
 //!
+//! The code that bootstraps, joins and administers runs in the user's runtime, but the transport's
+//! sockets belong to the node's runtime. A `Caller` moves each request there. An `Info` request
+//! asks a node for its identity, its cluster and its leader.
+//!
 //! Invariant: the transport is only ever called inside the node's own runtime; a caller
 //! elsewhere waits for a task there.
 
@@ -57,7 +61,8 @@ impl From<Result<Option<Answer>, TransportError>> for Reply {
 pub(crate) struct Caller {
     spawner: Spawner,
     transport: Arc<dyn Transport>,
-    /// See `Host::mark`.
+    /// The `group` field of this node's requests to bootstrap or join. It tells the receiver
+    /// whether this node runs many groups (`Host::mark`).
     mark: u64,
 }
 
@@ -169,8 +174,9 @@ impl Caller {
         }
     }
 
-    /// Sends this `Info` request to each machine behind an address. The timeout begins when the
-    /// look-up has ended.
+    /// Resolves an address, and sends this `Info` request to each machine that it resolves to.
+    /// Yields the address and the reply of each machine. The timeout begins when the look-up has
+    /// ended.
     pub(crate) fn ask_behind<'a>(
         &'a self,
         addr: &str,

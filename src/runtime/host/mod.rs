@@ -62,6 +62,7 @@ pub(crate) struct Host {
     pub(crate) is_loading: AtomicBool,
     /// The node still works, but is no longer ready, so that load balancers turn away from it.
     pub(crate) is_about_to_stop: AtomicBool,
+    /// The rate limits for snapshots, which all replicas share.
     pub(crate) rates: pace::Rates,
     /// When the event loop has begun to count its uptime.
     started: OnceLock<Time>,
@@ -81,6 +82,7 @@ pub(crate) struct Host {
     tls: Mutex<(String, bool)>,
     /// The number of calls of `leave` whose removal is under way, or may still happen.
     leaving: AtomicUsize,
+    /// Whether this node knows that it was removed from its cluster.
     removed: AtomicBool,
     /// Notified when this node learns that it was removed. It stops once its peers know that too.
     pub(crate) departure: Notify,
@@ -126,7 +128,9 @@ impl Host {
         Deadline::after(self.uptime(), timeout)
     }
 
-    /// The `group` of this node's requests to bootstrap or join a cluster.
+    /// The value of the field `group` in this node's requests to bootstrap or join a cluster. The
+    /// receiver refuses another value than its own, so a `Raft` and a `Groups` never form one
+    /// cluster.
     pub(crate) fn mark(&self) -> u64 {
         if self.has_groups.load(Ordering::Relaxed) { MANY_GROUPS } else { 0 }
     }
@@ -187,6 +191,7 @@ impl Host {
         self.leaving.load(Ordering::Acquire) > 0
     }
 
+    /// Records that a call of `leave` has begun, so that the removal is not reported as a failure.
     pub(crate) fn begin_leaving(&self) {
         self.leaving.fetch_add(1, Ordering::AcqRel);
     }

@@ -3,6 +3,10 @@
 //!
 //! A low rate shrinks the chunks instead of lengthening the pauses, so that neither end mistakes a
 //! slow transfer for a stalled one.
+//!
+//! `Pace` is the rate limiter. The file also limits how many snapshots the replicas of a node write
+//! at once. A replica needs a permit, called a *turn*. If none is free, it queues with a `Ticket`,
+//! goes on applying entries, and is notified when a turn is reserved for it.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -52,12 +56,16 @@ impl Rates {
 /// A place in the queue of snapshots. Dropping it ends the wait, and frees a reserved turn.
 #[derive(Debug)]
 pub(crate) struct Ticket {
+    /// The turn that is reserved for this ticket. None while the ticket waits, and after
+    /// `TURN_RESERVED_FOR`.
     turn: Arc<Mutex<Option<OwnedSemaphorePermit>>>,
+    /// Dropping this sender ends the future that `Ticket::queue` has returned.
     _held: oneshot::Sender<()>,
 }
 
 impl Ticket {
-    /// The turn to take a snapshot: the one that is reserved for the ticket, or else a free one.
+    /// Takes a turn for a snapshot: the one that is reserved for the ticket, or else a free one.
+    /// None if there is neither.
     pub(crate) fn redeem(
         ticket: Option<Self>,
         turns: &Arc<Semaphore>,
@@ -134,7 +142,8 @@ impl Pace {
         .boxed()
     }
 
-    /// How long a thread must sleep before it writes `bytes` more. Ignores a paused tokio clock.
+    /// Reserves `bytes` of the rate, and returns how long the thread must sleep before it writes
+    /// them. Ignores a paused tokio clock.
     pub(crate) fn rest(&self, bytes: usize) -> Duration {
         if self.rate == 0 {
             return Duration::ZERO;
@@ -144,6 +153,9 @@ impl Pace {
     }
 
     /// Reserves `bytes`, and returns when they may be sent.
+    ///
+    /// Each reservation begins where the last one has ended. At 1 MB/s, two chunks of 100 kB that
+    /// are booked together may be sent after 100 ms and after 200 ms.
     fn book(&self, now: Instant, bytes: usize) -> Instant {
         #[cfg(any(test, feature = "internal"))]
         {

@@ -1,5 +1,9 @@
 //! Records why peers are unreachable, for the log and the status: their handshake refusals, and
 //! connection errors. Also records the peers that belong to another cluster.
+//!
+//! The transport reports these through `PeerHandler`, and `Host::complete` copies them into the
+//! status. Refusals and the nodes of other clusters are shown only for `REFUSAL_TTL` after their
+//! last report.
 
 use std::fmt;
 use std::time::Duration;
@@ -116,7 +120,7 @@ impl PeerReports {
         self.failures.keys().copied().collect()
     }
 
-    /// Records a handshake from a node that may belong to another cluster.
+    /// Records a refused handshake. `callers` later decides whether it came from another cluster.
     pub(crate) fn called(&mut self, hello: &pb::Hello) {
         let Some(cluster) = ClusterId::from_slice(&hello.cluster_id) else { return };
         if types::check_addr(&hello.from_addr).is_ok() {
@@ -146,9 +150,11 @@ impl PeerReports {
     /// Describes a node of another cluster that was seen recently, preferably a listed one. Empty if
     /// no such node was seen.
     pub(crate) fn elsewhere(&self, view: &View) -> String {
+        // The keys of listed nodes begin with `true`, and so sort last.
         let recent = self.others.values().rfind(|(at, _)| at.elapsed() < REFUSAL_TTL);
         let text = recent.map(|(_, text)| text.clone());
-        // A node without a cluster may have lost its disk, and then its old cluster calls it.
+        // Such a connection is a problem only if this node has a cluster. A node without one may
+        // have lost its disk, and is then called by its old cluster.
         let caller = || self.callers(view).filter(|_| view.cluster().is_some());
         text.or_else(|| caller().map(Foreign::to_string)).unwrap_or_default()
     }

@@ -1,6 +1,9 @@
 //! What a node reports about its start (its *standing*): how far the start has come, and what its
 //! Store held before the log changed it. Peers compare these contents, so that an empty node does
 //! not erase the only copy of a database (R48). `peer_request::info` encodes the report.
+//!
+//! The *contents* are a fingerprint of such data, for example of a database that existed before the
+//! cluster. `raft::contents` computes them at a start, and `cluster` compares those of the peers.
 
 use std::fmt;
 
@@ -27,7 +30,8 @@ impl Contents {
             || (self.program, self.digest) == (other.program, other.digest)
     }
 
-    /// Whether these contents win over `other` at a bootstrap (R48). False if either is unknown.
+    /// Whether `these` contents win over `other` at a bootstrap (R48): both come from the same
+    /// program, they are different states, and `these` are larger. False if either is unknown.
     pub(crate) fn exceed(these: Option<Self>, other: Option<Self>) -> bool {
         let exceeds =
             |(a, b): (Self, Self)| a.program == b.program && a.size > b.size && !a.equals(&b);
@@ -68,9 +72,9 @@ impl From<Contents> for InitialState {
 /// How far the start of a node is, and what it brings along.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Standing {
-    /// Whether `own` is valid.
+    /// Whether the node has finished computing `own`. Until then, None there means "not yet".
     pub(crate) is_measured: bool,
-    /// Whether the node is a member, and `initial` is valid.
+    /// Whether the node is a member, and has finished determining `initial`.
     pub(crate) is_settled: bool,
     /// The contents with which its Store has begun this run. A settled node reports them only if
     /// its program supplies them at every start.

@@ -1,4 +1,9 @@
 //! The identity of this node, the applied membership, and the current addresses of the peers.
+//!
+//! Any task can read the `View` through `Scope::view`, which returns an unchanging copy. The driver
+//! updates it when a membership is applied, or when a peer reports an address in its *hello*, the
+//! handshake of a connection. Such an address is a *hint*, and is used instead of the one in the
+//! membership.
 
 use super::addresses::KnownAddresses;
 use super::introduction::Entering;
@@ -30,7 +35,8 @@ pub(crate) struct View {
     pub(crate) entering: Entering,
     /// What this node reports about its contents.
     pub(crate) standing: Standing,
-    /// Incremented when the membership changes or a peer's hello has new information.
+    /// Incremented when the membership changes or a peer's hello has new information. Discovery
+    /// compares it before and after its requests, to discard answers that may be outdated.
     pub(crate) generation: u64,
 }
 
@@ -56,7 +62,8 @@ impl View {
         member.map_or("", |member| self.addresses.addr(member)).to_owned()
     }
 
-    /// The address of this member in the membership, if `reached` has a hint in its place.
+    /// The address that the membership has for this member, if `reached` holds a hint instead. A
+    /// caller tries it after the hint has failed.
     pub(crate) fn overridden_addr(&self, reached: &Leader) -> Option<&str> {
         let member = self.membership.as_ref()?.by_node(reached.id)?;
         let is_hint = self.addresses.addr(member) == reached.addr && member.addr != reached.addr;

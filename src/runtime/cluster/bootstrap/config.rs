@@ -1,5 +1,9 @@
 //! The settings that select the initial members. They must be the same on all of them.
 //!
+//! The *initial members* are the nodes with which a cluster begins. A *seed* is an address on a
+//! node's list at which it looks for the others. `decide` asks the `BootstrapConfig` whether a
+//! group of nodes may become the initial members.
+//!
 //! Without `Config::bootstrap_expect`, the addresses are exactly the initial members. With it, they
 //! are seeds, and some may be down. Any group of that size can bootstrap if it includes enough
 //! seeds. Two such groups always share a quorum of each, so a second cluster can arise only if a
@@ -39,11 +43,14 @@ impl BootstrapConfig {
         addrs.retain(|addr| addr != own || given.contains(addr));
         let config = Self { expect: Some(expect), addrs };
 
+        // A group can include `needed` seeds only if there are that many seeds, and the group is
+        // large enough to hold them.
         let possible = |seeds: usize| needed(seeds, expect) <= seeds.min(expect);
         let seeds = config.addrs.len();
         // NB: a node that omits its own address still means the same seeds as the others.
         let with_own = seeds + usize::from(!config.addrs.contains(own));
         if !possible(seeds) && !possible(with_own) {
+            // The range of `seeds` for which `possible` is true: 2 to 4 if `expect` is 3.
             let least = expect / 2 + 1;
             let most = (2 * expect).saturating_sub(least);
             return Err(Error::Config {
@@ -74,6 +81,7 @@ impl BootstrapConfig {
     /// one: its node would bootstrap again whenever it has lost its disk and the DNS records are
     /// late.
     pub(crate) fn common_name(&self, own: &str) -> Option<&str> {
+        // `None` is less than every `Some`, so this also requires that `expect` is set.
         let only = self.addrs.first().filter(|_| self.addrs.len() == 1 && self.expect > Some(1))?;
         (only != own && only.parse::<SocketAddr>().is_err()).then_some(only)
     }
@@ -87,7 +95,8 @@ impl BootstrapConfig {
             && nodes.iter().all(|(_, addr)| self.common_name(addr).is_some())
     }
 
-    /// Whether the configurations of two nodes, at these addresses, are equivalent.
+    /// Whether this configuration, of the node at `own`, is equivalent to `other`, of the node at
+    /// `at`.
     pub(crate) fn fit(&self, own: &str, other: &Self, at: &str) -> bool {
         // A node may omit its own address from the seeds.
         let with_both_nodes = |config: &Self| -> BTreeSet<String> {
@@ -122,6 +131,10 @@ impl BootstrapConfig {
 
 /// How many seeds a group of `expect` initial members must include, so that any two such groups
 /// have a majority of their members in common.
+///
+/// Two groups that each include `k` of the seeds share at least `2 * k - seeds` of them. That must
+/// be a majority, `expect / 2 + 1`. The result is the smallest such `k`. With `expect` = 3, a group
+/// needs 2 of 2 seeds, 3 of 3, or 3 of 4.
 fn needed(seeds: usize, expect: usize) -> usize {
     (seeds + expect / 2 + 2) / 2
 }

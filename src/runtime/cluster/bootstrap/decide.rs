@@ -1,11 +1,19 @@
 //! Decides the next step of a bootstrap, as a pure function of this node's state, the record that
 //! it has agreed to, and the answers of one round.
 //!
+//! `Bootstrap::run` calls `decide` after each round of requests. A *record* is a proposed initial
+//! membership with a new cluster id. A node *agrees* to a record by storing it durably. The record
+//! takes effect when its *proposer*, the voter in it with the lowest node id, *commits* it. An
+//! *incarnation* is the random id of a data directory, so a node that has lost its disk has a new
+//! one. The addresses that a node was given are exactly the initial members (a *fixed list*),
+//! unless `config.expect` is set. Then they are *seeds*, and the initial members are chosen among
+//! the nodes that answer.
+//!
 //! It reads no clock, no file and no socket, so that every order of events can be tried (the model
 //! in `tests`). [`super`] describes the protocol and why it is safe. The rules:
 //! - a node that sees a cluster joins it, and does not bootstrap;
 //! - a bootstrap needs all initial members to be running, empty and configured alike;
-//! - the one with the lowest node id proposes, or the source of the state, and commits once
+//! - the first voter proposes (`voters::among` chooses the voters), and commits once
 //!   every other one has agreed;
 //! - a node agrees to one record at a time, and to records of other initial members only once
 //!   the earlier one can never take effect.
@@ -76,6 +84,8 @@ pub(crate) fn decide(me: &BootstrapPeer, answers: &Answers, fresh: ClusterId) ->
         Ok(group) => group,
         Err(text) => return Step::Wait(text),
     };
+    // `group` is sorted by node id, so the first voter is the proposer. If that is this node, it
+    // proposes; otherwise it waits.
     let proposer = voters::among(&group).first().copied();
     let Some(proposer) = proposer.filter(|first| first.incarnation != me.incarnation) else {
         return propose(me, &group, fresh);
@@ -156,6 +166,7 @@ pub(crate) fn may_agree(
 fn is_record(m: &Membership) -> bool {
     let members = m.members.iter().map(|m| (m.node_id, m.incarnation, m.addr.as_str()));
     let ids: BTreeSet<NodeId> = m.members.iter().map(|m| m.node_id).collect();
+    // The record must be exactly what `record` and `voters::assign` would build from its members.
     voters::is_assigned(m, record(m.cluster_id, m.protocol, members))
         && ids.len() == m.members.len()
 }
@@ -201,6 +212,8 @@ fn enter(me: &BootstrapPeer, answers: &Answers) -> Option<Step> {
     }
 
     let (addr, cluster) = first?;
+    // A node that has agreed to a record of another cluster may join only if that record cannot be
+    // in effect. Its own record is not in effect, because it has not committed it.
     let may_join = me.agreed.as_ref().is_none_or(|agreed| {
         agreed.cluster_id == cluster || is_own(agreed, me) || is_dead(agreed, me, answers)
     });
@@ -212,8 +225,13 @@ fn enter(me: &BootstrapPeer, answers: &Answers) -> Option<Step> {
     }
 }
 
-/// Whether the node that proposed this bootstrap record has withdrawn it. None if that is unknown,
-/// because the proposer has lost its disk.
+/// Whether the proposer of this record has withdrawn it.
+///
+/// - `Some(true)`: the proposer has answered, and neither agrees to the record nor runs its
+///   cluster.
+/// - `Some(false)`: the proposer still holds the record, or has given no answer that tells.
+/// - `None`: it can no longer be found out, because another data directory answers at the
+///   proposer's address. The proposer has lost its disk.
 fn is_withdrawn(agreed: &Membership, answers: &Answers) -> Option<bool> {
     let proposer = proposer(agreed)?;
     // The proposer may have been restarted at another address.
@@ -237,6 +255,8 @@ fn is_withdrawn(agreed: &Membership, answers: &Answers) -> Option<bool> {
 /// that agreed to it may join an existing cluster. It must still not bootstrap another one: a node
 /// that queried the proposer before the proposer lost its disk may be about to adopt the record.
 fn is_dead(agreed: &Membership, me: &BootstrapPeer, answers: &Answers) -> bool {
+    // If the proposer has lost its disk, every other member of the record must show that it does
+    // not run that cluster.
     is_withdrawn(agreed, answers).unwrap_or_else(|| {
         let mut others = agreed.members.iter().filter(|m| m.incarnation != me.incarnation);
         others.all(|m| match answers.get(&m.addr) {
@@ -283,6 +303,7 @@ pub(crate) fn check(me: &BootstrapPeer, answers: &Answers) -> Result<(), Error> 
 /// withdraws the agreement, or waits if that is not safe. None: continue with the bootstrap.
 fn leave_agreement(me: &BootstrapPeer, agreed: &Membership, answers: &Answers) -> Option<Step> {
     let has_seeds = me.config.expect.is_some();
+    // Only the proposer may give up a record. Any other node follows the proposer's withdrawal.
     let is_obsolete = if is_own(agreed, me) {
         // Two proposers with overlapping groups would wait for each other forever.
         let gives_way = |a: &Answer| is_ahead(a, me, agreed) || is_stranded(a, me, agreed, answers);
@@ -296,6 +317,8 @@ fn leave_agreement(me: &BootstrapPeer, agreed: &Membership, answers: &Answers) -
     // record of the same members replaces the old one.
     match (is_obsolete, list_has_changed) {
         (true, _) if has_seeds || list_has_changed => Some(Step::Withdraw),
+        // The list no longer allows the record. Its proposer can withdraw it at once, but any other
+        // node must wait, because the proposer may have committed it.
         (false, true) if is_own(agreed, me) => Some(Step::Withdraw),
         (false, true) => Some(Step::Wait(messages::agreed_before(agreed))),
         _ => None,
@@ -328,13 +351,16 @@ fn is_stranded(
 ) -> bool {
     let Answer::Empty(c) = answer else { return false };
     let Some(theirs) = c.agreed.as_ref().filter(|r| !same_places(r, agreed)) else { return false };
+    // Either this node was that proposer, with an earlier data directory, or the answers show the
+    // loss of the proposer's disk (`is_withdrawn` is None).
     let own =
         proposer(theirs).is_some_and(|p| p.addr == me.addr && p.incarnation != me.incarnation);
     let lost = own || is_withdrawn(theirs, answers).is_none();
     lost && places(agreed).contains(c.addr.as_str())
 }
 
-/// The initial members, by node id, once all of them are there.
+/// The initial members, sorted by node id, once all of them have answered. The error is the status
+/// text that says what this node waits for.
 fn group<'a>(
     me: &'a BootstrapPeer,
     answers: &'a Answers,
@@ -383,6 +409,7 @@ fn bound<'a>(me: &'a BootstrapPeer, answers: &'a Answers) -> Option<&'a Membersh
         .filter_map(|c| c.agreed.as_ref())
         .filter(|r| places(r).contains(me.addr.as_str()))
         .filter(|r| !is_own(r, me) && is_withdrawn(r, answers) != Some(true))
+        // Among competing records, prefer that of the proposer with the lowest node id.
         .min_by_key(|r| proposer(r).map(|p| (p.node_id, r.cluster_id)))
 }
 
@@ -390,6 +417,8 @@ fn bound<'a>(me: &'a BootstrapPeer, answers: &'a Answers) -> Option<&'a Membersh
 /// id. Among the seeds, voters and larger contents come first.
 fn choose(me: &BootstrapPeer, answers: &Answers) -> Result<BTreeSet<String>, String> {
     let count = me.config.count();
+    // The candidates are this node, and the peers with an equivalent configuration that have not
+    // agreed to any record.
     let free = answers.iter().filter_map(|(addr, answer)| match answer {
         Answer::Empty(c) if c.addr == *addr && c.agreed.is_none() => Some(c),
         Answer::Empty(_) | Answer::Member { .. } | Answer::Other => None,
@@ -399,12 +428,17 @@ fn choose(me: &BootstrapPeer, answers: &Answers) -> Result<BTreeSet<String>, Str
 
     let seeds = all_seeds(me, answers);
     let is_seed = |c: &BootstrapPeer| seeds.contains(c.addr.as_str());
+    // A release before 0.5 orders the seeds by node id alone. If one takes part, all nodes must do
+    // the same, so that they choose the same members.
     let is_ranked = all.iter().all(|c| !c.is_legacy);
-    // A learner leaves the bootstrap to the seeds that it lists.
+    // If a seed is willing to vote, learners that are no seeds are not chosen. They join later.
     if is_ranked && all.iter().any(|c| is_seed(c) && !c.is_learner) {
         all.retain(|c| is_seed(c) || !c.is_learner);
     }
 
+    // The sort is ascending, and `false` comes before `true`. So seeds come first. Among them,
+    // voters come before learners, and then the larger states, with an unknown state last. The node
+    // id breaks ties.
     let rank = |c: &BootstrapPeer| (c.is_learner, Reverse(c.state.map(|state| state.size)));
     all.order_by_key(|c| (!is_seed(c), (is_ranked && is_seed(c)).then(|| rank(c)), c.node_id));
     all.truncate(count);
@@ -412,6 +446,8 @@ fn choose(me: &BootstrapPeer, answers: &Answers) -> Result<BTreeSet<String>, Str
     let chosen: BTreeSet<&str> = all.iter().map(|c| c.addr.as_str()).collect();
     let alike = all.iter().filter(|c| c.config == me.config);
     let alike: Vec<_> = alike.map(|c| (c.node_id, c.addr.as_str())).collect();
+    // Whether the only seed is a name for all nodes, and not the address of a chosen node. The
+    // chosen nodes must then have the ids 1 to `count`, and exactly the same configuration.
     let is_common = me.config.common_name(&me.addr).is_some_and(|name| !chosen.contains(name));
     if is_common && !me.config.allow_numbered(&alike) {
         return Err(messages::missing_ids(me, answers));
@@ -441,6 +477,8 @@ fn propose(me: &BootstrapPeer, group: &[&BootstrapPeer], fresh: ClusterId) -> St
         let members = group.iter().map(|c| (c.node_id, c.incarnation, c.addr.as_str()));
         voters::assign(record(cluster, protocol, members), group)
     };
+    // Keep the record that this node has agreed to if it still describes exactly this group.
+    // Otherwise propose a new record, with a new cluster id.
     let Some(own) = me.agreed.as_ref().filter(|r| **r == members(r.cluster_id)) else {
         return Step::Propose(members(fresh));
     };

@@ -1,4 +1,7 @@
 //! The status and error texts of a bootstrap: what a node is waiting for, and why it stops.
+//!
+//! A *record* is a proposed initial membership, to which each initial member must agree. The module
+//! doc of `bootstrap` describes the protocol.
 
 use std::net::SocketAddr;
 
@@ -72,8 +75,11 @@ pub(in crate::runtime::cluster) fn same_addr(addr: &str, one: NodeId, other: Nod
     format!("nodes {one} and {other} both advertise {addr}; give every node an address of its own")
 }
 
-/// The error for a listed address that leads only to this node. A name may be one for all nodes,
-/// whose other records are missing. A node that advertised it would bootstrap a second cluster.
+/// The error for a listed address at which only this node itself answers.
+///
+/// The usual remedy is to advertise that address. But a DNS name may be meant for all nodes, and
+/// not resolve to the others yet. A node that advertised such a name would bootstrap a second
+/// cluster, so the text warns of that case.
 pub(super) fn itself(me: &BootstrapPeer, addr: &str) -> Error {
     let mut reason = format!("{addr} is this node itself, which advertises {}", me.addr);
     reason += match addr.parse::<SocketAddr>() {
@@ -98,6 +104,7 @@ pub(super) fn cannot_compare(peer: &BootstrapPeer) -> String {
     )
 }
 
+/// The error for two listed addresses at which the same node answers.
 pub(super) fn twice(a: &str, b: &str) -> Error {
     Error::Config {
         field: "peers",
@@ -150,7 +157,8 @@ pub(super) fn may_be_founded(agreed: &Membership, addr: &str) -> String {
     )
 }
 
-/// The status text while initial members are missing.
+/// The status text while only `here` of the `count` initial members are running. `awaited` holds
+/// the addresses of the others.
 pub(super) fn missing<'a>(
     count: usize,
     here: usize,

@@ -91,29 +91,35 @@ pub(crate) enum End {
     Join(Opened, Sighting),
 }
 
+/// The state of this node during a bootstrap. Its methods take `self` by value where they write,
+/// because the data directory moves to a blocking thread for that.
 struct Bootstrap<'a> {
     cx: &'a Context,
     opened: Opened,
+    /// This node, as it describes itself to its peers.
     me: BootstrapPeer,
     /// Whether this node has changed its agreement to a bootstrap record since the round began.
     agreed_since: bool,
-    /// The peers that answered in the last round.
+    /// The peers that answered in the last round, or have sent a request since.
     present: BTreeSet<Incarnation>,
     /// A configuration conflict that a peer's request has revealed.
     conflict: Option<Error>,
     /// Whether the DNS name that all nodes share as their seed has ever resolved to a bootstrapping
     /// node.
     name_resolves: bool,
-    /// This node is a learner, or was joining a cluster that has disappeared. Its list may be good
-    /// only for joining, so a conflict makes it wait for a cluster.
+    /// Whether a configuration conflict makes this node wait for a cluster, instead of failing.
+    /// That holds for a learner, and for a node that was joining a cluster that has disappeared:
+    /// the list of such a node may be meant only for joining.
     waits_at_conflict: bool,
     /// Why a peer has forbidden any bootstrap in the last round.
     obstacle: Option<String>,
     began: Instant,
+    /// The last reason for waiting that was logged, and when.
     reported: Option<(String, Instant)>,
 }
 
-/// Bootstraps or finds a cluster. `given` are the addresses that the user named.
+/// Bootstraps or finds a cluster. `given` are the addresses that the user named. `was_joining` is
+/// true if this node has already tried to join a cluster, which has then disappeared.
 ///
 /// # Errors
 /// A configuration error that waiting cannot fix, with the remedy; or an error of the log.
@@ -194,7 +200,9 @@ impl Bootstrap<'_> {
             self.record_answers(&answers);
             let step = decide(&self.me, &answers, ClusterId::random().map_err(random_failed)?);
             let step = match (step, claimant) {
-                // That node gives up its claim when it sees the agreement, unless it has not asked.
+                // The peer at `addr` has claimed the bootstrap of a cluster of one (R47). It gives
+                // up the claim when it sees this node's agreement, but it may not ask again before
+                // it bootstraps. So this node must not commit while the claim stands.
                 (Step::Commit(_), Some(addr)) => {
                     Step::Wait(format!("waiting for {addr}, which bootstraps a cluster with lead"))
                 }
@@ -220,12 +228,15 @@ impl Bootstrap<'_> {
         }
     }
 
-    /// Turns a bootstrap into a wait if it would leave out a peer that holds data, or may (R47).
+    /// Turns a proposal or a commit into a wait if a peer may hold data (`obstacle`), or if a
+    /// peer's Store has larger contents than this node's, which the bootstrap would replace (R47,
+    /// R48).
     fn defer_to_peers(&self, step: Step, contents: &[(String, Option<Contents>)]) -> Step {
         if !matches!(step, Step::Propose(_) | Step::Commit(_)) {
             return step;
         }
-        // Once this node has agreed, the initial members are fixed.
+        // Once this node has agreed, the initial members are fixed, and contents are no longer
+        // compared: `Contents::exceed` is false if `own` is None.
         let own = self.cx.host().view().standing.own.filter(|_| self.me.agreed.is_none());
         let larger = contents.iter().find(|(_, theirs)| Contents::exceed(*theirs, own));
         let reason = self.obstacle.clone().or(larger.map(|(addr, _)| messages::holds_more(addr)));
@@ -280,6 +291,7 @@ impl Bootstrap<'_> {
     fn reason_to_wait(&self) -> Option<String> {
         let name = self.me.config.common_name(&self.me.addr)?;
         let view = self.cx.host().view();
+        // A member of some cluster has recently connected to this node, and takes it for a member.
         if let Some(foreign) = self.cx.host().reports().callers(&view) {
             return Some(format!(
                 "{foreign}. This node joins that cluster once {name} resolves to one of its \
@@ -289,6 +301,8 @@ impl Bootstrap<'_> {
         if !self.name_resolves {
             return Some(format!("{name} has not resolved to any initial member yet"));
         }
+        // If this node was a member and has lost its disk, the other members still know its
+        // address, and reconnect within `RECONNECT_INTERVAL`.
         let is_early = view.is_known && self.began.elapsed() < RECONNECT_INTERVAL;
         is_early.then(|| {
             "this node is checking whether members of an existing cluster still connect to it"
@@ -355,6 +369,7 @@ impl Bootstrap<'_> {
             self.conflict = self.conflict.take().or_else(|| self.conflict_with(&from));
             if let Some(Ok(proposed)) = found.propose.map(Membership::from_pb) {
                 let min = self.cx.host().config.min_members;
+                // The reasons that keep this node from proposing also keep it from agreeing.
                 let allowed = match proposed.members.len() {
                     count if count < min => Err(too_few(count, min).to_string()),
                     _ => self.reason_to_wait().or(self.obstacle.clone()).map_or(Ok(()), Err),
@@ -416,6 +431,8 @@ impl Bootstrap<'_> {
             .await
     }
 
+    /// Ends the bootstrap, so that the caller joins `cluster`. The result holds the address of each
+    /// member that has answered, and the newest membership among their answers.
     fn join(self, through: String, cluster: ClusterId, answers: &Answers) -> End {
         let mut sighting = Sighting { cluster, through: vec![through], membership: None };
         for (addr, answer) in answers {

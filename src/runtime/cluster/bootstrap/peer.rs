@@ -10,6 +10,7 @@ use crate::types::{ClusterId, Incarnation, Member, Membership, NodeId};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BootstrapPeer {
     pub(crate) node_id: NodeId,
+    /// The random id of the node's data directory.
     pub(crate) incarnation: Incarnation,
     /// The address that the node advertises.
     pub(crate) addr: String,
@@ -20,13 +21,15 @@ pub(crate) struct BootstrapPeer {
     pub(crate) agreed: Option<Membership>,
     /// Addresses of further peers that the node has learned of.
     pub(crate) heard: Vec<String>,
-    /// None if the Store cannot take a snapshot, or an earlier release does not report it.
+    /// A fingerprint of the state with which the node's Store begins. None if the Store cannot take
+    /// a snapshot, or an earlier release does not report it.
     pub(crate) state: Option<InitialState>,
     /// Whether its Store keeps that state across restarts.
     pub(crate) is_durable: bool,
     /// Whether the node is meant not to vote (`Config::auto_promote`).
     pub(crate) is_learner: bool,
-    /// Whether the node runs a release before 0.5. All must then choose the voters as that one does.
+    /// Whether the node runs a release before 0.5. If one does, all initial members must choose the
+    /// voters by the rules of that release.
     pub(crate) is_legacy: bool,
 }
 

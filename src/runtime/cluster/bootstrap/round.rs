@@ -1,4 +1,9 @@
 //! One round of a bootstrap: asks every machine behind the known addresses, concurrently.
+//!
+//! `Bootstrap::run` calls `ask`, and passes the answers to `decide`. A *place* is the address of
+//! one machine; a configured DNS name may resolve to several places. The *common name* is a node's
+//! only seed, if that may be a name for all nodes. This file also translates between
+//! `BootstrapPeer` and its messages.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -37,7 +42,8 @@ pub(super) struct Round {
 }
 
 impl Round {
-    /// Records what a reply to the node at `own` means for any bootstrap, and decodes it.
+    /// Decodes the reply of the machine at `place`, and records its claim, its obstacle and its
+    /// contents in the round. `own` is this node's address. The error says why there is no answer.
     fn read(&mut self, place: &str, reply: Reply, own: &str) -> Result<Answer, String> {
         let (peer, answer) = match reply {
             Reply::Info(info) => {
@@ -47,9 +53,12 @@ impl Round {
                 (Peer::of(place, &info, own), Ok(from_pb(*info)))
             }
             Reply::Refused(cause) => (Peer::refusing(place, cause.clone()), Err(cause)),
-            // The rules for the initial members allow for a cluster behind a silent address.
+            // A silent address is no obstacle, although a cluster may be behind it. The rules that
+            // choose the initial members (`BootstrapConfig`) are safe in that case.
             Reply::Silent(cause) | Reply::OtherService(cause) => return Err(cause),
         };
+        // `None` is less than every `Some`, so an obstacle is never lost. Of several, the greatest
+        // text stays, whichever answer has arrived first.
         self.obstacle = self.obstacle.take().max(peer.obstacle());
         self.contents.push((place.to_owned(), peer.contents));
         answer
@@ -72,12 +81,15 @@ pub(super) async fn ask(
         (place, Reply::from(reply))
     };
 
+    // Resolve each address to its places. `silent` holds the places that have not replied yet.
     let places = join_all(addrs.iter().cloned().map(|addr| caller.places(vec![addr]))).await;
     let mut silent: BTreeSet<String> = places.concat().into_iter().collect();
     let places: LiteMap<String, Vec<String>> = addrs.iter().cloned().zip(places).collect();
 
     let common = me.config.common_name(&me.addr);
     let mut round = Round::default();
+    // An address that is not itself a place is a name for several machines. It gets an explanation,
+    // which is removed below if a machine turns out to advertise that name.
     for name in addrs.difference(&silent).filter(|_| common.is_none()) {
         round.failures.insert(name.clone(), messages::COMMON.to_owned());
     }
@@ -86,6 +98,7 @@ pub(super) async fn ask(
     while let Some((place, reply)) = asked.next().await {
         silent.remove(&place);
         let answer = round.read(&place, reply, &me.addr);
+        // Whether this address has resolved to the place that has just replied.
         let is_behind = |addr: &str| places.get(addr).is_some_and(|all| all.contains(&place));
         let by_common = common.is_some_and(is_behind);
         round.name_resolves |= by_common && matches!(answer, Ok(Answer::Empty(_)));
@@ -130,6 +143,7 @@ fn to_pb(c: &BootstrapPeer) -> pb::Founder {
         node_id: c.node_id,
         incarnation: Bytes::copy_from_slice(&c.incarnation.to_bytes()),
         addr: c.addr.clone(),
+        // On the wire, 0 stands for a fixed list of initial members.
         expect: c.config.expect.map_or(0, |n| u32::try_from(n).unwrap_or(u32::MAX)),
         addrs: c.config.addrs.iter().cloned().collect(),
         agreed: c.agreed.as_ref().map(Membership::to_pb),
@@ -150,6 +164,7 @@ pub(super) fn peer_from_pb(p: pb::Founder) -> Option<BootstrapPeer> {
         protocol: protocol::or_oldest(p.protocol),
         agreed: p.agreed.map(Membership::from_pb).transpose().ok()?,
         heard: p.heard,
+        // A `Founder` lacks these four fields. `from_pb` fills them in from the rest of an answer.
         state: None,
         is_durable: false,
         is_learner: false,

@@ -1,5 +1,11 @@
 //! Chooses the initial members that vote from the beginning. The others begin without a log, and so
 //! get the state of the leader (R48).
+//!
+//! If the Stores begin with equal states, all initial members vote, except those that are
+//! configured not to. If the states differ, say 0, 0 and 5 MB, only the member with 5 MB votes. It
+//! is the *source*. The two others begin as learners, restore its snapshot, and are then promoted.
+//! A *record* is the proposed initial membership; `decide` builds and checks it with these
+//! functions.
 
 use std::cmp::Reverse;
 
@@ -15,6 +21,8 @@ pub(super) fn among<'a>(group: &[&'a BootstrapPeer]) -> Vec<&'a BootstrapPeer> {
     if !differ(&willing) || zoo::has(Bug::FoundersDiffer) {
         return willing;
     }
+    // `min_by_key` returns the first of equal elements, so the earliest in `group` wins a tie. An
+    // unknown state counts as the smallest.
     let largest = willing.into_iter().min_by_key(|c| Reverse(c.state.map(|state| state.size)));
     largest.into_iter().collect()
 }
@@ -35,17 +43,23 @@ fn differ(group: &[&BootstrapPeer]) -> bool {
         && (group.iter().all(|c| !c.is_legacy) || group.iter().all(is_comparable))
 }
 
-/// Two versions of a program write different snapshots of an empty state, and the older one may be
-/// unable to restore that of the newer. So states in memory count as equal if both are that small.
+/// Whether two Stores count as beginning with the same state.
+///
+/// Equal hashes always do. But two versions of a program may write different snapshots of an empty
+/// state, and the older version may be unable to restore the snapshot of the newer. So states of
+/// different programs also count as equal if both have the size 0, or if both are in memory and
+/// have between 1 and `Contents::MARGIN` bytes.
 fn are_alike(a: &BootstrapPeer, b: &BootstrapPeer) -> bool {
     let in_memory = !a.is_durable && !b.is_durable;
+    // An unknown state is alike only to another unknown state.
     let Some((a, b)) = a.state.zip(b.state) else { return a.state == b.state };
     let is_small = |state: InitialState| in_memory && (1..=Contents::MARGIN).contains(&state.size);
     a.hash == b.hash
         || a.program != b.program && (is_small(a) && is_small(b) || a.size.max(b.size) == 0)
 }
 
-/// Gives the members of a record in which all vote the roles that this group has.
+/// Takes a record in which all members vote, and makes learners of those that `among` does not
+/// choose from this group.
 pub(super) fn assign(record: Membership, group: &[&BootstrapPeer]) -> Membership {
     let voters = among(group);
     let votes = |m: &Member| voters.iter().any(|c| c.node_id == m.node_id);
@@ -53,11 +67,13 @@ pub(super) fn assign(record: Membership, group: &[&BootstrapPeer]) -> Membership
     with_roles(record, &votes, &stays)
 }
 
-/// Whether [`assign`] could make `proposed` of this record.
+/// Whether `assign` could turn `record`, in which all members vote, into `proposed`. A node checks
+/// a peer's proposal with this.
 pub(super) fn is_assigned(proposed: &Membership, record: Membership) -> bool {
     let voters = &proposed.conf_state.voters;
     let votes = |m: &Member| voters.contains(&m.raft_id) && !m.learner_only;
     let stays = |id| proposed.by_node(id).is_some_and(|m| m.learner_only);
+    // There must be a voter. If there are several, no learner may be waiting for a source's state.
     *proposed == with_roles(record, &votes, &stays)
         && (voters.len() == 1 || !voters.is_empty() && !has_source(proposed))
 }

@@ -20,7 +20,8 @@ pub(crate) const CHECK_PEER: &str =
 /// Election timeouts after a join until a missing first snapshot is logged.
 const SNAPSHOT_OVERDUE: u32 = 10;
 
-/// Asks the node at `target` why it has no leader. None if it has one, or does not answer.
+/// Asks the node at `target` for its state, and builds the reason why it cannot admit this node.
+/// None if it has a leader, or does not answer.
 pub(super) async fn no_leader(cx: &Context, target: &str) -> Option<Attempt> {
     let answer = cx.caller.infos(&[target.to_owned()], INFO_TIMEOUT).await.pop();
     let (_, info) = answer.filter(|(_, info)| info.leader_id == 0)?;
@@ -29,6 +30,7 @@ pub(super) async fn no_leader(cx: &Context, target: &str) -> Option<Attempt> {
     }
 
     let own = cx.host().view().identity;
+    // Whether the cluster has a voter with this node's id but another data directory.
     let was_voter = |m: Membership| {
         let is_lost = |old: &Member| {
             let is_own = own.is_some_and(|own| {

@@ -1,5 +1,8 @@
 //! Detects that the cluster which a node tries to join no longer exists, as after a restart of all
 //! volatile nodes.
+//!
+//! A join is retried without a limit, so it would never end in that case. `join_unless_gone` runs
+//! `until_gone` beside the join, and gives the join up when that returns.
 
 use tokio::time::sleep;
 
@@ -9,9 +12,12 @@ use crate::base::zoo::{self, Bug};
 use crate::runtime::cluster::context::Context;
 use crate::types::{ClusterId, Membership};
 
-/// Returns once no address reports this cluster, and either every member of the `newest` membership
-/// answers, or a `known` address has another cluster, as after a recovery. A silent member may still
-/// hold data.
+/// Returns once `cluster` is gone. No answer may come from that cluster, and one of these must
+/// hold:
+///
+/// - Every other member of the `newest` membership answers from outside the cluster. A silent
+///   member is not enough, because it may still hold data.
+/// - One of the configured (`known`) addresses has another cluster, as after a recovery.
 pub(super) async fn until_gone(
     cx: &Context,
     cluster: ClusterId,
@@ -32,6 +38,8 @@ pub(super) async fn until_gone(
 
         let has_left = |id| outside.iter().any(|(_, info)| info.node_id == id);
         let is_empty = newest.is_some() && members.iter().all(|m| has_left(m.node_id));
+        // An address that was not asked for is one to which a DNS name has resolved. It counts as
+        // known, too.
         let is_known = |at: &String| known.contains(at) || !addrs.contains(at);
         let is_replaced =
             outside.iter().any(|(at, info)| is_known(at) && !info.cluster_id.is_empty());

@@ -3,6 +3,11 @@
 //!
 //! It retries until it is admitted, permanently refused or cancelled, so members may start in any
 //! order. A join is idempotent by node id and incarnation, so a lost answer is harmless.
+//!
+//! `enter` calls `join` or `join_unless_gone` once it has chosen a cluster. A *leader hint* is the
+//! leader's address in the refusal of a follower. The *incarnation* is the random id of a data
+//! directory. The three `find_` functions only ask peers for information, for other steps of a
+//! start.
 
 mod advice;
 mod gone;
@@ -57,7 +62,8 @@ pub(super) type Joined = (RaftId, Membership);
 pub(crate) struct Found {
     pub(crate) id: NodeId,
     pub(crate) addr: String,
-    /// Whether that node is only about to bootstrap a cluster.
+    /// Whether that node is no leader or member, but has reported that it is about to bootstrap a
+    /// cluster (a *claim*, R47).
     pub(crate) is_claim: bool,
     /// Whether it claims the bootstrap and lists no peer, as a node does that is meant to lead.
     pub(crate) is_designated: bool,
@@ -93,6 +99,8 @@ pub(crate) async fn find_leader(cx: &Context, addrs: &[String]) -> Option<Found>
         // node later.
         let claimant = || answers.iter().find(|(_, info)| has_claim(info));
         let (addr, info) = answers.iter().find(|(_, info)| member(info)).or_else(claimant)?;
+        // Return without a leader if this node may be needed for the election, if there is only a
+        // claim, or if the time is up. Otherwise `retry.wait` has paused before the next round.
         if resumes || !member(info) || !retry.wait().await {
             let is_claim = !member(info);
             let is_designated = is_claim && lists_no_peer(info);
@@ -142,8 +150,9 @@ pub(super) async fn find_membership(
     }
 }
 
-/// Asks the members for the initial contents of the cluster (R48). They are unknown if no member has
-/// answered within `Config::request_timeout`.
+/// Asks the members for their `Standing`, which holds the fingerprint of the state with which the
+/// cluster began (R48). Returns the default value, in which that is unknown, if no member has given
+/// a valid answer within `Config::request_timeout`.
 pub(crate) async fn find_standing(cx: &Context) -> Standing {
     let config = &cx.host().config;
     let view = cx.host().view();
@@ -151,6 +160,8 @@ pub(crate) async fn find_standing(cx: &Context) -> Standing {
     let members = membership.members.iter().map(|member| &member.addr);
     let addrs = cx.others(members.chain(&view.seeds));
 
+    // The standing in an answer, if it comes from a member that has finished determining the
+    // initial contents. An earlier release sends no standing, and counts as finished.
     let settled = |info: &pb::InfoAnswer| {
         let earlier_release = Standing { is_settled: true, ..Standing::default() };
         let is_member = info.cluster_id[..] == membership.cluster_id.to_bytes();
@@ -162,6 +173,7 @@ pub(crate) async fn find_standing(cx: &Context) -> Standing {
     loop {
         let answers = cx.caller.infos_until(&addrs, INFO_TIMEOUT, &knows).await;
         let standings = answers.iter().filter_map(|(_, info)| settled(info));
+        // Prefer a member that knows the initial contents, and then one that reports its own.
         let best = standings.max_by_key(|s| (s.initial.is_some(), s.own.is_some()));
         if best.is_some() || !retry.wait().await {
             return best.unwrap_or_default();
@@ -222,6 +234,7 @@ pub(super) async fn join(
         let places = cx.caller.places(known.to_vec()).await;
         attempts.reasons.retain(|first, _| places.contains(first));
         for first in places {
+            // At most one attempt is open for each address.
             if !attempts.open.insert(first.clone()) {
                 continue;
             }
@@ -317,6 +330,8 @@ struct Attempts {
 }
 
 impl Attempts {
+    /// Takes the result of one attempt. Returns the admission, or None if the join goes on. In that
+    /// case it logs the reason, and shows it in the status. An error ends the join.
     fn record(
         &mut self,
         cx: &Context,
@@ -406,12 +421,14 @@ fn names_no_leader(refused: &pb::Refused) -> bool {
     matches!(refused.code(), Code::NotLeader | Code::NoLeader) && refused.leader_addr.is_empty()
 }
 
+/// Classifies a refusal as a leader hint, a reason to retry, or an error that may end the join.
 fn refusal(target: &str, refused: &pb::Refused) -> Result<Attempt> {
     if let Some(leader) = outcomes::leader(refused)
         && leader.addr != target
     {
         return Ok(Attempt::Hint(leader.addr));
     }
+    // The two zeros are a size and its limit, which matter only for `TooLarge`.
     match outcomes::error(refused, 0, 0) {
         e @ (Error::Membership(_) | Error::WrongCluster(_)) => Err(e),
         e => Ok(Attempt::Later(format!("{e}. If this persists, check the health of that node"))),

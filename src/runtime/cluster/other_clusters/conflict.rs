@@ -1,4 +1,16 @@
 //! Decides whether the answer of a listed address forbids this node to serve (R56).
+//!
+//! A node that has lost its disk may bootstrap a new cluster of one while its real cluster is
+//! unreachable. Both clusters would then take writes: the data has *forked*. `Watch` asks the
+//! addresses on this node's peer list, and passes each answer to `find`, which knows three
+//! conflicts:
+//!
+//! - `CopyRuns`: this node is the only voter, and a copy of its data directory runs, too.
+//! - `MemberElsewhere`: another cluster has the only voter of this cluster as a member.
+//! - `RestoredAlone`: this node was restored as a cluster of one, and a listed peer has another
+//!   cluster.
+//!
+//! A cluster of several voters never has a conflict.
 
 use crate::base::pb::InfoAnswer;
 use crate::base::zoo::{self, Bug};
@@ -27,16 +39,20 @@ pub(super) struct Conflict {
     pub(super) detail: String,
 }
 
-/// Whether this node is the first member of its cluster, and no other has ever joined.
+/// Whether no other node has ever joined the cluster of this node. Members that were added but have
+/// not joined do not count.
 pub(in crate::runtime::cluster) fn is_alone(view: &View) -> bool {
     let (Some(membership), Some((_, own))) = (&view.membership, view.cluster()) else {
         return false;
     };
+    // Raft ids are assigned in sequence. If this node has the id 1 and there are two members, the
+    // next id is 3, unless a member has been removed.
     let none_removed = membership.next_raft_id <= own + membership.members.len() as u64;
     none_removed && membership.members.iter().all(|m| m.raft_id == own || !m.has_joined())
 }
 
-/// The first member of this node's cluster, if all others that have joined are read replicas.
+/// The first member of this node's cluster, which has the raft id 1, if all others that have joined
+/// are read replicas (`learner_only`).
 pub(super) fn sole_voter(view: &View) -> Option<&Member> {
     let membership = view.membership.as_ref()?;
     let mut others = membership.members.iter().filter(|m| m.raft_id != 1 && m.has_joined());
@@ -55,6 +71,7 @@ pub(super) fn find(
     let cluster = ClusterId::from_slice(&info.cluster_id)?;
     let conflict = |kind, detail| Some(Conflict { kind, cluster, detail });
 
+    // The answer comes from this cluster, so only a copy of this node is a conflict.
     if cluster == own {
         // If there are further voters, they admit only one of the two copies.
         let is_only_voter = view.membership.as_ref()?.conf_state.voters == [raft_id];
@@ -66,6 +83,7 @@ pub(super) fn find(
     }
 
     if !is_alone(view) {
+        // Others have joined. Unless they are all read replicas, there is no conflict.
         let voter = sole_voter(view)?;
         // A read replica that has joined a restored cluster knows that only by the term.
         let is_restored = origin == Origin::Restored || numbering::is_raised(term);
@@ -104,6 +122,8 @@ pub(super) fn find(
 fn has_as_member(info: &InfoAnswer, view: &View, voter: &Member) -> bool {
     let is_own = view.cluster().is_some_and(|(_, own)| own == voter.raft_id);
     let addr = if is_own { &view.addr } else { &voter.addr };
+    // The voter is recognised by its address. Its node id is enough only if the voter is this node,
+    // and the node that has answered has this node on its peer list.
     let is_listed = is_own && Standing::of(info).is_some_and(|standing| standing.lists_sender);
     let is_voter = |m: &Member| m.addr == *addr || is_listed && m.node_id == voter.node_id;
 

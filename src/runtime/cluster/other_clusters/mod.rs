@@ -1,6 +1,11 @@
 //! Reports a configured address that belongs to another cluster than this node (split brain), and
 //! keeps this node out of service if its cluster is the fork of a single voter (R56).
 //!
+//! `enter` creates a `Watch` at each start. The `Watch` sends `Info` requests to the configured
+//! addresses. Any other cluster there is logged and shown in the status. If `conflict::find` also
+//! sees a *conflict*, which means that this node's cluster duplicates the other one, the node
+//! raises an alarm and refuses all calls until the conflict ends.
+//!
 //! An address is asked until it turns out to be a member's. From then on, the handshake of the
 //! transport reports another cluster there. Invariants:
 //! - The request introduces this node, so both sides report it, even if only one reaches the other.
@@ -45,6 +50,7 @@ const RESTART_TIMEOUT: Duration = Duration::from_millis(500);
 /// What is known about a listed address.
 #[derive(Debug, Default)]
 struct Finding {
+    /// Whether no machine at the address has answered.
     is_silent: bool,
     conflict: Option<Conflict>,
     /// The rounds since the conflict was last seen.
@@ -64,8 +70,9 @@ impl Watch {
         Self { cx: cx.clone(), origin, listed: listed.to_vec(), findings: Mutex::default() }
     }
 
-    /// Blocks the start of a node that resumes alone, while there is a conflict. With `may_join`,
-    /// it does not wait for a cluster that has this node as a member, but returns that cluster.
+    /// Blocks the start of a node that resumes alone, while there is a conflict. Returns None when
+    /// the node may start. With `may_join`, it does not wait for a cluster that has this node as a
+    /// member, but returns that cluster.
     pub(super) async fn hold_start(&self, may_join: bool) -> Option<ClusterId> {
         let replica = &self.cx.replica;
         let limit = if self.origin == Origin::Restored { INFO_TIMEOUT } else { RESTART_TIMEOUT };
@@ -79,10 +86,12 @@ impl Watch {
                 // A slow resolver must not delay an ordinary restart. The watch continues.
                 let _ = timeout(2 * limit, round).await;
             }
+            // Without a conflict, `?` returns None, and the start continues.
             let conflict =
                 lock(&self.findings).values().find_map(|found| found.conflict.clone())?;
 
             if may_join && conflict.kind == Kind::MemberElsewhere {
+                // The node joins that cluster, so the alarms and the refusal of calls are cleared.
                 self.publish(&LiteMap::new());
                 return Some(conflict.cluster);
             }
@@ -161,6 +170,7 @@ impl Watch {
         let members = view.membership.as_ref().map_or(&[][..], |m| &m.members);
         let is_member = members.len() > 1 && members.iter().any(|member| member.addr == addr);
         let interval = if places.is_empty() && !has_conflict { RESOLVE_INTERVAL } else { INTERVAL };
+        // Stop asking once the address is that of a member and shows no problem.
         (has_other || has_conflict || !is_member).then_some(interval)
     }
 
@@ -186,8 +196,9 @@ impl Watch {
         let find = |(at, info): &(String, _)| conflict::find(&view, self.origin, term, at, info);
         let seen = answers.iter().find_map(find);
 
-        // The cluster that has this node's data still has it while it is down, or after it has
-        // removed the member.
+        // Whether an earlier conflict goes on although this round has not shown it. The cluster
+        // that has this node's data still has the data while it is down or starting (node id 0),
+        // and after it has removed the member.
         let persists = |old: &Conflict| {
             let is_there =
                 |(_, info): &(_, InfoAnswer)| info.cluster_id[..] == old.cluster.to_bytes();
@@ -209,7 +220,8 @@ impl Watch {
         has_conflict
     }
 
-    /// Raises the alarms for these findings, and clears the others.
+    /// Raises the alarms for these findings, and clears the others. While there is a conflict, it
+    /// also makes the node refuse all calls.
     fn publish(&self, findings: &LiteMap<String, Finding>) {
         let replica = &self.cx.replica;
         let served = match replica.status.borrow().role {

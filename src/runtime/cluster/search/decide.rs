@@ -4,6 +4,20 @@
 //! The *circle* of a node is its own list of addresses, the lists of the empty nodes at those
 //! addresses, and so on. Any other peer is a *stranger*. A *founder* is a peer that takes part in
 //! the bootstrap of several initial members.
+//!
+//! A node *claims* the bootstrap by reporting that it is about to create a cluster of one, and a
+//! *rival* is another node that does so. The *contents* of a node are a fingerprint of the data
+//! that its Store holds before it has a cluster. Larger contents must not be replaced by smaller
+//! ones (R48).
+//!
+//! `Search` calls `decide` after each round of requests. The first case that applies decides:
+//!
+//! 1. A peer in the circle has a cluster: join it.
+//! 2. A stranger that has contacted this node has a cluster that fits (`follow`): join it.
+//! 3. A founder cannot bootstrap without this node: take part.
+//! 4. This node may only join, or is a learner beside possible voters: abstain.
+//! 5. A founder, a rival or a peer that may hold data is in the way: wait.
+//! 6. Otherwise lead.
 
 use std::collections::BTreeSet;
 
@@ -88,7 +102,8 @@ pub(super) fn decide(me: &Seeker, all: &[&Peer]) -> Step {
         return step;
     }
 
-    // A stranger that leaves out a peer of this node may be another deployment (R56).
+    // A founder outside the circle must list every peer of this node. Otherwise it may belong to
+    // another deployment (R56).
     let is_meant = |founder: &Peer| {
         let lists = |addr: &String| founder.list.contains(addr);
         let lists_all = circle.iter().all(|peer| lists(&peer.asked) || lists(&peer.addr))
@@ -100,7 +115,8 @@ pub(super) fn decide(me: &Seeker, all: &[&Peer]) -> Step {
         return Step::Together(founder.list.clone());
     }
 
-    // If only learners list each other, as with one `Config` for all nodes, one of them must begin.
+    // A learner leaves the bootstrap to any peer that may vote, and a silent peer may. If only
+    // learners list each other, as with one `Config` for all nodes, one of them must begin.
     let has_voters = !silent.is_empty() || circle.iter().any(|peer| !peer.is_learner);
     if me.purpose == Purpose::Join || me.is_learner && has_voters {
         return Step::Abstain;
@@ -116,7 +132,8 @@ pub(super) fn decide(me: &Seeker, all: &[&Peer]) -> Step {
     step.or_else(|| me.await_data(&peers)).unwrap_or(Step::Lead)
 }
 
-/// The step into the cluster of these peers. None if they have none.
+/// The step that joins the cluster of these peers, or refuses if they belong to two clusters. None
+/// if no peer has a cluster.
 fn the_cluster_of(peers: &[&Peer]) -> Option<Step> {
     let members = || peers.iter().filter_map(|peer| Some((&peer.place, peer.cluster()?)));
     let first = members().next()?;
@@ -131,7 +148,7 @@ fn the_cluster_of(peers: &[&Peer]) -> Option<Step> {
 }
 
 impl Seeker {
-    /// Whether an address leads to this node.
+    /// Whether this answer comes from this node itself, because a listed address leads to it.
     fn is(&self, peer: &Peer) -> bool {
         (peer.node_id, &peer.addr) == (self.node_id, &self.addr) && peer.cluster().is_none()
     }
@@ -148,8 +165,11 @@ impl Seeker {
         circle
     }
 
-    /// The step if the cluster of a node outside the circle may be that of this node (R56).
+    /// Decides whether to join the cluster of a stranger (R56). `silent` holds the addresses of the
+    /// circle that have not answered. Returns the step that joins, or a wait while a silent peer
+    /// could still show that the cluster is the wrong one. None: the stranger is ignored.
     fn follow(&self, stranger: &Peer, circle: &[&Peer], silent: &[&String]) -> Option<Step> {
+        // Only a stranger that has a cluster, and has contacted this node, counts.
         let cluster = stranger.cluster().filter(|_| self.callers.contains(&stranger.asked))?;
         let has_id = stranger.membership().is_some_and(|m| m.by_node(self.node_id).is_some());
         let is_wanted = match self.purpose {
@@ -162,12 +182,16 @@ impl Seeker {
             return Some(join);
         }
 
+        // If that cluster lacks a peer that answers in the circle, it is not the cluster of this
+        // node.
         let is_outside = |addr: &str| !stranger.has_member_at(addr);
         if circle.iter().any(|peer| is_outside(&peer.asked) && is_outside(&peer.addr)) {
             return None;
         }
 
         // The address of a member may have passed to another deployment, whose nodes start later.
+        // So a silent peer that the cluster lacks delays the join, early in the start or if the
+        // cluster has a member at this node's address.
         let is_doubtful = self.is_early || !is_outside(&self.addr);
         let Some(peer) = silent.iter().find(|addr| is_doubtful && is_outside(addr)) else {
             return Some(join);
@@ -188,7 +212,10 @@ impl Seeker {
         rivals.any(|rival| Contents::exceed(self.contents, rival.contents))
     }
 
-    /// Whether this peer waits for this node as an initial member, and no other bootstrap can end that.
+    /// Whether this peer is a founder that lists this node as an initial member, and this node has
+    /// no alternative to taking part. A node that joins has none if it expects several initial
+    /// members and the peer is in its circle. Any other node has none if the peer has larger
+    /// contents.
     fn is_needed_by(&self, peer: &Peer, is_in_circle: bool) -> bool {
         let has_no_choice = if self.purpose == Purpose::Join {
             self.expects_partners && is_in_circle
@@ -217,6 +244,8 @@ impl Seeker {
     /// Waits while another node claims the bootstrap.
     fn contend(&self, peers: &[&Peer]) -> Option<Step> {
         let rivals = peers.iter().filter(|peer| peer.state == State::Claims);
+        // `false` sorts first, so this picks a rival that this node does not outrank, if there is
+        // one. This node therefore keeps its claim below only if it outranks all rivals.
         let rival = rivals.min_by_key(|rival| (self.outranks(rival), rival.node_id))?;
         let Peer { node_id, addr, asked, .. } = rival;
         if *node_id == self.node_id {
@@ -232,17 +261,22 @@ impl Seeker {
         Some(Step::Wait { reason, claims: self.outranks(rival), founder: Some(asked.clone()) })
     }
 
-    /// The larger contents win, then the earlier claim, then the lower node id.
+    /// Whether this node keeps its claim against this rival. Larger contents win. Otherwise this
+    /// node must have claimed before it asked, and have the lower node id. So a node that has not
+    /// claimed yet gives way to an existing claim.
     fn outranks(&self, rival: &Peer) -> bool {
         let is_first = self.claims && self.node_id < rival.node_id;
         Contents::exceed(self.contents, rival.contents)
             || is_first && !Contents::exceed(rival.contents, self.contents)
     }
 
-    /// Waits for a peer that holds data, or may. This node keeps its claim, because that ends a
-    /// repeated `find_leader_info` there, and lets a `join` with larger contents take over.
+    /// Waits for a peer that holds data, or may. This node keeps its claim meanwhile, for two
+    /// reasons. The peer's program may call `find_leader_info` in a loop, which ends when it sees a
+    /// claim. And a peer in `join` that has larger contents takes the bootstrap over only from a
+    /// claim.
     fn await_data(&self, peers: &[&Peer]) -> Option<Step> {
-        // A paused peer may be about to join a cluster that lists it.
+        // A paused peer may be about to join a cluster that lists it. So the wait for it has no
+        // time limit while any of these peers has a cluster.
         let is_patient = self.is_patient || peers.iter().any(|peer| peer.cluster().is_some());
         let reason = |peer: &&Peer| {
             if peer.state == State::Paused && is_patient {

@@ -17,6 +17,10 @@
 //!
 //! A silent peer blocks nothing. If it has a cluster, there are now two, which
 //! [`super::other_clusters`] reports.
+//!
+//! `enter` calls `run`. This file sends the requests and keeps the answers and the time, and
+//! `decide` chooses the next step. A *place* is the address of one machine behind a configured
+//! name.
 
 mod decide;
 #[cfg(test)]
@@ -42,7 +46,7 @@ use decide::{Seeker, Step, decide};
 
 /// The pause between two rounds.
 const PAUSE: Duration = Duration::from_millis(50);
-/// The same, once a node has waited for [`PATIENCE`] for the same reason.
+/// The pause between two rounds, once a node has waited for `PATIENCE` for the same reason.
 const LONG_PAUSE: Duration = Duration::from_millis(500);
 /// The timeout of the first round. That round only lets an earlier claim win, so a host that drops
 /// packets must not delay it for long.
@@ -80,12 +84,13 @@ pub(super) enum Outcome {
 struct Answered {
     peer: Peer,
     at: Instant,
-    /// Since when it has been paused, or in its cluster.
+    /// When the peer last changed its cluster, or entered or left `State::Paused`.
     since: Instant,
 }
 
 struct Search<'a> {
     cx: &'a Context,
+    /// What `decide` knows about this node.
     me: Seeker,
     /// The addresses that peers have revealed.
     learned: BTreeSet<String>,
@@ -162,9 +167,13 @@ impl Search<'_> {
         // Whether the last round counts (R47): it has revealed no new address, or it has found the
         // cluster to join.
         let mut is_complete = false;
+        // For `lead`, an existing cluster is an error, unless this node has left the bootstrap to
+        // others or has waited for it.
         let mut may_join = self.me.purpose != Purpose::NewCluster;
         loop {
             self.me.is_early = began.elapsed() + PAUSE < delay;
+            // Each arm ends the search, or yields the pause before the next round. A decision from
+            // an incomplete round is not acted on: the next round follows at once.
             let pause = match self.step() {
                 Step::Join(_) | Step::Together(_) | Step::Abstain if !is_complete => Duration::ZERO,
                 Step::Join(sighting) if may_join => return Ok(Outcome::Join(sighting)),
@@ -201,20 +210,25 @@ impl Search<'_> {
         }
     }
 
+    /// Decides on the answers so far.
     fn step(&mut self) -> Step {
         let Self { me, answers, .. } = self;
         let is_awaited =
             |a: &Answered| a.peer.state == State::Paused && a.since.elapsed() < PATIENCE;
         me.is_patient = answers.values().any(is_awaited);
         let peers: Vec<&Peer> = answers.values().map(|answered| &answered.peer).collect();
+        // A rival's bootstrap would replace this node's larger contents. So this node competes for
+        // the bootstrap although it was asked to join (R48).
         if me.purpose == Purpose::Join && me.would_be_replaced(&peers) {
             me.purpose = Purpose::AnyCluster;
         }
         decide(me, &peers)
     }
 
-    /// Whether an empty peer may still decide to join a cluster that this node does not mean. That
-    /// would make it the cluster of this node, too.
+    /// Whether the bootstrap should wait because an empty peer may be about to join a stranger's
+    /// cluster, which this node has not chosen. That cluster would then be on this node's list, and
+    /// this node would join it, too. The wait ends once no peer has changed its state for two
+    /// `RECONNECT_INTERVAL`s.
     fn may_peer_follow(&self) -> bool {
         let (members, empty): (Vec<_>, Vec<_>) =
             self.answers.values().partition(|answered| answered.peer.cluster().is_some());
@@ -222,7 +236,8 @@ impl Search<'_> {
         !members.is_empty() && !empty.is_empty() && self.answers.values().any(is_recent)
     }
 
-    /// Asks every address once. Returns false if there are new ones to ask.
+    /// Asks every address once, and records the answers. Returns whether the round is complete: it
+    /// has revealed no new address, or it has found the cluster to join.
     async fn round(&mut self, limit: Duration) -> bool {
         let caller = &self.cx.caller;
         let addrs = self.addrs();
@@ -284,6 +299,8 @@ impl Search<'_> {
         let host = self.cx.host();
         let view = host.view();
         learn(&mut self.me.callers, &view.entering.met);
+        // A member of some cluster has tried to connect to this node. It counts only if others may
+        // know this node's address from an earlier run.
         let member = host.reports().callers(&view).map(|member| member.addr.clone());
         learn(&mut self.me.callers, member.filter(|_| view.is_known).as_slice());
         self.cx.others(self.me.list.iter().chain(&self.learned).chain(&self.me.callers))
@@ -294,7 +311,8 @@ impl Search<'_> {
         self.cx.host().update_view(|view| view.entering.claims = claims);
     }
 
-    /// Reports why this node waits, and returns the pause before the next round.
+    /// Sets or withdraws the claim, reports why this node waits, and returns the pause before the
+    /// next round.
     fn wait(&mut self, reason: &str, claims: bool) -> Duration {
         self.set_claim(claims);
         let replica = &self.cx.replica;

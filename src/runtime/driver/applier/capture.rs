@@ -1,6 +1,11 @@
 //! Writes a [`Capture`], a point-in-time view of the Store, to a snapshot file while applies
 //! continue.
 //!
+//! The apply task takes the view, acquires the replica's `SnapshotSlot`, and calls
+//! `SlotGuard::write` on a blocking thread. That writes the file, has the Store check it, and
+//! stores the result in a `Pending`. Dropping the `Pending` posts the result to the node, so no
+//! path can forget to report. To cancel a snapshot is to take its `Pending` out of the slot.
+//!
 //! Invariants:
 //! - each capture produces exactly one `SnapshotEvent::Built` or `Failed`, even if the view or the
 //!   disk fails or hangs, something panics, or the runtime never runs the write;
@@ -193,6 +198,7 @@ impl SlotGuard {
         };
         let written = catch_unwind(AssertUnwindSafe(write));
 
+        // A panic, or any error that is not one of the disk, is the fault of the Store.
         let has_store_failed = !matches!(written, Ok(Ok(_) | Err(Error::Storage(_))));
         replica.capture_failed.store(has_store_failed, Relaxed);
         let written = match written {
@@ -292,6 +298,7 @@ pub(crate) fn write_view(
         viewed.map_err(Error::Fatal)?;
     }
     flushed?;
+    // This fails if the snapshot was cancelled after its last write.
     (file.throttle)(0)?;
     Ok(file.writer)
 }

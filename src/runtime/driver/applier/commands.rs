@@ -1,4 +1,12 @@
 //! Gives committed entries to the Store in batches, and answers their proposers.
+//!
+//! The apply task calls `Task::apply` for each `Job::Apply`. In the plain case, that makes one call
+//! of the Store for each batch, sends the replies, and posts the applied index to the node.
+//!
+//! The calls of `self.failures` handle the exceptions. A *note* is a marker file from which the
+//! next run learns where the Store has failed. A *withheld* command is not run, because the
+//! operator skips it or it fits on no disk. The commands of a *split* entry go to the Store one at
+//! a time. The *digests* are hashes of the replies, which the replicas compare (R33).
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -84,7 +92,8 @@ impl<S: Store> Task<S> {
         let mut batch = Batch::new(entries, &self.failures.skips().whole, self.applied, group)?;
         let first = entries.first().map_or(batch.last, |first| first.index);
         let exceptions = self.failures.mark_exceptions(&mut batch, first, &*self.store);
-        // The braces move the whole batch, so its borrow of `entries` ends with `proposals`.
+        // `counts` has one element for each entry. The braces move the whole batch, so its borrow
+        // of `entries` ends with `proposals`.
         let Batch { mut proposals, counts, last, bytes } = { batch };
         self.set_room(first, &mut proposals);
 
@@ -162,7 +171,8 @@ impl<S: Store> Task<S> {
 
     /// Tells a database how much of its disk these commands may use.
     fn set_room(&self, index: Index, batch: &mut [Command<'_>]) {
-        // The view of a comparison would keep a delete from freeing space.
+        // A comparison of the replicas holds a view of the old state, which would keep a delete
+        // from freeing space. So the comparison is cancelled.
         if self.digests.is_running()
             && self.shared.disk.room().is_some_and(FreeSpace::is_low)
             && batch.iter().any(|command| self.frees_space(command))
@@ -208,7 +218,9 @@ impl<S: Store> Task<S> {
         #[cfg(feature = "sqlite")]
         self.shared.settle_hang()?;
 
-        // A lack of space is the only failure after which a call is repeated (R58).
+        // A lack of space is the only failure after which a call is repeated (R58). The Store stops
+        // at the command that fails, so the error is the last answer, and `rest` begins with that
+        // command.
         if let Ok(answers) = &mut answers
             && let Some((Err(error), before)) = answers.split_last()
             && let Some(&OutOfSpace { needed, position, .. }) = lack_in(&*self.store, error)

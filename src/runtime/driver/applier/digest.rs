@@ -1,5 +1,11 @@
 //! Computes the digest of the Store's state on a blocking thread, while applies continue (R33).
 //!
+//! The replicas compare their states by these digests. In each *round* of a comparison, every node
+//! gives its apply task a `Job::Digest` at the same index. The task asks the Store for a *view*, an
+//! unchanging picture of the state, and hashes that in the background. A *turn* is a permit for a
+//! view, where the node limits their number. `Digested::Superseded` leaves this replica out of the
+//! round without blaming it.
+//!
 //! Invariants:
 //! - each `Job::Digest` produces exactly one `ComparisonEvent::Digested`, unless its view hangs;
 //! - a new job cancels the previous one. Views that hang hold at most [`MAX_RUNNING`] threads;
@@ -29,6 +35,7 @@ use crate::store::Store;
 use crate::store::digest::{CANCELS_IN_PLACE, DigestView};
 use crate::types::digest::RoundId;
 
+/// The most digests that run at once, including cancelled ones whose views hang.
 const MAX_RUNNING: usize = 3;
 /// A replica that gets no turn for its view in this time is left out of the comparison.
 const MAX_WAIT: std::time::Duration = std::time::Duration::from_millis(500);
@@ -67,7 +74,8 @@ impl<S: Store> Task<S> {
             return report(&self.shared.replica, round, Digested::Declined);
         }
 
-        // The view must be of this index, so commands wait meanwhile.
+        // The view must be of this index, so commands wait meanwhile. A Store without a limit on
+        // its views needs no turn, and the future is then ready at once.
         let turn = OptionFuture::from(self.view_turns().map(Semaphore::acquire_owned));
         let Some(turn) = clock::timeout(MAX_WAIT, turn).await else {
             // A busy node is no fault of this replica.
@@ -115,6 +123,8 @@ impl<S: Store> Task<S> {
             is_slow && (has_newer_term || shared.queue.is_closed())
         };
         let is_cancelled = Box::new(is_outdated.clone());
+        // A Store that hashes its state in place checks `is_cancelled` through this task-local
+        // value.
         let call = self.read_state(is_slow, |store| {
             CANCELS_IN_PLACE.scope(is_cancelled, store.digest()).boxed()
         });

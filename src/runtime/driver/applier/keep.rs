@@ -1,5 +1,8 @@
 //! Keeps the state as a backup, before the snapshot of a member that differs replaces it (R49).
 //!
+//! The comparison of the replicas may be wrong about which side is right, so the old state must not
+//! be lost. The node sends `Job::Keep`, and accepts the snapshot only after a report of success.
+//!
 //! Invariant: each `Job::Keep` produces exactly one `ComparisonEvent::Kept`, unless the Store's view hangs.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -39,6 +42,8 @@ impl<S: Store> Task<S> {
             let kept =
                 captured.and_then(|capture| catch_unwind(AssertUnwindSafe(|| write(capture))));
 
+            // The Store itself has failed if there was space, and the error is not one of the disk.
+            // `groups::survey` reads `unkept_at` to find such replicas.
             let is_damaged = has_space && !matches!(kept, Ok(Ok(_) | Err(Error::Storage(_))));
             replica.unkept_at.store(if is_damaged { position.index } else { 0 }, Relaxed);
 

@@ -70,7 +70,7 @@ use slow_calls::SlowCallMonitor;
 /// The task yields to its runtime after this many proposals and queries.
 const WORK_PER_TURN: usize = 4096;
 
-/// The initial state of the apply task.
+/// What the apply task starts from: the Store's position, and what earlier runs have recorded.
 #[derive(Debug)]
 pub(crate) struct Origin {
     /// The Store holds everything up to this index.
@@ -121,9 +121,11 @@ impl Origin {
 pub(crate) struct Applier {
     replica: Arc<ReplicaHandle>,
     snapshots: SnapshotDir,
+    /// Measures the free space for a durable Store.
     disk: StoreDisk,
     queue: ApplyQueue,
     slow_calls: SlowCallMonitor,
+    /// Holds the one snapshot that is being written.
     slot: Arc<SnapshotSlot>,
     /// Whether the task shares its threads with those of other groups.
     is_pooled: AtomicBool,
@@ -234,6 +236,7 @@ impl Applier {
             self.queue.unattended_since().filter(|_| !self.is_pooled.load(Ordering::Relaxed));
         self.slow_calls.check_progress(waits_since);
         self.slot.check_progress();
+        // An apply that waits for a query whose caller still waits is no hang (R39).
         if self.replica.loans.is_in_time(|| self.slow_calls.elapsed().unwrap_or(Duration::MAX)) {
             self.replica.inbox.complete(Event::Store(StoreEvent::Lent));
         }
@@ -294,6 +297,7 @@ async fn supervise<S: Store>(mut task: Task<S>, mut exit: ExitGuard) -> Option<S
     while task.writes.join_next().await.is_some() {}
 
     exit.finished = true;
+    // After a failure, the Store is dropped and not returned.
     ran.ok()?;
     Arc::try_unwrap(task.store).map_err(|_| fatal.report(still_shared())).ok()
 }
@@ -314,6 +318,7 @@ struct Task<S> {
     queries: JoinSet<()>,
     /// Background file operations, such as writing a snapshot.
     writes: JoinSet<()>,
+    /// Cancels the digests of the state that run in the background.
     digests: digest::Latest,
     /// How long the last queries have kept a waiting apply from the Store. It counts as a part of
     /// that batch, because it also lowers the rate of commands (R69).

@@ -1,5 +1,9 @@
 //! Runs the blocking Stores of a node's many groups on shared threads.
 //!
+//! A single Store that blocks gets a thread of its own, but thousands of them cannot. So this is a
+//! small executor. It runs `MAX_POLLS` polls at once. A poll that has become slow no longer counts,
+//! so a few Stores that hang do not stop the others.
+//!
 //! A thread polls one apply task at a time, with the timers and tasks of the user's runtime. A task
 //! that waits has no thread. Invariants:
 //! - Tasks are polled in the order in which they were woken.
@@ -68,10 +72,12 @@ pub(crate) struct Pool {
 
 #[derive(Default)]
 struct State {
+    /// The tasks that were woken and wait for a thread, each with its future.
     ready: VecDeque<(Arc<Task>, Work)>,
     /// When each running poll has begun, oldest first.
     polls: Vec<Instant>,
     threads: usize,
+    /// The number of tasks that exist, whether they run or wait.
     tasks: usize,
 }
 
@@ -114,6 +120,7 @@ impl Pool {
         let idle_since = Instant::now();
         let mut state = lock(&self.state);
         loop {
+            // This thread is not needed if another one is idle, too.
             let is_spare = state.threads > state.polls.len() + 1 && idle_since.elapsed() >= LINGER;
             if state.ready.is_empty() && (state.tasks == 0 || is_spare) {
                 state.threads -= 1;

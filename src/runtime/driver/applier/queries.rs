@@ -65,6 +65,7 @@ impl<S: Store> Reader<'_, S> {
             return reply.send(Ok(Applied { index, data: Vec::new() }));
         };
         let replica = &self.shared.replica;
+        // Under overload, a query that has waited for half of its timeout (`halfway`) is refused.
         if let Err(refusal) = replica.admit_query(halfway) {
             return reply.send(Err(refusal));
         }
@@ -77,7 +78,9 @@ impl<S: Store> Reader<'_, S> {
         // A no-op waker is enough: the next poll registers the real waker.
         let mut context = std::task::Context::from_waker(std::task::Waker::noop());
         if let Poll::Ready(answer) = call.as_mut().poll(&mut context) {
-            // Only such queries form a queue here. Those that await run side by side.
+            // If the caller has given up meanwhile, the Store may be overloaded with queries (R70).
+            // Only queries that finish in one poll are counted, because only they wait for each
+            // other. Queries that await run side by side.
             if reply.is_closed() {
                 replica.shedding.outlived(halfway);
             }

@@ -40,6 +40,7 @@ struct Call {
 /// Tracks the current call of the Store.
 #[derive(Debug)]
 pub(crate) struct SlowCallMonitor {
+    /// A call that takes longer than this is slow.
     slow: Duration,
     logger: Logger,
     /// How many commands of the current batch the Store has begun.
@@ -114,6 +115,8 @@ impl SlowCallMonitor {
         }
 
         let further = u32::try_from(call.proposals.saturating_sub(1)).unwrap_or(u32::MAX);
+        // `begun` stays 0 if the Store takes the whole batch in one call. A batch of 101 commands
+        // then counts as making progress for one second.
         begun == 0 && call.started.elapsed() < ALLOWANCE * further
     }
 

@@ -4,6 +4,9 @@
 //! runtime. The thread is not from that runtime's blocking pool, where a Store that hangs would
 //! prevent the program from exiting. It may outlive the runtime, whose timers then panic, so the
 //! apply task waits only with `reply::clock`.
+//!
+//! `holds` is a value, usually the sender of a channel, whose drop tells the node that the Store is
+//! gone. The node counts as ended only then, so it must always be dropped after the Store.
 
 use std::future::poll_fn;
 use std::pin::pin;

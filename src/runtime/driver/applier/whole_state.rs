@@ -1,4 +1,9 @@
 //! The jobs of the apply task that concern the whole state: capture it, sync it, restore it.
+//!
+//! - `capture` takes a *view*, an unchanging picture of the state, and writes it as a snapshot
+//!   file.
+//! - `sync` has a durable Store make its own state durable, which replaces a snapshot.
+//! - `install` restores a snapshot file, and `replace` restores a backup that a log entry names.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -53,12 +58,15 @@ impl<S: Store> Task<S> {
         let Applier { replica, disk, slot, slow_calls, .. } = &*self.shared;
         let ticket = lock(&slot.ticket).take();
         let is_slow = self.is_slow_to_read();
+        // A slow capture would block the writes of a leader, so it is declined if the node allows
+        // that (R41).
         if is_slow && may_decline && replica.snapshot_handover.load(Ordering::Relaxed) {
             return replica.inbox.complete(Event::Snapshot(SnapshotEvent::CaptureDeclined));
         }
 
         let turns = self.view_turns().unwrap_or_else(|| replica.host.rates.capture_turns.clone());
         let Some(turn) = Ticket::redeem(ticket, &turns) else { return self.await_turn(turns) };
+        // If an earlier snapshot is still being written, `acquire` has reported the failure.
         let Some(guard) = slot.acquire(position, replica, turn) else { return };
         // A database may need disk space even to create a view.
         if let Some(reason) = disk.lack() {
@@ -162,6 +170,8 @@ impl<S: Store> Task<S> {
         Ok(Ok(check_sync(index, synced)?))
     }
 
+    /// Records in the snapshot directory that the Store itself holds the state, and then tells the
+    /// node that it may compact the log.
     fn report_sync(&mut self, position: Position) {
         self.in_background(move |dir, replica| match dir.mark_in_store() {
             Ok(()) => replica.inbox.complete(Event::Snapshot(SnapshotEvent::Synced { position })),
@@ -219,6 +229,8 @@ impl<S: Store> Task<S> {
     /// Applies the entry at `index`, which replaces the state by a backup, unless that entry is
     /// skipped.
     pub(super) async fn replace(&mut self, index: Index, backup: BackupId) -> Result<()> {
+        // `true`: the entry can only be skipped whole. `settle` returns false if a newer snapshot
+        // is queued, which makes the entry needless.
         if self.failures.skips().concerns(index) && !self.failures.settle(index, true).await? {
             return Ok(());
         }

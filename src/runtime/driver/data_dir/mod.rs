@@ -1,5 +1,10 @@
 //! Reads a data directory into the boot record of a node, and writes the records of a bootstrap.
 //!
+//! A start calls `Opened::read`, then `check` with the Store's applied index, and `count`. An empty
+//! directory then gets a cluster through `agree` and `bootstrap`, or through `belong` after a join.
+//! Last, `into_boot` yields the `Boot` from which the node is built. The *boot counter* is the
+//! number of starts of the directory, by which peers detect an older copy of it.
+//!
 //! Every call blocks on the disk; the caller keeps it off the runtimes. Invariants:
 //! - nothing is written before it is certain that the node can start on what is there;
 //! - the identity of a member is durable before anything is sent in its name, and its boot counter
@@ -95,7 +100,8 @@ impl Opened {
         Ok(opened)
     }
 
-    /// Reads the directory, and checks that it is this node's.
+    /// Reads the directory, and checks that it is this node's. An empty directory gets a new
+    /// identity. The boot counter is raised only in memory, until `count` writes it.
     ///
     /// # Errors
     /// Those of the log; `DataDir` when it belongs to another node.
@@ -184,7 +190,8 @@ impl Opened {
         self.first.unwrap_or(self.identity.incarnation)
     }
 
-    /// Makes the new boot counter durable. Only then may the node send messages.
+    /// Writes the identity, which makes the new boot counter durable. Only then may the node send
+    /// messages.
     ///
     /// # Errors
     /// Those of the log.
@@ -263,6 +270,7 @@ impl Opened {
     /// # Errors
     /// `DataDir` when the record does not decode.
     pub(crate) fn agreed(&self) -> Result<Option<Membership>> {
+        // `agree` stores the record with the index 0. The caller gets it with its real index.
         let agreed = self.record()?.filter(|m| m.index < BOOTSTRAP.index);
         Ok(agreed.map(|m| Membership { index: BOOTSTRAP.index, ..m }))
     }
@@ -274,6 +282,7 @@ impl Opened {
     /// Those of the log.
     pub(crate) fn agree(&mut self, record: Option<&Membership>) -> Result<()> {
         let agreed = record.map(|record| Membership { index: 0, ..record.clone() }.encode());
+        // Empty bytes erase the stored record.
         let membership = Some(agreed.unwrap_or_default());
         let batch = LogBatch { membership: membership.clone(), ..LogBatch::default() };
         self.storage.log.append(&[batch])?;
@@ -298,8 +307,9 @@ impl Opened {
         Ok(self.record()?.filter(|m| m.index >= BOOTSTRAP.index))
     }
 
-    /// The effective applied index of a Store. If the Store is behind the start of the log but no
-    /// entry in that gap holds a command, it counts as having reached the start of the log.
+    /// The effective applied index of a Store; None for a Store in memory. If the Store is behind
+    /// the start of the log but no entry in that gap holds a command, it counts as having reached
+    /// the start of the log.
     fn held(&self, store_applied: Option<Index>) -> Result<Option<Index>> {
         let Some(applied) = store_applied else { return Ok(None) };
         let begin = self.recovered.compacted.index;

@@ -137,7 +137,9 @@ impl EventLoop {
 
             let mut wrote_log = false;
             // A write that finishes on this thread is reported within the same turn. The report may
-            // commit entries and so cause further work, which is why this is a loop.
+            // commit entries and so cause further work, which is why this is a loop. A log that
+            // keeps nothing has finished its batch already, so `start_work` waits until that is
+            // reported.
             while self.discarded.is_some() || self.start_work(wrote_log).await? {
                 // The write may concern any group, and only a whole turn steps all groups.
                 #[cfg(feature = "groups")]
@@ -153,6 +155,7 @@ impl EventLoop {
                 wrote_log = true;
             }
 
+            // The progress of the Store wakes the loop only if commands wait for it.
             self.handle.inbox.await_store(self.replica.node().awaits_store());
             // Answering a request does not wake the loop, so a graceful stop notices that the last
             // one has finished only at the replica's next deadline.
@@ -371,6 +374,7 @@ impl EventLoop {
         let view = self.handle.view();
         let cluster = view.cluster().zip(view.membership.as_ref());
         if cluster.is_some_and(|((_, own_id), membership)| membership.was_removed(own_id)) {
+            // This node was removed. `leave::end_when_removed` stops it once its peers know that.
             self.handle.host.departure.notify_one();
         }
         if let Some(peers) = view.peers() {

@@ -22,6 +22,7 @@ pub(super) struct Timer {
     /// The deadline of the last poll. Most turns have the same deadline as the previous turn, and
     /// `gate` then skips the poll unless the timer has fired.
     deadline: Uptime,
+    /// Lets a poll through only after the timer has woken the task, or after `Gate::open`.
     gate: Gate,
 }
 

@@ -3,6 +3,10 @@
 //!
 //! Queued bytes count as written, so that a fast leader never accepts more than fits while a write
 //! is in progress. Writes of other programs are noticed at the next poll.
+//!
+//! Suppose a poll finds 200 MB free, and 30 MB are then queued. The estimate is 170 MB. If the next
+//! poll finds 180 MB after 20 MB of them were written, the estimate stays at 170 MB. `LogQueue`
+//! owns the `Gauge`, does the polls, and posts the estimates that the methods return to the node.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -38,12 +42,15 @@ pub(super) struct Gauge {
     since: u64,
     /// The bytes of the write in progress, which the next poll will include.
     taken: u64,
+    /// The estimate that the node was last given.
     reported: FreeSpace,
     /// Whether a Store writes to the log's disk, too. A Store has no preallocated space, so an
     /// idle log is then polled as often as a busy one.
     shared: bool,
+    /// Whether the process had no free file descriptor at the last check.
     out_of_files: bool,
-    /// In the simulator, real time causes no poll. A task does, by the simulated clock.
+    /// In the simulator, the passing of real time makes no poll due. A task polls instead, by the
+    /// simulated clock.
     is_simulated: bool,
 }
 

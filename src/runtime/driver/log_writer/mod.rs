@@ -1,8 +1,23 @@
-//! The log thread. It owns the log, and writes everything that is queued with one sync (group
-//! commit), or with several if the queue is large.
+//! Queues the work for the log, and decides which thread writes it.
 //!
-//! If the disk is fast and nothing else is waiting, the event loop does the write inline. On a
-//! follower this saves two thread switches, which dominate the latency of a single client.
+//! A sync of the disk is slow, so the event loop normally does not wait for one. It adds jobs to
+//! the `LogQueue`, and calls `LogQueue::wake` at the end of its turn. The log thread then takes
+//! everything that is queued, and writes it with one sync (group commit), or with several if the
+//! queue is large. `Writer` does the writing, and posts `Event::Persisted` to the inbox. If the
+//! batches 7, 8 and 9 are queued during one sync, they share the next, and one `Persisted` with the
+//! number 9 reports all three.
+//!
+//! If the disk is fast and nothing else is waiting, the event loop does the write *inline*, on its
+//! own thread (`LogQueue::write_inline`). On a follower this saves two thread switches, which
+//! dominate the latency of a single client. But the node handles no messages meanwhile, so a slow
+//! write suspends inline writes for a while.
+//!
+//! There are two locks. `state` guards the queue, and is never held during IO. `writer` guards the
+//! log, and is held by whichever thread writes.
+//!
+//! The log thread also *polls* (measures) the free disk space, and reports it to the node. `gauge`
+//! estimates the free space between two polls.
+//!
 //! Invariants:
 //! - batches reach the log in the order in which they were queued, and the inbox gets `Persisted`
 //!   with the last number of each synced group, whichever thread wrote it;
@@ -10,10 +25,8 @@
 //!   on the log thread;
 //! - after an error nothing more is written, and the node stops (R5). Only a write that found no
 //!   descriptor or no space for a new file is retried, because it has changed nothing;
-//! - the queue is bounded: proposals by their permits, appends of a leader by `max_apply_lag`
-//!   (R19).
-//!
-//! It also reports the free disk space to the node ([`gauge`]).
+//! - the queue is bounded, although not here: admission limits the proposals, and
+//!   `Config::max_apply_lag` limits the appends that a follower accepts (R19).
 
 mod gauge;
 mod retry;
@@ -49,27 +62,30 @@ use crate::types::{Entry, Index, Position};
 /// Work for the log.
 #[derive(Debug)]
 enum Job {
-    Append {
-        number: u64,
-        batch: Batch,
-        cost: usize,
-    },
+    /// Writes a batch. `number` is what `Persisted` reports, and `cost` is the result of `cost`.
+    Append { number: u64, batch: Batch, cost: usize },
+    /// Drops the entries up to this position.
     Compact(Position),
+    /// Tells the log that later batches may need this protocol version.
     UseProtocol(u32),
+    /// Reads the entries from this index on, which the node no longer has in memory.
     Read(Index),
+    /// Returns a check for each file of the log, for the background verification (`scrub`).
     FileChecks(oneshot::Sender<FileChecks>),
+    /// Repairs the damaged file with this id.
     Repair(u64),
+    /// Work of the hosted groups.
     #[cfg(feature = "groups")]
     Shared(shared::Job),
 }
 
-/// The result of [`LogStorage::file_checks`].
+/// The result of `LogStorage::file_checks`: the id of each file, and the check that reads it.
 pub(super) type FileChecks = Vec<(u64, Box<dyn FileCheck>)>;
 
 /// How the log is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Close {
-    /// Writes what is queued, then seals.
+    /// Writes what is queued, and then *seals* the log: marks it as cleanly closed.
     Seal,
     /// Drops what is queued and does not seal, as after a crash.
     Abandon,
@@ -85,7 +101,7 @@ const MAX_BACKOFF: Duration = Duration::from_secs(60);
 /// A write that is faster than this did not wait for a disk.
 const INSTANT: Duration = Duration::from_micros(20);
 /// From this many queued bytes on, the log thread writes: under load, the event loop has other
-/// work.
+/// work. A job that must never run inline is queued as if it had this size.
 const MAX_INLINE_BYTES: usize = 64 << 10;
 /// The pause before a write that could not get a file is retried.
 const RETRY: Duration = Duration::from_millis(200);
@@ -93,10 +109,11 @@ const RETRY: Duration = Duration::from_millis(200);
 #[derive(Debug, Default)]
 struct State {
     jobs: Vec<Job>,
+    /// The request to close the log. From then on, new jobs are dropped.
     close: Option<Close>,
     /// Jobs are queued, but the log thread has not been woken yet.
     asleep: bool,
-    /// A write is in progress; no other may start before it is done.
+    /// A write or a poll of the free space is in progress, so the event loop must not write inline.
     writing: bool,
     /// The last write could not get a file, and the log thread has to retry it.
     retries: bool,
@@ -108,11 +125,14 @@ struct State {
     took: Duration,
     /// See [`LogStorage::is_in_memory`].
     in_memory: bool,
+    /// Until when inline writes are suspended, after a slow write.
     slow_until: Option<Instant>,
+    /// The length of the last such suspension.
     backoff: Duration,
     /// An empty buffer that is reused for the next jobs.
     spare: Vec<Job>,
-    /// The list of entries of a batch that is written.
+    /// The emptied list of entries of a written batch, which `append` returns to the node for
+    /// reuse.
     spare_entries: Spare<Entry>,
     gauge: Gauge,
 }
@@ -121,6 +141,7 @@ impl State {
     #[inline]
     fn push(&mut self, job: Job, bytes: usize) {
         if self.close.is_none() {
+            // Only the first job of an empty queue needs a wake-up. Later jobs are taken with it.
             self.asleep |= self.jobs.is_empty();
             self.bytes += bytes;
             self.jobs.push(job);
@@ -144,6 +165,8 @@ impl State {
             return false;
         }
         let slow = || self.slow_until.is_some_and(|until| until > Instant::now());
+        // A write that does not wait for a disk costs the loop nothing, and is always allowed. Any
+        // other write needs an idle loop, and no recent slow write.
         self.in_memory || self.took < INSTANT || (idle && !slow())
     }
 
@@ -158,6 +181,9 @@ impl State {
         self.took = took;
         if took > SLOW {
             let now = Instant::now();
+            // A slow write counts as a repetition until ten times the last suspension has passed
+            // since that ended. Repetitions suspend inline writes for 2 s, 4 s, 8 s and so on.
+            // After a longer calm, the suspension is 1 s again.
             let again = self.slow_until.is_some_and(|until| now < until + 10 * self.backoff);
             self.backoff = if again { MAX_BACKOFF.min(2 * self.backoff) } else { MIN_BACKOFF };
             self.slow_until = Some(now + self.backoff);
@@ -174,11 +200,12 @@ pub(crate) struct LogQueue {
     local: bool,
     /// Whether a write takes no time worth measuring. See [`LogStorage::is_in_memory`].
     pub(super) in_memory: bool,
-    /// Whether the log needs no job at all. See [`LogStorage::is_void`].
+    /// Whether the log keeps nothing, so that no job is queued at all (`LogStorage::is_void`).
     pub(super) is_void: bool,
     /// In the simulator the event loop does every write, and the log thread only closes the log.
     inline_only: bool,
     replica: Arc<ReplicaHandle>,
+    /// Measures the other disks and the file descriptors at each poll.
     monitor: Option<Monitor>,
     /// None once the log thread has ended.
     writer: Mutex<Option<Writer>>,
@@ -194,10 +221,12 @@ impl LogQueue {
     ) -> Self {
         let config = &replica.config;
         let has_store = monitor.as_ref().is_some_and(Monitor::watches_store);
+        // A durable Store writes to a disk, too, so the log's files must leave the reserve free.
         if has_store {
             log.leave_free(config.disk_reserve);
             // The first poll may come after the first commands, such as a migration.
             if let Some(monitor) = &monitor {
+                // `None`: no lack of file descriptors is known.
                 monitor.report(None);
             }
         }
@@ -206,6 +235,7 @@ impl LogQueue {
         let in_memory = log.is_in_memory();
         let is_void = log.is_void();
         let state = Mutex::new(State {
+            // The speed of the disk is unknown, so the first write must not count as instant.
             took: SLOW,
             in_memory,
             backoff: MIN_BACKOFF,
@@ -227,6 +257,8 @@ impl LogQueue {
         let batch = batch.into();
         let cost = cost(&batch);
         let mut state = self.lock();
+        // `room` is Some if this batch takes the estimated free space to another level, such as
+        // low.
         let room = state.gauge.queued(volume(&batch.entries, cost));
         let spare = state.spare_entries.take();
         state.push(Job::Append { number, batch, cost }, cost);
@@ -287,6 +319,8 @@ impl LogQueue {
     pub(crate) fn write_inline(&self, idle: bool) -> Result<bool, Error> {
         let jobs = {
             let mut state = self.lock();
+            // The simulator writes everything inline. Otherwise the log must allow inline writes,
+            // and the present state must, too.
             let must = self.inline_only && !state.jobs.is_empty() && state.close.is_none();
             if !(must || self.local && state.can_write_inline(idle)) {
                 return Ok(false);
@@ -304,7 +338,9 @@ impl LogQueue {
         self.lock().inline_since.is_some_and(|since| since.elapsed() > limit)
     }
 
-    /// Writes these jobs on the caller's thread, and polls the free space if that is due.
+    /// Writes these jobs on the caller's thread, and polls the free space if that is due. It also
+    /// returns `Ok` if the log could not get a file: the log thread then retries the write. Any
+    /// other error closes the queue.
     fn write(&self, mut jobs: Vec<Job>) -> Result<(), Error> {
         let (retried, is_due) = {
             let state = self.lock();
@@ -320,6 +356,7 @@ impl LogQueue {
                 if let Some(took) = took {
                     timing.record(took);
                 }
+                // None: no poll was due. `Some(None)`: the log does not know its free space.
                 let found =
                     is_due.then(|| room(&mut *writer.log, &self.replica.host)).transpose()?;
                 Ok((took, found, writer.spare.take()))
@@ -334,6 +371,7 @@ impl LogQueue {
                 state.retries = false;
                 let room = found.and_then(|found| state.gauge.record_poll(found));
                 drop(state);
+                // After a retry has succeeded, the report clears the alarm about file descriptors.
                 if is_due || retried {
                     self.measure();
                 }
@@ -373,20 +411,22 @@ impl LogQueue {
         Ok(())
     }
 
-    /// Reports the resources besides the log. This must come before the log's own report: when the
-    /// node learns that its log lacks space, it asks the Store for a sync, unless it knows that the
-    /// disk of the Store is full.
+    /// Has the `Monitor` report the other disks and the file descriptors. This must come before the
+    /// report of the log's own space: when the node learns that its log lacks space, it asks the
+    /// Store for a sync, unless it knows that the disk of the Store is full.
     fn measure(&self) {
         let Some(monitor) = &self.monitor else { return };
         // A log in memory needs no descriptors.
         let has_files = self.lock().gauge.has_disk();
         let lack = has_files.then(vfs::check_descriptors).and_then(Result::err);
+        // The descriptors have just run out. Wake the log thread, so that it polls more often.
         if self.lock().gauge.set_out_of_files(lack.is_some()) {
             self.wake.notify_one();
         }
         monitor.report(lack.map(|error| error.to_string()));
     }
 
+    /// Posts a new estimate of the log's free space to the node. None: there is nothing to report.
     fn report(&self, room: Option<FreeSpace>) {
         let Some(room) = room else { return };
         self.replica.inbox.complete(Event::Disk(DiskEvent::FreeSpace(room)));
@@ -413,6 +453,8 @@ impl LogQueue {
     /// with the last jobs.
     fn wait(&self) -> Result<(Vec<Job>, Option<Close>), Error> {
         let mut state = self.lock();
+        // Sleep until there are jobs, a request to close, or a write to retry. In the simulator,
+        // jobs are left to the event loop.
         while (state.jobs.is_empty() || self.inline_only) && state.close.is_none() && !state.retries
         {
             let Some(pause) = state.gauge.pause() else {
@@ -429,6 +471,7 @@ impl LogQueue {
             }
         }
 
+        // Pause before the retry, unless the log is closed meanwhile.
         if state.retries {
             let waited = self.wake.wait_timeout_while(state, RETRY, |state| state.close.is_none());
             state = waited.unwrap_or_else(PoisonError::into_inner).0;
@@ -445,13 +488,15 @@ impl LogQueue {
     }
 }
 
-/// The weight of a batch in bytes. A reset counts as large, because it removes files.
+/// The bytes of a batch's commands, as they count towards `MAX_INLINE_BYTES` and the size of one
+/// write. A batch that resets the log removes files, so it counts as too large for the event loop.
 fn cost(batch: &Batch) -> usize {
     let entries: usize = batch.entries.iter().map(|e| e.data.len()).sum();
     entries + if batch.resets() { MAX_INLINE_BYTES } else { 0 }
 }
 
-/// The approximate size of a batch on disk, including the overhead of entries and records.
+/// The approximate size on disk of a batch with these entries and this `cost`, for the estimate of
+/// the free space. It allows 32 bytes of overhead for each entry, and 128 for the batch.
 fn volume(entries: &[Entry], cost: usize) -> u64 {
     let contexts: usize = entries.iter().map(|e| e.context.len()).sum();
     (cost + contexts + 32 * entries.len() + 128) as u64
@@ -489,6 +534,7 @@ async fn poll_simulated(queue: std::sync::Weak<LogQueue>) {
     }
 }
 
+/// The loop of the log thread. Returns when the queue is closed, or the log has failed.
 fn run(queue: &LogQueue) -> Result<(), Error> {
     loop {
         let (jobs, close) = queue.wait()?;

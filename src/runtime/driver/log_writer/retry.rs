@@ -1,4 +1,8 @@
 //! Postpones a write for which the log could not get a file (R5), and reports the cause.
+//!
+//! A new file of the log needs a file descriptor and disk space. If either is lacking, the write
+//! has changed nothing, so the node need not stop. `LogQueue::write` calls `retry_later`, and the
+//! log thread repeats the write after a pause, until it succeeds.
 
 use std::mem;
 
@@ -19,8 +23,8 @@ impl LogQueue {
                 monitor.report(Some(error.to_string()));
             }
         } else {
-            // The disk counts as full whatever its free space, because no write can pass this
-            // write.
+            // Report 0 free bytes, whatever the disk has: no later write can overtake the failed
+            // one, so the node must treat the disk as full.
             let room = state.gauge.record_poll(Some(0));
             drop(state);
             if is_first {

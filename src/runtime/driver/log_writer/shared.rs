@@ -1,5 +1,8 @@
 //! The jobs of the log that belong to hosted groups. Their records share the write and the sync of
 //! whatever else is queued.
+//!
+//! With many groups, all replicas of a node write to one *shared log*. The event loop queues their
+//! records with `push_shared`, and the `Writer` collects them in a `Part` until its next write.
 
 use std::fmt;
 

@@ -1,5 +1,7 @@
 //! Runs the jobs of the log in order, with as few syncs as possible.
 //!
+//! `LogQueue` calls `Writer::write`, on the log thread or on that of the event loop.
+//!
 //! Invariant: a job that fails stays first in the queue, so that a retry skips and repeats nothing.
 
 use std::collections::VecDeque;
@@ -117,6 +119,8 @@ impl Writer {
         let read = self.log.read_back(from);
         let inbox = self.inbox.clone();
         let work = move || {
+            // A log that cannot read entries back returns no function, and the result is then
+            // empty.
             let entries = read.map_or(Ok(Vec::new()), contained);
             inbox.complete(Event::LogRead(from, entries.map_err(|error| error.to_string())));
         };

@@ -14,6 +14,7 @@ use crate::status::comparison::Replicas;
 use crate::status::{Level, MemberStatus, Role, Status, StoreState};
 use crate::types::NodeId;
 
+/// The value of `raftline_health` for an unavailable node.
 pub(super) const UNAVAILABLE: u8 = 3;
 
 /// A gauge's name, its help text, and the function that computes its value from the status.
@@ -79,6 +80,8 @@ impl Gauges {
         }
     }
 
+    /// Sets the gauges. `Driver::monitor` calls it once per election timeout. `requests` and
+    /// `bytes` describe the pending calls, and `key_age` is the age of the oldest idempotency key.
     pub(crate) fn show(
         &mut self,
         status: &Status,

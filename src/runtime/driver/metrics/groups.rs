@@ -1,5 +1,8 @@
 //! Exports the counts of a node with many groups. Their metrics are sums by kind. None has a label for
 //! each group: thousands of them would make a scrape hundreds of megabytes.
+//!
+//! A *kind* is a sort of group that the program has registered. Each running replica holds a
+//! `Share`, through which the event loop keeps the `KindCounts` of its kind current.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -23,7 +26,9 @@ pub(crate) struct Counts {
     pub(crate) replicas: AtomicU64,
     pub(crate) awake: AtomicU64,
     pub(crate) log_bytes: AtomicU64,
+    /// The part of the shared log that a start needs.
     pub(crate) live_bytes: AtomicU64,
+    /// The bytes of live records that were copied from old segments to the end of the shared log.
     pub(crate) carried_bytes: AtomicU64,
 }
 

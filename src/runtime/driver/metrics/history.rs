@@ -58,6 +58,7 @@ impl History {
         let [commands, commits, micros] =
             [&self.commands, &self.commits, &self.micros].map(|sum| sum.swap(0, Relaxed) as f32);
         let commit_ms = (commits > 0.0).then(|| micros / commits / 1e3);
+        // Rounded to one decimal place.
         let writes_per_second = (commands / since.as_secs_f32() * 10.0).round() / 10.0;
         let sample = Sample { seconds_ago: 0, writes_per_second, commit_ms, lag };
 

@@ -1,5 +1,9 @@
 //! Sums up what the replicas of one kind have last published, and exports that as gauges.
 //!
+//! A node with many groups has no gauge for each group. Each replica writes its `Figures` into the
+//! `Ledger` of its kind, and `LedgerGauges` exports the sums and the worst values. The arrays of
+//! figures have the order of the tables `SUMS`, `WORST` and `OF_MEMBER`.
+//!
 //! A replica records its figures with each status, which is about once in an election timeout and
 //! never during sleep. Invariant: no gauge keeps a stale value.
 
@@ -44,9 +48,11 @@ const OF_MEMBER: [(&str, &str); 4] = [
 pub(super) struct Figures {
     sums: [u64; SUMS.len()],
     hang_millis: u64,
-    /// The rest is known only on a leader.
+    /// The program version that every member has reached. This field and the next two are known
+    /// only on a leader.
     program: Option<u32>,
-    /// None if there is no other replica to compare with.
+    /// When the states were last compared, in milliseconds of the wall clock. None if there is no
+    /// other replica to compare with.
     compared_millis: Option<u64>,
     /// Only the members with a figure other than 0.
     members: Vec<(NodeId, [u64; OF_MEMBER.len()])>,
@@ -138,8 +144,9 @@ impl Ledger {
         std::mem::take(has_changed).then(|| all.values().fold(Figures::default(), Figures::and))
     }
 
-    /// The time of the oldest key in the group that forgets its keys soonest. The oldest key of a
-    /// group with room for more shows only when that group was first called.
+    /// The time of the oldest idempotency key in the group that forgets its keys soonest. Only
+    /// groups whose table of keys is full count: in any other group, the oldest key shows only when
+    /// that group was first called.
     fn keys_since(&self) -> Option<u64> {
         let mut keys = lock(&self.keys);
         keys.retain(|oldest| oldest.strong_count() > 0);

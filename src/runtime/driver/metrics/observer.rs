@@ -1,5 +1,9 @@
 //! Counts and times what passes through the event loop, because the node has no clock. It changes
 //! nothing.
+//!
+//! The event loop shows the `Observer` each completion, each message and each effect. The commit
+//! latency is the time from a leader's `Effect::Persist` to the `Job::Apply` of the same entries.
+//! The round-trip time is that from a heartbeat to its response.
 
 use std::collections::VecDeque;
 use std::time::Instant;

@@ -138,6 +138,8 @@ impl Census {
 
     /// Whether a problem has lasted long enough to be reported.
     fn counts(&self, group: GroupId, problem: &Problem, grace: Duration) -> bool {
+        // During a move, the problems of a new replica never count, and those of the replica that
+        // leaves count only after `LEAVING_GRACES` grace periods.
         let lasts = |at: Instant| match lock(&self.moving).get(&group) {
             Some(is_new) => !is_new && at.elapsed() >= grace * LEAVING_GRACES,
             None => at.elapsed() >= grace,
@@ -215,7 +217,8 @@ fn replace(problems: &mut BTreeMap<GroupId, Problem>, group: GroupId, problem: P
 
 /// What is wrong, without the duration, so that groups with the same problem have the same text.
 fn cause_of(health: &HealthReport) -> String {
-    // The summary of a leader that can commit only counts the voters.
+    // The summary of a leader that can commit only counts the voters, so the first problem is the
+    // better cause. `spare`, the number of voters that may still fail, is None on other nodes.
     let is_count = health.spare.is_some() && health.level < Level::Unavailable;
     let lacks_leader = || {
         let mut causes = health.problems.iter().map(|problem| problem.cause);

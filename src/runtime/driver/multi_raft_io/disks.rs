@@ -2,6 +2,9 @@
 //!
 //! Thousands of Stores share a few volumes, so a poll measures each volume once. It runs on neither
 //! the node's thread nor the log's, because a lost mount may block it.
+//!
+//! A *volume* identifies a file system: on Unix, it is the device number. `Hub::watch_disks` passes
+//! the free space of each volume to the event loop, whose replicas refuse commands if it is low.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -44,6 +47,8 @@ impl Disks {
 
     /// Watches the disk of a Store, and returns its volume. None for a Store in memory.
     pub(super) fn add(&self, group: GroupId, disk: &StoreDisk) -> Option<StoreVolume> {
+        // The first `?` returns for a Store that is not watched, and the second for an unknown
+        // volume.
         let volume = disk.is_watched().then(|| disk.path().map_or(Some(DATA_DIR), volume_of))??;
         lock(&self.stores).entry(volume).or_default().insert(group, disk.clone());
         Some(StoreVolume { volume, at_start: disk.room() })
@@ -56,7 +61,9 @@ impl Disks {
         });
     }
 
-    /// The free space of each volume, and a path on it. It blocks.
+    /// The free space of each volume, and a path on it. It blocks. Each Store sets some space aside
+    /// for the next growth of its file, so the least usable space among the Stores of a volume
+    /// counts.
     fn measure(&self, reserve: u64) -> BTreeMap<Volume, (FreeSpace, Option<PathBuf>)> {
         let first = |(volume, all): (&Volume, &BTreeMap<GroupId, StoreDisk>)| {
             Some((*volume, all.values().next()?.clone()))
@@ -77,6 +84,8 @@ impl Disks {
         };
 
         let databases = databases.into_iter().filter_map(of_database);
+        // If a volume has both, the figure of its Stores comes later, and replaces that of a
+        // database.
         databases.chain(stores.into_iter().filter_map(of_store)).collect()
     }
 }

@@ -1,8 +1,13 @@
-//! The directory of one replica, which exists on the disk only once it needs a real file.
+//! The directory of one hosted replica, which exists on the disk only once it needs a real file.
 //!
-//! A snapshot of up to 32 KiB stays in memory, and its bytes go into the log together with its
-//! record. As a file it would cost two syncs of its own. So here "durable" means for a small
-//! snapshot what the node needs it to mean: the record is never durable without the file (R10, R11).
+//! A node may have thousands of replicas with tiny states, and a snapshot file costs two syncs of
+//! its own. So `Files`, the file layer under the replica's `SnapshotDir`, keeps a snapshot of up to
+//! 32 KiB in memory. The event loop fetches those bytes with `Files::in_memory`, and writes them
+//! into the shared log together with the record that names the snapshot. A start gives them back
+//! with `Files::put`. A snapshot that grows larger, and any other file, goes to the disk.
+//!
+//! A sync of a small snapshot therefore does nothing. That is safe, because the node only needs
+//! that the record is never durable without the snapshot (R10, R11).
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -29,8 +34,9 @@ struct Directory {
     disk: Arc<dyn Vfs>,
     path: PathBuf,
     exists: AtomicBool,
-    /// Counts the changes to the names on the disk, and how many of them are durable.
+    /// Counts the calls that may have created, renamed or removed a file on the disk.
     changes: AtomicU64,
+    /// The value of `changes` that the last sync of the directory has made durable.
     synced: AtomicU64,
     /// The snapshots that are in memory, by their paths.
     small: Mutex<Vec<(PathBuf, Content)>>,
@@ -234,6 +240,8 @@ impl Vfs for Files {
     }
 
     fn free_space(&self, _: &Path) -> Option<u64> {
+        // The replica's directory may not exist, so measure the data directory, two levels above
+        // it.
         self.0.disk.free_space(self.0.path.parent()?.parent()?)
     }
 
@@ -256,6 +264,7 @@ struct SmallFile {
     dir: Arc<Directory>,
     path: PathBuf,
     content: Content,
+    /// The file on the disk, once the snapshot has moved there. `content` is then empty.
     large: Option<Box<dyn VfsFile>>,
 }
 

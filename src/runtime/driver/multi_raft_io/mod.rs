@@ -57,15 +57,25 @@ const MAX_READS: usize = 4;
 
 /// Work for the event loop.
 enum HubOrder {
+    /// Adds a replica, with the disk of its Store.
     Start(Box<Launch>, Option<StoreVolume>),
+    /// Removes a replica, and answers once it neither writes nor sends.
     Stop(GroupId, oneshot::Sender<()>),
+    /// See `Hub::place`.
     Place(GroupId, Placement),
+    /// The protocol version and the program version that all nodes have reached.
     Agreed(GroupId, (u32, u32)),
+    /// See `Hub::commit_log`.
     CommitLog(GroupId, oneshot::Sender<Option<Index>>),
+    /// Transfers the leadership of all groups that this node leads, and answers when that is done.
     HandOver(oneshot::Sender<()>),
+    /// Has a replica write its state again, because the log cannot read one of its records.
     Rewrite(ReplicaId),
+    /// The free space of the disks of the Stores.
     Volumes(BTreeMap<Volume, FreeSpace>),
+    /// Sends a request or a response about a group to the node with this raft id.
     Send(RaftId, GroupId, Rpc),
+    /// Queues a job for the log's thread.
     Log(Job),
 }
 
@@ -106,12 +116,14 @@ pub(crate) struct Hub {
     heard: RwLock<Vec<(RaftId, Readiness)>>,
     /// The groups led here with the most entries per second.
     pub(crate) busiest: Mutex<Vec<(GroupId, u64)>>,
+    /// The requests to other nodes that wait for their responses.
     calls: Mutex<calls::Pending>,
     pub(crate) census: census::Census,
     pub(crate) counts: Counts,
     pub(crate) disks: disks::Disks,
     /// The turns of all hosted groups to send a snapshot.
     turns: Arc<Turns>,
+    /// Limits the reads of entries that are no longer in memory to `MAX_READS`.
     reads: Semaphore,
     /// The threads of the Stores that block.
     stores: Arc<Pool>,
@@ -177,7 +189,8 @@ impl Hub {
         self.hosted.read().unwrap_or_else(PoisonError::into_inner).get(&group).cloned()
     }
 
-    /// Whether this is the own node, or has sent a pulse within the last election timeout.
+    /// Whether `node` is this node, or has sent a pulse (the heartbeat between nodes) within the
+    /// last election timeout.
     pub(crate) fn hears(&self, node: RaftId) -> bool {
         self.readiness(node).is_some()
     }

@@ -1,4 +1,9 @@
 //! Connects one replica in the event loop to its inbox, its Store and its snapshots.
+//!
+//! `MultiRaft` steps the hosted replicas, and does no IO. It takes the input of each replica from a
+//! `Port`, and gives it the effects that concern only that replica. `ReplicaPort` is the real one.
+//! After each step it also updates the metrics, the census of unhealthy groups, and the list of the
+//! groups that this node leads.
 
 use std::sync::Arc;
 use std::task::{Wake, Waker};
@@ -50,7 +55,9 @@ pub(super) struct ReplicaPort {
     /// Whether the replica was catching up when the census last got its status. None if the replica
     /// has published a newer status since.
     counted: Option<bool>,
+    /// This replica's part in the metrics of its kind.
     share: Share,
+    /// Tells the tasks that run on leaders when this replica leads.
     seat: Seat,
 }
 
@@ -138,6 +145,7 @@ impl Port for ReplicaPort {
         self.share.stepped(metrics, node);
 
         let is_catching_up = node.is_catching_up();
+        // Report again if the replica has published a status, or has begun or ended catching up.
         if self.counted.replace(is_catching_up) != Some(is_catching_up) {
             let status = self.parts.replica.status.borrow();
             let alarms = self.parts.replica.alarms(&status);

@@ -1,4 +1,14 @@
 //! The part of a turn of the event loop that belongs to the hosted groups.
+//!
+//! In each turn, the event loop calls:
+//!
+//! 1. `take_input`, before it steps group 0. That carries out the orders of other tasks, and takes
+//!    the *bundles*, the messages for the hosted groups, out of the input of group 0.
+//! 2. `step`, after group 0. That steps the replicas that have input, sends their bundles, and
+//!    queues one write of the log for all of them.
+//! 3. `wake_stores`, which wakes the apply tasks that have got jobs.
+//!
+//! `root` is always group 0, whose members are the nodes.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -114,7 +124,8 @@ impl HostedReplicas {
             }
         }
 
-        // Read first, because the last replica is posted before the loading ends.
+        // Read this flag before the posted orders. The last replica is posted before the loading
+        // ends, so if the flag is false, `take_posted` finds all replicas.
         let is_loading = self.hub.host.is_loading.load(Ordering::Acquire);
         // A replica that has started must not miss the bundles of this turn.
         self.take_posted();
@@ -132,7 +143,10 @@ impl HostedReplicas {
         self.review_changes(&mut input.requests, root);
     }
 
-    /// Takes the changes of group 0 out of `requests` that would lose replicas, or might.
+    /// Reviews the membership changes of group 0 in `requests`, because removing a node also
+    /// removes its replicas. A change that would lose replicas is refused. One that cannot be
+    /// judged until the nodes have reported their replicas waits in `undecided`, and is reviewed
+    /// again in each turn. The others go back into `requests`.
     fn review_changes(&mut self, requests: &mut Vec<Event>, root: &Node) {
         let is_change = |event: &mut Event| matches!(event, Event::Change { .. });
         let mut changes = std::mem::take(&mut self.undecided);
@@ -295,7 +309,9 @@ impl HostedReplicas {
             counts.live_bytes.store(usage.live, Ordering::Relaxed);
             counts.carried_bytes.store(usage.carried, Ordering::Relaxed);
 
-            // The log reads the record again with its next segment.
+            // If the log cannot read a record that it must carry, that replica writes its state
+            // again. The log retries the record with each new segment, so the order is given once
+            // for each replica and number of segments.
             let stall = usage.unreadable.map(|replica| (replica, usage.total / segment));
             let is_new = std::mem::replace(&mut *lock(&carries.rewritten), stall) != stall;
             if is_new && let Some(id) = usage.unreadable {

@@ -1,4 +1,9 @@
 //! The alarms of a replica: those of its node, and those that the driver raises.
+//!
+//! An *alarm* is a health problem of some `Kind`, with a text. The node (the pure core) publishes
+//! its alarms with its status. Tasks of the driver raise and clear theirs with `set_alarm`. This
+//! file merges both into the health report, and decides whether the node is ready for calls
+//! (`ready`).
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -53,6 +58,9 @@ impl ReplicaHandle {
         self.caveats(status).apply(health)
     }
 
+    /// What the health report must add to the status: fewer tolerated failures (`spare`) because of
+    /// a weaker hosted group or of links that are not known to work, and replicas that are not
+    /// compared.
     pub(super) fn caveats(&self, status: &Status) -> Caveats {
         let of_groups = *lock(&self.alarms.groups_spare);
         let known = lock(&self.replicas);
@@ -67,6 +75,7 @@ impl ReplicaHandle {
     pub(crate) fn set_groups_spare(&self, spare: Option<usize>) {
         let before = std::mem::replace(&mut *lock(&self.alarms.groups_spare), spare);
         if before != spare {
+            // The empty change computes the health again, and publishes it.
             self.set_status(|_| ());
         }
     }
@@ -146,6 +155,8 @@ impl ReplicaHandle {
             Level::Healthy | Level::Degraded | Level::AtRisk => {
                 self.check_no_restore()?;
                 self.check_no_pending_vote(&status)?;
+                // A replay that is still being checked, or has changed replies, keeps the node
+                // unready (R57).
                 let Some(hold) = lock(&self.replicas).replay_hold else { return Ok(()) };
                 hold.reason().to_owned()
             }
@@ -183,7 +194,8 @@ impl ReplicaHandle {
         all
     }
 
-    /// The alarm for a lost quorum and its detail, if `offline::recover` is not for this group.
+    /// The alarm to show for a lost quorum, with its detail, where the usual advice to run
+    /// `offline::recover` does not apply: for a volatile cluster, a hosted group and the catalogue.
     fn instead_of_recovery(&self, status: &Status) -> Option<(Kind, &'static str)> {
         if self.config.durability == Durability::Volatile {
             let detail = "with Durability::Volatile, a voter that restarts loses its state, and \
@@ -222,6 +234,7 @@ impl ReplicaHandle {
             }
             _ => {}
         }
+        // The empty change computes the health again, and publishes it.
         self.set_status(|_| ());
     }
 

@@ -1,5 +1,10 @@
 //! What the apply task shares with the rest of the node about the entries at which Stores fail
 //! (R35, R58).
+//!
+//! The apply task may wait at an entry until the members have decided to skip it, or to refuse it
+//! for lack of space. Meanwhile it takes no jobs. So the event loop writes the decisions and
+//! memberships of later entries into `LogFacts`, and the handler of requests reads `skips` to
+//! answer the other members.
 
 use std::collections::VecDeque;
 use std::sync::Mutex;
@@ -33,7 +38,9 @@ pub(crate) struct FailureFacts {
 /// What the node has found in the committed log, ahead of the Store.
 #[derive(Default)]
 pub(crate) struct LogFacts {
+    /// The committed decisions about entries that did not fit on the disks.
     pub(crate) decisions: Decisions,
+    /// The log is compacted through this index.
     pub(crate) compacted: Index,
     /// The recent sets of members, oldest first, each with an index from which on it is in effect.
     members: VecDeque<(Index, Vec<(RaftId, NodeId)>)>,
@@ -78,6 +85,7 @@ impl ReplicaHandle {
         }
 
         let stuck = lock(&self.failures.wait).as_ref().map(|(index, _)| *index);
+        // Otherwise, the index of the entry whose command is running, and may hang.
         #[cfg(feature = "sqlite")]
         let stuck = stuck.or_else(|| Some(self.database.calls()?.running()?.command?.0));
         let is_listed = stuck.is_some_and(|index| skip.contains(&index));

@@ -1,5 +1,9 @@
 //! Counts the *loans* of a state in memory: the queries that read it, and whose callers still wait.
-//! A leader whose apply waits for such a query keeps leading (R39).
+//!
+//! An apply must wait until such queries have returned the state. That looks like a Store that
+//! hangs, for which a leader would give up its leadership. So on each tick,
+//! `Applier::check_progress` asks `Loans::is_in_time`. While a query is within its deadline, the
+//! leader keeps leading (R39).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
@@ -39,6 +43,7 @@ impl Loans {
     /// Whether a query is within its deadline. `waited` is how long the apply has waited.
     pub(crate) fn is_in_time(&self, waited: impl FnOnce() -> Duration) -> bool {
         let timeout = Duration::from_millis(self.timeout_millis.load(Relaxed));
+        // `Loans` holds one reference itself, so any further one is the call of a client.
         Arc::strong_count(&self.clients) > 1 || (self.own.load(Relaxed) > 0 && waited() < timeout)
     }
 }

@@ -65,7 +65,9 @@ pub(crate) struct ReplicaHandle {
     /// How a hosted group reaches its members, while it runs.
     pub(crate) lane: Mutex<Option<Arc<dyn link::Link>>>,
     pub(crate) inbox: Arc<Inbox>,
+    /// Limits the number and the size of the pending calls.
     pub(crate) admission: Admission,
+    /// Refuses queries that have waited long while the Store is overloaded (R70).
     pub(crate) shedding: QueryShedding,
     pub(crate) check: Check,
     /// The type of the user's Store. None in a hosted group.
@@ -74,7 +76,7 @@ pub(crate) struct ReplicaHandle {
     /// `Store::check_snapshot` of the user's Store.
     pub(crate) check_snapshot: SnapshotCheck,
     alarms: alarms::Alarms,
-    /// The recent outcomes of calls through this node.
+    /// The recent outcomes of calls through this node, from which `reachability` raises an alarm.
     pub(crate) calls: Outcomes,
     /// The feed of changes that the Store has applied.
     pub(crate) feed: Arc<Feed>,
@@ -89,11 +91,13 @@ pub(crate) struct ReplicaHandle {
     pub(crate) snapshot_handover: AtomicBool,
     /// Set when a snapshot fails because of the Store, and not of a file or for lack of space.
     pub(crate) capture_failed: AtomicBool,
-    /// The index of the last `Job::Keep`, if the Store failed at it; otherwise 0.
+    /// The index of the last `Job::Keep`, which backs up a state that differs, if the Store failed
+    /// at it; otherwise 0.
     pub(crate) unkept_at: AtomicU64,
     /// The snapshot directory. None until the node runs.
     pub(crate) snapshots: OnceLock<SnapshotDir>,
     pub(crate) failures: failures::FailureFacts,
+    /// The backup that this replica is receiving for a restore.
     pub(crate) staging: Staging,
     #[cfg(feature = "archive")]
     pub(crate) archive: OnceLock<Arc<dyn archiving::Archiving>>,
@@ -219,8 +223,8 @@ impl ReplicaHandle {
         known.map(|leader| self.view().reach(leader))
     }
 
-    /// The leader as a refusal names it. Release 0.3 routes the requests of a hosted group by the
-    /// text that its membership stores.
+    /// The leader to name when this node refuses a request. For a hosted group, the address is the
+    /// text that the group's membership stores, because release 0.3 routes requests by that text.
     pub(crate) fn hint(&self) -> Option<Leader> {
         let mut leader = self.leader()?;
         if self.is_hosted() {
@@ -407,7 +411,9 @@ impl ReplicaHandle {
             Err(TransportError::Unreachable { .. } | TransportError::Refused(_)) => true,
             Ok(_) | Err(TransportError::Lost { .. }) => false,
         };
-        // Followers exchange no heartbeats, so nothing corrects a stale hint about another one.
+        // The request had no effect, and went to an address that the member once reported itself.
+        // That address may be stale, because followers exchange no heartbeats that would correct
+        // it. So try the address in the membership.
         if is_elsewhere && let Some(recorded) = view.overridden_addr(to) {
             answer = caller.send(recorded, cluster, request, timeout).await;
         }
@@ -434,6 +440,7 @@ impl ReplicaHandle {
         #[cfg(feature = "sqlite")]
         if let Some(schema) = self.database.schema() {
             schema.allow_retry();
+            // `u32::MAX` waits for the migrations of every program version.
             return schema.migrate_for(u32::MAX, timeout).await.map(drop);
         }
         let reason = "there is nothing to retry: this node has neither many groups nor migrations";

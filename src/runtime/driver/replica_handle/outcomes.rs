@@ -4,6 +4,10 @@
 //! success between. Real calls can fail while probes work, as on a link that loses large packets.
 //! Their failures expire after a period, because a load balancer sends no more calls to an
 //! unavailable node.
+//!
+//! A *probe* is an empty call that `reachability` makes periodically. That module also chooses the
+//! *period*, which is about as long as a caller waits, and raises the alarm from
+//! `Outcomes::failure`.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -110,6 +114,8 @@ impl Outcomes {
         self.record(path).succeeded.swap(false, Relaxed)
     }
 
+    /// Records the result of a probe. A success ends the streak of failed probes, but not that of
+    /// real calls.
     pub(crate) fn probed(&self, path: Path, began: Instant, result: Result<(), String>) {
         self.record(path).change(|streaks| match result {
             Ok(()) => streaks.probes = None,
@@ -131,6 +137,7 @@ impl Outcomes {
                 });
             }
         }
+        // A leader forwards nothing.
         if leads {
             self.record(Path::Forward).change(|streaks| *streaks = Streaks::default());
         }

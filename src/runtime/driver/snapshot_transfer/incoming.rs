@@ -1,4 +1,7 @@
 //! Writes the snapshots that peers send, on blocking threads. [`Receiver`] makes the decisions.
+//!
+//! `Snapshotter::receive` makes a `Slot` for each transfer. If a transfer breaks, its *partial
+//! file* is kept for `RESUME_WITHIN`, so that the sender can continue where it has stopped.
 
 use std::io;
 use std::pin::pin;
@@ -85,6 +88,9 @@ pub(super) struct Slot {
 impl Slot {
     /// Writes the body, verifies the whole snapshot, and makes it durable under its name. Returns
     /// the message for the node.
+    ///
+    /// `displaced` is the partial file of an earlier transfer that this one does not resume. It is
+    /// dropped on a blocking thread, because that deletes the file.
     pub(super) async fn store(
         mut self,
         snapshots: SnapshotDir,

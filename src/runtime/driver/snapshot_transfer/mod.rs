@@ -54,6 +54,8 @@ pub(crate) struct Turns {
 }
 
 impl Turns {
+    /// Allows `small` transfers of snapshots below `small_size` bytes at a time, beside the
+    /// `MAX_SENDING` larger ones.
     pub(crate) fn new(small_size: u64, small: usize) -> Arc<Self> {
         let files = Semaphore::new(MAX_SENDING);
         let small = Semaphore::new(small);
@@ -237,6 +239,7 @@ struct Sending {
     to: RaftId,
     node: NodeId,
     position: Position,
+    /// The outcome that the drop reports. It is `Broken` until the transfer has a better one.
     how: Transferred,
 }
 
@@ -287,6 +290,8 @@ impl Sending {
         let chunk = pace.chunk(CHUNK);
 
         let send = async {
+            // If the transfer can be resumed, ask the receiver how much of this file it still has.
+            // `file` is the number by which both sides identify the file.
             if transfer::offer(&mut message, reader.meta(), file, chunk as u64) {
                 let held = link.snapshot_held(to, file).await?;
                 if transfer::resume(&mut message, held) {

@@ -1,6 +1,10 @@
 //! Receives the backup that another member sends in chunks, and keeps it for the entry that will
 //! name it.
 //!
+//! To restore a backup into a running cluster, `admin::restore` first uploads it to the members,
+//! and then proposes a log entry that names it. An upload is a `Begin`, any number of `Piece`s, and
+//! a `Finish`. After the `Finish`, a `Trial` checks that this node's Store can read the file.
+//!
 //! Invariants:
 //! - One backup arrives at a time. If its sender is silent for [`SILENCE`], the partial file is
 //!   removed. Another backup may take its place sooner.
@@ -123,7 +127,8 @@ impl State {
     }
 }
 
-/// Computes [`Finished::term`] (R61).
+/// Computes `Finished::term`. The state may hold fencing tokens that are made from the terms of the
+/// backup's cluster, and later tokens must be higher (R61).
 fn least_term(scope: &Scope, backup: &SnapshotMeta) -> Term {
     match scope.view().cluster() {
         Some((own, _)) if own == backup.membership.cluster_id => backup.position.term,

@@ -1,5 +1,9 @@
 //! The values that travel in borrowed fields of an `InfoAnswer`.
 //!
+//! `InfoAnswer` is a public message that can get no new fields. So newer values use fields that
+//! have no other meaning in that kind of answer. Each function here writes or reads one of them. An
+//! example of `reason` is `standing listed=2 measured=true durable=true`.
+//!
 //! | field | in the answer of | carries |
 //! | --- | --- | --- |
 //! | `reason` | any node | a [`Standing`] as words, of which a reader ignores the unknown ones |
@@ -70,13 +74,14 @@ pub(crate) fn founder_answer(
         reason: standing.to_string(),
         // One is added, so that an empty snapshot differs from an unknown state.
         boot: state.map_or(0, |state| state.size + 1),
+        // The program is in the upper 32 bits, and the hash in the lower.
         raft_id: state.map_or(0, |state| u64::from(state.program) << 32 | u64::from(state.hash)),
         ..InfoAnswer::default()
     }
 }
 
 impl InitialState {
-    /// The state in a [`founder_answer`].
+    /// The state in a `founder_answer`. None if the node has reported none, so that `boot` is 0.
     pub(crate) fn of(info: &InfoAnswer) -> Option<Self> {
         let size = info.boot.checked_sub(1)?;
         Some(Self { size, hash: info.raft_id as u32, program: (info.raft_id >> 32) as u32 })

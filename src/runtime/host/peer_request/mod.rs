@@ -46,6 +46,8 @@ const MIGRATIONS: &[u8] = b"migrations ";
 pub(crate) enum PeerRequest {
     /// Asks for the cluster of the receiver.
     Info(Option<Introduction>),
+    /// A step of the bootstrap of several initial members: asks for the receiver's state, and may
+    /// propose the first membership.
     Found(Box<pb::Found>),
     Join(pb::Join),
     /// With the encoded deadlines of its commands (`forward::deadlines`), which may be empty.

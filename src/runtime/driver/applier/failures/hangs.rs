@@ -1,5 +1,8 @@
 //! Names the command at which a state in SQLite hangs, in the health and in the data directory.
 //!
+//! The stuck apply task cannot report itself, so the event loop calls `check_hang` on each tick. A
+//! *note* is a marker file in the data directory, which the next run reads.
+//!
 //! A hang is recorded as a `Note::Failed` at that command. So however the run ends, the next run
 //! can skip exactly that command, if a quorum has hung at it and no member has applied it (R35).
 //!
@@ -28,6 +31,7 @@ pub(super) struct Hangs {
     pub(super) notes: OnceLock<Notes>,
     /// The call that the note and the alarm name. It is locked while they change.
     reported: Mutex<Option<Call>>,
+    /// Whether a `report_hang` waits for a blocking thread, or runs on one.
     is_report_queued: AtomicBool,
 }
 
@@ -72,7 +76,9 @@ impl Applier {
         }
     }
 
-    /// Call it on the thread of the Store, after each batch, sync and restore.
+    /// Updates the note and the alarm after a call of the Store has returned, which removes them
+    /// unless the call was interrupted. Call it on the thread of the Store, after each batch, sync
+    /// and restore.
     ///
     /// # Errors
     /// `ShuttingDown` if that call of the Store was interrupted.

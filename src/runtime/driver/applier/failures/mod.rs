@@ -18,6 +18,10 @@
 //! A command is *skipped* if the Store fails at it and the operator lists its entry in
 //! `Config::skip_apply`. It is *refused* if it fits on no replica. In both cases the command is
 //! *withheld*: the Store does not run it.
+//!
+//! A *note* is a marker file in the data directory. A *lack* records at which command of an entry
+//! the Store has run out of space. A queued snapshot *covers* an entry if its restore makes
+//! applying the entry needless.
 
 #[cfg(feature = "sqlite")]
 mod hangs;
@@ -47,8 +51,11 @@ use notes::Notes;
 /// What the apply task knows about the failures of its Store, in this run and in earlier runs.
 pub(super) struct Failures {
     shared: Arc<Applier>,
+    /// Whether the Store keeps its state across restarts.
     is_durable: bool,
+    /// Which commands are skipped or refused, and what this node knows about them.
     skips: Skips,
+    /// The entries at which an earlier run has failed or ended, and the notes that name them.
     suspects: Suspects,
     space: shortage::Space,
     notes: Notes,
@@ -142,6 +149,8 @@ impl Failures {
                 break;
             }
 
+            // `settle` agrees with the members on the commands to skip. An entry of an older
+            // protocol version can only be skipped whole.
             if self.skips.concerns(index)
                 && !Box::pin(self.settle(index, first.protocol < SKIPS_BY_COMMAND)).await?
             {

@@ -62,6 +62,7 @@ impl Note {
             return None;
         }
 
+        // For example, `apply-failed-40-42-41-2` gives 40, 42, 41 and 2. Missing numbers become 0.
         let numbers: Vec<Index> = name.split('-').filter_map(|part| part.parse().ok()).collect();
         let [first, last, third, fourth] = [0, 1, 2, 3].map(|at| numbers.get(at).map_or(0, |n| *n));
         let failed = |culprit| Self::Failed { first, last, unapplied: third, culprit };

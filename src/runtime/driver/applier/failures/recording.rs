@@ -52,6 +52,7 @@ impl Failures {
             self.replace_notes(Vec::new()).await;
         }
 
+        // The notes about ranges of entries whose skips were undecided, and which are now applied.
         let settled = self.skips.take_settled(applied);
         if settled.is_empty() {
             return;

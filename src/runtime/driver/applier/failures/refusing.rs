@@ -14,6 +14,10 @@
 //!
 //! A [`Lack`] says at which command of an entry a member has run out of space. It becomes a report
 //! when it names a round.
+//!
+//! A *position* is the number of a command in its entry, from 1, or `ALL` for the whole entry, or
+//! `WAKE` for the call of `Store::wake` that precedes the commands when a timer of the Store is
+//! due. A *round* numbers the decisions that the log makes about one entry.
 
 use std::time::UNIX_EPOCH;
 
@@ -105,12 +109,15 @@ impl Failures {
             let entry_time = first.context.time.duration_since(UNIX_EPOCH);
             entry_time.is_ok_and(|time| time.as_millis() >= u128::from(millis))
         };
+        // Whether the failed attempt included a wake.
         let has_woken = done == 0 && !first.waking.is_withheld() && deadline.is_some_and(is_due);
         let position = match next {
-            // The wake may have taken the reserve from a delete.
+            // The command was allowed to use the reserve, as a delete is. The wake before it may
+            // have used that space up, so the wake is blamed.
             Some(_) if has_woken && first.room == Room::Reserve => WAKE,
             Some(next) => named.unwrap_or(if done > 0 { next.context.offset } else { ALL }),
-            // No command is left to refuse: the Store only has to write its mark.
+            // No command is left to refuse: the Store only has to record its applied index. No
+            // command has the position 0.
             None => 0,
         };
 
@@ -243,6 +250,7 @@ impl Failures {
         let reserve = self.shared.replica.config.disk_reserve;
         for (command, answer) in batch.iter().zip(answers) {
             if command.handling == Handling::Refused && !zoo::has(Bug::RefusalAsRejection) {
+                // The node id 0 means that the command has fitted on no member.
                 *answer = Err(Error::DiskFull { node: 0, free: self.shared.free_space(), reserve });
             }
             #[cfg(feature = "sqlite")]

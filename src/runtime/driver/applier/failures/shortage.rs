@@ -97,6 +97,7 @@ impl Applier {
     pub(super) fn has_room(&self, shortage: Shortage) -> bool {
         let Shortage { expected, needed, free, retry_at } = shortage;
         match retry_at {
+            // `needed` is 0 for a write of an earlier run. A predicted shortage is predicted again.
             None => needed == 0 || self.disk.needed_for(expected).is_none(),
             Some(at) => {
                 let wanted = needed.max(free.saturating_add(LEAST_GAIN));
@@ -107,7 +108,10 @@ impl Applier {
 }
 
 impl Failures {
-    /// How a database treats its disk space for the entry at this index.
+    /// How a database treats its disk space for the entry at this index. Normally it need not check
+    /// (`Ample`). An entry that is repeated after a lack of space is checked after each command
+    /// (`Tight`). It may also use the disk reserve if it frees space or cannot be refused
+    /// (`Reserve`).
     pub(crate) fn room(&self, index: Index, frees_space: impl FnOnce() -> bool) -> Room {
         if index > self.space.tight_through {
             Room::Ample

@@ -1,6 +1,13 @@
 //! Asks the members about an entry that may be skipped, answers their questions, and records the
 //! verdict before it takes effect (R32, R35).
 //!
+//! A committed command that makes the Store fail would stop every node at each start. The operator
+//! *lists* its entry in `Config::skip_apply`. The apply task calls `Failures::settle` before it
+//! applies such an entry, or one at which an earlier run has failed. `settle` polls the members
+//! until `Skips::decide` gives a *verdict*: the *positions* (numbers within the entry) of the
+//! commands to skip. A member's *standing* says whether it has applied the entry, skipped it or
+//! failed at it.
+//!
 //! The questions are requests, not heartbeats: they need no leader, and every member hears every
 //! other.
 
@@ -69,7 +76,8 @@ pub(super) async fn ask(
     SkipVote::decode(peer_request::reply_in(answer.ok()?)?).ok()
 }
 
-/// Asks all other members at once.
+/// Asks all other members at once. While `is_patient`, the result names a silent member that the
+/// verdict should still wait for.
 async fn poll(replica: &ReplicaHandle, skips: &Skips, index: Index, is_patient: bool) -> Poll {
     let view = replica.view();
     let own = view.identity.map_or(0, |identity| identity.node_id);
@@ -202,6 +210,7 @@ impl Failures {
         if self.skips.is_listed(index) {
             warn!(replica.logger, "waiting for the other members before an entry in Config::skip_apply is skipped. Start \
                 every member with the setting"; "index" => index, "reason" => reason);
+            // Only `has_hung` is read, so the applied index is given as 0.
             let has_hung = self.skips.standing(index, 0).has_hung;
             let detail = has_hung.then(|| format!("the skip of entry {index} waits: {reason}"));
             replica.set_alarm(Kind::CommandHangs, detail);

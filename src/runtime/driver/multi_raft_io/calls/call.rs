@@ -2,6 +2,11 @@
 //!
 //! On the wire: a number and the length of a frame (u64 and u32, little endian), that frame, and
 //! further bytes.
+//!
+//! The frame says what kind of request it is, and the meaning of the other two parts depends on
+//! that. For example, a query is the number `QUERY`, a `Frame::Chunk` with the query, and then its
+//! freshness and its timeout. The layout has grown by adding bytes that earlier releases ignore, so
+//! it must not change. `calls` sends and answers these requests.
 
 use std::time::Duration;
 
@@ -76,6 +81,7 @@ impl Call {
                 (number, Frame::Request(request), patience)
             }
             Self::Query(query, freshness, timeout) => {
+                // No index: linearizable. The index 0: stale. Any other index: at least that state.
                 let mut bytes = match freshness {
                     Freshness::Linearizable => Vec::new(),
                     Freshness::AtLeast(index) => index.to_le_bytes().to_vec(),
@@ -175,7 +181,9 @@ pub(crate) enum Polled {
     Retracted,
 }
 
-/// A u64: 0 before a batch, [`RETRACTED`], or the index through which changes are missed, plus 1.
+/// Encodes the answer as a u64 and a batch. The number is 0 for a batch of changes, `RETRACTED` for
+/// a retraction, and otherwise one more than the index through which changes are missed. That index
+/// is capped, so that the number never equals `RETRACTED`.
 pub(super) fn encode_changes(polled: Polled) -> Bytes {
     let (number, batch) = match polled {
         Polled::Changes(batch) => (0, batch),

@@ -4,6 +4,11 @@
 //! node has no replica of the group. The third node is the *relay*.
 //!
 //! Invariant: a request is relayed once at most, and its outcome never becomes more certain.
+//!
+//! A *way* is either the direct link, written as 0, or the raft id of a relay. Suppose node 1 of
+//! four loses a request to node 4. Its next request goes through node 2, and if that fails, the
+//! next through node 3. After that, it tries the direct link again if it hears node 4, and node 2
+//! if not.
 
 use std::sync::PoisonError;
 
@@ -25,8 +30,8 @@ use crate::types::RaftId;
 const DETOUR_TIMEOUTS: u32 = 3;
 
 impl Hub {
-    /// As [`Hub::call`], but through another node if this one is silent. After a failure, the next
-    /// request takes the next way.
+    /// As `Hub::call`, but through a relay if `node` is silent, or a request to it has recently
+    /// failed. It makes one attempt. After a failure, the next request takes the next way.
     pub(crate) async fn call_any_way(
         &self,
         node: RaftId,
@@ -36,7 +41,8 @@ impl Hub {
         Attempts::new(self).call_any_way(node, group, call).await
     }
 
-    /// The third node that is heard, and has the lowest raft id above `after`.
+    /// The next relay for a request to `to`: among the other nodes that this node hears, the one
+    /// with the lowest raft id above `after`.
     fn relay(&self, to: RaftId, after: RaftId) -> Option<RaftId> {
         let (_, own) = self.host.view().cluster()?;
         let heard = self.heard.read().unwrap_or_else(PoisonError::into_inner);

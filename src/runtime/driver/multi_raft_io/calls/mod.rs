@@ -1,6 +1,13 @@
 //! Requests about one group, and their responses. They travel in the bundles of the turn, because a
 //! request of the transport for each group and turn would cost more than the write.
 //!
+//! A *bundle* is the one message in which a node sends everything that its groups have for another
+//! node. `Hub::call` gives a request an id, and has the event loop send it. On the other node, the
+//! event loop calls `receive`, which answers in a new task. The response comes back through
+//! `receive`, too, which finds the caller by the id. A node is *silent* if it has not been heard
+//! for an election timeout. A `Gate` makes commands wait until all members run a version of the
+//! program.
+//!
 //! Invariant: a request fails with `Unreachable` only if it was not sent. If its node goes silent,
 //! restarts or loses its connection, it fails with `Lost`. Its response may still arrive, because
 //! one slow sync silences a node (R12). [`Attempts`] keeps such a response.
@@ -139,6 +146,7 @@ impl<'a> Attempts<'a> {
     /// Takes the responses that have arrived after their requests failed with `Lost`.
     pub(crate) fn late_responses(&self) -> impl Iterator<Item = Frame> {
         self.lost.iter().filter_map(|RequestGuard { hub, id, .. }| {
+            // The second field is the response, if one has arrived.
             let body = lock(&hub.calls).lost.get_mut(id)?.1.take()?;
             Frame::decode(body).ok()
         })
@@ -252,7 +260,8 @@ async fn answer_for_node(hub: &Hub, call: Call) -> Result<Frame, Refusal> {
 
 /// Passes a request of `node` to the local replica of a group.
 async fn answer(hub: &Hub, group: GroupId, node: RaftId, call: Call) -> Result<Frame, Refusal> {
-    // An empty replica takes only a snapshot, and a removed one nothing. Callers must not wait.
+    // A replica without a membership is empty, and takes only a snapshot. So does a removed one.
+    // Other requests are refused at once, so that their callers do not wait.
     let is_transfer = matches!(call, Call::Snapshot(..) | Call::AskHeld { .. });
     let serves = |hosted: &Arc<Hosted>| {
         let members = &hosted.replica.view().membership;
@@ -302,6 +311,8 @@ async fn answer(hub: &Hub, group: GroupId, node: RaftId, call: Call) -> Result<F
 
 /// Answers a [`Call::Changes`].
 async fn changes(hub: &Hub, hosted: &Hosted, after: Cursor) -> Result<Bytes, Refusal> {
+    // Whether the changes that the subscriber already has may be wrong (R49). This is checked again
+    // after the wait for new changes.
     let retracts = || hosted.replica.retracts(after.index());
     if retracts() {
         return Ok(encode_changes(Polled::Retracted));

@@ -1,5 +1,9 @@
 //! Shows other threads which call a database is running, and lets them end one that hangs.
 //!
+//! The SQLite state brackets each call of the program's code with `Calls::begin`, and asks
+//! `Calls::interrupts` while SQL runs. The event loop reads `Calls::running` to report a hang, and
+//! `Calls::stop` is called when the replica stops.
+//!
 //! Invariants:
 //! - A call is interrupted only when its replica stops, so no clock decides a reply.
 //! - Nothing is committed after an interrupt, even if the program has discarded the error.
@@ -27,6 +31,7 @@ pub(crate) struct Calls {
     running: Mutex<Option<Call>>,
     /// How long a call may take, once the replica stops.
     limit: OnceLock<Duration>,
+    /// The first call that was interrupted.
     interrupted: OnceLock<Call>,
     /// Whether the stop has ended a wait, for which no command is to blame.
     has_given_up: AtomicBool,

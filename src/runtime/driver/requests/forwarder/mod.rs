@@ -1,6 +1,10 @@
 //! Carries out each [`Forwarding`] in a task of its own, over the node's connections. Under load,
 //! the commands of several turns share a request ([`Batches`]).
 //!
+//! A follower cannot append commands or change the membership, so its node emits `Effect::Forward`.
+//! A `Forwarding` is one request to the leader, with the reply handles of its callers. It decides
+//! what each response means. This file connects, sends, and decides when to stop waiting.
+//!
 //! The event loop awaits nothing here. The permits that the requests hold bound the tasks.
 
 use std::sync::{Arc, Mutex};
@@ -156,6 +160,7 @@ impl Route {
     async fn connect(&self, leader: &Leader) -> bool {
         let began = Instant::now();
         let reached = self.link.reach(leader, self.replica.config.request_timeout);
+        // As in `give_up`, sleep first, so that a quick connection never subscribes to the status.
         let replaced = async {
             sleep(self.replica.config.heartbeat).await;
             self.replaced(leader).await;

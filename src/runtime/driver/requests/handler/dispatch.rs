@@ -2,6 +2,9 @@
 //!
 //! A sender counts as a member if its request names this cluster. That guards against wrong
 //! addresses. Authentication is the job of the transport: see SECURITY.md.
+//!
+//! A request may carry a `Question`, a newer kind of request that is encoded in a field of an older
+//! one. If this node does not answer the question, it serves the request that carried it.
 
 use std::time::Duration;
 
@@ -95,6 +98,8 @@ impl PeerHandler {
     }
 
     fn check_group(&self, message: &pb::Request) -> Result<()> {
+        // Requests to bootstrap or join use `group` to say whether their sender runs many groups.
+        // In any other request, it must be 0.
         let expected = if caller::enters(message) { self.replica.host.mark() } else { 0 };
         if message.group == expected {
             return Ok(());
@@ -156,6 +161,7 @@ impl PeerHandler {
     }
 
     async fn transfer(&self, pb::Transfer { to }: pb::Transfer) -> Result<Answer> {
+        // On the wire, 0 means that the leader chooses its successor.
         self.ask(|reply| Event::Transfer { to: (to != 0).then_some(to), reply }).await?;
         Ok(Answer::Done(pb::Done::default()))
     }

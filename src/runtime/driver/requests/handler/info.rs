@@ -1,4 +1,9 @@
 //! Answers `Info` and `Found`: the cluster of this node, or how far it is on its way into one.
+//!
+//! Any node may send `Info`. `Found` is the request of a node that bootstraps a cluster together
+//! with others. The *standing* in an answer says how far the start has come, and a *claim* says
+//! that this node is about to bootstrap a cluster of one (R47). `host::peer_request::info` encodes
+//! both.
 
 use bytes::Bytes;
 
@@ -18,6 +23,8 @@ impl PeerHandler {
         // or this node asks it after claiming (R47).
         self.replica.host.meet(from);
         self.replica.refresh_status();
+        // During a bootstrap with other nodes, the bootstrap task answers. An empty `Found` only
+        // asks for its state.
         let founder = self.replica.host.bootstrap.ask(pb::Found::default()).await;
         founder.unwrap_or_else(|| self.describe(lists_sender))
     }
@@ -33,6 +40,8 @@ impl PeerHandler {
     fn describe(&self, lists_sender: bool) -> pb::InfoAnswer {
         let view = self.replica.view();
         let entering = &view.entering;
+        // The first `listed` addresses in `places` are those at which this node looks for its
+        // cluster. The rest are nodes that have contacted it.
         let listed = view.seeds.len() + entering.joins.len();
         let is_learner = !self.replica.config.auto_promote;
         let standing = Standing { is_learner, listed, lists_sender, ..view.standing };

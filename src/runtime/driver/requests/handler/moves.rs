@@ -2,6 +2,12 @@
 //!
 //! A copy of a data directory has a higher boot counter than the running original, just as a member
 //! that has restarted elsewhere. Only an *inquiry*, a request to the old address, tells them apart.
+//!
+//! A *hello* is the handshake of a connection, and the *boot counter* is the number of starts of a
+//! data directory. Suppose node 2 is known at A, and a hello of node 2 arrives from B. `admit`
+//! refuses it as `Busy`, and asks A in the background. If node 2 does not answer there, B is
+//! recorded, and the next hello is accepted. If it does, later hellos from B are refused as those
+//! of a copy. `check_change` makes the same check before the leader commits a new address.
 
 use std::sync::Arc;
 
@@ -23,6 +29,7 @@ use crate::types::{Incarnation, NodeId, RaftId};
 /// `Sender` for a copy. `Busy` while the old address is asked, in the background.
 pub(super) fn admit(replica: &Arc<ReplicaHandle>, hello: &pb::Hello) -> Result<(), Refusal> {
     let old = old_addr(replica, hello.from, hello.from_boot, &hello.from_addr);
+    // If the address has not changed, there is nothing to ask.
     let Some((old, caller)) = old.map_err(Refusal::Sender)?.zip(replica.host.caller()) else {
         return record(replica, hello);
     };
@@ -64,6 +71,7 @@ pub(super) async fn check_change(
     }
 
     let member = view.membership.as_ref().and_then(|m| m.by_incarnation(*node_id, *incarnation));
+    // A boot counter of 0 means that the request has none, so nothing can be checked.
     let Some(member) = member.filter(|_| boot != 0) else { return Ok(()) };
     match old_addr(replica, member.raft_id, boot, addr).map_err(Error::Membership)? {
         Some(old) if replica.host.answers_at(member.raft_id, &old, addr).await => refusal(&old),
@@ -99,6 +107,8 @@ fn is_a_copy(node_id: NodeId, original: &str, copy: &str) -> String {
     )
 }
 
+/// Records the boot counter and the address of a hello. If either is new (`fresh`), it also tells
+/// the node that the peer has started.
 fn record(replica: &ReplicaHandle, hello: &pb::Hello) -> Result<(), Refusal> {
     let pb::Hello { from, from_boot, from_addr, .. } = hello;
     // Held until the address is recorded, so that an older hello cannot overwrite it.

@@ -40,6 +40,7 @@ impl PeerHandler {
 
         let span = spans::lead(&self.replica, origin);
         let mut outcomes = self.await_outcomes(waiter, deadlines).await;
+        // Add the leader's address to each refusal that names no leader (id 0).
         for outcome in &mut outcomes {
             if !span.is_none() {
                 spans::ended(&span, &outcomes::applied(outcome.clone(), 0, 0));
@@ -55,6 +56,8 @@ impl PeerHandler {
         outcomes::proposed(outcomes, self.replica.config.message_size())
     }
 
+    /// Waits for the outcomes of the commands. After each `Config::request_timeout`, it checks
+    /// whether waiting is still useful, and otherwise answers without the missing outcomes.
     async fn await_outcomes(
         &self,
         mut waiter: BatchWaiter<Applied>,
@@ -80,8 +83,10 @@ impl PeerHandler {
         }
     }
 
-    /// Whether one of these commands must keep its place in the queue (R69). Without a deadline, it
-    /// does so while this leader's Store has work. A new copy would start at the end every time.
+    /// Whether one of these commands must keep its place in the leader's queue (R69). A command
+    /// does so until its deadline. Without a deadline, it does so while this leader's Store has
+    /// work, for at most `HELD_TIMEOUTS`. If the request ended instead, its sender would repeat the
+    /// command, which would start at the end of the queue every time.
     fn may_be_held(&self, mut deadlines: impl Iterator<Item = Deadline>, timeouts: u32) -> bool {
         let now = self.replica.host.uptime();
         let status = self.replica.status.borrow();
