@@ -7,6 +7,10 @@
 //! `Deferring` wraps this file. Reads, writes and syncs go through `storage::vfs`. redb's own
 //! backend supplies the file locks.
 //!
+//! A *hole* is a range of a file that takes no disk space. In a *sparse* file, new length is a hole
+//! until it is written. Any other file takes its space when it grows. For such a file, `Growth`
+//! tells the node the size of the next growth, and how much of the file is still unused.
+//!
 //! Invariant: the file only has lengths that redb has asked for. After a crash it may have an
 //! earlier and greater one, and redb repairs that.
 
@@ -68,9 +72,12 @@ impl Usage {
 pub(super) struct Shrinking {
     backend: FileBackend,
     file: SharedFile,
+    /// None unless a truncation is in progress.
     cut: Mutex<Option<Cut>>,
     usage: Arc<Usage>,
-    /// Writes from this offset on count as a use of unused space.
+    /// For a file that is not sparse: writes from this offset on are subtracted from
+    /// `Growth::unused`. It is the length before the last growth, or 0 after a sweep for free
+    /// pages.
     grown_from: AtomicU64,
 }
 
@@ -110,6 +117,7 @@ impl Shrinking {
         let Ok(file) = self.file.0.metadata() else { return 0 };
         #[cfg(unix)]
         if self.growth().is_none() {
+            // The system counts blocks of 512 bytes, whatever the block size of the file system.
             return std::os::unix::fs::MetadataExt::blocks(&file) * 512;
         }
         file.len()
@@ -139,11 +147,14 @@ impl Shrinking {
     /// delete could be committed.
     pub(super) fn keep_length_unless_regrown(&self, free: Option<u64>) {
         if self.growth().is_some() {
+            // Taking the `Cut` cancels the truncation. It is cancelled if less is free than twice
+            // the growth that would follow. If the free space is unknown, the truncation stays.
             self.cut().take_if(|cut| free.is_some_and(|free| free < 2 * cut.len.min(MAX_GROWTH)));
         }
     }
 
-    /// Updates the [`Growth`] of a file that is not sparse.
+    /// Updates the [`Growth`] of a file that is not sparse, whose length has changed from `before`
+    /// to `len`. What it has gained is unused, and what it has lost was unused.
     fn on_resized(&self, before: u64, len: u64) {
         let Some(growth) = &self.usage.growth else { return };
         growth.next.store(len.min(MAX_GROWTH), Relaxed);
@@ -156,6 +167,7 @@ impl Shrinking {
         }
     }
 
+    /// Subtracts from the unused space of a file that is not sparse.
     fn on_used(&self, bytes: u64) {
         if let Some(Growth { unused, .. }) = self.usage.growth.as_deref() {
             unused.store(unused.load(Relaxed).saturating_sub(bytes), Relaxed);

@@ -7,6 +7,10 @@
 //!
 //! A restore in one transaction would end with one long sync, for which every other sync on that
 //! disk waits. So short transactions fill staged tables, and the last one swaps them in.
+//!
+//! A *staged* table has the name of a real table with a suffix. `backend` swaps them in after
+//! `read` has returned. A *predecessor* is a hand-written Store whose snapshots the state machine
+//! can still read and write: see `Predecessor`.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -73,6 +77,7 @@ pub(super) fn read<M: StateMachine>(
     if head == MAGIC {
         read_items(&mut input, &mut rows)?;
     } else if let Some(old) = M::PREDECESSOR {
+        // The predecessor gets the whole snapshot, including the bytes that were read as `head`.
         let read = old.read_snapshot(&mut head.as_slice().chain(input), &mut rows);
         // A lack of space comes first, because the predecessor may have replaced or ignored it.
         rows.check_space()?;
@@ -126,10 +131,12 @@ pub struct Rows<'a> {
     tables: Tables,
     /// None if the snapshot is only checked.
     db: Option<&'a mut Smooth>,
+    /// The rows that are not staged yet. They are written once they take `SYNC_BYTES`.
     pending: Vec<Row>,
     /// The memory of the pending rows.
     bytes: usize,
-    /// Set after a lack of space, whose error a predecessor may replace or ignore.
+    /// The free bytes that the restore needs, after a lack of space. It is kept here, because a
+    /// predecessor may replace or ignore the error.
     needed: Option<u64>,
 }
 

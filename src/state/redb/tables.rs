@@ -1,5 +1,9 @@
 //! Tables whose rows are handled as bytes, and the list of the tables of a state machine.
 //!
+//! Snapshots, digests and the undo of a command must handle every table without knowing its types,
+//! which `Untyped` allows. The library has two tables of its own: the *records* hold replicated
+//! data such as idempotency keys, and the *mark* is the position in the log.
+//!
 //! Invariant: after [`prepare`], the database has exactly the listed tables and those of the
 //! library. So no row can be missing from a snapshot.
 
@@ -141,7 +145,7 @@ impl<K: Key, V: Key> Untyped for MultimapTableDefinition<'static, K, V> {
     }
 }
 
-/// redb's decoders have no errors: they panic.
+/// Whether `bytes` are a value of this type. redb's decoders return no errors, but panic.
 fn decodes<V: Value>(bytes: &[u8]) -> bool {
     V::fixed_width().is_none_or(|width| width == bytes.len())
         && catch_unwind(|| drop(V::from_bytes(bytes))).is_ok()
@@ -224,6 +228,7 @@ pub(super) fn prepare<M: StateMachine>(db: &mut Smooth) -> Result<(), BoxError> 
     db.sync(tx)
 }
 
+/// Fails unless a table that is not listed is empty, or is left from an interrupted restore.
 fn may_delete(name: &str, is_empty: bool) -> Result<(), String> {
     if is_empty || name.ends_with(STAGED) { Ok(()) } else { Err(unlisted(name)) }
 }

@@ -4,6 +4,10 @@
 //! and `remove` note the old row. After any other change the command is *untracked*: only aborting
 //! the transaction undoes it.
 //!
+//! `backend` calls each method of the state machine through `Transaction::run`, and after a refusal
+//! calls `Transaction::undo`. The disk is *tight* if it is close to `Config::disk_reserve`. Only
+//! then are the sizes of rows measured, which is why they are passed as closures.
+//!
 //! Invariants:
 //! - Every mutable access to a table is either noted or marks the command as untracked.
 //! - A command ends soon after the disk is full, because its further pages stay in memory.
@@ -56,8 +60,9 @@ pub(super) struct Gate {
 }
 
 impl Gate {
-    /// Counts the change of a row of this size, and fails if the disk is full. Call it before each
-    /// change.
+    /// Counts the change of a row, and fails if the disk is full. Call it before each change.
+    /// `bytes` gives the size of the row that is written, or 0 if the change writes no row of a
+    /// known size.
     pub(super) fn pass(&self, bytes: impl FnOnce() -> usize) -> Result<(), OutOfSpace> {
         self.has_changed.set(true);
         self.estimate.set(self.estimate.get().with_row(bytes));
@@ -69,6 +74,8 @@ impl Gate {
         self.pass(bytes).map_err(|lack| StorageError::Backend(lack.into()))
     }
 
+    /// Counts a row that is removed or replaced. The sum decides when free pages go back to the
+    /// disk.
     fn on_removed(&self, bytes: impl FnOnce() -> usize) {
         if self.is_tight {
             self.removed.set(self.removed.get() + bytes() as u64);
@@ -80,6 +87,8 @@ impl Gate {
     fn admit_any(&self) {
         self.estimate.set(Estimate::UNKNOWN);
         self.on_removed(|| UNSEEN_BYTES);
+        // `resume_unwind` runs no panic hook. `run` catches it, and returns the lack of space. An
+        // unwind is not started where it would abort the process.
         if self.pass(|| 0).is_err() && cfg!(panic = "unwind") && !std::thread::panicking() {
             resume_unwind(Box::new(()));
         }
@@ -91,6 +100,7 @@ impl Gate {
 struct Undo {
     rows: Vec<OldRow>,
     bytes: usize,
+    /// Whether `rows` lacks a change, so that only an abort can undo the command.
     is_untracked: bool,
 }
 
@@ -249,6 +259,7 @@ impl Undo {
 /// refused one again. Refusals make a command run at most twice.
 pub struct Table<'a, K: Key + 'static, V: Value + 'static> {
     table: redb::Table<'a, K, V>,
+    /// The entry of this table in `StateMachine::TABLES`, through which an undo writes.
     listed: &'static dyn AnyTable,
     /// Whether equal keys may have different bytes, so that a change must find the stored ones.
     looks_up_keys: bool,
@@ -257,7 +268,8 @@ pub struct Table<'a, K: Key + 'static, V: Value + 'static> {
 }
 
 impl<K: Key + 'static, V: Value + 'static> Table<'_, K, V> {
-    /// The bytes of the stored key that equals this one, if they may be different ones.
+    /// The bytes of the stored key that equals `key`. None if there is no such row, or if no lookup
+    /// is needed: see `looks_up_keys`.
     fn stored_key(&self, key: &K::SelfType<'_>) -> Result<Option<Vec<u8>>, StorageError> {
         if !self.looks_up_keys {
             return Ok(None);

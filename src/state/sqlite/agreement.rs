@@ -3,6 +3,13 @@
 //!
 //! The members compare digests, because a number proves nothing: it may be below the version of the
 //! old program, and a migration that has failed may have been edited.
+//!
+//! `poll` collects an `Answer` from each other member, and `Agreement::count` takes the minimum.
+//! For example, the state has had 4 migrations, and this program has 6. One member answers with the
+//! same 6 digests, and another with the first 5. The count is 5, so one migration is proposed.
+//!
+//! A *"down" part* is the half of a migration file that undoes it, which `text` cuts off. The
+//! *catalogue* is the state of group 0, which decides the migrations that other groups may run.
 
 use std::ops::Range;
 
@@ -19,8 +26,10 @@ use crate::runtime::host::peer_request::{Question, reply_in};
 use crate::types::digest::mix_bytes;
 use crate::types::{Member, NodeId};
 
-/// Eight bytes for each migration, which its comments and its layout do not change. They are
-/// those of the proposed text, so a member of 0.4 gets no confirmation for a "down" part.
+/// A digest of eight bytes for each migration, which its comments and its layout do not change.
+///
+/// It covers the text that is proposed, without the "down" part. Release 0.4 runs and hashes the
+/// whole file, so a member of that release does not confirm a migration with a "down" part.
 pub(super) fn digests(migrations: Migrations) -> Bytes {
     let digest = |(version, sql): &(u32, &str)| {
         let sql = &text::proposed(sql);
@@ -35,6 +44,7 @@ pub(super) enum Answer {
     Digests(Bytes),
     /// It runs release 0.3, or its database has no handle. Its program has at least this version.
     Version(u32),
+    /// It has not answered, or its answer cannot be used.
     Silent,
 }
 
@@ -104,23 +114,28 @@ impl Agreement {
                 let pending = self.digests.chunks(8).zip(theirs.chunks(8)).skip(self.done);
                 self.done + pending.take_while(|(own, other)| own == other).count()
             }
-            // A group does not wait for its members (R51).
+            // The member has sent no digests. A group does not wait for such a member (R51).
             _ if self.allowed != Allowed::Confirmed => self.known.len(),
             // Nor does a new cluster, which no older program has served.
             _ if self.done == 0 && self.agreed == 0 => self.known.len(),
+            // An empty database gets what the agreed version implies, and at least one migration.
             _ if self.done == 0 => self.implied_by(self.agreed).max(1),
             Answer::Version(version) => self.implied_by(*version),
             Answer::Silent => 0,
         }
     }
 
-    /// How many migrations a program of this version is known to have. An older version shows that
-    /// only if the program numbers its migrations by its own version.
+    /// How many migrations a member is known to have, given only the version of its program.
+    ///
+    /// If that version is at least this program's, the member has the migrations up to it. A lower
+    /// version proves this only if the program numbers its migrations by its own version, which is
+    /// assumed if its last migration has that number.
     fn implied_by(&self, version: u32) -> usize {
         let is_numbered = self.known.last().is_some_and(|(last, _)| *last == self.own);
         if is_numbered || version >= self.own { self.up_to(version) } else { 0 }
     }
 
+    /// The number of migrations whose version is at most `version`.
     fn up_to(&self, version: u32) -> usize {
         self.known.partition_point(|(own, _)| *own <= version)
     }

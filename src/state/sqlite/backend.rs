@@ -23,7 +23,8 @@ impl<M: StateMachine> Replicated for Sqlite<M> {
     type Reply = M::Reply;
 
     fn required_version(command: &M::Command) -> u32 {
-        // Every program has the first migration, so there is no need to wait for all members.
+        // Every program has the first migration. So a command that needs no later one gets the
+        // version 0, which waits for no member.
         let needs = M::needs(command);
         if M::MIGRATIONS.first().is_some_and(|(first, _)| needs <= *first) { 0 } else { needs }
     }
@@ -76,7 +77,8 @@ impl<M: StateMachine> Backend for Sqlite<M> {
         &self.0
     }
 
-    /// Each connection opens the database and the WAL, and all share the index of the WAL.
+    /// The writer and each view have a connection, which opens the database and the WAL. All
+    /// connections share one more descriptor, for the index of the WAL.
     fn descriptors(views: usize) -> usize {
         3 + 2 * views
     }
@@ -111,6 +113,7 @@ impl<M: StateMachine> database::Writer<Sqlite<M>> for Writer {
         Ok(self.release_space()?)
     }
 
+    /// True if the commit was refused because it would have lacked checksums: see `checksums`.
     fn wants_repeat(&self) -> bool {
         self.needs_anchor
     }
@@ -150,6 +153,8 @@ impl<M: StateMachine> database::Transaction<Sqlite<M>> for Batch<'_> {
         self.metered(|batch| batch.enter(context))
     }
 
+    /// A stale connection, as after a migration, must be replaced before the next command. That is
+    /// possible only between two transactions.
     fn should_commit(&self, _: bool) -> bool {
         self.writer.is_stale
     }

@@ -1,5 +1,9 @@
 //! What SQLite would check during a statement or at a commit, and the library must check at the end
 //! of each command: deferred foreign keys, and the current time in an index.
+//!
+//! A batch commits many commands together, so a check at the commit could not refuse a single one.
+//! And `functions` overrides the date functions, which disables SQLite's own check of them. `batch`
+//! calls these checks inside the savepoint of the command.
 
 use rusqlite::Connection;
 
@@ -18,8 +22,9 @@ pub(super) fn prepare(db: &Connection, schema: &Schema) -> rusqlite::Result<()> 
 
 /// Refuses a command after which a commit would fail. It reads no table.
 pub(super) fn deferred_keys(db: &Connection) -> Result<()> {
-    // A count below zero fails a commit too, but SQLite does not report it. One more violation shows
-    // whether the count was zero.
+    // SQLite counts the violated deferred keys, and a commit fails unless the count is zero. But it
+    // reports only whether the count is above zero. So a probe row adds one violation: if the count
+    // is above zero now, it was exactly zero before.
     if !native::has_violations(db)? {
         db.prepare_cached("INSERT INTO raftline_probe VALUES(0, 1)")?.execute([])?;
         if native::has_violations(db)? {
@@ -41,6 +46,8 @@ pub(super) fn stored_dates(
 ) -> Result<()> {
     for date in schema.stored_dates.iter().filter(|date| call.used_now.contains(date.function)) {
         let changed = call.changed.iter().find(|(table, _)| *table == date.table);
+        // None means that all rows are checked: the table was not watched, or more rows have
+        // changed than the guard remembers.
         let rowids = changed.map(|(_, rowids)| &rowids[..]).filter(|r| r.len() < MAX_WATCHED_ROWS);
         let stored_dates = vec![date.function];
         let strict = Call { can_refuse: true, stored_dates, ..Call::default() };
@@ -84,7 +91,8 @@ fn compute(
         return rowids.iter().try_for_each(|rowid| select(&clause, *rowid).map(drop));
     }
 
-    // An error ends a scan, so the next scan begins after the row that has failed.
+    // An error ends a scan, so the next scan begins after the row that has failed. `LIMIT -1` means
+    // no limit.
     let mut done = 0_i64;
     while guard.call().violation.is_none() {
         let Some(passed): Option<i64> = select("LIMIT -1 OFFSET ?", done)? else { break };

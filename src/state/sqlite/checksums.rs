@@ -5,19 +5,29 @@
 //! failed statement has undone that frame, earlier ones stay blank. A recovery would end there, and
 //! lose all later commits, synced or not.
 //!
+//! The *WAL* is SQLite's write-ahead log. It consists of *frames*, each a header and one page. The
+//! *VFS* is the file layer in `native`, which calls `Frames::admit` before each write to the WAL.
+//!
+//! For example, a transaction overwrites frame 2, and appends frame 4 with blank checksums. A
+//! rollback to a savepoint makes SQLite forget that overwrite. Later it overwrites frame 5. The
+//! commit fills in the checksums from frame 5 on, so frame 4 stays blank.
+//!
 //! Invariant: the VFS refuses such a commit. The transaction runs again, after [`anchor`].
 
 use rusqlite::Connection;
 
-/// The bytes of a frame before its page.
+/// The length of the header of a frame, in bytes. The page follows it.
 const HEADER: u64 = 24;
 
-/// What a connection has written to the WAL since its last checksum. All numbers are offsets of pages.
+/// What a connection has written to the WAL since its last frame header with checksums. Each number
+/// is the offset in the WAL, in bytes, of the page of a frame.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Frames {
-    /// The page whose header was just written.
+    /// The page whose frame header was the last write. A write of that page is an append.
     announced: Option<u64>,
+    /// The lowest page that was written again without its header.
     first_overwritten: Option<u64>,
+    /// The lowest page whose header has blank checksums.
     first_blank: Option<u64>,
 }
 
@@ -27,32 +37,42 @@ impl Frames {
         let lowest = |known: Option<u64>, new: u64| Some(known.map_or(new, |old| old.min(new)));
         let is_appended = self.announced.take() == Some(offset);
 
-        // A frame header has six words: the page number, the size of the database if the frame is a
-        // commit, two salts and two checksums. Any other write is a page or the header of the WAL.
-        let ([_page, size, salt @ .., _, _], HEADER) =
-            (bytes.as_chunks::<4>().0, bytes.len() as u64)
-        else {
+        // A frame header is recognised by its length. Any other write is a page, or at offset 0 the
+        // header of the WAL. A page that does not directly follow its frame header is an overwrite.
+        if bytes.len() as u64 != HEADER {
             if !is_appended && offset > 0 {
                 self.first_overwritten = lowest(self.first_overwritten, offset);
             }
             return true;
-        };
+        }
 
-        // SQLite leaves the salts blank together with the checksums.
-        if salt.iter().all(|word| *word == [0; 4]) {
+        // A frame header has six words of four bytes: the page number, the size of the database if
+        // the frame is a commit and otherwise 0, two salts and two checksums. SQLite leaves the
+        // salts blank together with the checksums.
+        let is_commit = bytes[4..8].iter().any(|byte| *byte != 0);
+        let is_blank = bytes[8..16].iter().all(|byte| *byte == 0);
+        if is_blank {
             self.first_blank = lowest(self.first_blank, offset + HEADER);
         } else {
+            // A header with checksums shows that SQLite is computing them again.
             *self = Self::default();
         }
         self.announced = Some(offset + HEADER);
 
         // The commit fills in the checksums only from the first overwritten frame on.
-        let is_commit = *size != [0; 4];
-        !is_commit || self.first_overwritten <= self.first_blank
+        let leaves_none_blank = match self.first_overwritten {
+            Some(overwritten) => self.first_blank.is_some_and(|blank| overwritten <= blank),
+            // SQLite writes blank frames only after an overwrite.
+            None => true,
+        };
+        !is_commit || leaves_none_blank
     }
 }
 
 /// Overwrites the first frame of a new transaction, so that its commit computes all checksums.
+///
+/// The first flush appends the page of the mark to the WAL, and the second overwrites that frame.
+/// Call it before any savepoint, so that no rollback to a savepoint can undo the overwrite.
 pub(super) fn anchor(db: &Connection) -> rusqlite::Result<()> {
     for _ in 0..2 {
         db.execute("UPDATE raftline_mark SET commits = commits + 1", [])?;

@@ -3,6 +3,8 @@
 //! SQLite opens files in the middle of a statement, such as the journal of a savepoint. The wait is
 //! inside of that open, so neither SQLite nor the program sees an error, and nothing runs again.
 //!
+//! The file layer in `native` wraps each open of the writer in `Descriptors::retry`.
+//!
 //! Invariants:
 //! - The wait never counts as a lack of space or as a hang, for which a command can be withheld.
 //! - It fails only when the replica stops, and no command is committed after that.
@@ -16,12 +18,15 @@ use crate::runtime::driver::replica_handle::database::calls::Calls;
 use crate::storage::vfs::{check_descriptors, is_out_of_files};
 
 const PAUSE: Duration = Duration::from_millis(20);
-/// SQLite follows a failed open with one for reading, which hides the cause if a descriptor has just
-/// become free. So an open with any other error is tried this often.
+/// An open that fails for another cause than a lack of descriptors is tried this often. SQLite
+/// follows a failed open with an open for reading, and that hides the real cause if a descriptor
+/// has just become free.
 const TRIES: u32 = 3;
 
-/// Holds the replica's [`Calls`], through which an open waits. None while the database itself is
-/// opened: a start then fails, and the budget of groups closes other databases.
+/// Holds the *waiter*: the replica's [`Calls`], whose `pause` sleeps without counting as a hang.
+///
+/// It is None while the database itself is opened. A lack of descriptors then fails the start of a
+/// node, or makes the budget of the groups close other databases.
 #[derive(Default)]
 pub(super) struct Descriptors(Mutex<Option<Arc<Calls>>>);
 
@@ -46,6 +51,7 @@ impl Descriptors {
             };
             let is_exhausted = is_out_of_files(&error) || check_descriptors().is_err();
             tries = if is_exhausted { 0 } else { tries + 1 };
+            // `pause` returns false if the replica is stopping.
             if tries == TRIES || (is_exhausted && !calls.pause(PAUSE)) {
                 return Err(error);
             }

@@ -3,6 +3,17 @@
 //! Equal states give equal bytes, whatever the layout of their pages, so the stream also serves as
 //! the digest. Rowids and the order of the schema are kept, because they decide the order of rows
 //! and triggers. Only one row is in memory at a time.
+//!
+//! Snapshots and backups hold this stream. It begins with `SIGNATURE` and one byte for the format.
+//! Then come items, each with a tag, in this order:
+//! 1. A `MIGRATION` for each migration that has run: its version and its SQL.
+//! 2. An `OBJECT` for each table, index, view and trigger: whether it is a virtual table, its name
+//!    and its SQL.
+//! 3. A `TABLE` for each table that has rows, with its name and columns, and a `ROW` for each row.
+//! 4. A `RECORD` for each record, and `END`.
+//!
+//! Numbers are little-endian. A text or a blob has its length in front, as a `u32`. A *shadow
+//! table* is an ordinary table in which a virtual table keeps its data.
 
 use std::io::{Read, Write};
 
@@ -221,11 +232,15 @@ impl<'a> Loader<'a> {
             self.advance()?;
         }
 
+        // Nothing may follow the end.
         if self.next == END && self.input.read(&mut [0])? == 0 { Ok(()) } else { Err(malformed()) }
     }
 
-    /// Returns the name and the real SQL of each table whose stored generated columns were created
-    /// as ordinary ones. Computing those again could give other values.
+    /// Creates the objects of the schema.
+    ///
+    /// A stored generated column is created as an ordinary column, so that it takes the values of
+    /// the snapshot: computing them again could give other values. Returns the name and the real
+    /// SQL of each table with such a column.
     fn load_objects(&mut self, db: &Connection) -> Result<Vec<(String, String)>, BoxError> {
         let mut generating = Vec::new();
         while self.next == OBJECT {
@@ -348,7 +363,8 @@ pub(super) fn configure(db: &Connection) -> rusqlite::Result<()> {
 
 /// Drops every object of the program.
 pub(super) fn clear(db: &Connection) -> rusqlite::Result<()> {
-    // `DROP TABLE` fails for a virtual table whose shadow tables are damaged.
+    // `DROP TABLE` fails for a virtual table whose shadow tables are damaged. So the virtual
+    // tables, which have no root page, are deleted from the schema directly.
     edit_schema(db, "DELETE FROM sqlite_master WHERE type = 'table' AND rootpage = 0", &[])?;
     for Object { kind, name, .. } in schema::objects(db)? {
         if kind == "table" || kind == "view" {
@@ -358,6 +374,7 @@ pub(super) fn clear(db: &Connection) -> rusqlite::Result<()> {
     Ok(())
 }
 
+/// Runs a statement that writes to `sqlite_master`, and makes SQLite read the schema again.
 pub(super) fn edit_schema(db: &Connection, sql: &str, values: &[&str]) -> rusqlite::Result<()> {
     db.execute_batch("PRAGMA writable_schema = ON")?;
     db.execute(sql, params_from_iter(values))?;

@@ -1,5 +1,10 @@
 //! Decides whether an error of SQLite refuses a command, or stops the node.
 //!
+//! A *refusal* is an error that every replica gets, and that becomes the reply. To *note* an error
+//! is to record it in the thread's `Seen`, which `batch::call` examines after the program has
+//! returned. The *bare connection* is the `Connection` behind a `Transaction`. The library does not
+//! see the statements that the program runs on it, only the errors that reach `?`.
+//!
 //! Invariant: an error that only this replica may get never becomes a refusal or a reply. A program
 //! may catch such an error, so each one that the library sees is also noted for the running call.
 
@@ -48,6 +53,7 @@ impl Cause {
     }
 
     fn of_code(extended: i32) -> Self {
+        // The low byte of an extended result code is the primary code.
         match (extended, extended & 0xff) {
             (_, ffi::SQLITE_CONSTRAINT) => Self::Constraint,
             (_, ffi::SQLITE_MISMATCH | ffi::SQLITE_TOOBIG | ffi::SQLITE_AUTH) => Self::Data,
@@ -117,6 +123,8 @@ pub(super) struct Seen {
 }
 
 impl Seen {
+    /// The cause of an error under the rules of the running call. Under the original rules,
+    /// whatever is not surely a refusal stops the node.
     fn cause(&self, error: &Sql) -> Cause {
         match (Cause::of(error), self.rules) {
             // FTS5 has no code of its own for this damage.
@@ -132,13 +140,15 @@ impl Seen {
 }
 
 thread_local! {
-    /// A conversion by `?` has no access to the transaction.
+    /// The errors of the running call. It is a thread-local, because the conversion of an error by
+    /// `?` has no access to the transaction.
     static SEEN: RefCell<Seen> = RefCell::default();
 }
 
 /// Runs `work`, and returns the errors that were noted meanwhile.
 pub(super) fn watching<T>(rules: Rules, work: impl FnOnce() -> T) -> (T, Seen) {
     SEEN.set(Seen { rules, ..Seen::default() });
+    // Discard a failure from before this call.
     native::take_io_failure();
     let result = work();
     let mut seen = SEEN.take();
@@ -152,6 +162,7 @@ pub(super) fn brief(text: &str) -> String {
     cut.map_or_else(|| text.to_owned(), |start| format!("{start}..."))
 }
 
+/// Records that the program has taken the bare connection.
 pub(super) fn note_connection() {
     SEEN.with_borrow_mut(|seen| seen.used_connection = true);
 }
@@ -173,7 +184,8 @@ pub(super) fn note(error: &Sql, source: Option<Source>) {
         (Cause::Constraint, _) => _ = seen.constraint.get_or_insert_with(|| error.to_string()),
         (Cause::Statement, Some(source)) => {
             let message = error.to_string();
-            // `?` notes an error again, without its statement.
+            // An error that a method of `Transaction` has noted comes here a second time if the
+            // program passes it on with `?`, and then without its statement.
             let is_known = matches!(source, Source::Connection)
                 && (seen.fitting.as_ref() == Some(&message)
                     || seen.misfits.iter().any(|misfit| misfit.message == message));

@@ -4,6 +4,10 @@
 //! defaults of columns. Their results are part of the replicated state, so they must never change
 //! from one release to the next.
 //!
+//! The *agreed* time and random numbers come from the log entry of the running call, through the
+//! `Guard`. A *violation* is a use of SQL that cannot be replicated, and refuses the command. A
+//! date function is *stored* if an index or a generated column uses it.
+//!
 //! Invariant: an argument of a date function never causes an error in `wake`, `next_wake` or a
 //! restore. It may be stored data, so if it cannot be used, the result is NULL, as for any other
 //! invalid date.
@@ -19,6 +23,8 @@ use super::rules::Rules;
 
 /// The date functions, with the position of the first time value and the number of time values.
 /// Modifiers follow them.
+///
+/// For example, `strftime(format, time, modifier..)` has one time value, at position 1.
 pub(super) const DATES: &[(&str, usize, usize)] = &[
     ("date", 0, 1),
     ("time", 0, 1),
@@ -50,6 +56,7 @@ const VARYING: FunctionFlags = FunctionFlags::SQLITE_UTF8.union(FunctionFlags::S
 const DETERMINISTIC: FunctionFlags = VARYING.union(FunctionFlags::SQLITE_DETERMINISTIC);
 
 pub(super) fn install(db: &Connection, guard: &Guard) -> Result<()> {
+    // An argument count of -1 stands for any number of arguments.
     for &name in LOCAL {
         let guard = guard.clone();
         db.create_scalar_function(name, -1, VARYING, move |_| -> Result<bool> {
@@ -137,6 +144,7 @@ impl Builtin {
         count: usize,
     ) -> Result<Value> {
         let mut arguments: Vec<_> = (0..call.len()).map(|n| owned(call.get_raw(n))).collect();
+        // A call that ends before its time value, such as `date()`, means the current time.
         let has_time_value = arguments.len() != first;
         if !has_time_value {
             arguments.push(Value::Text("now".to_owned()));
@@ -165,11 +173,14 @@ impl Builtin {
             return self.evaluate(&arguments);
         }
 
+        // The call asks for the current time. Where it cannot be refused, an explicit 'now' may be
+        // stored data, so it gives NULL if that time must not or cannot be used.
         let state = self.guard.call();
         let is_stored = state.stored_dates.contains(&self.name);
         if has_time_value && !state.can_refuse && (is_stored || state.agreed.is_none()) {
             return Ok(Value::Null);
         }
+        // `violate` and `now` lock the guard again.
         drop(state);
         if is_stored {
             return Err(self.guard.violate(stored_now(self.name)));
@@ -177,6 +188,8 @@ impl Builtin {
 
         let now = self.now()?;
         self.guard.call().used_now.insert(self.name);
+        // The time value 'subsec' means the current time with fractions of a second. The agreed
+        // time replaces it below, so the fractions are asked for with a modifier.
         if count == 1 && arguments.get(first).is_some_and(|value| !is(value, &["now"])) {
             arguments.push(Value::Text("subsec".to_owned()));
         }

@@ -3,6 +3,10 @@
 //! The [`Guard`] is the authorizer and the hooks of one connection. Each call into the program runs
 //! inside [`Guard::restrict`], and its [`Call`] holds what is allowed and what has happened.
 //!
+//! The *authorizer* is SQLite's callback that allows or denies each action while a statement is
+//! prepared. A *violation* is a use of SQL that cannot be replicated. The *agreed* time and random
+//! numbers come from the log entry, so they are equal on all replicas.
+//!
 //! Invariants:
 //! - The program never ends the library's transaction, and never changes a connection's settings.
 //! - A violation is recorded, so it refuses the command even if the program ignores the error.
@@ -68,7 +72,8 @@ impl Agreed {
         Self { millis: i64::try_from(millis).unwrap_or(i64::MAX), seed: context.seed(), drawn: 0 }
     }
 
-    /// The bytes become part of the state, so this must never change.
+    /// Fills `bytes` with the next random bytes: the SHA-256 of the seed and a counter, for each 32
+    /// bytes. They become part of the state, so this algorithm must never change.
     pub(super) fn fill(&mut self, bytes: &mut [u8]) {
         for chunk in bytes.chunks_mut(32) {
             let input = [self.seed.to_le_bytes(), self.drawn.to_le_bytes()];
@@ -100,7 +105,8 @@ pub(super) struct Call {
     pub(super) violation: Option<String>,
     /// Whether SQLite has rolled the whole transaction back.
     pub(super) is_aborted: bool,
-    /// Ends a read. A statement that is too short for the progress handler is not prepared.
+    /// Ends a read. SQLite's progress handler checks it during a statement. A short statement never
+    /// reaches that handler, so the authorizer also denies new statements once it is raised.
     pub(super) interrupt: Option<Interrupt>,
 }
 
@@ -115,6 +121,7 @@ impl Guard {
         let own = guard.clone();
         db.authorizer(Some(move |context: AuthContext<'_>| {
             let mut call = own.call();
+            // FTS5 keeps the settings of a table `t` in the table `t_config`.
             if let AuthAction::Insert { table_name } = context.action {
                 call.configured.extend(table_name.strip_suffix("_config").map(str::to_owned));
             }
@@ -140,7 +147,8 @@ impl Guard {
     pub(super) fn install_for_writes(db: &mut Connection) -> rusqlite::Result<Self> {
         let guard = Self::install(db)?;
 
-        // After `OR ROLLBACK`, a further statement of the command would commit by itself.
+        // After `OR ROLLBACK`, a further statement of the command would commit by itself. The
+        // hook then returns true, which turns that commit into a rollback.
         let own = guard.clone();
         db.commit_hook(Some(move || matches!(own.call().mode, Mode::Migration | Mode::Command)))
             .into_result()?;
@@ -240,7 +248,8 @@ fn is_one_of(name: &str, names: &[&str]) -> bool {
     names.iter().any(|listed| listed.eq_ignore_ascii_case(name))
 }
 
-/// Where `Rules::Current` and reads differ from [`forbidden`].
+/// The verdict for the actions in which `Rules::Current` and reads differ from [`forbidden`]. None
+/// leaves the decision to that function.
 fn exception(call: &Call, action: &AuthAction<'_>) -> Option<Authorization> {
     use AuthAction as A;
     if call.rules == Rules::Original && call.mode != Mode::Read {
@@ -250,7 +259,8 @@ fn exception(call: &Call, action: &AuthAction<'_>) -> Option<Authorization> {
         A::Pragma { pragma_name, pragma_value: None } if is_one_of(pragma_name, &["encoding"]) => {
             Some(Authorization::Allow)
         }
-        // It counts the commits of other connections. FTS5 does without, as only this one writes.
+        // This pragma counts the commits of other connections, so outside of reads it is ignored
+        // and returns no row. FTS5 works without it, because only this connection writes.
         A::Pragma { pragma_name, .. } if is_one_of(pragma_name, &["data_version"]) => {
             (call.mode != Mode::Read).then_some(Authorization::Ignore)
         }
@@ -285,7 +295,8 @@ fn forbidden(mode: Mode, action: &AuthAction<'_>) -> Option<String> {
     match *action {
         A::Select | A::Recursive | A::Function { .. } | A::Reindex { .. } => None,
         A::Read { table_name, column_name } => {
-            // `DROP` reads the root page.
+            // The root page of a table depends on the layout of the file. A migration may still
+            // read it, because `DROP` does.
             let is_root = column_name == "rootpage" && table_name.starts_with("sqlite_");
             let is_local =
                 is_one_of(table_name, LOCAL_TABLES) || (is_root && mode == Mode::Command);

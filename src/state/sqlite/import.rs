@@ -1,4 +1,8 @@
 //! Turns a database that exists already into a backup.
+//!
+//! `import` checks that the database has the schema of the given version, that the later migrations
+//! would run on it, and that it is intact. It then writes the stream of `dump` as the body of the
+//! backup.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
@@ -118,7 +122,8 @@ fn by_name(db: &Connection) -> rusqlite::Result<BTreeMap<String, Object>> {
     Ok(schema::declared_objects(db)?.into_iter().map(named).collect())
 }
 
-/// What must be equal. The SQL of a table differs by whether its columns were added later.
+/// A text that is equal for two objects with the same definition. For a table it lists the columns,
+/// keys and clauses, because the SQL of a table differs by whether its columns were added later.
 fn describe(db: &Connection, object: &Object) -> rusqlite::Result<String> {
     if !object.has_rows() {
         return Ok(words(&object.sql));
@@ -144,6 +149,7 @@ fn clauses(sql: &str) -> Vec<String> {
     let mut ranges = tokens::calls(sql, |word| word.is("check") || word.is("as"));
     let pairs = tokens::of(sql).zip(tokens::of(sql).skip(1));
     ranges.extend(pairs.filter(|(word, _)| word.is("collate")).map(|(a, b)| a.start..b.end()));
+    // The options, such as `STRICT` and `WITHOUT ROWID`, follow the last parenthesis.
     ranges.extend(tokens::of(sql).filter(|t| t.is(")")).last().map(|last| last.end()..sql.len()));
 
     let clauses =
@@ -151,6 +157,7 @@ fn clauses(sql: &str) -> Vec<String> {
     clauses.filter(|clause| !clause.is_empty()).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
+/// The tokens without their quotes, joined by single spaces.
 fn words(sql: &str) -> String {
     tokens::of(sql).map(|token| token.unquoted()).collect::<Vec<_>>().join(" ").replace('\r', "")
 }

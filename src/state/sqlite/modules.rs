@@ -3,6 +3,9 @@
 //!
 //! A *module* implements a virtual table, as FTS and R-tree do. It keeps the rows in ordinary
 //! tables, the *shadow tables*, whose names begin with that of the virtual table.
+//!
+//! The writer calls `connect` for each new connection. `batch` calls `stop_merges` before each
+//! command and commit, and `verify` or `verify_indexes` after an error that may come from damage.
 
 use rusqlite::Connection;
 
@@ -17,7 +20,8 @@ pub(super) fn connect(db: &Connection, schema: &Schema) -> Result<(), BoxError> 
     for table in &schema.modules {
         match db.prepare(&format!("SELECT * FROM {}", quote(table))) {
             Err(error) if Cause::of(&error) == Cause::Local => return Err(error.into()),
-            // Each command that uses the table gets this error, so it must not come from damage.
+            // The table cannot connect, so each command that uses it will be refused. That is right
+            // only if every replica gets the error, so its shadow tables must be intact.
             Err(_) => {
                 for shadow in schema::objects(db)?.iter().filter(|o| belongs_to(o, table)) {
                     check_integrity(db, Some(&shadow.name))?;
@@ -46,6 +50,7 @@ pub(super) fn stop_merges(db: &Connection, schema: &Schema) -> rusqlite::Result<
         if stopped.as_ref().is_err_and(|error| Cause::of(error) != Cause::Statement) {
             return stopped.map(drop);
         }
+        // The rollback restores the stored setting, but the connection keeps the new one.
         db.prepare_cached("ROLLBACK TO raftline_merges")?.execute([])?;
         db.prepare_cached("RELEASE raftline_merges")?.execute([])?;
     }
@@ -54,8 +59,10 @@ pub(super) fn stop_merges(db: &Connection, schema: &Schema) -> rusqlite::Result<
 
 /// Runs `PRAGMA integrity_check` on one table and its indexes, or on the whole file.
 pub(super) fn check_integrity(db: &Connection, table: Option<&str>) -> Result<(), BoxError> {
+    // The argument 1 checks the whole file, and stops at the first error.
     let sql = format!("PRAGMA integrity_check({})", table.map_or("1".to_owned(), quote));
-    // A row was checked when it was written, perhaps against the time.
+    // `CHECK` constraints are left out. A row was checked when it was written, and a constraint
+    // that uses the time may no longer hold.
     db.execute_batch("PRAGMA ignore_check_constraints = ON")?;
     let verdict = db.query_row(&sql, [], |row| row.get(0));
     db.execute_batch("PRAGMA ignore_check_constraints = OFF")?;

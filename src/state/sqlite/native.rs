@@ -6,6 +6,10 @@
 //! puts temporary files beside the database, lets [`Space`] and [`Frames`] refuse a write, and
 //! notes each failure of a file, even one that SQLite or the program then discards.
 //!
+//! `readers` opens each connection through `open_with`. SQLite allocates the memory of each open
+//! file. The VFS asks for more than the platform needs, and keeps a `Tail` behind the platform's
+//! part. The tail has the wrapped methods, which SQLite then calls in place of the platform's.
+//!
 //! Invariants:
 //! - Each connection has a VFS of its own, which is never the default, and outlives its files.
 //! - No callback panics.
@@ -36,6 +40,8 @@ const PADDING: usize = 4;
 const MAX_TRACED: usize = 8;
 
 thread_local! {
+    // SQLite runs the callbacks on the thread of the statement. They leave their findings here, for
+    // `take_io_failure`, `take_lacks_checksums` and `take_wal_pages`.
     static IO_FAILURE: Cell<Option<c_int>> = const { Cell::new(None) };
     static LACKS_CHECKSUMS: Cell<bool> = const { Cell::new(false) };
     static WAL_PAGES: Cell<u32> = const { Cell::new(0) };
@@ -114,7 +120,9 @@ pub(super) fn open_with(
     let vfs = Arc::new(register(&name, directory, space, index)?);
     let db = Connection::open_with_flags_and_vfs(path, flags, name.as_str())?;
 
-    // SQLite drops the functions of a connection after its files, so this one keeps the VFS alive.
+    // The VFS must outlive the files of the connection. SQLite drops the SQL functions of a
+    // connection after its files, so a function that is never called owns the VFS. Its body only
+    // serves to capture `kept`.
     let kept = vfs.clone();
     db.create_scalar_function(name.as_str(), 0, FunctionFlags::SQLITE_UTF8, move |_| {
         Ok(Arc::strong_count(&kept) > 0)
@@ -159,10 +167,12 @@ fn register(
         let vfs = Vfs { methods, platform, name, prefix, site };
         let vfs = Registered(Box::into_raw(Box::new(vfs)));
         (*vfs.0).methods.zName = (*vfs.0).name.as_ptr();
+        // The 0 keeps it from becoming the default VFS.
         check(ffi::sqlite3_vfs_register(vfs.0.cast(), 0)).map(|()| vfs)
     }
 }
 
+/// Where the `Tail` begins in the memory of a file: behind the platform's part, and aligned.
 fn tail_offset(platform_size: c_int) -> usize {
     (platform_size as usize).next_multiple_of(align_of::<Tail>())
 }
@@ -196,6 +206,7 @@ macro_rules! watch {
     }};
 }
 
+/// Returns the platform's methods of a file, with those that can fail replaced by wrappers.
 fn watching(mut methods: sqlite3_io_methods) -> sqlite3_io_methods {
     watch!(methods.xRead(bytes: *mut c_void, length: c_int, offset: i64));
     watch!(methods.xSync(flags: c_int));
@@ -312,7 +323,9 @@ unsafe extern "C" fn open_file(
                 let opened = space.descriptors.retry(|| {
                     let code = open(platform, path, file, flags, &mut mode);
                     let cause = io::Error::last_os_error();
-                    // SQLite falls back to reading, as with the descriptor of a closed reader.
+                    // SQLite may open the file only for reading although writing was asked for, as
+                    // when it reuses the descriptor of a closed reader. That counts as a failed
+                    // open.
                     let is_demoted = mode & !flags & ffi::SQLITE_OPEN_READONLY != 0;
                     if code != ffi::SQLITE_CANTOPEN && !(code == ffi::SQLITE_OK && is_demoted) {
                         return Ok(code);
@@ -346,14 +359,16 @@ impl Site {
         let is_late = || self.space.as_ref().is_some_and(|space| space.is_late(role));
         let lacks_space = match code {
             ffi::SQLITE_OK | ffi::SQLITE_IOERR_SHORT_READ => return code,
-            // On a copy-on-write file system, even a truncation needs space. This one only drops
-            // bytes that are obsolete, so whatever the cause, it must not fail the commit.
+            // This truncates a temporary file after the transaction has been committed. On a
+            // copy-on-write file system, even that needs space. It only drops obsolete bytes, so
+            // whatever the cause, its failure must not fail the commit.
             ffi::SQLITE_IOERR_TRUNCATE if is_late() => return ffi::SQLITE_OK,
             ffi::SQLITE_IOERR_WRITE
             | ffi::SQLITE_IOERR_TRUNCATE
             | ffi::SQLITE_IOERR_SHMOPEN
             | ffi::SQLITE_IOERR_SHMSIZE => is_full(&io::Error::last_os_error()),
-            // SQLite has then tried to open the file for reading, which hides the cause.
+            // After a failed open, SQLite tries to open the file for reading, which overwrites
+            // `errno`. So a probe file shows whether the disk is full.
             ffi::SQLITE_CANTOPEN => {
                 let probe = self.directory.join("temporary-probe");
                 let probed = fs::write(&probe, []).and_then(|()| fs::remove_file(&probe));
@@ -400,7 +415,8 @@ pub(super) fn reset_last_rowid(db: &Connection) {
     unsafe { sqlite3_set_last_insert_rowid(db.handle(), 0) };
 }
 
-/// Turns the automatic checkpoints of a connection off, for [`take_wal_pages`].
+/// Records the size of the WAL after each commit, for [`take_wal_pages`]. This hook replaces
+/// SQLite's own, so it also turns the automatic checkpoints of the connection off.
 pub(super) fn watch_wal(db: &Connection) {
     extern "C" fn note(
         _: *mut c_void,

@@ -2,6 +2,10 @@
 //!
 //! Such a failure must stop the node, because an older program may have applied the command. Any
 //! other failure is a refusal, as it is without a pending migration.
+//!
+//! `batch::call` asks this for each *misfit*, an error which suggests that the SQL does not fit the
+//! schema. The pending migrations run on a `Trial`, an empty copy of the schema. A migration
+//! *cures* a misfit if the error may no longer occur after it.
 
 use rusqlite::Connection;
 
@@ -11,7 +15,8 @@ use super::trial::Trial;
 use super::{text, tokens};
 use crate::store::stream::BoxError;
 
-/// How the errors begin that name a table or a column. Any other may quote the value of a caller.
+/// The beginnings of SQLite's errors that name a table or a column. Any other error may quote a
+/// value from a caller, so its words must not be taken for names.
 const OF_SCHEMAS: &[&str] = &[
     "ambiguous column",
     "cannot INSERT into",
@@ -58,7 +63,9 @@ fn cures(trial: &Connection, migration: &str, misfit: &Misfit) -> rusqlite::Resu
                  AND EXISTS (SELECT 1 FROM pragma_table_xinfo(t.name) WHERE name = ?1 COLLATE NOCASE))",
             )?;
 
-            // rusqlite may append " in " and the whole SQL. A value is in single quotes.
+            // Look for a word of the error that the migration mentions, and that names an object or
+            // a column after it. Two parts of the text are cut off first: the whole SQL, which
+            // rusqlite may append after " in ", and any value, which is in single quotes.
             let message = misfit.message.split(" in ").next().unwrap_or_default();
             for word in words(message.split('\'').next().unwrap_or_default()) {
                 if words(migration).any(|own| own.eq_ignore_ascii_case(word))

@@ -1,5 +1,10 @@
 //! How far this node has migrated, as its callers, its log and its health see it.
 //!
+//! The writer records here how many migrations the database has had, and why the next one has
+//! failed. `migrate` reads that to decide whether to propose a migration. Each change is reported
+//! to the node, as alarms and as an `Event::Database`. A migration is *pending* if it is enabled
+//! and the database has not had it.
+//!
 //! Invariant: each replica records a migration of the log that had no effect, whether its SQL has
 //! failed, an operator has skipped it, or it has fitted nowhere. So that is known on every node, and
 //! also if the caller that has proposed it has gone.
@@ -30,6 +35,7 @@ const INSTRUCTIONS_PER_CHECK: i32 = 10_000;
 pub(super) struct Progress {
     /// The migrations of the program.
     pub(super) known: OnceLock<Migrations>,
+    /// The digests of the enabled migrations, which the members compare: see `agreement`.
     pub(super) digests: OnceLock<Bytes>,
     /// See [`cascades::hazards`].
     hazards: OnceLock<Vec<bool>>,
@@ -52,13 +58,16 @@ pub(super) struct Progress {
     /// The agreed versions when a member last failed to confirm the next migration. Calls do not ask
     /// again until those change.
     pub(super) unconfirmed_at: Mutex<Option<(u32, Allowed)>>,
+    /// Shows the node which call of the program is running, and lets a stop interrupt it.
     pub(super) calls: Arc<Calls>,
 }
 
 /// Why the next migration has had no effect.
 pub(super) struct Failure {
     pub(super) reason: String,
-    /// The protocol version of the attempt. 0 if it was only a trial, or is to be repeated.
+    /// The protocol version of the attempt. `Progress::check` allows another attempt if the cluster
+    /// has newer rules by now. So 0, which is below every version, always allows one: it stands for
+    /// a failure that was only a trial, or that the operator wants repeated.
     pub(super) protocol: u32,
     /// Set if the migration has fitted on no replica. It is repeated when there is more room.
     pub(super) has_room: Option<HasRoom>,
@@ -147,7 +156,8 @@ impl Progress {
     }
 
     /// Records that the migrations after the first `count` have failed, perhaps before they reached
-    /// the log.
+    /// the log. It does nothing if the count has changed meanwhile, or if a failure under the same
+    /// or a newer protocol version is recorded.
     pub(super) fn set_refused(&self, count: usize, reason: String, protocol: u32) {
         self.change(|failure| {
             if count == self.count() && failure.as_ref().is_none_or(|f| f.protocol < protocol) {
@@ -172,7 +182,8 @@ impl Progress {
         self.change(|failure| failure.as_mut().map(|failure| failure.protocol = 0).is_some())
     }
 
-    /// Makes a change, and reports the result to the node.
+    /// Makes a change under the lock of `failure`, and reports the result to the node. The lock is
+    /// held until the report is sent, so reports keep the order of the changes.
     fn change<T>(&self, change: impl FnOnce(&mut Option<Failure>) -> T) -> T {
         let mut failure = lock(&self.failure);
         let result = change(&mut failure);
@@ -186,6 +197,8 @@ impl Progress {
             Kind::MigrationFailed,
             conflict.or(failure.as_ref().map(|f| f.reason.clone())),
         );
+        // Without any migration, the database refuses all commands. A failure with protocol 0
+        // raises no such alarm, because another attempt follows.
         let refuses = self.count() == 0 && failure.as_ref().is_some_and(|f| f.protocol > 0);
         replica.set_alarm(Kind::NoSchema, refuses.then(|| "the database has no tables".to_owned()));
 
@@ -214,6 +227,7 @@ impl Progress {
 
     /// Fails if the next migration has failed under the rules that the cluster uses now.
     pub(super) fn check(&self) -> Result<()> {
+        // Versions above `DATABASE_RULES` count as the same rules, so they allow no new attempt.
         let rules = self.mailbox()?.replica.view().protocol().min(DATABASE_RULES);
         match &*lock(&self.failure) {
             Some(Failure { protocol, .. }) if *protocol < rules => Ok(()),

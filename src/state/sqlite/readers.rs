@@ -3,6 +3,10 @@
 //! A *view* is a read transaction. It is *pinned* once it has read something: later commits then no
 //! longer change what it sees.
 //!
+//! `typed::database` calls the traits that are implemented here. A view borrows an idle connection,
+//! or opens a new one, and returns it when it is dropped. It also holds a `Place`, by which `wal`
+//! knows that the view keeps the WAL from being emptied.
+//!
 //! Invariant: a view is pinned when it is created. SQLite would pin it at its first read.
 
 use std::io::{BufWriter, Write};
@@ -60,6 +64,7 @@ impl OpenDatabase {
         flags: OpenFlags,
         index: WalIndex,
     ) -> rusqlite::Result<Connection> {
+        // Only the writes of a writable connection are counted against the space of the disk.
         let space = flags.contains(OpenFlags::SQLITE_OPEN_READ_WRITE).then(|| self.space.clone());
         let flags = flags | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         let db = native::open_with(&self.path, flags, self.space.directory(), space, index)?;
@@ -88,7 +93,8 @@ impl OpenDatabase {
             }
         };
 
-        // The comments keep the program from finding these statements in the cache.
+        // The guard does not see a cached statement. The comment in the SQL keeps the program from
+        // finding this one in the cache. The query after it pins the view.
         reader.db.prepare_cached("BEGIN -- library")?.execute([])?;
         let sql = "SELECT mark, (SELECT ifnull(max(version), 0) FROM raftline_migrations)
             FROM raftline_mark";
@@ -167,10 +173,12 @@ impl View {
         let tx = Transaction { db, schema_version: *schema_version };
         let call = Call { mode: Mode::Read, interrupt: self.interrupt.clone(), ..Call::default() };
 
+        // Discard a failure from before this read.
         native::take_io_failure();
         let (result, call) = guard.restrict(call, || read(&tx));
 
-        // The program may have taken the error for the end of its rows.
+        // The program may have taken the error of the interrupt for the end of its rows, so even a
+        // successful result is discarded.
         if call.is_interrupted() {
             return Err(wal::interrupted());
         }

@@ -9,6 +9,8 @@ pub(super) enum Rules {
     /// Those of 0.3.0.
     #[default]
     Original = 1,
+    /// Those from the protocol version `DATABASE_RULES` on. They compare as greater than
+    /// `Original`.
     Current = 2,
 }
 

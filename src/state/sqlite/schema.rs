@@ -1,5 +1,9 @@
 //! Reads the schema of a database, and compares its migrations with those of the program.
 //!
+//! The writer keeps a `Schema` for the checks after each command. `verify` checks the result of a
+//! migration or an import, and `check_known` keeps a program from opening a state with migrations
+//! that it lacks. In a pair for a migration, `.0` is the version and `.1` the SQL.
+//!
 //! Invariant: the migrations of a state are the first ones of the program, with the same tokens,
 //! apart from what `text` adds or cuts.
 
@@ -42,7 +46,8 @@ impl Object {
         Some(tokens.next()?.unquoted().to_ascii_lowercase())
     }
 
-    /// The parts of its SQL whose results are stored, or must be repeatable.
+    /// The parts of its SQL whose results are stored, or must be repeatable: of an index everything
+    /// from the list of its columns on, and of a table the expressions of its generated columns.
     pub(super) fn stored_expressions(&self) -> Vec<&str> {
         let ranges = match tokens::of(&self.sql).find(|token| token.is("(")) {
             Some(open) if self.kind == "index" => Vec::from_iter(Some(open.start..self.sql.len())),
@@ -94,6 +99,7 @@ impl Schema {
             }
 
             let Some(module) = object.module() else { continue };
+            // FTS3 and FTS4 keep the setting `automerge` in the table `<name>_stat`.
             let has_settings = objects.iter().any(|o| o.name.strip_suffix("_stat") == Some(name));
             if has_settings && (module == "fts3" || module == "fts4") {
                 schema.merging.push(name.clone());
@@ -109,7 +115,9 @@ impl Schema {
             for call in tokens::calls(sql, |word| word.names(function)) {
                 let (columns, order) = layout(db, table, Rules::Current)?;
                 let call = sql.get(call).unwrap_or_default();
-                // With a unary plus, SQLite does not take the result from the index.
+                // A unary plus goes before the first argument, which is the third token, as in
+                // `date(+created)`. SQLite then computes the call, and does not take the result
+                // from the index. A call without an argument gets the plus in front.
                 let first =
                     tokens::of(call).nth(2).filter(|first| !first.is(")") && !first.is("*"));
                 let (start, end) = call.split_at(first.map_or(0, |first| first.start));
@@ -164,7 +172,10 @@ pub(super) fn count_reserved(db: &Connection) -> rusqlite::Result<i64> {
     db.query_row(sql, [], |row| row.get(0))
 }
 
-/// The columns of a table in a snapshot, including its rowid, and the `ORDER BY` terms of its key.
+/// The columns of a table in a snapshot, and the `ORDER BY` terms of its key.
+///
+/// If the table has a rowid, its name is both the first column and the whole order. Callers
+/// recognise such a table by that equality.
 pub(super) fn layout(
     db: &Connection,
     table: &str,
@@ -173,7 +184,8 @@ pub(super) fn layout(
     let mut select = db.prepare("SELECT name, hidden FROM pragma_table_xinfo(?) ORDER BY cid")?;
     let all = select.query_map([table], |row| Ok((row.get(0)?, row.get(1)?)))?;
     let all: Vec<(String, i64)> = all.collect::<Result<_, _>>()?;
-    // 3 is a stored generated column.
+    // `hidden` is 0 for an ordinary column, 2 for a virtual generated column, and 3 for a stored
+    // one.
     let is_kept = |hidden| hidden == 0 || (hidden == 3 && format == Rules::Current);
     let stored = all.iter().filter(|(_, hidden)| is_kept(*hidden)).map(|(name, _)| name.clone());
 

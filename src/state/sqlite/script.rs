@@ -2,6 +2,11 @@
 //!
 //! The library has the transaction and the settings of the file, so statements about those are left
 //! out. Invariant: a script that succeeds leaves no setting and no temporary object behind.
+//!
+//! A *script* is that text. The *actions* of foreign keys are their `ON DELETE` and `ON UPDATE`
+//! clauses. A *shadow table* is an ordinary table in which a virtual table keeps its data.
+//! `.schema` and `.dump` are commands of SQLite's shell. The *guard* restricts the SQL of the
+//! program, and is *lifted* for the library's own statements.
 
 use rusqlite::Connection;
 use rusqlite::config::DbConfig;
@@ -37,8 +42,11 @@ pub(super) enum Rows {
 /// What `DROP TABLE` does, with foreign keys on, if `ON DELETE` would delete or change other rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Drops {
+    /// The other rows stay as they are.
     Keep,
+    /// The other rows are deleted or changed.
     Cascade,
+    /// The migration is refused.
     Refuse,
 }
 
@@ -46,14 +54,16 @@ struct Script<'a> {
     db: &'a Connection,
     guard: &'a Guard,
     rows: Rows,
-    /// Whether the script has turned foreign keys on, and so their actions.
+    /// Whether the script has turned foreign keys on with `PRAGMA foreign_keys`, and so their
+    /// actions.
     cascades: bool,
-    /// Whether it is between its own `BEGIN` and `COMMIT`, where SQLite ignores that pragma.
+    /// Whether the script is between its own `BEGIN` and `COMMIT`, where SQLite ignores
+    /// `PRAGMA foreign_keys`.
     has_begun: bool,
     /// The virtual tables of a dump, in lower case. They cannot connect without their rows.
     declared: Vec<String>,
-    /// The tables that the script has created and that may be shadow tables, while they are surely
-    /// empty.
+    /// The tables that the current run of `CREATE` statements has created, so that they are surely
+    /// empty. `Script::create` may drop them if they turn out to be shadow tables.
     listed: Vec<String>,
 }
 
@@ -108,6 +118,7 @@ impl Script<'_> {
         let Some((verb, rest)) = head.split_first() else { return Ok(()) };
         let table = rest.iter().find(|token| !PREAMBLE.iter().any(|word| token.is(word)));
         let table = table.map(|name| name.unquoted().to_ascii_lowercase()).unwrap_or_default();
+        // A shadow table is named after its virtual table, as `docs_data` is after `docs`.
         let owner = table.rsplit_once('_').map(|(owner, _)| owner.to_owned());
         let is_declared = owner.is_some_and(|owner| self.declared.contains(&owner));
         if !verb.is("create") {
@@ -115,13 +126,15 @@ impl Script<'_> {
         }
 
         match verb.text.to_ascii_lowercase().as_str() {
-            // Only the syntax is checked: a missing semicolon must not drop the next statement.
+            // These statements do not run. They are still compiled, because after a missing
+            // semicolon the next statement would be a part of them, and be dropped silently.
             "begin" | "commit" | "end" | "vacuum" | "analyze" => {
                 self.check_transaction(verb)?;
                 self.has_begun = verb.is("begin") || (self.has_begun && verb.is("analyze"));
                 self.guard.lifted(|| self.db.prepare(sql).map(drop))
             }
             "pragma" => self.pragma(sql, rest),
+            // A dump also lists the statistics of `ANALYZE`, which are not replicated.
             _ if table.starts_with("sqlite_stat") => Ok(()),
             "create" if table == "sqlite_sequence" || self.is_shadow(rest, &table)? => Ok(()),
             "create" => self.create(sql, rest, table),
@@ -235,6 +248,7 @@ impl Script<'_> {
         let after_schema = tokens.iter().position(|t| t.is(".")).map_or(0, |n| n + 1);
         let mut parts = tokens.iter().skip(after_schema);
         let name = parts.next().map(|name| name.unquoted().to_ascii_lowercase());
+        // Only the values remain of `= ON`, `(ON)` and `= -1`.
         let values: Vec<_> = parts.filter(|token| !"=()+-".contains(token.text)).collect();
         let is_on = |value: &Token<'_>| ["1", "on", "true", "yes"].iter().any(|on| value.names(on));
 
@@ -271,6 +285,7 @@ impl Script<'_> {
     /// `.dump` writes a virtual table into the schema, and then fills its shadow tables as ordinary
     /// ones. SQLite refuses any other such statement.
     fn declare(&mut self, insert: &str, tokens: &[Token<'_>]) -> rusqlite::Result<()> {
+        // The SQL of the table is the last value of the `INSERT`, before the closing parenthesis.
         let sql = tokens.iter().nth_back(1).map(Token::unquoted).unwrap_or_default();
         let name = sql.strip_prefix("CREATE VIRTUAL TABLE ").and_then(|rest| {
             let mut tokens = tokens::of(rest);

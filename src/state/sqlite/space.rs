@@ -4,6 +4,19 @@
 //! A commit only appends to the WAL. The database file grows later, at a checkpoint, and *owes*
 //! that growth until then. The *room* is the free space less what all databases of the node owe.
 //!
+//! The *VFS* is the file layer in `native`. The *WAL* is SQLite's write-ahead log. It consists of
+//! *frames*, each a header and a page, and a *commit frame* ends a transaction. The *reserve* is
+//! `Config::disk_reserve`. An *attempt* is one transaction, or one step of *housekeeping*, which
+//! empties the WAL or shrinks the file. The writer takes these steps:
+//! 1. `Space::begin` starts an attempt.
+//! 2. `Space::on_write` refuses a write that does not fit, and records the lack.
+//! 3. `Space::check` turns that record into `OutOfSpace`, or `Space::commit` ends the attempt.
+//! 4. After a rollback, `Space::discard` cuts the frames of the attempt off the WAL.
+//!
+//! For example, 100 MiB are free, 60 MiB must stay free, and 10 MiB are owed. A transaction that
+//! adds 20 MiB of new pages takes 20 MiB in the WAL, and would owe 20 MiB more. That leaves 50 MiB,
+//! so it is refused.
+//!
 //! Invariants:
 //! - A commit leaves room for the checkpoints of all databases of its node.
 //! - After a lack of space the attempt fails, whatever SQLite or the program do with the error.
@@ -32,7 +45,8 @@ const MEASURE_EVERY: u64 = 128 << 10;
 const COMMIT: u64 = 8 * PAGE;
 /// A WAL of up to this size is not worth the syncs of emptying it.
 const SMALL_WAL: u64 = 256 << 10;
-/// Free pages are given back while less than this is free, beyond a multiple of the reserve.
+/// The disk is *tight*, so that free pages are given back, while the room is less than this plus
+/// four times `State::most_kept`.
 const TIGHT: u64 = 16 << 20;
 
 /// What SQLite uses a file for.
@@ -59,7 +73,8 @@ pub(super) struct Space {
 struct State {
     /// What transactions must leave free. 0: no limit.
     keep: u64,
-    /// The highest `keep` so far.
+    /// The highest `keep` so far. The reserve itself is not known here: `keep` is three quarters of
+    /// it for an ordinary command, and one quarter for a command that frees space.
     most_kept: u64,
     /// The size of the database at its last commit.
     size: u64,
@@ -107,14 +122,17 @@ struct Sealed {
 }
 
 impl Attempt {
-    /// SQLite commits temporary tables after the database, which then cannot be undone.
+    /// Whether an operation on this file is *late*: the file is temporary, and the commit frame is
+    /// written. SQLite commits temporary tables after the database, whose commit can then no
+    /// longer be undone.
     fn is_late(&self, role: Role) -> bool {
         self.sealed.is_some() && matches!(role, Role::Temporary { .. })
     }
 
-    /// Records how many free bytes the attempt needs. Earlier debts are left out, because emptying
-    /// the WAL pays for them.
+    /// Records how many free bytes the attempt needs, unless an earlier lack has done so. What
+    /// earlier commits owe is left out, because emptying the WAL frees the space for that.
     fn note_lack(&mut self) {
+        // The temporary files are gone before the database file grows, so only the larger counts.
         let taken = self.wal + self.temporary.max(self.grown);
         self.needed.get_or_insert(self.keep.saturating_add(taken.max(PAGE)));
     }
@@ -170,10 +188,12 @@ impl Space {
     /// Begins work that gives space back, and so may go further into the reserve than a delete.
     pub(super) fn begin_housekeeping(&self) {
         let mut state = lock(&self.state);
+        // A sixth of three quarters is an eighth of the reserve. A delete must leave a quarter.
         state.attempt = Attempt { keep: state.most_kept / 6, ..Attempt::default() };
     }
 
-    /// Fails if the attempt has lacked space.
+    /// Fails if the attempt has lacked space. The error is `OutOfSpace`, unless the attempt also
+    /// had a failure that more space would not cure, which is fatal.
     pub(super) fn check(&self) -> Result<()> {
         let Attempt { needed, failure, .. } = lock(&self.state).attempt;
         match (needed, failure) {
@@ -188,7 +208,8 @@ impl Space {
         let mut state = lock(&self.state);
         state.attempt.grown = state.growth_to(u64::from(pages) * PAGE);
 
-        // The commit is only tried, so its bytes are taken back. Without credit, `admit` measures.
+        // The commit is only tried, so its bytes are taken back afterwards. Without credit, `admit`
+        // measures the disk. It records a lack in the attempt, which `check` then returns.
         state.attempt.wal += COMMIT;
         state.attempt.credit = 0;
         self.admit(&mut state, COMMIT);
@@ -213,14 +234,16 @@ impl Space {
             return Ok(());
         };
 
-        // SQLite extends the index of the WAL after it has written the commit frame. If only that
-        // has lacked space, a recovery would find the transaction, so its frames are cut off.
+        // SQLite extends the index of the WAL after it has written the commit frame. If the commit
+        // frame is written and the only error is a lack of space, a recovery would find this failed
+        // transaction. So its frames are cut off.
         if let (Some(Sealed { start, .. }), Some(_), None) = (sealed, needed, failure)
             && self.cut_wal(&mut state, start).is_err()
         {
             state.attempt.failure = Some(ffi::SQLITE_IOERR_TRUNCATE);
         }
         drop(state);
+        // A lack of space takes precedence over the error of SQLite.
         self.check().and(Err(Error::fatal(error)))
     }
 
@@ -247,16 +270,20 @@ impl Space {
 
     fn measure_all(&self, state: &mut State) {
         state.wal = self.wal_path().metadata().map_or(0, |wal| wal.len());
+        // The 0 makes `measure` read the length of the file again.
         state.file = 0;
         self.measure(state);
     }
 
+    /// Updates what the database owes, and the free space of the disk.
     fn measure(&self, state: &mut State) {
-        // The file first, so that a running checkpoint is counted twice rather than not at all.
+        // The file is measured before the disk. What a running checkpoint writes in between then
+        // counts both as owed and as used, rather than as neither.
         if state.file < state.size {
             state.file = self.path.metadata().map_or(0, |file| file.len());
         }
         self.publish(state);
+        // As long as nothing had to be kept free, the disk is not measured.
         state.free = (state.most_kept > 0).then(|| free_space(self.directory())).flatten();
     }
 
@@ -265,6 +292,8 @@ impl Space {
         self.growth.owed.set(state.size.saturating_sub(state.file));
     }
 
+    /// The free space less what all databases of the node owe. Unlimited if the free space is
+    /// unknown.
     fn room(&self, state: &State) -> u64 {
         state.free.map_or(u64::MAX, |free| free.saturating_sub(self.growth.owed.total()))
     }
@@ -272,7 +301,8 @@ impl Space {
     /// The room that is left, if the disk is so tight that free pages should go back to it.
     pub(super) fn tight_room(&self) -> Option<u64> {
         let state = lock(&self.state);
-        // A database that has only seen deletes knows just a quarter of the reserve.
+        // The condition is `room < TIGHT + 4 * most_kept`. The factor is 4, because a database that
+        // has only seen deletes has kept just a quarter of the reserve.
         Some(self.room(&state)).filter(|room| room.saturating_sub(TIGHT) / 4 < state.most_kept)
     }
 
@@ -280,9 +310,11 @@ impl Space {
         lock(&self.state).wal > SMALL_WAL
     }
 
-    /// Whether the WAL is large compared to the room above the reserve.
+    /// Whether the WAL is larger than a quarter of the room above the reserve. The writer then
+    /// empties it after each commit.
     pub(super) fn is_wal_in_the_way(&self) -> bool {
         let state = lock(&self.state);
+        // An ordinary command keeps three quarters of the reserve free.
         let reserve = (state.most_kept / 3).saturating_mul(4);
         state.wal > self.room(&state).saturating_sub(reserve) / 4
     }
@@ -302,13 +334,15 @@ impl Space {
         attempt.credit = attempt.credit.saturating_sub(bytes);
         let Some(free) = state.free else { return true };
 
-        // Some file systems report a write only later.
+        // Some file systems report a write only later. So the lower of two values counts: the last
+        // measurement less this write, and the first measurement less all writes of the attempt.
         let first = *attempt.first_free.get_or_insert(free);
         let counted = first.saturating_sub(attempt.wal + attempt.temporary);
         let left = free.saturating_sub(bytes).min(counted);
         state.free = Some(left);
 
-        // The temporary files are gone before the checkpoint.
+        // The temporary files are gone before the checkpoint, so their space covers a part of the
+        // growth that this attempt will owe.
         let owed = self.growth.owed.total() + attempt.grown.saturating_sub(attempt.temporary);
         let fits = left.saturating_sub(owed) >= attempt.keep;
         if !fits {
@@ -326,9 +360,11 @@ impl Space {
             Role::Temporary { length } if end > *length => {
                 let added = end - std::mem::replace(length, end);
                 state.attempt.temporary += added;
+                // After the commit frame the transaction cannot be undone, so nothing is refused.
                 state.attempt.sealed.is_some() || self.admit(state, added)
             }
-            // If another program has taken its room, a checkpoint would only take the rest.
+            // A checkpoint extends the database file. If another program has taken the space for
+            // that, the checkpoint could not finish, and would only use up the rest of the disk.
             Role::Database if end > state.file && !state.attempt.checkpoint_fits => {
                 self.measure(state);
                 let owed = state.size.saturating_sub(state.file);
@@ -346,7 +382,8 @@ impl Space {
             self.measure_all(state);
         }
 
-        // The header of a commit frame has the size of the database, and any other a 0.
+        // Bytes 4 to 7 of a frame header hold the size of the database in pages if the frame is a
+        // commit, and otherwise 0. So `size` is above 0 only for the header of a commit frame.
         let size = match *bytes {
             [_, _, _, _, a, b, c, d, ..] if bytes.len() == FRAME_HEADER => {
                 let start = state.attempt.uncommitted.get_or_insert(offset);
@@ -360,6 +397,8 @@ impl Space {
             state.attempt.grown = state.growth_to(size);
         }
 
+        // Only bytes beyond the end of the WAL take space. A commit frame is checked even if it
+        // adds none, because the growth of the database must fit too.
         let added = (offset + bytes.len() as u64).saturating_sub(state.wal);
         state.attempt.wal += added;
         if (added > 0 || (seals && state.attempt.grown > 0)) && !self.admit(state, added) {
@@ -392,10 +431,13 @@ impl Space {
         lock(&self.state).attempt.is_late(role)
     }
 
-    /// Records that an operation on a file has failed with this code of SQLite.
+    /// Records that an operation on a file has failed with this code of SQLite. `SQLITE_FULL` is a
+    /// lack of space, unless it comes too late for a rollback. Any other code is fatal together
+    /// with a lack of space: see `Space::check`.
     pub(super) fn on_failure(&self, role: Role, code: i32) {
         let attempt = &mut lock(&self.state).attempt;
-        // After an earlier lack the commit has failed, and this is its rollback.
+        // If the attempt has lacked space before, its commit has already failed. This operation
+        // then belongs to the rollback, and does not count as late.
         let is_late = attempt.is_late(role) && attempt.needed.is_none();
         if code == ffi::SQLITE_FULL {
             attempt.note_lack();
@@ -407,7 +449,7 @@ impl Space {
 }
 
 impl State {
-    /// What a commit with this size would add to the debt of the database.
+    /// By how many bytes a commit with this size would raise what the database owes.
     fn growth_to(&self, size: u64) -> u64 {
         size.saturating_sub(self.size.max(self.file))
     }

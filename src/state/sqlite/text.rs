@@ -1,5 +1,10 @@
 //! Turns a migration of the program into the text that is proposed, without its "down" part.
 //!
+//! A file of a migration tool may have an "up" part, which migrates, and a "down" part, which
+//! undoes that. Comments such as `-- +goose Down` separate them. `migrations!` puts a header before
+//! the contents of each file: one of the `SETTINGS`, and `/* raftline: <name><note> */`, where the
+//! note is one of the `NOTES` or empty.
+//!
 //! Invariant: a text from the log or from a database is never cut. So an entry has the same effect
 //! on every release, and in every replay.
 
@@ -96,10 +101,13 @@ pub(super) fn up(sql: &str) -> String {
     // "Down" alone is an ordinary comment, unless it follows "Up" in a file without other markers.
     let bare = contents(sql).lines().all(|line| Marker::of(line, false).is_none());
 
+    // `part` is the output since the last `StatementEnd`, and `kept` the output before it.
+    // `direction` is None until a file with bare markers has had its "Up".
     let mut kept = String::new();
     let mut part = String::new();
     let mut direction = (!bare).then_some(Marker::Up);
     for line in contents(sql).split_inclusive('\n') {
+        // A line inside a string or a block comment is no marker.
         match Marker::of(line, bare).filter(|_| !ends_in_text(&part)) {
             Some(Marker::StatementEnd) => {
                 part += if is_complete(&part) { "" } else { ";" };
@@ -113,23 +121,30 @@ pub(super) fn up(sql: &str) -> String {
             _ => {}
         }
 
+        // A line that is cut leaves an empty line, so that the line numbers stay.
         let is_cut = direction == Some(Marker::Down) && !line.trim_ascii_start().starts_with("--");
         part += if is_cut { "\n" } else { line };
     }
     kept + &part
 }
 
-/// Whether a string or a comment is open at the end. It then swallows an appended semicolon.
+/// Whether a string or a comment is open at the end. It then swallows an appended semicolon, so
+/// that the last token begins within `sql`.
 fn ends_in_text(sql: &str) -> bool {
     tokens::of(&format!("{sql};")).last().is_none_or(|last| last.start < sql.len())
 }
 
+/// Whether the text is empty or ends with a semicolon, apart from comments.
 fn is_complete(sql: &str) -> bool {
     tokens::of(sql).last().is_none_or(|last| last.is(";"))
 }
 
-/// The first lines of `own` and `ran` that differ, unless `ran` is that migration of the program.
-/// Releases up to 0.4 ran the whole file, without the settings of its tool.
+/// Compares `own`, a migration of the program, with `ran`, the text that the cluster has run.
+/// Returns None if they are the same migration, and otherwise the number of the first differing
+/// line in each.
+///
+/// `ran` may have one of three forms: the whole file, which releases up to 0.4 ran without the
+/// settings of its tool; the proposed text; or only the "up" parts.
 pub(super) fn difference(own: &str, ran: &str) -> Option<(usize, usize)> {
     let lines = |own: &str, ran: &str| {
         let (here, there) = tokens::difference(own, ran)?;
@@ -140,6 +155,7 @@ pub(super) fn difference(own: &str, ran: &str) -> Option<(usize, usize)> {
     let whole = lines(contents(own), contents(ran))?;
     lines(&proposed(own), ran)?;
     let cut = lines(&up(own), contents(ran))?;
+    // Report the form that matches for longer. The pairs are compared by the line in `own` first.
     Some(whole.max(cut))
 }
 

@@ -34,6 +34,7 @@ impl<'a> Token<'a> {
         }
     }
 
+    /// Whether it is this name, with or without quotes.
     pub(super) fn names(&self, name: &str) -> bool {
         self.unquoted().eq_ignore_ascii_case(name)
     }
@@ -56,6 +57,7 @@ pub(super) fn of(sql: &str) -> impl Iterator<Item = Token<'_>> {
         rest = skip_spaces(rest);
         let is_word = |c: char| c.is_ascii_alphanumeric() || "_$".contains(c) || !c.is_ascii();
         let mut chars = rest.chars();
+        // `tail` is the text after this token.
         let tail = match chars.next()? {
             '[' => after(rest, "]"),
             quote @ ('\'' | '"' | '`') => {
@@ -88,6 +90,7 @@ fn skip_spaces(mut sql: &str) -> &str {
     }
 }
 
+/// The text after the first `end`. It is empty if there is no `end`, as in an unclosed comment.
 fn after<'a>(text: &'a str, end: &str) -> &'a str {
     text.split_once(end).map_or("", |(_, rest)| rest)
 }

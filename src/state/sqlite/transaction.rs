@@ -1,4 +1,8 @@
 //! The transaction that a program gets, and the types of this crate as SQL values.
+//!
+//! Its methods pass each error to `errors::note`, so that the library knows of an error even if the
+//! program catches it. An error in preparing a statement is noted with its SQL, because the
+//! statement may have been written for another schema.
 
 use std::ops::Deref;
 

@@ -1,5 +1,8 @@
 //! Tries migrations on an empty copy of a schema, in memory.
 //!
+//! A trial finds a mistake in a migration at the start of the program, before it reaches the log.
+//! `import` and `pending` also use one, to learn what the schema is after a migration.
+//!
 //! Invariant: a trial fails only for a mistake that no rows could cure.
 
 use rusqlite::Connection;
@@ -34,7 +37,7 @@ impl Trial {
         let mut objects = schema::declared_objects(original)?;
         trial.db.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, false)?;
 
-        // A virtual table may read the table of its content.
+        // Virtual tables are created last, because one may read the table that has its content.
         objects.sort_by_key(|object| object.is_virtual);
         for object in objects {
             match trial.db.execute_batch(&object.sql) {
@@ -84,7 +87,8 @@ impl Writer {
         match check(&self.db, machine.migrations.get(done..).unwrap_or_default(), machine.extend) {
             Ok(()) => {}
             // An empty database may be about to get an imported state, for which that migration
-            // never runs.
+            // never runs. So the start goes on. The failure is recorded with protocol 0, which
+            // blocks no proposal.
             Err(reason) if done == 0 => self.shared.progress.set_refused(0, reason.to_string(), 0),
             Err(reason) => {
                 let reason = format!("{reason}. Fix it; the database is unchanged");

@@ -3,6 +3,13 @@
 //! SQLite reuses the WAL only at a moment without readers in it, and reads that overlap never leave
 //! one. So new reads are held back until the running ones have ended.
 //!
+//! The *WAL* is SQLite's write-ahead log, and a *view* is a read transaction. `readers` registers
+//! each view here, and the writer calls `Wal::limit` after each commit. A *step* is a growth of the
+//! WAL by 64 MiB:
+//! 1. At each step, new reads are held back for up to a second.
+//! 2. As soon as no view is left, the writer empties the WAL, and the count of steps starts again.
+//! 3. From the fourth step in a row on, the running reads are also interrupted.
+//!
 //! Invariant: a write never waits for a read.
 
 use std::path::{Path, PathBuf};
@@ -34,13 +41,15 @@ pub(super) struct Wal(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
-    /// None stands for a view of the library, as of a snapshot, which is never interrupted.
+    /// The interrupt of each open view. None stands for a view of the library, such as that of a
+    /// snapshot, which is never interrupted.
     views: Slab<Option<Interrupt>>,
     /// The size of the WAL at the last step, or less if the WAL has shrunk since.
     floor: u64,
     /// How often the WAL has grown by [`STEP`] since it last shrank.
     steps: u32,
-    /// Until when new reads are held back. It is set as long as the WAL waits to be emptied.
+    /// Until when new reads are held back. It stays set after that time, as long as the WAL waits
+    /// to be emptied.
     hold: Option<Instant>,
 }
 
@@ -103,12 +112,14 @@ impl State {
         self.hold = None;
     }
 
-    /// Whether a view of the library is open. The WAL would then grow without reads too.
+    /// Whether a view of the library is open. That view keeps the WAL from being emptied, so
+    /// holding back or interrupting reads would not help.
     fn is_frozen(&self) -> bool {
         self.views.iter().any(|(_, read)| read.is_none())
     }
 
-    /// Takes the size of the WAL, and returns whether to empty it now.
+    /// Takes the current size of the WAL, counts a step if it has grown enough, and returns whether
+    /// to empty it now.
     fn is_due(&mut self, size: u64) -> bool {
         if size < self.floor {
             self.reset(size);
@@ -136,7 +147,8 @@ impl Wal {
         database: &Path,
         empty: impl FnOnce() -> Result<(), BoxError>,
     ) -> Result<(), BoxError> {
-        // SQLite has followed any link.
+        // If the database is a symbolic link, the WAL is beside its target, which `db.path()`
+        // names.
         let path = db.path().map(|path| PathBuf::from(format!("{path}-wal")));
         let path = path.unwrap_or_else(|| database.with_extension("db-wal"));
         let size = path.metadata()?.len();
@@ -159,7 +171,8 @@ pub(super) fn empty(db: &Connection) -> rusqlite::Result<()> {
     db.busy_timeout(BUSY_TIMEOUT).and(emptied)
 }
 
-/// The error of an interrupted read. If its caller still waits, the WAL is the cause.
+/// The error of an interrupted read. A read is also interrupted when its caller has gone, but then
+/// no caller gets this error. So the text names only the WAL as the cause.
 pub(super) fn interrupted() -> Error {
     let reason = format!(
         "the read was interrupted, because SQLite's WAL has grown by {} MiB while reads were open: \

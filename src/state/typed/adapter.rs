@@ -27,6 +27,7 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
         self.journal.begin(batch.first().map(|first| first.context.index));
 
         let shared = self.state.clone();
+        // After a long batch, let the waiting queries run before the lock is taken again.
         shared.readers.leave_gap().await;
         let mut writer = shared.readers.writer();
         for entry in batch.chunk_by(is_same_entry) {
@@ -47,7 +48,8 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
 
     async fn capture(&self) -> Result<Capture> {
         let state = self.read()?;
-        // A view is encoded later, while commands are applied.
+        // A view is a cheap copy from `StateMachine::view`. It is encoded later, while commands are
+        // applied.
         if let Some(view) = self.extent.view(&state.machine) {
             return Ok(Capture::checked(None, move |out, protocol| {
                 let encoded = encode_state::<M, C>(&view)?;
@@ -56,7 +58,8 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
             }));
         }
 
-        // Without one, the state is encoded under the lock. Only the check runs later.
+        // Without a view, the state is encoded under the lock. Only the check that the bytes decode
+        // to the same state runs later.
         let encoded = encode_state::<M, C>(&state.machine).map_err(Error::fatal)?;
         self.extent.set_size(&state.machine, encoded.size());
         Ok(Capture::checked(Some(encoded.size()), move |out, protocol| {

@@ -1,5 +1,9 @@
 //! Limits the nesting depth of MessagePack values, and provides enough stack for it: serde recurses
 //! once per level.
+//!
+//! A *level* is an array or a map, and its *head* is the marker and the length before its values.
+//! The byte 0xc1 begins no MessagePack value, so the codec uses it for the prefixes and suffixes of
+//! its formats.
 
 use smallvec::SmallVec;
 
@@ -41,6 +45,7 @@ pub(super) fn is_plainly_shallow(bytes: &[u8]) -> bool {
     if bytes.len() > u8::MAX.into() {
         return false;
     }
+    // A value of fewer than 16 bytes cannot have more than 16 levels.
     let Some(last) = bytes.last_chunk::<SHALLOW>() else {
         return !bytes.contains(&0xc1);
     };
@@ -64,7 +69,8 @@ fn count_heads(heads: &mut [u8; SHALLOW], row: &[u8; SHALLOW]) {
     for (count, byte) in heads.iter_mut().zip(row) {
         // 0x80 to 0x9f begin a short map or array, and 0xdc to 0xdf a long one.
         *count += u8::from((byte & 0xe0 == 0x80) | (byte & 0xfc == 0xdc));
-        // 0xc1 begins a prefix or a suffix, and counts as too many heads.
+        // 0xc1 begins a prefix or a suffix. It sets the bit for 128, which counts as too many
+        // heads.
         *count |= u8::from(*byte == 0xc1) << 7;
     }
 }
@@ -123,6 +129,8 @@ enum Item {
 #[inline(always)]
 fn next(bytes: &mut &[u8]) -> Option<Item> {
     let marker = *bytes.split_off_first()?;
+    // Reads a big-endian length of `size` bytes. Below, consecutive markers stand for sizes that
+    // double, which the shifts compute: 0xc4, 0xc5 and 0xc6 have lengths of 1, 2 and 4 bytes.
     let mut length = |size: usize| {
         Some(bytes.split_off(..size)?.iter().fold(0, |n, byte| n << 8 | u64::from(*byte)))
     };

@@ -1,4 +1,7 @@
 //! Proposals and reads in the types of a [`StateMachine`].
+//!
+//! `remote` turns the values into bytes, and the `Mailbox` replicates those. Reads of a state in
+//! memory take its lock directly, and `readers` coordinates them with the applies.
 
 use std::any::TypeId;
 use std::fmt;
@@ -102,7 +105,8 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
     /// Returns the bytes of a command for the log, if the node's Store accepts them.
     pub(crate) fn checked(&self, command: Encoded) -> Result<bytes::Bytes> {
         let Self { mailbox, .. } = self;
-        // The check of a bare `Machine` decodes the command, as its encoding has just done.
+        // If the Store is a `Machine` itself, its check would only decode the command, which
+        // `encode_command` has just done.
         if mailbox.replica.store_type == Some(TypeId::of::<Machine<M, C>>()) {
             return Ok(command.for_log(mailbox));
         }
@@ -162,10 +166,12 @@ impl<M: StateMachine, C: Codec> Handle<M, C> {
         let least = self.mailbox.read_index().await?;
         self.await_apply().await?;
         let (result, index) = self.with_state(|state| {
-            // A leader whose apply waits for this read keeps leading, within the timeout (R39).
+            // The loan tells the node that a caller waits for this read. A leader whose apply is
+            // blocked by the read then keeps leading, within the timeout (R39).
             let _loan = self.mailbox.replica.loans.to_program(self.mailbox.timeout());
             inspect(state)
         })?;
+        // The state knows only the index of its last command, which may be below the read index.
         Ok((result, index.max(least)))
     }
 

@@ -268,7 +268,8 @@ pub trait Codec: Send + Sync + 'static {
 struct Applied<M> {
     machine: M,
     index: Index,
-    /// A command in the middle of an entry did not decode, so the state must not be read.
+    /// Whether the state holds only a part of an entry, because a command in the middle of that
+    /// entry did not decode. Such a state must not be read.
     is_torn: bool,
     /// Caches [`StateMachine::next_wake`].
     deadline: OnceLock<Option<SystemTime>>,
@@ -291,6 +292,7 @@ pub struct Machine<M, C = MessagePack> {
     state: Arc<Shared<M>>,
     /// The digests of the replies in the last batch that this clone has applied.
     replies: ReplyDigests,
+    /// The wakes of the last batch that this clone has applied, for the change feed.
     journal: Journal,
     /// The fields that this clone has dropped in its last restore.
     dropped: dropped::Fields,
@@ -353,8 +355,9 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
         self.state.lock.clear_poison();
 
         if !dropped.is_empty() {
-            // A field that this program writes too is not lost. If the state cannot be encoded,
-            // the next snapshot reports that.
+            // A field that this program writes but never reads, such as the tag of a struct, is not
+            // lost. Encoding and decoding the state once more finds those fields. If the state
+            // cannot be encoded, the next snapshot reports that.
             let unread =
                 || encode_state::<M, C>(&self.read().ok()?.machine).ok()?.unread_fields::<M, C>();
             if let Ok(Some(unread)) = catch_unwind(AssertUnwindSafe(unread)) {

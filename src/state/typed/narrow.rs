@@ -2,6 +2,9 @@
 //!
 //! rmp-serde writes 16 bytes otherwise, which an untagged enum may take for a string. It reads both
 //! forms. The same wrapper applies the [`Style`] of a format.
+//!
+//! `MessagePack::encode` serializes every value through `Narrow`. A *nil* is MessagePack's value
+//! for `None` and `()`, and `bin` is its type for bytes.
 
 use std::any::type_name;
 
@@ -129,6 +132,8 @@ impl<S: Serializer> Serializer for Narrow<S> {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<S::Ok, S::Error> {
+        // In format 4, a nil inside `Some`s is written as a plain nil, and the number of `Some`s
+        // goes into the header. 0 means that the value is no nil, or that the format is another.
         let somes = if self.style.has(Style::NOTING_NILS) { somes_around_nil(value) } else { 0 };
         match somes {
             0 => self.wrapped.serialize_some(&Narrow { wrapped: value, style: self.style }),

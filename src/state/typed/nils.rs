@@ -4,6 +4,10 @@
 //! number of nils in the value as a big-endian `u32`, one byte for each nil that counts the `Some`s
 //! directly around it, and then the value in one of the other formats.
 //!
+//! For example, `vec![None, Some(None), Some(Some(()))]` has three nils, with the *counts* 0, 1 and
+//! 2. `narrow` reports each count to `note` while it writes a value, and `dropped` puts the `Some`s
+//! back with `Nil` while it reads one.
+//!
 //! Invariant: only a value with a nil directly in a `Some` has this format.
 
 use std::cell::RefCell;
@@ -17,8 +21,8 @@ pub(super) const MAX_SOMES: u8 = 32;
 pub(super) const TOO_MANY_SOMES: &str = "more than 32 `Some`s are nested directly in each other";
 
 thread_local! {
-    /// The counts of the value that is being written. A reference in the serializer would slow
-    /// down all other values.
+    /// The counts of the value that is being written. They are in a thread-local, because a
+    /// reference to them in the serializer would slow down all values that have another format.
     static COUNTS: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
 }
 

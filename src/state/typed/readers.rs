@@ -4,6 +4,8 @@
 //! apply that finds the lock taken *closes* the state to new queries, and sleeps until the running
 //! ones have left. The end of its batch reopens the state.
 //!
+//! `Handle` holds a `Reader` during each query, and the Store holds a `Writer` during each batch.
+//!
 //! Invariants:
 //! - The state is never copied or replaced for a query.
 //! - While an apply waits, new queries wait behind it, but for one batch only. So neither starves.
@@ -47,7 +49,8 @@ pub(super) struct Readers {
 struct Gap {
     /// When the gap after the last batch ends, if that was a long one.
     until: Option<Time>,
-    /// `Readers::total` after the last long batch. Without queries since then, no gap is left.
+    /// `Readers::total` at the end of the last long batch. If it has not changed by the end of the
+    /// next long batch, no query has come in between, and no gap follows.
     total: usize,
 }
 
@@ -123,6 +126,7 @@ impl Drop for Reader<'_> {
 impl Writer<'_> {
     /// Returns the write lock, also if it is poisoned. Cancel safe.
     pub(super) async fn lock<'s, T>(&mut self, state: &'s RwLock<T>) -> RwLockWriteGuard<'s, T> {
+        // Whether no query was counted after the previous attempt.
         let mut was_empty = false;
         loop {
             match state.try_write() {

@@ -1,4 +1,7 @@
 //! Turns the values in the calls of every typed handle into bytes, and back.
+//!
+//! `Handle`, `Group` and `Client` all use it. A command is *packed* if its long lists of bytes are
+//! written as MessagePack's `bin`, which needs the protocol version `PACKED_BYTES`.
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -14,7 +17,9 @@ use crate::mailbox::Mailbox;
 #[derive(Debug)]
 pub(crate) struct Encoded {
     pub(crate) bytes: Bytes,
+    /// The protocol version that the bytes need, or 0 for any.
     pub(crate) protocol: u32,
+    /// The `Config::program_version` that the command needs, or 0 for any.
     pub(crate) program: u32,
     is_packed: bool,
 }
@@ -26,7 +31,7 @@ impl Encoded {
         Self { bytes: bytes.into().into(), protocol: 0, program: 0, is_packed: false }
     }
 
-    /// The bytes for the log of this node's cluster.
+    /// The bytes for the log of this node's cluster: unpacked if its protocol version is too old.
     pub(crate) fn for_log(self, node: &Mailbox) -> Bytes {
         let is_too_new = self.is_packed && node.replica.view().protocol() < PACKED_BYTES;
         if is_too_new { self.unpacked() } else { self.bytes }
@@ -67,8 +72,8 @@ pub(crate) fn versions(commands: &[Encoded]) -> (u32, u32) {
     })
 }
 
-/// The outcomes if no command is sent. `needed` has the version of the program for each. The first
-/// command that needs the newest one gets the error.
+/// The outcomes if no command is sent. `needed` has the program version that each command needs.
+/// The first command that needs the highest version gets `error`, and all others get `Dropped`.
 pub(crate) fn none_sent(needed: &[u32], error: Error) -> Replies {
     let mut error = Some(error);
     let newest = needed.iter().max();

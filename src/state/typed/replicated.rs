@@ -1,4 +1,7 @@
 //! The types that callers exchange with a replicated state, wherever that state is stored.
+//!
+//! `Replicated` and `Queryable` let `Handle`, groups and clients treat a state in memory, in SQLite
+//! and in redb alike. This file also implements both for a state in memory.
 
 use std::future::Future;
 
@@ -133,7 +136,9 @@ impl<M: Queries> Queryable for M {
         handle.shared.state.readers.reopened().await;
         let handle = handle.clone();
 
-        // The channel holds the loan until this call ends, at the latest at its deadline.
+        // The query takes its loan on the other thread, and sends it into this channel. So the loan
+        // ends when this future ends or is dropped, at the latest at the deadline of the call, even
+        // if the query still runs.
         let (lend, _loan) = tokio::sync::oneshot::channel();
         on_blocking_thread(move || {
             let lend = || drop(lend.send(handle.mailbox.replica.loans.to_client()));
@@ -194,6 +199,7 @@ impl<M: Queryable, C: Codec> Handle<M, C> {
         query: M::Query,
     ) -> Result<(M::Answer, Index)> {
         let answer = clock::timeout(self.mailbox.timeout(), M::answer_locally(self, query));
+        // The first `?` is for the timeout, and the second for the error of the query.
         let (answer, index) = answer.await.ok_or(Error::Timeout)??;
         Ok((answer, index.max(least)))
     }

@@ -1,5 +1,9 @@
 //! Hashes commands for [`StateMachine::REFUSES_REUSED_KEYS`].
 //!
+//! A command that comes under a known idempotency key is either a retry, or another command that
+//! reuses the key by mistake. Their bytes cannot tell which, because the order in a map may differ
+//! between attempts. So the commands are decoded, and their values are hashed.
+//!
 //! Invariant: in one program, a command and its retry never have two different digests.
 
 use super::codec::decode_stored;
@@ -15,10 +19,12 @@ pub(super) fn hasher<M: StateMachine, C: Codec>() -> CommandHasher {
 /// The digest of a command by its value. None if it cannot be compared, and so counts as a retry.
 fn digest<M: StateMachine, C: Codec>(bytes: &[u8]) -> Option<u64> {
     let command = decode_stored::<M::Command, C>(bytes).ok()?;
+    // The closure would limit the rate of the hashing. A command needs no limit.
     let digest = state_digest(&command, &|_| Ok(())).ok()?;
 
-    // A node with another program may have dropped a field that the other attempt still has. The
-    // length shows that, and does not depend on the order in a map.
+    // A node with another program may have dropped a field that the other attempt still has. So the
+    // command is encoded again, with and without packed lists of bytes, and one of these must have
+    // the original length. Unlike the bytes, the length does not depend on the order in a map.
     let own = encode_command::<M, C>(command).ok()?;
     let has_same_fields = own.bytes.len() == bytes.len() || own.unpacked().len() == bytes.len();
     has_same_fields.then_some(digest.value)

@@ -1,4 +1,7 @@
 //! The digests of numbers, names and bytes. `kind` distinguishes equal bits of different types.
+//!
+//! `shape` calls these functions for the leaves of a value, and assigns the kinds. To *pack* a list
+//! of bytes is to write it as MessagePack's `bin`, and not as an array: see `codec::packed`.
 
 use crate::types::digest::{mix, mix_bytes};
 
@@ -30,7 +33,8 @@ pub(super) static BYTE_ITEMS: [u64; 256] = {
 /// A shorter list of bytes is never packed. This is a part of the stored format.
 pub(super) const MIN_PACKED: usize = 64;
 
-/// The length of a sequence, if it is a list of bytes that can be packed. `item` is a type name.
+/// The length of a sequence, if it is a list of bytes that can be packed. `item` is the type name
+/// of its items, and the pair is the `size_hint` of its iterator, which must be exact.
 #[inline(always)]
 pub(super) fn packed_length(item: &str, (least, most): (usize, Option<usize>)) -> Option<usize> {
     if item == std::any::type_name::<&u8>() && least >= MIN_PACKED && most == Some(least) {
@@ -52,6 +56,7 @@ pub(super) fn wide_number(kind: u64, bits: u128) -> u64 {
 /// some zeros, depend on the processor.
 pub(super) fn float(kind: u64, value: f64) -> u64 {
     match value {
+        // This pattern also matches -0.0.
         0.0 => kind,
         _ if value.is_nan() => mix(kind, u64::MAX),
         _ => mix(kind, value.to_bits()),

@@ -1,4 +1,8 @@
 //! The types of a state, for the service for clients, which is compiled without them.
+//!
+//! The service passes commands, queries and changes to the program's hooks, but is not generic over
+//! their types. So `ValueTypes` holds functions that decode the bytes, and pass the value as
+//! `dyn Any`.
 
 use std::any::{Any, TypeId};
 
@@ -70,7 +74,8 @@ impl ValueTypes {
     }
 }
 
-/// A node without a replica may run an older program than the group, so another node may succeed.
+/// The error for a change that this node cannot decode. It is `NotReady`, because a node without a
+/// replica may run an older program than the group, so that another node may succeed.
 fn undecodable(reason: String) -> Error {
     // The reason may quote a value that the filter would hide from the client.
     tracing::warn!(target: "raftline", %reason, "a change cannot be decoded for filter_changes");

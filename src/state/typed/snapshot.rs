@@ -1,4 +1,7 @@
 //! Encodes the state of a [`StateMachine`] for a snapshot.
+//!
+//! `adapter` does that in two steps. `encode_state` needs the state. `write_state` needs only the
+//! bytes, so it can check and write them on another thread while commands are applied.
 
 use std::io::Write;
 
@@ -9,12 +12,13 @@ use crate::base::protocol::{NeedsProtocol, PACKED_BYTES};
 use crate::error::Error;
 use crate::store::stream::BoxError;
 
-/// The error of a check, as of a backup. The data directory is not the cause.
+/// The error for a snapshot that fails a check, such as that of a backup. The data directory is not
+/// the cause, so the text does not suggest deleting it.
 pub(super) fn undecodable(reason: String) -> Error {
     changed_types(&reason, "")
 }
 
-/// The error that stops a node.
+/// The error for a snapshot that a node cannot restore, which stops the node.
 pub(super) fn unrestorable(reason: String) -> Error {
     let shortcut = "In development, if you need none of the data, delete the data directories of \
         all nodes instead. ";
@@ -51,6 +55,8 @@ pub(super) fn write_state<M: StateMachine, C: Codec>(
         return Err(NeedsProtocol { what, needed: checked.protocol, used: protocol }.into());
     }
 
+    // A *packed* state has its long lists of bytes as MessagePack's `bin`. A cluster with an older
+    // protocol version gets them as arrays.
     let plain = (checked.is_packed && protocol < PACKED_BYTES).then(|| unpack(&checked.bytes));
     let bytes = LargeBuffer(plain.flatten().unwrap_or(checked.bytes));
     Ok(out.write_all(bytes.as_ref())?)

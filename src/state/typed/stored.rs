@@ -13,6 +13,10 @@
 //! A cached list, or one behind a temporary `Box`, that a hand-written `Serialize` passes as a field
 //! cannot be told from a stored one, so its order counts. `docs/internals/encoding.md` has the remedy.
 //!
+//! The *walk* is the serializer in `shape` that computes the digest of a state. It also *paces*
+//! itself: it reports the bytes that it has visited to a callback, which may sleep to limit the
+//! rate.
+//!
 //! Invariants:
 //! - Any other value in doubt is not stored. The digest then ignores its order, which can hide a
 //!   difference but never invent one, and reports that it is partial.
@@ -176,7 +180,7 @@ impl<'a> StateWalk<'a> {
     /// Whether a field of a stored value is stored too.
     pub(super) fn stores<T: ?Sized>(&self, field: &T) -> bool {
         // A slice or a `str` lies on the heap even if its owner is a temporary, and the address of
-        // an empty value means nothing.
+        // an empty value means nothing. A reference to a slice or a `str` is wider than a `usize`.
         let is_sized = size_of::<&T>() == size_of::<usize>();
         is_sized && size_of_val(field) > 0 && !self.is_on_stack(address(field))
     }
@@ -187,6 +191,7 @@ impl<'a> StateWalk<'a> {
         let local = 0_u8;
         let here = address(black_box(&local));
         let mark = self.mark.get();
+        // `min` and `max` make this independent of the direction in which the stack grows.
         (here.min(mark)..here.max(mark)).contains(&field)
     }
 

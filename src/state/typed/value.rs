@@ -1,4 +1,6 @@
 //! Converts between a state and the bytes of its snapshot, without a node.
+//!
+//! `groups` uses it to create a group from a value, and `database::convert` to read an old backup.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -14,7 +16,8 @@ use crate::{base::protocol, store::digest::DigestView, store::stream::BoxError};
 /// If the bytes do not decode, or have a field that `T` would drop.
 pub(crate) fn decode<T: Serialize + DeserializeOwned, C: Codec>(bytes: &[u8]) -> Result<T, String> {
     let (value, mut dropped) = decode_noting::<T, C>(bytes)?;
-    // A field that `T` writes too is not lost.
+    // `dropped` lists the fields that the decoding has skipped. A field that `T` itself writes but
+    // never reads, such as the tag of a struct, is not lost, and is removed from that list.
     if !dropped.is_empty()
         && let Some(unread) =
             Unchecked::new::<T, C>(Subject::State, &value)?.unread_fields::<T, C>()

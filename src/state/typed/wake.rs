@@ -27,7 +27,8 @@ const WAKE_REMEDY: &str = "Fix `wake` and restart; nothing is lost. Do not skip 
     docs/timers.md#when-wake-is-called";
 
 impl Journal {
-    /// The journal of a Store that holds a part of the entry at `index`, and so its wake.
+    /// The journal of a Store that holds a part of the entry at `index`. The wake of that entry is
+    /// past, so `wake_before` will not return it.
     #[cfg(any(feature = "sqlite", feature = "redb"))]
     pub(crate) fn resuming(index: Index) -> Self {
         Self { entry: index, ..Self::default() }
@@ -40,7 +41,9 @@ impl Journal {
         self.repeats.retain(|token| Some(token.index) == index);
     }
 
-    /// Call it for each command. Returns the context for `wake`, if that must run first.
+    /// Returns the context for `wake`, if that must run before this command. That is so for the
+    /// first command of an entry whose time has reached `deadline`. It records the entry as seen,
+    /// so a second call for the same entry returns None.
     pub(crate) fn wake_before(
         &mut self,
         command: &Command<'_>,
@@ -48,6 +51,8 @@ impl Journal {
     ) -> Option<Context> {
         let context = command.context;
         let is_first = std::mem::replace(&mut self.entry, context.index) != context.index;
+        // Without a deadline, the `?` returns None. Commands count from 1, so the offset 0 is the
+        // wake.
         (is_first && context.protocol >= WAKES && deadline? <= context.time)
             .then_some(Context { offset: 0, ..context })
     }
@@ -79,7 +84,8 @@ pub(crate) fn panicked(context: &Context, text: &str) -> Error {
     }
 }
 
-/// Why the wake before this command must not run, although this deadline is due.
+/// Why the wake before this command must not run, although this deadline is due: an operator has
+/// skipped the wake with this deadline and program version. None if it may run.
 pub(crate) fn withheld(first: &Command<'_>, deadline: Option<SystemTime>) -> Option<&'static str> {
     (fingerprint(deadline?, first.context.program) == first.skipped_wake).then_some(
         "it is skipped by Config::skip_apply, until next_wake changes or Config::program_version rises",
@@ -140,12 +146,15 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
                 }
                 let decoded = decoded?;
 
+                // A no-op has no command. It gets an empty reply with the digest 0.
                 let (encoded, digest) = decoded.map_or((Ok(Vec::new()), 0), |decoded| {
                     let reply = machine.apply(decoded, &command.context);
                     codec::encode_reply::<_, C>(&reply, command.context.protocol)
                 });
 
-                // After a failure, the commands of the entry are marked to find the cause.
+                // After a failure, the node applies the commands of the entry one at a time, to
+                // find the cause. `next_wake` then runs after each command, and otherwise after the
+                // last.
                 let is_alone = command.handling == Handling::Alone;
                 if is_alone || count == entry.len() {
                     step = Step::NextWake { is_exact: is_alone || count == 1 };

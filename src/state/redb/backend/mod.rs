@@ -6,6 +6,10 @@
 //!
 //! On a full disk, a sync of redb succeeds without being durable. So each commit that must be
 //! durable is followed by a check of the file (R58).
+//!
+//! The disk is *tight* if it is close to `Config::disk_reserve`. A *sweep* returns the free pages
+//! of the file to the disk: see `space`. A restore fills *staged* tables, which then replace the
+//! real ones. The `gate` of a transaction counts each change, and fails once the disk is full.
 
 use std::io::Write;
 use std::marker::PhantomData;
@@ -129,6 +133,7 @@ impl<M: StateMachine> Backend for Redb<M> {
         &self.0
     }
 
+    /// `Shrinking` has one descriptor for its IO, and one for redb's file locks. Views need none.
     fn descriptors(_views: usize) -> usize {
         2
     }
@@ -241,7 +246,9 @@ impl<M: StateMachine> Writer<M> {
             table.swap_in(&tx.tx)?;
         }
 
-        // The hook needs the state from before the backup, not a later one.
+        // Only a backup that replaces an earlier state is shown to the predecessor. Its hook needs
+        // the state from before the backup, so it is not called if the database is already at or
+        // beyond the mark of the backup.
         let is_older = read_mark::<M>(&old)?.is_some_and(|own| own.index() < mark.index());
         if let Some(hooks) = M::PREDECESSOR.filter(|_| is_older && is_backup) {
             tx.run(|new| Ok(hooks.restored_backup(&old, new)?))?;
@@ -251,7 +258,8 @@ impl<M: StateMachine> Writer<M> {
         replace_mark::<M>(&tx.tx, Some(&mark.to_bytes()))?;
         self.db.space.check(&tx.tx, tx.gate.estimate.get())?;
 
-        // No read may see a commit that is taken back.
+        // No read may see a commit that is taken back. `OpenDatabase::view` needs this lock, which
+        // is held until the function returns.
         let _readers = lock(&self.readers);
         self.db.sync(tx.tx)?;
         let Err(lack) = self.db.space.file.check() else { return Ok(()) };
@@ -356,7 +364,8 @@ impl<M: StateMachine> Batch<'_, M> {
         Err(lack.into())
     }
 
-    /// Undoes the last call of the state machine, if its result is a refusal.
+    /// Undoes the last call of the state machine, if its result is a refusal. If that call cannot
+    /// be undone alone, it sets `is_aborted`.
     fn undo_refusal<T>(&mut self, result: Result<T>) -> Result<T> {
         self.tx.keeps_keys = false;
         let Err(Error::Rejected(reason) | Error::Invalid(reason)) = result else { return result };
@@ -449,8 +458,9 @@ impl<M: StateMachine> database::Transaction<Redb<M>> for Batch<'_, M> {
             return self.sync_mark(mark);
         }
 
-        // The layer syncs only a mark. Other changes could not be taken back, so a full disk must
-        // not become `OutOfSpace` here, which promises a rollback. As a text, the error is fatal.
+        // The layer syncs only a mark, so it does not get here. Other changes could not be taken
+        // back, so a full disk must not become `OutOfSpace`, which promises a rollback. The error
+        // is turned into a text, which makes it fatal.
         self.finish(mark, |db, tx| {
             db.sync(tx)?;
             Ok(db.space.file.check().map_err(|lack| lack.to_string())?)

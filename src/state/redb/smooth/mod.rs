@@ -7,6 +7,10 @@
 //! - While a view (the read transaction of a snapshot) is open, redb keeps the pages that syncs
 //!   replace, and the first sync after the view would free them all. Here the next syncs free them
 //!   in steps.
+//!
+//! The writer in `backend` makes all its commits through `Smooth`. The disk is *tight* if it is
+//! close to `Config::disk_reserve`, and a *sweep* returns the free pages of the file to the disk.
+//! `space` decides both.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -33,16 +37,21 @@ const STEP: u64 = 8;
 
 /// The writer's side of an open database. It decides which commits are synced.
 pub(super) struct Smooth {
-    /// Reads that began during a view, each with that view. A read keeps the pages that later
-    /// syncs replace. So once the view has ended, each sync drops one read to free a part of them.
+    /// Read transactions that only serve to keep pages, each with the view during which it began.
+    ///
+    /// redb frees a replaced page only once no older read is open. So during a view, one in `STEP`
+    /// syncs begins such a read. After the view, each sync drops the oldest read, which frees only
+    /// the pages that were replaced before the next read began.
     steps: VecDeque<(Weak<()>, ReadTransaction)>,
+    /// The number of syncs since the database was opened.
     syncs: u64,
     /// The commits since the last sync.
     commits: u64,
     /// The number of commits that write about [`SYNC_BYTES`].
     commits_per_sync: u64,
     usage: Arc<Usage>,
-    /// Lives as long as any view is open. Those of a snapshot and a comparison may overlap.
+    /// Has a strong reference for each open view. The views of a snapshot and a comparison may
+    /// overlap.
     view: Weak<()>,
     pub(super) space: Space,
     db: Arc<Database>,
@@ -201,6 +210,7 @@ impl Smooth {
 
         self.space.file.keep_attempt();
         tx.commit()?;
+        // The disk is full, so the sync waits in memory, and this commit counts as unsynced.
         if self.space.file.is_behind() {
             self.commits += 1;
             return Ok(());
@@ -208,7 +218,8 @@ impl Smooth {
 
         let commits = std::mem::take(&mut self.commits) + 1;
         let written = self.usage.written.swap(0, Ordering::Relaxed).max(1);
-        // The number at most doubles, because a few commits predict little about the next ones.
+        // If 10 commits have written twice `SYNC_BYTES`, the next sync comes after 5. The number at
+        // most doubles, because a few commits predict little about the next ones.
         self.commits_per_sync = (commits * SYNC_BYTES as u64 / written).clamp(1, 2 * commits);
         Ok(())
     }
@@ -241,7 +252,7 @@ fn create(path: &Path) -> Result<(), BoxError> {
 
     drop(lock);
     RealVfs.remove(&guard)?;
-    // A failed sync never counts as a full disk.
+    // A failed sync must never count as a full disk, so its error is turned into a text.
     Ok(RealVfs.sync_dir(&new.with_file_name("")).map_err(|error| error.to_string())?)
 }
 

@@ -93,10 +93,13 @@ impl Backlog {
     /// here, so that they no longer wait for space. The changes up to the last write of the header
     /// stay, because they belong to a commit.
     pub(super) fn resize(&mut self, file: &impl StorageBackend, len: u64) -> Result<()> {
+        // The header of a redb file is page 0.
         let has_header = |change: &Change| matches!(change, Change::Write(p) if p.contains_key(&0));
         let committed = self.0.iter().rposition(has_header).map_or(0, |last| last + 1);
         for mut change in self.0.split_off(committed) {
             match &mut change {
+                // A queued growth beyond the new length is dropped, if the file is long enough
+                // without it.
                 Change::Resize(grown) if *grown > len && self.len(file)? >= len => continue,
                 Change::Write(pages) => pages.retain(|number, _| number * PAGE < len),
                 Change::Resize(_) | Change::Sync => {}

@@ -7,6 +7,9 @@
 //! The file also records the pages that are written during a transaction, the *attempt*. If that
 //! transaction is dropped, they become *garbage*, which can be returned to the disk.
 //!
+//! A *sparse* file takes disk space when a page is written, and can give it back as a *hole*. Any
+//! other file takes its space when it grows. The *reserve* is `Config::disk_reserve`.
+//!
 //! Invariant: changes reach the disk in their order, so it always holds what a kill could have left.
 
 use std::io;
@@ -75,7 +78,9 @@ impl Shared {
         self.disk.occupied().saturating_sub(room.occupied)
     }
 
-    /// What the file may still take.
+    /// What the file may still take, in bytes. It goes by the lower of two values: the free space
+    /// that the disk reports now, and the earlier measurement less what the file has taken since.
+    /// If neither is known, there is no limit.
     fn spare(&self, room: &Room) -> u64 {
         let expected = room.free.map(|free| free.saturating_sub(self.taken(room)));
         let free = expected.into_iter().chain(free_space(&self.directory)).min();
@@ -89,6 +94,8 @@ impl Shared {
         bytes: u64,
         change: impl Fn() -> Result<()>,
     ) -> Result<bool> {
+        // Once the allowance is used up, the disk is measured, and the new allowance covers this
+        // change and at most `MEASURE_BYTES` more.
         if room.keep_free > 0 && room.allowance < bytes {
             room.allowance = self.spare(room).min(bytes + MEASURE_BYTES);
             if room.allowance < bytes {
@@ -168,6 +175,7 @@ impl Deferring {
     /// the transaction needs: what must stay free, what it has written, the backlog, and `more`.
     pub(super) fn lack(&self, more: u64) -> OutOfSpace {
         let State { backlog, room, .. } = &*lock(&self.0.state);
+        // Of the queued sets of pages only the largest counts, so the result is a lower bound.
         let pages = backlog.writes().map(|pages| pages.len() as u64).max().unwrap_or(0);
         let waiting = match self.growth() {
             Some(_) => self.0.cost_of_length(backlog.lengths().max().unwrap_or(0)),
@@ -259,6 +267,7 @@ impl Deferring {
         let len = self.len()?;
         self.release((1..len / PAGE).filter(|page| !used.contains(*page)));
 
+        // The 1 is the header, which `used` lacks.
         let kept_bytes = (used.count() + 1) * PAGE;
         self.0.disk.on_swept(len.saturating_sub(kept_bytes))
     }

@@ -17,6 +17,10 @@
 //! A delete frees pages only inside the file. A *sweep* finds all free pages, and returns them to
 //! the disk as holes. It reads the whole database while writes wait, so deletes share one sweep.
 //!
+//! The *garbage* is the set of pages that dropped transactions have written. A *hole* is a range of
+//! a file that takes no disk space. Only a *sparse* file can have holes, and for such a file
+//! `Deferring::growth` is None.
+//!
 //! Invariants:
 //! - While the file is behind, no transaction of a batch or a restore changes a table or commits.
 //! - A page is released only if no read needs it, and no state that a crash could leave.
@@ -45,7 +49,8 @@ const MARGIN: u64 = 8 << 20;
 /// How often a sweep waits for reads of older commits to end, and for how long each time.
 const READ_WAITS: u32 = 3;
 const READ_WAIT: Duration = Duration::from_millis(50);
-/// The pause after a sweep, as a multiple of its duration.
+/// The pause after a sweep, and before the repeat of a sweep that could not finish, as a multiple
+/// of the duration of that sweep.
 const BACKOFF: u32 = 10;
 /// Deletes are worth a sweep once they amount to the free space above the reserve, divided by this.
 const GAIN_DIVISOR: u64 = 8;
@@ -61,7 +66,8 @@ pub(super) struct Estimate {
 }
 
 impl Estimate {
-    /// For a transaction whose changes are not counted. Only the size of the cache bounds them.
+    /// For a transaction whose changes are not counted. Only the size of the cache bounds them. A
+    /// `total` of `u64::MAX` stands for that.
     pub(super) const UNKNOWN: Self = Self { total: u64::MAX, largest: 0 };
 
     /// Adds a row of this size.
@@ -70,7 +76,7 @@ impl Estimate {
             return self;
         }
 
-        // redb rounds the size of a page up to a power of two.
+        // redb rounds the size of a page up to a power of two, which at most doubles it.
         let row = ROW_BYTES + 2 * bytes() as u64;
         Self { total: self.total + row, largest: self.largest.max(row) }
     }
@@ -111,7 +117,8 @@ impl Space {
 
     /// Measures the disk, and writes what has waited for space. No transaction may be open.
     pub(super) fn measure(&mut self) -> Result<(), BoxError> {
-        // For a delete, `keep_free` is only a quarter of the reserve. So this is at least the reserve.
+        // `keep_free` is a quarter of the reserve for a delete, and three quarters for other
+        // commands. So four times that is at least the reserve.
         let near_reserve = self.keep_free.saturating_mul(4);
         let tight_below = near_reserve.saturating_add(self.write_buffer + MARGIN);
 
@@ -142,6 +149,8 @@ impl Space {
         let Some(spare) = self.file.spare().checked_sub(COMMIT_BYTES) else {
             return Err(self.file.lack(COMMIT_BYTES).into());
         };
+        // redb has already written whatever exceeds its write buffer, except that a single row may
+        // be larger than the buffer.
         let upper_bound = changed.total.min(self.write_buffer + changed.largest);
         if upper_bound <= spare {
             return Ok(());
@@ -150,6 +159,7 @@ impl Space {
         // The estimate does not fit, so count the pages. That is slow, because it reads all tables.
         let allocated = tx.stats()?.allocated_pages() * PAGE;
         self.file.check()?;
+        // The allocated pages that take no disk space yet are still in the cache.
         let needed = allocated.saturating_sub(self.file.occupied()).min(upper_bound);
         if needed + COMMIT_BYTES > self.file.spare() {
             return Err(self.file.lack(needed + COMMIT_BYTES).into());
@@ -178,6 +188,8 @@ impl Space {
 
         // redb may also have written pages of earlier commits during the transaction.
         self.file.exclude_from_garbage(&self.used_pages()?);
+        // After unsynced commits, the garbage may include pages that a read still needs, which only
+        // a sweep checks. A sweep also runs if one is outstanding, or if deletes wait for one.
         if !was_synced || self.retry_sweep_at.is_some() || self.deleted > 0 {
             return self.sweep();
         }
@@ -200,8 +212,9 @@ impl Space {
         self.deleted > 0 && self.deleted >= self.file.headroom() / GAIN_DIVISOR
     }
 
-    /// Whether deletes must wait for the end of the pause after the last sweep. The pause does not
-    /// hold back a sweep that would double the space for commands.
+    /// Whether deletes must wait for the end of the pause after the last sweep. They need not if
+    /// they amount to both `LARGE_DELETES` and the free space above the reserve, because a sweep
+    /// would then double the space for commands.
     pub(super) fn is_pausing(&self) -> bool {
         Instant::now() < self.pause_end
             && (self.deleted < LARGE_DELETES || self.deleted < self.file.headroom())
@@ -245,6 +258,7 @@ impl Space {
             }
         }
 
+        // Assume that the sweep must be repeated. Only its completion below clears this.
         self.retry_sweep_at = Some(Instant::now() + began.elapsed() * BACKOFF);
         if let Some(used) = used {
             self.file.release_garbage();
@@ -265,7 +279,8 @@ impl Space {
         Ok(())
     }
 
-    /// The pages of the last commit. None if redb keeps further pages for a read of an older one.
+    /// The pages of the last commit. None if redb has allocated more pages than that commit uses,
+    /// which shows that it keeps pages for a read of an older commit.
     fn allocated_pages(&self) -> Result<Option<Pages>, BoxError> {
         // The empty commit frees the pages that the last commits have replaced.
         self.commit_nothing()?;

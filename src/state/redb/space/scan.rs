@@ -2,6 +2,8 @@
 //!
 //! redb does not list them. But its integrity check reads them all, so a second instance checks the
 //! file, and its reads are recorded. It never changes the file.
+//!
+//! `Space` needs these pages for a *sweep*, which returns all other pages to the disk.
 
 use std::sync::{Arc, Mutex};
 
@@ -43,6 +45,7 @@ pub(super) fn has_known_layout(file: &Deferring) -> Result<bool> {
 pub(super) fn used_pages(file: &Deferring) -> Result<Pages, BoxError> {
     let read = Arc::<Mutex<Pages>>::default();
     let file = Recording { file: file.clone(), changes: Mutex::default(), read: read.clone() };
+    // The open runs the integrity check, which fills `read`.
     let _db = Database::builder()
         .set_cache_size(CACHE_BYTES)
         .set_check_integrity_on_open(true)
@@ -57,6 +60,7 @@ impl StorageBackend for Recording {
 
     fn read(&self, offset: u64, out: &mut [u8]) -> Result<()> {
         let changes = lock(&self.changes);
+        // Neither the header, page 0, nor a page that the second instance has written is recorded.
         let is_own = |page: &u64| changes.writes().any(|pages| pages.contains_key(page));
         let pages = Pages::covering(offset, out.len());
         lock(&self.read).insert(pages.filter(|page| *page > 0 && !is_own(page)));

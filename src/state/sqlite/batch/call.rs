@@ -1,6 +1,19 @@
 //! Calls the program under the guard, and decides whether the result is a reply, a refusal or a
 //! failure of this replica.
 //!
+//! The *guard* restricts the SQL of the program, and records a *violation* of its rules. A
+//! *refusal* is an error that every replica gets. A *doubt* is an error that may also come from
+//! damage on this replica. A *misfit* is an error which suggests that the SQL does not fit the
+//! schema. A migration is *pending* if the program has it and the state has not had it.
+//!
+//! The first of these that has occurred decides the result of a call:
+//! 1. A fatal error of the program, or a local error of SQLite, stops the node.
+//! 2. A violation refuses the command.
+//! 3. A misfit that a pending migration would cure stops the node, unless the command has declared
+//!    that it `needs` that migration.
+//! 4. A doubt, or a rollback of the whole transaction, refuses the command.
+//! 5. Otherwise the result is that of the program.
+//!
 //! Invariants:
 //! - A program that cannot run its SQL on an older schema stops. A refusal would differ from what
 //!   the older program has done.
@@ -36,6 +49,8 @@ impl Batch<'_> {
         let schema = self.schema();
         let tx = Transaction { db, schema_version: schema.version() };
 
+        // `schema.modules` are the virtual tables, such as full-text indexes. Without them, neither
+        // the flush nor the trace below is needed.
         let flushes = rules == Rules::Current && agreed.is_some() && !schema.modules.is_empty();
         let traces = !self.pending().is_empty() && !schema.modules.is_empty();
         let work = || {
@@ -104,6 +119,8 @@ impl Batch<'_> {
         Err(Error::Rejected(result.err().unwrap_or(conflict)))
     }
 
+    /// The settings of the guard for one call. `agreed` has the time and the random numbers of its
+    /// entry.
     fn restrictions(&self, kind: Work, agreed: Option<Agreed>) -> Call {
         let rules = self.writer.rules;
         let dates = self.schema().stored_dates.iter();
@@ -126,9 +143,11 @@ impl Batch<'_> {
         known.get(self.schema().migrations.len()..).unwrap_or_default()
     }
 
-    /// Removes the misfits that come from a full-text search, and not from the schema. Both can be
-    /// "no such column". But a `traced` statement has compiled, so if it gives the error when it
-    /// runs again, its data is the cause.
+    /// Removes the misfits that come from a full-text search, and not from the schema.
+    ///
+    /// Both can give "no such column": FTS5 does for a search for `e-mail`. The statements in
+    /// `traced` have started to run, so they have compiled against the schema. They run again in a
+    /// savepoint, and if one of them gives the same error, its data is the cause.
     fn drop_searches(
         &self,
         misfits: &mut Vec<Misfit>,
@@ -154,7 +173,11 @@ impl Batch<'_> {
         db.execute_batch("ROLLBACK TO raftline_again; RELEASE raftline_again").map_err(Error::fatal)
     }
 
-    /// The migration that a failed command has waited for, if a restore has undone it since.
+    /// Judges the misfits of a call while a migration is pending.
+    ///
+    /// Returns the version of the next migration if the command `needs` it. Such a command was
+    /// proposed after that migration had run, so a restore has undone the migration since. Returns
+    /// None if no pending migration explains the misfits.
     ///
     /// # Errors
     /// If SQL for a pending migration has failed in a call that an older program also makes.
@@ -174,7 +197,8 @@ impl Batch<'_> {
             }
         };
 
-        // If the trial fails, stopping is the safe choice.
+        // `curable` tries the migrations on a copy of the schema. If that trial itself fails, the
+        // first misfit counts as curable, because stopping is the safe choice.
         let Some(Misfit { message, .. }) = curable.unwrap_or(misfits.first()) else {
             return Ok(None);
         };

@@ -1,5 +1,9 @@
 //! Applies the command that migrates a database. `migrate` proposes it.
 //!
+//! The command lists all migrations up to the new one, each as its version and its SQL. Those that
+//! the database has had must match, and the others run. A *folder* is a set of migration files that
+//! `migrations!` has embedded. A database is *new* if it has had no migration.
+//!
 //! Invariant: the next command gets another transaction and another connection, so it cannot tell
 //! whether its replica has run the migration, or has restored its result.
 
@@ -68,14 +72,17 @@ impl Batch<'_> {
         Ok(())
     }
 
-    /// Records the failure of a migration of this program, and returns the error of its command.
+    /// Returns the error for a migration command that has failed. A refusal is recorded in the
+    /// `Progress`, and stays a refusal. It becomes fatal if this program does not know the
+    /// migration, and other replicas may have run it successfully.
     fn failed(&self, migrations: &[Applied], protocol: u32, error: Error) -> Error {
         let Error::Rejected(reason) = &error else { return error };
         let newest = migrations.last().map_or(0, |(version, _)| *version);
         let known = self.writer.shared.machine.migrations;
 
         // The migration may have succeeded elsewhere, with a function that only a newer program
-        // registers. That program has not waited for this member, or this member was rolled back.
+        // registers. That happens if the newer program has not waited for this member, as for the
+        // first migrations, or if this member was rolled back to an older program.
         let may_have_run = if self.lacks_schema() {
             known.iter().all(|(own, _)| *own < newest)
         } else {
@@ -95,10 +102,11 @@ impl Batch<'_> {
     }
 
     /// Runs all of `missing`, or none. If a folder fails on a new database, it runs again under the
-    /// rules of protocol version 5 (R53).
+    /// rules of protocol version 5, which is `CASCADING_DROPS` (R53).
     ///
-    /// A folder that has run under that version may rely on its cascades, and can no longer be
-    /// edited. It must still build a new database, which has no rows of commands to lose.
+    /// A folder that has run under version 5 may rely on the cascades of that version, and can no
+    /// longer be edited. It must still be able to build a new database. That is safe, because a new
+    /// database has no rows of commands that a cascade could delete.
     fn run_or_undo(&mut self, missing: &[Applied], context: &Context) -> Result<Schema> {
         let may_fall_back = self.lacks_schema()
             && context.protocol >= TOOL_CASCADES
@@ -174,6 +182,8 @@ impl Batch<'_> {
             return checks::stored_dates(db, &guard, &schema, &call).map(|()| schema);
         }
 
+        // Under the original rules, a date function that an index or a generated column uses must
+        // not have been called with the current time anywhere in the migration.
         let is_stored = |used: &&str| schema.stored_dates.iter().any(|date| date.function == *used);
         match call.used_now.into_iter().find(is_stored) {
             None => Ok(schema),

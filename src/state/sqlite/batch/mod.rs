@@ -1,5 +1,14 @@
 //! The write transaction of a batch. Each command, wake and migration has a savepoint in it.
 //!
+//! `backend` forwards the calls of the layer `typed::database` to `Batch`. `call` runs the
+//! program's code, and `migration` runs migrations. These words are used:
+//! - A *refusal* is an error that every replica gets. It is `Error::Rejected`, and becomes the
+//!   reply.
+//! - A *doubt* is an error that may be a refusal, but may also come from damage on this replica.
+//! - A *stale* connection may hold state that another replica's connection lacks. It is replaced
+//!   before the next transaction.
+//! - The *guard* restricts the SQL of the program, and the *mark* is the position in the log.
+//!
 //! Invariants:
 //! - A refused command leaves no change.
 //! - A command cannot observe where its batch began. So deferred foreign keys are checked after
@@ -60,8 +69,11 @@ pub(super) enum Work {
     Wake,
 }
 
-/// Runs a statement of the library. Its errors are never refusals. The guard does not see a cached
-/// statement, so a comment distinguishes those that a program might also write.
+/// Runs a statement of the library. Its errors are never refusals.
+///
+/// The guard sees a statement only when it is prepared, and not when it comes from the cache. So a
+/// statement that a program might also write ends with `-- library`, which keeps the program from
+/// finding it in the cache.
 fn run(db: &Connection, sql: &str, params: impl Params) -> Result<()> {
     let changed = db.prepare_cached(sql).and_then(|mut statement| statement.execute(params));
     changed.map(drop).map_err(Error::fatal)
@@ -98,7 +110,9 @@ impl<'a> Batch<'a> {
         self
     }
 
-    /// Runs `work`. A lack of space replaces its result, or the panic of a program that unwraps.
+    /// Runs `work`. If a write has lacked space meanwhile, the result is `OutOfSpace`, whatever
+    /// `work` has returned. That also holds if it has panicked, as a program does that unwraps the
+    /// error.
     pub(super) fn metered<T>(&mut self, work: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         let result = catch_unwind(AssertUnwindSafe(|| work(self)));
         self.writer.shared.space.check()?;
@@ -118,6 +132,7 @@ impl<'a> Batch<'a> {
     /// Adopts the rules of this entry's protocol version (R53). Call it before each entry.
     pub(super) fn enter(&mut self, context: &Context) -> Result<()> {
         let rules = Rules::of(context);
+        // `Rules::Current` is greater than `Rules::Original`, so the format only rises.
         if rules > self.format {
             schema::set_format(self.db()?, rules).map_err(Error::fatal)?;
             self.format = rules;
@@ -152,6 +167,8 @@ impl<'a> Batch<'a> {
         context: &Context,
         work: impl FnOnce(&Machine, &Transaction<'_>) -> Result<T>,
     ) -> Result<T> {
+        // `run_change` takes an `FnMut` without a result, so the closure and its value go through
+        // these two options.
         let mut work = Some(work);
         let mut value = None;
         self.run_change(kind, context, &mut |machine, tx| {
@@ -183,6 +200,7 @@ impl<'a> Batch<'a> {
 
             let Writer { db, guard, rules, .. } = &*batch.writer;
             let schema = batch.schema();
+            // A call that has changed no row needs neither of these checks.
             match rules {
                 _ if db.total_changes() == before => {}
                 Rules::Original => checks::scan_deferred_keys(db, schema)?,
@@ -239,6 +257,7 @@ impl<'a> Batch<'a> {
             }
             Err(_) => return result,
         }
+        // Damage that the check finds takes precedence over the result of `work`.
         self.verify_doubts().and(result)
     }
 
@@ -253,7 +272,8 @@ impl<'a> Batch<'a> {
         Ok(())
     }
 
-    /// Fails if only this replica may have got the errors of the last call. Undo that call first.
+    /// Checks the file for each doubt of the last call. If it finds damage, only this replica may
+    /// have got that error, and the result is fatal. Undo the call first.
     fn verify_doubts(&mut self) -> Result<()> {
         self.writer.is_stale |= !self.doubts.is_empty();
         let db = &self.writer.db;
@@ -309,6 +329,8 @@ impl<'a> Batch<'a> {
         self.writer.tidy(wal_pages, free).map_err(Error::Fatal)
     }
 
+    /// Keeps FTS3 and FTS4 from merging their index by the size of the transaction, which differs
+    /// between replicas.
     fn stop_merges(&mut self) -> Result<()> {
         if self.writer.rules == Rules::Current && self.has_begun {
             modules::stop_merges(&self.writer.db, self.schema()).map_err(Error::fatal)?;
@@ -333,6 +355,8 @@ impl<'a> Batch<'a> {
         // The count of an earlier commit on this thread is discarded.
         native::take_wal_pages();
         let committed = self.writer.shared.space.commit(&self.writer.db);
+        // If the commit was refused for blank checksums, the layer repeats the transaction, which
+        // is then anchored. An anchored transaction is not repeated.
         self.writer.needs_anchor = native::take_lacks_checksums() && !self.is_anchored;
         committed?;
         self.has_begun = false;

@@ -5,6 +5,11 @@
 //!
 //! A *folder* holds the files of a migration *tool* such as sqlx, and is embedded by `migrations!`.
 //!
+//! An *action* is the `ON DELETE` or `ON UPDATE` clause of a foreign key. Whether it applies
+//! depends on how the tool runs a file, because SQLite ignores `PRAGMA foreign_keys` inside a
+//! transaction. `text::tool` tells that way from the header that `migrations!` has put before the
+//! file.
+//!
 //! Invariants (R53):
 //! - An action takes effect only if the whole file succeeds in the way that its tool runs it.
 //! - If that way is unknown or fails, a `DROP` that would cascade into rows is refused, unless the
@@ -55,8 +60,10 @@ pub(super) fn run(db: &Connection, guard: &Guard, sql: &str, is_new: bool) -> Re
     Ok(library("RELEASE raftline_file")?)
 }
 
-/// For each migration, whether protocol version 5 might cascade where its tool does not.
+/// For each migration, whether protocol version 5 might cascade where its tool does not. Such a
+/// migration waits for version 6. This judges only by the words of the SQL.
 pub(super) fn hazards(migrations: Migrations) -> Vec<bool> {
+    // Whether this migration or an earlier one declares an `ON DELETE` that changes rows.
     let mut has_actions = false;
     let is_hazard = |(_, sql): &(u32, &str)| {
         let sql = &text::proposed(sql);
@@ -78,6 +85,7 @@ fn mentions_pragma(sql: &str) -> bool {
 
 /// The rest of a file from the first pragma that may turn foreign keys on.
 fn after_keys_on(sql: &str) -> Option<&str> {
+    // Each token is paired with the second token after it, as in `foreign_keys = ON`.
     let mut settings = tokens::of(sql).zip(tokens::of(sql).skip(2));
     let (name, _) = settings.find(|(name, value)| {
         name.names("foreign_keys") && !value.names("off") && !value.names("0")

@@ -3,6 +3,15 @@
 //! SQLite reuses the WAL only if all of it is copied when a transaction begins. So a thread copies
 //! and syncs most of it, in passes that get shorter, and the writer does the rest after a commit.
 //!
+//! A *checkpoint* copies pages from the WAL, SQLite's write-ahead log, into the database file. A
+//! *pass* is a checkpoint on the thread. The writer calls `Checkpoints::after_commit`, which takes
+//! these steps as the WAL grows:
+//! 1. After each 2 MiB, a thread only syncs the WAL.
+//! 2. From a size between 16 and 40 MiB on, the thread runs passes. Each pass copies what was
+//!    committed during the pass before it.
+//! 3. Once at most 1 MiB is new, the writer copies that rest. SQLite then *resets* the WAL, which
+//!    means that the next transaction writes it from its start.
+//!
 //! Invariant: a pass begins only after a commit that no checkpoint has seen, and no other checkpoint
 //! runs until it has ended. So the WAL is not reset while a pass starts, at which SQLite before
 //! 3.51.3 can lose commits.
@@ -66,11 +75,14 @@ impl Checkpoints {
         };
         self.wait(db)?;
 
+        // The pages that were committed since the last thread began.
         let new = pages - self.handled;
         if pages >= MAX_WAL || self.passes >= MAX_PASSES || (self.passes > 0 && new <= REST) {
             return self.copy_now(db);
         }
-        // A pass that has just ended may have copied this commit, too.
+        // A pass that has just ended may have copied this commit too, so the next pass must wait
+        // for another commit: see the invariant. Before the passes, a sync waits for enough new
+        // pages.
         if was_running || (self.passes == 0 && new < SYNC_STEP) {
             return Ok(());
         }
@@ -90,6 +102,7 @@ impl Checkpoints {
 
     /// Waits for the running thread. Call it before any other checkpoint.
     pub(super) fn wait(&mut self, db: &Connection) -> Result<(), BoxError> {
+        // The outer result is a panic of the thread, and the inner result is that of its work.
         let result = self.thread.take().map_or(Ok(Ok(())), JoinHandle::join);
         self.judge(db, &result.map_err(|_| "a checkpoint has panicked")?)
     }
@@ -134,7 +147,8 @@ impl Checkpoints {
     }
 }
 
-/// SQLite holds no locks on this file, so a descriptor of our own does no harm.
+/// Syncs the WAL through a descriptor of its own. Closing a descriptor releases the locks of the
+/// process on its file, but SQLite holds no locks on the WAL.
 fn sync_wal(path: &Path) -> rusqlite::Result<()> {
     // The next checkpoint syncs it anyway.
     let Ok(wal) = File::options().write(true).open(path.with_extension("db-wal")) else {
@@ -144,6 +158,7 @@ fn sync_wal(path: &Path) -> rusqlite::Result<()> {
     wal.sync_data().map_err(|error| rusqlite::Error::SqliteFailure(code, Some(error.to_string())))
 }
 
+/// Runs one checkpoint on a connection of its own, and syncs the database file.
 fn pass(path: &Path) -> rusqlite::Result<()> {
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let db = native::open(path, flags, path.parent().unwrap_or(path))?;

@@ -11,11 +11,12 @@ use rustix::fs::{IFlags, ioctl_getflags, ioctl_setflags, statfs};
 
 use crate::state::sqlite::space::Space;
 
+/// The magic number by which `statfs` identifies btrfs.
 const BTRFS: u64 = 0x9123_683e;
 
 /// On btrfs, creates the index before SQLite does, because only an empty file takes the attribute.
 pub(super) fn create_without_copy_on_write(space: &Space) -> io::Result<()> {
-    // The field is signed on some machines, and has 32 bits on others.
+    // `f_type` is signed on some machines and has 32 bits on others, so only the low 32 bits count.
     if statfs(space.directory())?.f_type as u64 & 0xffff_ffff != BTRFS {
         return Ok(());
     }

@@ -1,5 +1,10 @@
 //! The connection that applies commands: opens the database, and restores it.
 //!
+//! `batch` runs its transactions on this connection. The *mark* is the position in the log that
+//! each commit stores. The *guard* restricts the SQL of the program. `Rules` are the rules by which
+//! an entry is applied, and the *format* is the newest `Rules` that the database has used. The disk
+//! is *tight* if it is close to `Config::disk_reserve`: see `space`.
+//!
 //! Invariants:
 //! - Commits are not synced. The database is in WAL mode, so a crash undoes only the last ones.
 //! - A restore is one transaction, so a crash and every reader see the old state or the new one.
@@ -35,6 +40,8 @@ use crate::store::stream::{BoxError, Snapshot};
 /// The size of a page decides the layout of FTS and R*Tree tables.
 const LAYOUT: &str = "PRAGMA page_size = 4096; PRAGMA auto_vacuum = INCREMENTAL";
 
+/// The library's own tables. `raftline_records` belongs to the layer `typed::database`.
+/// `raftline_scratch` stays empty: a `DELETE` on it resets `changes()` before a command.
 const TABLES: &str = "
     CREATE TABLE raftline_mark(mark BLOB, commits INTEGER NOT NULL);
     INSERT INTO raftline_mark VALUES(NULL, 0);
@@ -57,7 +64,8 @@ const SETTINGS: &str = "
 const TRIAL_KEEPS: u64 = 2 << 20;
 
 pub(crate) struct Writer {
-    /// It comes before `db`, because only a writable connection removes the WAL when it closes.
+    /// What the writer shares with the readers. It is declared before `db`, and so dropped first:
+    /// the last connection to close must be the writable one, because only that can remove the WAL.
     pub(super) shared: Readers,
     pub(super) db: Connection,
     pub(super) guard: Guard,
@@ -67,7 +75,8 @@ pub(crate) struct Writer {
     pub(super) format: Rules,
     /// The rules that the connection is set up for.
     pub(super) rules: Rules,
-    /// Whether a migration, a restore or a check may have left state in the connection.
+    /// Whether a migration, a restore or a check may have left state in the connection. The next
+    /// transaction then begins on a new connection.
     pub(super) is_stale: bool,
     /// Whether the last commit was refused for blank checksums, so that its transaction is repeated.
     pub(super) needs_anchor: bool,
@@ -88,8 +97,9 @@ impl Drop for Writer {
 
 impl Writer {
     pub(super) fn open(shared: Readers) -> Result<Self, BoxError> {
-        // `.ci/sqlite-versions` tests these. In 3.42 a search can fail on one replica only, and 3.44
-        // cannot check a full-text index for an import.
+        // The number is 3_040_001 for 3.40.1, so the division drops the patch level.
+        // `.ci/sqlite-versions` tests these versions. In 3.42 a search can fail on one replica
+        // only, and 3.44 cannot check a full-text index for an import.
         if !matches!(rusqlite::version_number() / 1000, 3_040 | 3_043 | 3_045..) {
             let found = rusqlite::version();
             return Err(format!(
@@ -106,10 +116,12 @@ impl Writer {
             opened
         };
 
+        // During the open, a lack of file descriptors is an error, and is not waited for.
         shared.space.descriptors.set_waiter(None);
         // An index that a crash has left keeps its attribute, and the open reports a failing disk.
         #[cfg(target_os = "linux")]
         let _ = index::create_without_copy_on_write(&shared.space);
+        // On a full disk, the index of the WAL is kept in memory, so that the database still opens.
         let writer = match open(WalIndex::File) {
             Err(error) if OutOfSpace::find(&*error).is_some() => open(WalIndex::Memory),
             opened => opened,
@@ -180,7 +192,8 @@ impl Writer {
     pub(super) fn adopt(&mut self, rules: Rules) -> Result<(), BoxError> {
         self.rules = rules;
         self.db.flush_prepared_statement_cache();
-        // Without this, a query plan depends on the bound values. Those are equal on all replicas.
+        // The "query planner stability guarantee" keeps a query plan from depending on the bound
+        // values. The current rules do without it, because those values are equal on all replicas.
         self.db.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, rules == Rules::Original)?;
         match rules {
             Rules::Original => Ok(()),
@@ -188,7 +201,7 @@ impl Writer {
         }
     }
 
-    /// Takes over the schema of a commit.
+    /// Adopts the schema of a commit, and reports its migrations to the shared `Progress`.
     pub(super) fn publish(&mut self, schema: Schema) {
         let deviating = schema::deviating(&schema.migrations, self.shared.machine.migrations);
         *lock(&self.shared.progress.deviating) = deviating;
@@ -221,6 +234,8 @@ impl Writer {
         self.may_shrink || self.shared.space.has_large_wal()
     }
 
+    /// Copies the WAL into the database, and truncates it. If open reads prevent that and the space
+    /// is needed, new reads are held back, so that a later attempt can succeed.
     fn empty_wal(&mut self) -> Result<(), BoxError> {
         let space = &self.shared.space;
         space.begin_housekeeping();
@@ -237,6 +252,7 @@ impl Writer {
         vacuum::free_pages(&self.db)
     }
 
+    /// Empties a WAL that overlapping reads have let grow, once those reads have ended: see `wal`.
     pub(super) fn limit_wal(&mut self) -> Result<(), BoxError> {
         self.shared.wal.limit(&self.db, &self.shared.path, || self.checkpoints.empty(&self.db))
     }
@@ -244,6 +260,7 @@ impl Writer {
     /// Replaces the whole state with a snapshot, and writes `mark` in the same synced transaction.
     pub(super) fn replace(&mut self, snapshot: &mut Snapshot, mark: Mark) -> Result<(), BoxError> {
         self.shared.space.begin();
+        // A lack of space takes precedence over whatever error the load has made of it.
         let loaded = self.load(snapshot, mark);
         self.shared.space.check()?;
         let db = loaded?;
@@ -293,8 +310,9 @@ fn tune(db: &Connection) -> rusqlite::Result<()> {
     SETTINGS.split(';').try_for_each(|pragma| script::exhaust(db, pragma))
 }
 
-/// Restores a backup into a temporary database. Of any other snapshot it creates only the schema,
-/// because the rows are from a working replica.
+/// Checks that a snapshot can be restored. A backup, which comes with a scratch directory, is
+/// restored into a temporary database. Of any other snapshot only the schema is created, because
+/// the rows are from a working replica.
 pub(super) fn check_snapshot<M: StateMachine>(snapshot: &mut Snapshot) -> Result<(), BoxError> {
     let Some(directory) = &snapshot.scratch else {
         return try_snapshot(snapshot, None, M::MIGRATIONS, M::extend);
@@ -349,7 +367,8 @@ fn scratch(space: Option<&Arc<Space>>, extend: Extend) -> rusqlite::Result<Conne
     Ok(db)
 }
 
-/// The counter changes the page even if the mark is the same. SQLite would not sync otherwise.
+/// Stores the mark. The counter `commits` changes the page even if the mark is the same, because
+/// SQLite would not sync a commit that has changed nothing.
 pub(super) fn write_mark(db: &Connection, mark: Mark) -> rusqlite::Result<()> {
     let sql = "UPDATE raftline_mark SET mark = ?, commits = commits + 1";
     db.prepare_cached(sql)?.execute([mark.to_bytes().as_slice()]).map(drop)

@@ -1,6 +1,10 @@
 //! Gives the free pages of a database back to the file system.
 //!
 //! It never runs `VACUUM`, which may change rowids and the order of the schema.
+//!
+//! A delete only puts pages on the free list of the file. The writer calls `Writer::vacuum` after
+//! each commit, which shrinks the file in two cases: the file is *sparse*, with more than half of
+//! its pages free, or the disk is *tight*, which means close to `Config::disk_reserve`.
 
 use rusqlite::Connection;
 use rusqlite::backup::{Backup, StepResult};
@@ -21,8 +25,9 @@ const SMALL: u32 = 8192;
 const STEP: u32 = 256;
 /// The number of commits between a failed vacuum and the next attempt.
 const RETRY_AFTER: u32 = 1000;
-/// On a tight disk it shrinks from this many free pages on, in up to this many steps at a time.
+/// On a tight disk, a file shrinks if at least this many pages are free.
 pub(super) const MIN_FREE_IF_TIGHT: u32 = 8;
+/// On a tight disk, one call shrinks the file in at most this many steps.
 const MAX_STEPS: u32 = 32;
 
 pub(in crate::state::sqlite) fn pages(db: &Connection) -> rusqlite::Result<u32> {
@@ -44,7 +49,8 @@ impl Writer {
     pub(super) fn vacuum(&mut self, free: u32) -> Result<(), BoxError> {
         self.vacuum_if_sparse(free)?;
         self.vacuum_if_tight(free)?;
-        // The last measurement may be old.
+        // `vacuum_if_tight` has judged the disk by a measurement that may be old. So the flag stays
+        // set while there are free pages, and `release_space` measures again once the writes pause.
         self.may_shrink = free >= MIN_FREE_IF_TIGHT;
         Ok(())
     }
@@ -67,6 +73,8 @@ impl Writer {
             let room = space.tight_room().filter(|_| free > 0 && !space.has_large_wal());
             let Some(room) = room else { break };
 
+            // The pages of one step take at most an eighth of the room, but at least one page
+            // moves.
             let step = (room / PAGE / 8).clamp(1, STEP.into());
             space.begin_housekeeping();
             let moved = exhaust(&self.db, &format!("PRAGMA incremental_vacuum({step})"));
@@ -110,6 +118,7 @@ impl Writer {
         self.empty_wal()
     }
 
+    /// Shrinks a file that has `used` pages in use. A large file of release 0.3.0 stays as it is.
     fn shrink(&mut self, used: u32) -> Result<(), BoxError> {
         let can_move_pages = number(&self.db, "PRAGMA auto_vacuum -- library")? > 0;
         let is_small = used <= SMALL;
@@ -117,7 +126,8 @@ impl Writer {
             (true, false) => {
                 exhaust(&self.db, &format!("PRAGMA incremental_vacuum({STEP})"))?;
             }
-            // Unlike the steps, this does not search the free list for each page.
+            // Switching to `FULL` releases all free pages at once. Unlike `incremental_vacuum`,
+            // that does not search the free list for each page.
             (true, true) => {
                 let shrunk = self.db.execute_batch("PRAGMA auto_vacuum = FULL");
                 self.db.execute_batch("PRAGMA auto_vacuum = INCREMENTAL").and(shrunk)?;
@@ -128,8 +138,9 @@ impl Writer {
         Ok(())
     }
 
-    /// SQLite cannot move the pages of a file of 0.3.0. This replaces them in one transaction, by
-    /// those of a copy in which it can.
+    /// Shrinks a file that release 0.3.0 has created without `auto_vacuum`, so that SQLite cannot
+    /// move its pages. The state is loaded into a temporary database that has the setting, whose
+    /// pages then replace those of the file in one transaction.
     fn rewrite(&mut self) -> Result<(), BoxError> {
         self.reconnect_if_stale()?;
         let mut bytes = Vec::new();
@@ -145,6 +156,7 @@ impl Writer {
         copy.execute_batch("COMMIT")?;
 
         self.is_stale = true;
+        // A step of -1 copies all pages.
         match Backup::new(&copy, &mut self.db)?.step(-1)? {
             StepResult::Done => Ok(()),
             _ => Err("another program has locked the database".into()),

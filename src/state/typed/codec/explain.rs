@@ -1,4 +1,7 @@
 //! Words the failures of the default codec. For a state, it adds the path of the value at fault.
+//!
+//! A *path* names a part of a value, as `audit[3].written` does. The parent module calls one
+//! function here for each kind of failure, and describes the formats 1, 2 and 4.
 
 use rmp_serde::Deserializer;
 use rmp_serde::decode::{Error, ReadRefReader};
@@ -17,7 +20,8 @@ fn bare(bytes: &[u8]) -> &[u8] {
     value.strip_prefix(&READABLE_PREFIX).unwrap_or(value)
 }
 
-/// The value is too deep, or fails to serialize. Writing it anyway shows where.
+/// The error for a value that `Shape::of` has refused, because it is too deep or fails to
+/// serialize. A state is written anyway, because the bytes show where the fault is.
 #[cold]
 pub(super) fn unwalked(
     subject: Subject,
@@ -35,7 +39,7 @@ pub(super) fn unwalked(
     unwritten(subject, reason, &bytes)
 }
 
-/// The serializer has failed after it has written `bytes`.
+/// The error for a serializer that has failed after it has written `bytes`.
 #[cold]
 pub(super) fn unwritten(subject: Subject, reason: String, bytes: &[u8]) -> String {
     if subject != Subject::State {
@@ -44,7 +48,7 @@ pub(super) fn unwritten(subject: Subject, reason: String, bytes: &[u8]) -> Strin
     format!("at {}, {reason}", path::of_unwritten(bare(bytes), MAX_STATE_DEPTH))
 }
 
-/// `reader` has failed to decode `bytes`.
+/// The error for `bytes` that `reader` has failed to decode.
 #[cold]
 pub(super) fn undecoded<'a>(
     error: &Error,
@@ -57,7 +61,8 @@ pub(super) fn undecoded<'a>(
     format!("{error}, after reading {}", path::of_last_read(bytes, reader))
 }
 
-/// `bytes` have decoded to another value, which `encode` encodes.
+/// The error for `bytes` that have decoded to another value than the original. `encode` encodes
+/// that other value, so that the two encodings can be compared.
 #[cold]
 pub(super) fn changed(
     call: Call,

@@ -71,7 +71,8 @@ struct Call {
     subject: Subject,
     /// Whether decoding notes the fields that the type does not know.
     notes_dropped: bool,
-    /// Whether a packed value must decode as it is, which is all that earlier releases try.
+    /// Whether a packed value must decode without being unpacked first. The round-trip check sets
+    /// it, because earlier releases never unpack a value.
     is_strict: bool,
     /// Whether an error in decoding names its place.
     names_path: bool,
@@ -107,9 +108,11 @@ impl Subject {
 /// Which formats [`MessagePack`] writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Formats {
+    /// Format 1.
     Compact,
     /// Format 1, packed if that is possible.
     Packed,
+    /// Format 2.
     Readable,
     /// Format 1, followed by format 2 if that differs. Used when a program calls the codec
     /// directly, where no round-trip check chooses the format. Release 0.2 ignores the bytes after
@@ -120,8 +123,10 @@ enum Formats {
 
 thread_local! {
     static CALL: Cell<Call> = const { Cell::new(Call::OWN) };
-    /// The depth and digest of the last value encoded.
+    /// The depth and digest of the last value encoded. It is how `Unchecked::new` gets them from
+    /// `MessagePack::encode`, whose result is only the bytes.
     static SHAPE: Cell<Option<Shape>> = const { Cell::new(None) };
+    /// The buffer in which this thread encodes: see `MAX_SCRATCH`.
     static SCRATCH: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
@@ -155,7 +160,8 @@ impl Codec for MessagePack {
     fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, String> {
         let call = CALL.get();
         if call.formats == Formats::Packed {
-            // For a `Serialize` that calls the codec itself: its bytes are a part of the value.
+            // A `Serialize` impl may call the codec itself. The bytes of that inner call become a
+            // part of the value, so they must not be packed.
             CALL.set(Call { formats: Formats::Compact, ..call });
         }
 
@@ -221,6 +227,7 @@ fn encode_with(call: Call, shape: Shape, write: Writer<'_>) -> Result<Vec<u8>, S
     bytes.clear();
 
     let written = with_stack(shape.depth, || {
+        // The arms that do not return go on to write format 2 below.
         match call.formats {
             Formats::Packed if shape.can_pack => {
                 write(&mut bytes, Style::PACKED)?;
@@ -253,7 +260,7 @@ struct Located<'a> {
     value: &'a [u8],
     depth: usize,
     style: Style,
-    /// Empty unless it has format 4.
+    /// For each nil, the number of `Some`s around it. Empty unless the value has format 4.
     counts: &'a [u8],
 }
 
@@ -272,6 +279,7 @@ fn locate(bytes: &[u8], subject: Subject) -> Result<Located<'_>, String> {
     let length = bytes.len();
     let (counts, bytes) = nils::split(bytes);
     if bytes.len() < length {
+        // Record for the caller that these bytes need the protocol version of format 4.
         needed::note(NIL_IN_SOME);
     }
 
@@ -288,7 +296,8 @@ fn locate(bytes: &[u8], subject: Subject) -> Result<Located<'_>, String> {
         _ => depth::of_bytes(bytes, limit)?,
     };
 
-    // Format 2 behind format 1 counts only in a direct call: see `Formats::Both`.
+    // Format 2 is read if it is all there is, so that `rest` is as long as `bytes`. Behind format
+    // 1, it counts only in a direct call: see `Formats::Both`.
     let (value, depth, style) = match rest {
         [LATER_FORMAT, READABLE, readable @ ..]
             if subject == Subject::Own || rest.len() == bytes.len() =>
@@ -345,7 +354,8 @@ pub(super) struct Checked {
     pub(super) is_packed: bool,
 }
 
-/// Checks a candidate. The flag asks for a path in the error, which only the last candidate needs.
+/// Checks that the bytes of a candidate format decode to the original value. The flag asks for the
+/// path of the value at fault in the error, which only the last candidate needs.
 type Check<'a> = &'a dyn Fn(&[u8], bool) -> Result<(), String>;
 
 impl Unchecked {
@@ -422,7 +432,8 @@ impl Unchecked {
             return self.choose_style(check);
         }
 
-        // A `deserialize_with` may supply the `Some` itself, as in serde's idiom for a patch.
+        // A `deserialize_with` may supply the outer `Some` itself, as in serde's idiom for an
+        // `Option<Option<T>>`. The header would then add one `Some` too many.
         let header_to_drop = Cell::new(0);
         let mut checked = self.choose_style(&|bytes, names_path| {
             let Err(reason) = check(bytes, names_path) else { return Ok(()) };
@@ -463,7 +474,8 @@ pub(super) fn encode_checked<T: Serialize + DeserializeOwned, C: Codec>(
     Unchecked::new::<T, C>(Subject::Message, value)?.check::<T, C>()
 }
 
-/// Encodes a reply, and returns its digest, which does not depend on the codec or on its success.
+/// Encodes a reply. Returns the bytes or the error, and the digest of the reply, which depends
+/// neither on the codec nor on its success.
 ///
 /// The round-trip check runs only to choose between two formats: every replica encodes every reply,
 /// and a failed check could not undo the command anyway.

@@ -12,6 +12,7 @@ use crate::state::typed::scalar::MIN_PACKED;
 
 pub(super) const SUFFIX: [u8; 2] = [super::LATER_FORMAT, 3];
 
+/// Returns the bytes of a packed value with arrays in place of its `bin`s, and without the suffix.
 /// None if `bytes` is not a packed value.
 pub(in crate::state::typed) fn unpack(bytes: &[u8]) -> Option<Vec<u8>> {
     let (_, value) = nils::split(bytes);
@@ -22,6 +23,7 @@ pub(in crate::state::typed) fn unpack(bytes: &[u8]) -> Option<Vec<u8>> {
         return None;
     }
 
+    // The header of format 4, if there is one, stays as it is.
     let header = &bytes[..bytes.len() - value.len()];
     let mut out = Vec::with_capacity(bytes.len());
     out.extend_from_slice(header);

@@ -2,6 +2,9 @@
 //!
 //! It runs only after a failure. It reads MessagePack and never the program's types, so it adds
 //! nothing to a program's build, but cannot tell a field from a key that is a text.
+//!
+//! `explain` calls the `of_` functions. An *item* is a scalar, or the *head* of an array or a map,
+//! which gives the number of values that follow. Each entry of a map counts as two values.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -57,6 +60,7 @@ impl Step<'_> {
     }
 }
 
+/// Whether the value begins with the marker of a map: fixmap, map 16 or map 32.
 fn is_map(value: &[u8]) -> bool {
     matches!(value.first(), Some(0x80..=0x8f | 0xde | 0xdf))
 }
@@ -88,12 +92,14 @@ fn find<'a>(bytes: &'a [u8], is_target: &mut dyn FnMut(&[u8], usize) -> bool) ->
             continue;
         }
 
-        // Any other item completes a value, and each level of which that was the last value.
+        // Any other item completes a value. If that was the last value of its level, the level is
+        // complete too, which may in turn complete the level around it.
         while matches!(open.last(), Some((_, 1))) {
             open.pop();
         }
         let Some((step, left)) = open.last_mut() else { break };
         *left -= 1;
+        // In a map, an even number of remaining values means that a key comes next.
         match step {
             Step::Index(index) => *index += 1,
             Step::Key(key) if left.is_multiple_of(2) => *key = &[],
@@ -106,6 +112,7 @@ fn find<'a>(bytes: &'a [u8], is_target: &mut dyn FnMut(&[u8], usize) -> bool) ->
 /// Where `bytes` have more levels than `limit`, or else where their serializer has failed.
 pub(super) fn of_unwritten(bytes: &[u8], limit: usize) -> Path<'_> {
     find(bytes, &mut |item, depth| {
+        // These markers begin an array or a map, which would be one level more.
         depth >= limit && matches!(item.first(), Some(0x80..=0x9f | 0xdc..=0xdf))
     })
 }
@@ -116,7 +123,10 @@ pub(super) fn of_nil_in_some<'a>(bytes: &'a [u8], counts: &[u8]) -> Path<'a> {
     find(bytes, &mut |item, _| item == NIL && counts.next().is_some_and(|somes| *somes > 0))
 }
 
-/// The last item of `bytes` that `reader` has consumed.
+/// The path of the last item of `bytes` that `reader` has consumed.
+///
+/// It reads on to the next text, whose address shows how many items are consumed by then. If that
+/// text is item 12, and it took 3 attempts to get there, the decoding had stopped at item 9.
 pub(super) fn of_last_read<'a>(
     bytes: &'a [u8],
     reader: &mut Deserializer<ReadRefReader<'a, [u8]>>,

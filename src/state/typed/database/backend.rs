@@ -3,6 +3,11 @@
 //! Besides the user's tables, a backend stores two things for the layer:
 //! - the [`Mark`], its position in the log, which is local: it is in no snapshot and in no digest;
 //! - *records*, a table from bytes to bytes. They are replicated state like the user's rows.
+//!
+//! The *layer* is `typed::database`, and a *backend* is `state::sqlite` or `state::redb`, which
+//! implement the traits here. A *view* is a read transaction. A *refusal* is an error of a command
+//! that every replica gets, and that becomes its reply. An *earlier Store* is a hand-written Store
+//! that the state machine replaces: see `redb::Predecessor`.
 
 use std::io::Write;
 use std::sync::Arc;
@@ -27,6 +32,7 @@ pub(crate) trait Backend: Replicated + Sized {
 
     fn link(&self) -> &Link<Self::Readers>;
 
+    /// Whether the command may use `Config::disk_reserve`, as a delete does.
     fn frees_space(command: &Self::Command) -> bool;
 
     /// The file descriptors of an open database that has had this many views at once.
@@ -198,8 +204,9 @@ pub(crate) trait Transaction<T: Backend>: Records {
         Ok(())
     }
 
-    /// Asked after each command: whether the next one should get another transaction.
-    /// `is_repeated` says that this transaction has repeated an aborted one, up to its refusal.
+    /// Asked after each command: whether to commit now, so that the next command gets another
+    /// transaction. `is_repeated` is true once this transaction has run the commands of an aborted
+    /// transaction again, up to the refusal that aborted it.
     fn should_commit(&self, is_repeated: bool) -> bool;
 
     /// Fails with `OutOfSpace` if the changes so far could not be committed. After a lack of space,

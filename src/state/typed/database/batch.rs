@@ -1,5 +1,15 @@
 //! Applies a batch of commands in as few transactions as the backend allows.
 //!
+//! `Database::apply` calls `Progress::apply` with the commands of one or more entries. A *refusal*
+//! is an error that every replica gets, and that becomes the reply. A *wake* is a call of the state
+//! machine's timer, which runs before the commands of an entry once the *deadline* is due. The
+//! *mark* is the position in the log that each commit stores.
+//!
+//! For example, a batch has the commands A, B and C, and the backend cannot undo B alone:
+//! 1. The first attempt applies A. B is refused, so the transaction is dropped.
+//! 2. The second attempt applies A again, and records the refusal of B without running B.
+//! 3. If the backend asks for a commit now, as redb does, C gets a transaction of its own.
+//!
 //! Invariant: a refused command leaves nothing but the outcome for its key, and a refused wake
 //! nothing at all. If the backend can only undo one together with the whole transaction, the
 //! transaction is *aborted*, and a new attempt runs with that command or wake refused in advance.
@@ -30,9 +40,12 @@ use crate::types::generated_key;
 pub(super) struct Progress {
     /// The last result of `next_wake`.
     pub(super) deadline: Option<SystemTime>,
+    /// The digests of the replies in the last batch, which the replicas compare.
     pub(super) replies: ReplyDigests,
+    /// The wakes and the repeated keys of the last batch, for the change feed.
     pub(super) journal: Journal,
-    /// Why `next_wake` was refused, or the last wake while the deadline stays due.
+    /// Why `next_wake` was refused, or why the last wake was refused or withheld while its deadline
+    /// is still due. The health of the node shows it.
     pub(super) refused_wake: Option<String>,
 }
 
@@ -42,13 +55,16 @@ pub(super) struct Reached {
     /// The outcomes of the committed commands, and their mark.
     pub(super) outcomes: Vec<Outcome>,
     pub(super) mark: Option<Mark>,
-    /// The position in its entry of the command or the wake that is running.
+    /// The position in its entry of the running command, from `position_to_refuse`, or `WAKE`.
+    /// After a lack of space, it names the call that did not fit. None outside of these calls.
     pub(super) position: Option<u32>,
 }
 
 impl Progress {
     /// The progress of a database that was opened or restored with this mark.
     pub(super) fn at<T: Backend>(mark: Option<Mark>, writer: &mut T::Writer) -> Result<Self> {
+        // A partial mark means that the database holds the first commands of the next entry. The
+        // wake of that entry is then past, and the journal keeps it from running again.
         let resumed = mark.filter(|mark| mark.is_partial());
         let journal = resumed.map(|mark| Journal::resuming(mark.index() + 1)).unwrap_or_default();
 
@@ -80,9 +96,11 @@ impl Progress {
         Ok(false)
     }
 
-    /// Forgets the last batch, except for this entry: the calls for a split one are reported together.
+    /// Forgets the wakes and reply digests of the last batch, except those of the entry at `index`.
+    /// An entry may be split over several calls, and their results are reported together.
     pub(super) fn begin(&mut self, index: Option<Index>) {
         self.journal.begin(index);
+        // No entry has the index 0, so None keeps nothing.
         self.replies.keep_only(index.unwrap_or(0));
     }
 
@@ -125,6 +143,8 @@ impl Progress {
                 Some(part) => tx.commit_part(part),
                 None => tx.commit(mark, false),
             };
+            // SQLite may refuse a commit that would lack checksums, and then wants the same
+            // commands in a new transaction.
             if committed.is_err() && writer.wants_repeat() {
                 writer.recover()?;
                 continue;
@@ -206,6 +226,8 @@ impl<X> Attempt<'_, X> {
                 self.check_space::<T>(command)?;
                 self.outcomes.push(outcome);
 
+                // A commit in the middle of an entry needs the rules of R53. After the last command
+                // of the entry, the check below decides, once the deadline is updated.
                 let may_split = count < entry.len() && protocol >= DATABASE_RULES;
                 if may_split && self.tx.should_commit(self.is_repeated) {
                     return Ok(true);
@@ -245,7 +267,7 @@ impl<X> Attempt<'_, X> {
         };
         self.is_repeated |= self.refused.contains_key(&step);
 
-        // The outer result is a failure, which stops the node. The inner one is a refusal.
+        // The outer error is a failure, which stops the node. The inner error is a refusal.
         let wake = || match call::<T, _, _>(&mut self.tx, |tx| tx.wake(&context)) {
             // If `wake` leaves a state on which `next_wake` fails, no command must be blamed.
             Ok(reply) => {
@@ -284,6 +306,7 @@ impl<X> Attempt<'_, X> {
         X: Transaction<T>,
     {
         if command.is_no_op {
+            // A no-op does not reach the state machine. It has an empty reply with the digest 0.
             return Ok(Some(self.progress.replied(command.context.index, (Ok(Vec::new()), 0))));
         }
         if let Some(first) = self.keys.recall(&mut self.tx, command)? {
@@ -336,7 +359,9 @@ impl<X> Attempt<'_, X> {
 }
 
 impl Progress {
-    /// Records the digest of a reply. A reply that cannot be encoded affects only the caller.
+    /// Records the digest of a reply, and returns the outcome for the caller. The argument is the
+    /// result of `encode_reply`. If the reply could not be encoded, the command stays applied, and
+    /// only its caller gets an error.
     fn replied(&mut self, index: Index, (encoded, digest): (Outcome, u64)) -> Outcome {
         self.replies.add(index, Some(digest));
         encoded.map_err(|reason| match lost_reply("encoded", &reason) {
@@ -354,7 +379,8 @@ fn position_to_refuse(command: &Command<'_>) -> u32 {
     command.context.offset | flag
 }
 
-/// Makes a call that changes the database, and repeats it after a repair.
+/// Makes a call that changes the database. If the call is refused for a cause that the backend has
+/// repaired since, such as a stale index of SQLite, it runs again.
 fn call<T: Backend, X: Transaction<T>, R>(
     tx: &mut X,
     mut work: impl FnMut(&mut X) -> Result<R>,

@@ -1,13 +1,22 @@
 //! What the databases of a node's groups share: file descriptors, caches and threads.
 //!
-//! Each use of a database holds a [`Lease`]. A database without one may be closed, which frees its
-//! descriptors, its caches and its WAL. Single connections are never closed, because SQLite keeps
-//! the descriptor of one until the last connection to that file is gone.
+//! A node may have more groups than it can keep databases open. So it has one [`Budget`] of file
+//! descriptors, and each database has an [`Account`] in it. The *ledger* lists the open databases,
+//! each with its *cost*: the number of descriptors that are charged for it.
+//!
+//! Each use of a database holds a [`Lease`], which `reads::Pool::lease` takes. A database without a
+//! lease may be closed, which frees its descriptors, its caches and its WAL. A database is closed
+//! only as a whole, because SQLite keeps the descriptor of a closed connection until the last
+//! connection to that file is gone.
+//!
+//! A *view* is a read transaction. A *turn* is a permit of a semaphore that limits how many reads,
+//! views or opens run at once. A parameter `read` is the interrupt of a read of the program. It is
+//! None for the node's own uses, such as a write or a snapshot, which cannot be interrupted.
 //!
 //! Invariants:
 //! - A database is never closed during a lease, or under the lock of the ledger.
 //! - A write never waits for a read, a snapshot or a hung Store of another group. It exceeds the
-//!   budget instead, which is why that is only a part of what the process may open.
+//!   budget instead. Therefore the budget is only a third of the files that the process may open.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -28,22 +37,28 @@ use crate::store::space::OutOfSpace;
 const MAX_OPEN: usize = 256;
 /// The budget is the limit of open files, divided by this.
 const SHARE: usize = 3;
-/// Stands for a greater limit of open files, and for none.
+/// The limit of open files that is assumed if the process has a greater limit, or no limit.
 const MAX_DESCRIPTORS: usize = 1 << 30;
-/// The reads of one database, and the views and first opens of the node, each get one turn for this
-/// many descriptors.
+/// The budget divided by this is the number of turns, within 2 and `MAX_READS`. For example, a
+/// limit of 256 open files gives a budget of 85 descriptors, and 5 turns.
+///
+/// That number is the limit for each of three things: the concurrent reads of one database, the
+/// node's views for snapshots and comparisons, and the node's first opens of databases.
 const DESCRIPTORS_PER_TURN: usize = 16;
 /// This many databases can be written at a time, however much of the budget the others hold.
 const MIN_WRITERS: usize = 4;
-/// A database that is busy for longer is not waited for.
+/// A lease does not wait for a database that has been busy for longer than this. It is also the
+/// pause before the next attempt to close a database that has declined.
 const SLOW: Duration = Duration::from_secs(1);
 /// How many descriptors it takes to open a database, with a margin.
 pub(super) const TO_OPEN: usize = 8;
-/// An open that has failed this often although descriptors were free has another cause.
+/// An open is given up after this many failures in a row while descriptors were free, because a
+/// lack of descriptors is then not the cause.
 const TRIES: usize = 3;
-/// How often a thread that waits looks for what is not signalled, such as an interrupt.
+/// How often a waiting thread checks for what no condition variable signals, such as an interrupt.
 pub(super) const POLL: Duration = Duration::from_millis(10);
 
+/// Waits for `signal` for at most `limit`, and returns the guard, even if its mutex is poisoned.
 pub(super) fn wait<'a, T>(
     signal: &Condvar,
     guard: MutexGuard<'a, T>,
@@ -57,7 +72,7 @@ pub(super) trait Closable: Send + Sync {
     /// Opens the database, unless it is open.
     fn open(&self) -> Result<()>;
 
-    /// Returns false if the database must stay open for now.
+    /// Closes the database, or *declines* and returns false, if a close would lose commits now.
     fn close(&self) -> bool;
 
     /// Calls `Writer::trim`, unless the writer was used since the last call. Returns whether to call
@@ -97,7 +112,8 @@ pub(crate) struct Budget {
 #[derive(Default)]
 struct Ledger {
     open: BTreeMap<u64, Entry>,
-    /// Each database costs at least this, which limits their number and so their caches.
+    /// Each database costs at least this, which limits their number and so their caches. See
+    /// `Budget::set_max_open`.
     least_cost: usize,
     /// The threads that wait for a lease.
     waiters: usize,
@@ -114,6 +130,7 @@ struct Entry {
     reads: usize,
     /// When it last became busy or idle.
     used: Instant,
+    /// Whether a thread is closing it, with the ledger unlocked. A new lease waits for that.
     is_closing: bool,
     /// Whether the last attempt to close it was declined.
     has_declined: bool,
@@ -125,7 +142,8 @@ impl Ledger {
         self.open.iter().filter(|(id, entry)| counts(**id, entry)).map(|(_, e)| e.cost).sum()
     }
 
-    /// The least recently used database that can be closed, and for how long it was unused.
+    /// The id of the least recently used database that can be closed, and for how long it was
+    /// unused. The database `except` is never chosen.
     fn oldest(&self, except: Option<u64>) -> Option<(u64, Duration)> {
         let is_idle = |e: &Entry| {
             e.leases == 0 && !e.is_closing && (!e.has_declined || e.used.elapsed() > SLOW)
@@ -134,7 +152,8 @@ impl Ledger {
         idle.min_by_key(|(_, entry)| entry.used).map(|(id, entry)| (*id, entry.used.elapsed()))
     }
 
-    /// How many databases are likely to be free in a moment.
+    /// How many databases are likely to be free in a moment: those that are being closed, or are
+    /// leased without any read, for less than `SLOW` so far.
     fn briefly_busy(&self) -> usize {
         let is_busy = |e: &&Entry| e.is_closing || (e.leases > 0 && e.reads == 0);
         self.open.values().filter(is_busy).filter(|entry| entry.used.elapsed() < SLOW).count()
@@ -170,8 +189,14 @@ impl Budget {
         budget
     }
 
+    /// Limits the number of open databases to `count`.
+    ///
+    /// The ledger counts only descriptors. So each database is charged at least the smallest cost
+    /// at which `count + 1` databases exceed the budget. With 1000 descriptors and a `count` of 9,
+    /// that cost is 101: nine databases take 909, and a tenth does not fit.
     pub(crate) fn set_max_open(&self, count: usize) {
-        lock(&self.ledger).least_cost = self.descriptors / count.saturating_add(1) + 1;
+        let too_many = count.saturating_add(1);
+        lock(&self.ledger).least_cost = self.descriptors / too_many + 1;
     }
 
     /// Closes a database, unless it declines. The ledger is unlocked meanwhile, so the caller must
@@ -184,11 +209,13 @@ impl Budget {
         drop(ledger);
 
         let files = account.upgrade().and_then(|account| account.files.get()?.upgrade());
-        // After a panic, the next open finds out whether commits are lost.
+        // A database that was dropped, or has not had its first open, has nothing to close. A close
+        // that panics counts as done: the next open finds out whether commits are lost.
         let closed = catch_unwind(AssertUnwindSafe(|| files.is_none_or(|files| files.close())));
 
         let mut ledger = lock(&self.ledger);
-        if closed.unwrap_or(true) {
+        let counts_as_closed = closed.unwrap_or(true);
+        if counts_as_closed {
             ledger.open.remove(&id);
         } else if let Some(entry) = ledger.open.get_mut(&id) {
             entry.is_closing = false;
@@ -199,7 +226,8 @@ impl Budget {
         ledger
     }
 
-    /// Closes the databases of quiet groups, as long as any database is open.
+    /// The *sweeper* thread. It closes each database that was unused for `idle`, and ends once no
+    /// database is open.
     fn sweep(&self) {
         let mut ledger = lock(&self.ledger);
         while !ledger.open.is_empty() {
@@ -212,8 +240,11 @@ impl Budget {
         ledger.has_sweeper = false;
     }
 
-    /// Closes idle databases, and waits, until the process can open a database. Returns whether it
-    /// could not at first.
+    /// Closes idle databases, and waits, until the process has the free descriptors to open a
+    /// database. Returns true if they were lacking at first.
+    ///
+    /// This asks the operating system and not the ledger, so it also sees the other files and
+    /// sockets of the process.
     pub(super) fn await_descriptors(&self, read: Option<&Interrupt>) -> Result<bool> {
         let mut has_lacked = false;
         while let Err(lack) = vfs::check_free_descriptors(TO_OPEN) {
@@ -244,10 +275,12 @@ impl Budget {
     ) -> Result<R> {
         let mut tries = 0;
         loop {
+            // A success, an error that the caller may retry, and a full disk are returned at once.
             let error = match open() {
                 Err(error) if !error.is_retryable() && OutOfSpace::find(&error).is_none() => error,
                 result => return result,
             };
+            // Only a failure while descriptors were free counts as a try.
             tries = if self.await_descriptors(read)? { 0 } else { tries + 1 };
             if tries == TRIES {
                 return Err(error);
@@ -263,7 +296,8 @@ pub(super) struct Account {
     /// Set after the first open.
     pub(super) files: OnceLock<Weak<dyn Closable>>,
     id: u64,
-    /// [`Backend::descriptors`](super::Backend::descriptors).
+    /// [`Backend::descriptors`](super::Backend::descriptors): the descriptors that the database
+    /// needs for a number of concurrent uses.
     descriptors: fn(usize) -> usize,
 }
 
@@ -275,6 +309,10 @@ impl Account {
 
     /// Makes room for one more use of this database. It blocks, and fails only for a read that is
     /// interrupted.
+    ///
+    /// If the cost does not fit into the budget, it closes idle databases, the least recently used
+    /// first. If none is idle, it waits only while at least `MIN_WRITERS` databases are about to be
+    /// free, and otherwise exceeds the budget. The caller opens the database itself.
     pub(super) fn lease(self: &Arc<Self>, read: Option<&Interrupt>) -> Result<Lease> {
         let budget = &self.budget;
         let id = self.id;
@@ -282,17 +320,21 @@ impl Account {
 
         let cost = loop {
             read.map_or(Ok(()), Interrupt::check)?;
+            // `held` is the cost that is charged already, 0 for a closed database. The cost never
+            // falls while the database stays open.
             let own = ledger.open.get(&id);
             let (held, leases, reads) = own.map_or((0, 0, 0), |e| (e.cost, e.leases, e.reads));
             let cost = (self.descriptors)(leases + 1).max(ledger.least_cost).max(held);
 
-            // A further read waits while the reads of other databases hold half of the budget, and
-            // a first read while they hold three quarters. The last quarter is left for writes.
+            // If this database runs no read yet, a read waits while the other databases with reads
+            // cost more than three quarters of the budget. A further read already waits above half.
+            // The last quarter is left for writes.
             let quarters = if reads == 0 { 3 } else { 2 };
             let share = budget.descriptors / 4 * quarters;
             let must_wait = own.is_some_and(|entry| entry.is_closing)
                 || (read.is_some() && ledger.cost(|of, e| of != id && e.reads > 0) > share);
             if !must_wait {
+                // The lease is granted if it adds no cost, or if the new cost fits.
                 if cost == held || ledger.cost(|of, _| of != id) + cost <= budget.descriptors {
                     break cost;
                 }
@@ -328,6 +370,7 @@ impl Account {
         entry.leases += 1;
         entry.reads += usize::from(read.is_some());
 
+        // If the thread cannot be started, the next lease tries again.
         if !ledger.has_sweeper {
             let budget = budget.clone();
             let sweep = move || budget.sweep();

@@ -1,5 +1,8 @@
 //! Turns the backup of a state in memory into one of a database, through a temporary database.
 //!
+//! `sqlite::convert` and `redb::convert` call `convert`. It lets the program fill the database from
+//! the old state, adds the idempotency keys, and writes a snapshot of the result as the new backup.
+//!
 //! Invariants:
 //! - The new backup has every key, the position, the agreed time and the program version of the old.
 //! - A reply is kept only if its encoding is known. MessagePack might decode another as a wrong value.
@@ -34,6 +37,7 @@ use crate::types::{Membership, Position};
 pub struct OldState {
     snapshot: Snapshot,
     keys: Vec<Exported>,
+    /// Whether the remembered replies are known to be in the encoding of the new state machine.
     keeps_replies: bool,
 }
 
@@ -81,6 +85,8 @@ impl OldState {
             return Err(failure.into());
         }
 
+        // A reply in an unknown encoding is dropped, but its key stays. A rejection is a text, and
+        // is always kept.
         for key in &mut self.keys {
             key.outcome.take_if(|outcome| outcome.is_ok() && !self.keeps_replies);
         }

@@ -1,5 +1,10 @@
 //! The writer of a database, whose files a [`Budget`](super::Budget) may close between two uses.
 //!
+//! `Files` owns the writer and the `Pool` of readers, and closes and reopens them together. The
+//! *mark* is the position in the log that the last commit has stored. A *lease* from `budget` keeps
+//! the database open. To *trim* is to give back disk space after the writes have paused: see
+//! `quiet`.
+//!
 //! Invariants:
 //! - A database that is opened again has the mark with which it was closed, or it is not used.
 //! - Once its Store is dropped, a database is never opened again.
@@ -19,7 +24,9 @@ use crate::store::space::OutOfSpace;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
     Open,
+    /// Closed by the budget. The next lease opens the database again.
     Closed,
+    /// The Store was dropped, so the database stays closed.
     Dropped,
 }
 
@@ -29,6 +36,7 @@ pub(super) struct Files<T: Backend> {
     pub(super) mark: Mutex<Option<Mark>>,
     /// Locked before `writer`. Reads need only this lock, so they do not wait for an apply.
     state: Mutex<State>,
+    /// None unless the state is `Open`.
     writer: Mutex<Option<T::Writer>>,
     /// Whether the thread of [`quiet`] watches this database.
     is_watched: AtomicBool,
@@ -88,7 +96,8 @@ impl<T: Backend> Files<T> {
 
     /// Checks that a reopened database can be written, and has the mark with which it was closed.
     fn verify(&self, writer: &mut T::Writer) -> Result<()> {
-        // If SQLite cannot open a file for writing, it silently opens it for reading.
+        // If SQLite cannot open a file for writing, it silently opens it for reading. The lookup of
+        // a record begins a write transaction, which then fails. The record itself is not needed.
         writer.begin()?.record(&[])?;
 
         let view = self.pool.readers.view()?;
@@ -135,6 +144,7 @@ impl<T: Backend> Closable for Files<T> {
     fn close(&self) -> bool {
         let mut state = lock(&self.state);
         let mut writer = lock(&self.writer);
+        // If `prepare_close` declines, the writer stays in place, and the result is false.
         if let Some(writer) = writer.take_if(|writer| writer.prepare_close()) {
             *state = State::Closed;
             self.release(Some(writer));
@@ -143,11 +153,13 @@ impl<T: Backend> Closable for Files<T> {
     }
 
     fn trim(&self) -> bool {
+        // A database that was used during this round, or is in use now, is tried in the next round.
         if self.was_used.swap(false, Relaxed) {
             return true;
         }
         let Ok(mut writer) = self.writer.try_lock() else { return true };
 
+        // The second `can_trim` asks whether this trim has left work for the next round.
         let has_more = match writer.as_mut() {
             Some(writer) => writer.can_trim() && writer.trim().is_ok() && writer.can_trim(),
             None => false,
@@ -157,6 +169,7 @@ impl<T: Backend> Closable for Files<T> {
     }
 
     fn admit_reads(&self) -> Result<()> {
+        // The read that calls this tries again shortly, so it need not wait for a busy writer.
         let Ok(mut writer) = self.writer.try_lock() else { return Ok(()) };
         writer.as_mut().ok_or(Error::ShuttingDown)?.admit_reads()
     }

@@ -184,7 +184,8 @@ impl<T: Backend> Frozen<T> {
         Ok(Self { view, _lease })
     }
 
-    /// Use this in a closure. One that names the field would capture only the view, not the lease.
+    /// Use this method in a closure. A closure that names the field `view` would capture only that
+    /// field, and the lease would be dropped while the view is still in use.
     fn view(&self) -> &ViewOf<T> {
         &self.view
     }
@@ -207,8 +208,11 @@ fn write<T: Backend>(
     })
 }
 
-/// What a write must leave of the reserve: three quarters, or one if it may use the reserve. A
-/// leader refuses commands before that, unless they write far more than their own size.
+/// The bytes that a write must leave free on the disk: three quarters of `Config::disk_reserve`, or
+/// one quarter if the write may use the reserve, as a delete may.
+///
+/// A leader already refuses commands at the whole reserve. So only a command that writes far more
+/// than its own size reaches this limit.
 fn kept_free(reserve: &OnceLock<u64>, room: Room) -> u64 {
     let quarter = reserve.get().map_or(0, |bytes| bytes / 4);
     if room == Room::Reserve { quarter } else { 3 * quarter }
@@ -220,6 +224,8 @@ impl<T: Backend, C: Codec> DurableStore for Database<T, C> {
     }
 
     fn apply(&mut self, batch: &[Command<'_>], mark: Mark) -> Result<Vec<Outcome>, BoxError> {
+        // An empty batch only moves the mark. It needs no commit if the database has that mark
+        // already, or if the mark is at index 0, before any entry.
         let is_unchanged = *lock(&self.files.mark) == Some(mark) || mark.index() == 0;
         let entry = match batch.first() {
             Some(first) => first.context.index,
@@ -293,6 +299,7 @@ impl<T: Backend, C: Codec> DurableStore for Database<T, C> {
 
     fn sync_through(&mut self, mark: Mark) -> Result<bool, BoxError> {
         let _lease = self.files.pool.lease(None)?;
+        // With 0 bytes to keep free, this commit of the mark may use the whole reserve.
         write(&self.files, 0, |writer| Ok(writer.begin()?.commit(mark, true)?))?;
         *lock(&self.files.mark) = Some(mark);
         Ok(true)

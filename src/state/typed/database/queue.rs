@@ -1,5 +1,13 @@
 //! The reads of one database that wait for a thread. A thread that has finished a read takes the
-//! next one, if possible in the same view, because both cost more than a short read.
+//! next one, if possible in the same view, because starting a thread and opening a view each cost
+//! more than a short read.
+//!
+//! A *view* is a read transaction. A *turn* is the permission to take a thread: see `turns`.
+//! `reads` calls `Queue::run` for each read, which takes these steps:
+//! 1. It queues the read.
+//! 2. If enough threads are at work and making progress, it waits `PATIENCE` for the answer.
+//! 3. If no thread has taken the read, it waits for a turn, and starts a thread that begins with
+//!    this read.
 //!
 //! Invariants:
 //! - A read gets a view that was opened after the read was queued.
@@ -27,7 +35,8 @@ use crate::types::Index;
 const PATIENCE: Duration = Duration::from_millis(2);
 /// After this time a thread takes no further read, and leaves its turn to other databases.
 const MAX_STAY: Duration = Duration::from_millis(50);
-/// With fewer threads at work, a read starts one at once.
+/// With fewer threads at work than this, which is half of the cores, a read starts a thread at
+/// once.
 static EAGER_THREADS: LazyLock<usize> =
     LazyLock::new(|| std::thread::available_parallelism().map_or(1, |n| n.get().div_ceil(2)));
 
@@ -42,7 +51,7 @@ pub(super) trait Source: Send + Sync + 'static {
     fn reuse(view: &mut Self::View, read: &Interrupt) -> bool;
 }
 
-/// A read, whatever its result.
+/// A read without the type of its result, so that one queue can hold all reads.
 trait Read<S: Source>: Send {
     /// Returns whether it has succeeded.
     fn run(&mut self, source: &S, view: &(S::View, Index)) -> bool;
@@ -79,6 +88,8 @@ struct Job<S> {
     /// None once a thread has taken it, or its caller has gone.
     read: Mutex<Option<Box<dyn Read<S>>>>,
     interrupt: Interrupt,
+    /// Set once the read has its view. From then on, the time limit of `Queue::run` no longer
+    /// applies.
     has_begun: AtomicBool,
     /// The runtime of its caller. The thread may belong to another runtime, or to none.
     runtime: Option<Handle>,
@@ -103,6 +114,7 @@ struct Caller<S>(Arc<Job<S>>);
 impl<S> Drop for Caller<S> {
     fn drop(&mut self) {
         self.0.interrupt.raise();
+        // If no thread has taken the read yet, none will run it.
         drop(self.0.clone().take());
     }
 }
@@ -116,6 +128,7 @@ pub(super) struct Queue<S> {
 struct State<S> {
     jobs: VecDeque<Arc<Job<S>>>,
     last_number: u64,
+    /// The number of threads that are at work on this queue.
     threads: usize,
     /// When a thread has last taken a read.
     progressed: Instant,
@@ -135,6 +148,7 @@ impl<S: Source> Queue<S> {
         read: impl FnOnce(&S, &S::View) -> Result<R> + Send + 'static,
     ) -> Result<(R, Index)> {
         let (caller, mut result) = oneshot::channel();
+        // `result` keeps this error if the database is gone before the read runs.
         let read = Typed { read: Some(read), result: Err(Error::ShuttingDown), caller };
         let (caller, is_likely_served) = self.push(Box::new(read));
 
@@ -146,7 +160,9 @@ impl<S: Source> Queue<S> {
             limit -= PATIENCE;
         }
 
-        // Start a thread once there is a turn, unless another thread answers first.
+        // Start a thread once there is a turn, unless another thread answers first. If
+        // `start_thread` succeeds, the pattern `Err(..)` does not match, and `select!` goes on
+        // waiting for `result`.
         let waited = async {
             tokio::select! {
                 biased;
@@ -174,6 +190,7 @@ impl<S: Source> Queue<S> {
         if state.jobs.len() == state.jobs.capacity() {
             // While all threads hang, nothing else removes the reads that were abandoned.
             state.jobs.retain(|job| job.waits());
+            // Room for as many reads again keeps the next pushes from each repeating this scan.
             let room = state.jobs.len();
             state.jobs.reserve(room);
         }
@@ -211,7 +228,8 @@ impl<S: Source> Queue<S> {
     }
 }
 
-/// Counts among the threads of a queue, until it has left.
+/// A thread that serves a queue. It is counted in `State::threads` until it *leaves*, which means
+/// that it takes no further read.
 struct Thread<S> {
     queue: Arc<Queue<S>>,
     /// When it must leave. None once it has left.
@@ -252,6 +270,7 @@ impl<S: Source> Thread<S> {
 
                 job.has_begun.store(true, Ordering::Relaxed);
                 let _inside = job.runtime.as_ref().map(Handle::enter);
+                // The view is kept for the next read only if this read has succeeded.
                 kept = read.run(&source, &view).then_some(view);
                 Ok(())
             }));

@@ -2,6 +2,9 @@
 //!
 //! A leader that refuses writes for lack of space causes no commit, so this cannot wait for one.
 //! One thread serves the process, and exists only while a database has something to give back.
+//!
+//! To *trim* a database is to give that space back: SQLite empties its WAL, and redb releases the
+//! pages of deleted rows. `Files::on_used` registers a database here after a use of its writer.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Mutex, Weak};
@@ -17,7 +20,8 @@ const ROUND: Duration = Duration::from_secs(1);
 /// The databases that may have something to give back. None while there is no thread.
 static WATCHED: Mutex<Option<Vec<Weak<dyn Closable>>>> = Mutex::new(None);
 
-/// Calls [`Closable::trim`] in each round, until it is done. False if no thread can be started.
+/// Has the thread call [`Closable::trim`] in each round, until that call returns false. Returns
+/// false if no thread can be started.
 pub(super) fn watch(files: Weak<dyn Closable>) -> bool {
     let mut watched = lock(&WATCHED);
     if watched.is_none() && tasks::service_thread("raftline-trim", run).is_err() {
@@ -41,6 +45,7 @@ fn run() {
 
         let mut watched = lock(&WATCHED);
         watched.get_or_insert_default().append(&mut round);
+        // An empty list becomes None under the lock, so the next `watch` starts a new thread.
         if watched.take_if(|all| all.is_empty()).is_some() {
             return;
         }

@@ -1,5 +1,15 @@
 //! Reads of a database, which run beside its writes on threads that may block.
 //!
+//! The methods of `Handle` at the end of this file put a read into the `Queue` of its database. A
+//! thread of that queue gets a *view*, which is a read transaction, from the `Pool`, and runs the
+//! read in it. The *mark* is the position in the log that a commit has stored. A *lease* keeps the
+//! database of a group open: see `budget`.
+//!
+//! An apply may commit the first commands of an entry before the rest, and the mark is then
+//! *partial*. For example, entry 40 has three commands, and a read gets its view after the commit
+//! of the first two. The read drops that view, waits for the end of the running apply, and takes
+//! another view before the next apply can begin.
+//!
 //! Invariants:
 //! - The index of a read is taken from the mark in its own transaction.
 //! - A read begins within the timeout of its call, and is interrupted when its caller has gone.
@@ -43,15 +53,17 @@ pub(crate) struct Pool<R> {
     changed: Condvar,
     /// The node, once the database has a handle.
     mailbox: OnceLock<Mailbox>,
-    /// Why no timer runs. That may be known before the node is.
+    /// Why the state machine's timers do not run. It is kept here, because the reason may be known
+    /// before `mailbox` is set. `Reader::handle` then raises the alarm.
     refused_wake: Mutex<Option<String>>,
 }
 
-/// An apply may commit a part of an entry before it commits the rest.
+/// Lets a read take its view between two applies. That is needed after a partial mark.
 #[derive(Default)]
 struct Applies {
     is_running: bool,
-    /// The reads that have met such a part. They take their views before the next apply begins.
+    /// The number of reads that have met a partial mark, and wait for the running apply to end. The
+    /// next apply does not begin before they have their views.
     waiting: usize,
 }
 
@@ -92,6 +104,8 @@ impl<R: Readers> Pool<R> {
         self.account.get_or_init(|| account);
     }
 
+    /// The queue of reads. The first call creates it with these `turns`, and later calls ignore
+    /// them.
     fn queue(self: &Arc<Self>, turns: impl FnOnce() -> Arc<Turns>) -> &Arc<Queue<Self>> {
         self.queue.get_or_init(|| Queue::new(Arc::downgrade(self), turns()))
     }
@@ -115,8 +129,8 @@ impl<R: Readers> Pool<R> {
             let reason = "the disk has no space to open the database: free some".to_owned();
             return Err(Error::NotReady { reason });
         }
-        // The error of a read reaches only its caller. Without this report, a group that is only
-        // read would stay healthy.
+        // If a read cannot open the database, the replica fails. The error of a read reaches only
+        // its caller, so without this report a group that is only read would stay healthy.
         if let (Err(Error::Fatal(why)), Some(mailbox)) = (&opened, read.and(self.mailbox.get())) {
             mailbox.replica.fatal.report(Error::fatal(why.to_string()));
         }
@@ -124,7 +138,9 @@ impl<R: Readers> Pool<R> {
         Ok(Some(lease))
     }
 
-    /// [`Budget::retry`], if there is a budget. Otherwise the caller retries a lack of descriptors.
+    /// Runs `open`, which needs file descriptors. With a budget, [`Budget::retry`] waits for them.
+    /// Without one, a failure for lack of descriptors becomes `NotReady`, which the caller may
+    /// retry.
     pub(super) fn retry<V>(
         &self,
         read: Option<&Interrupt>,
@@ -142,8 +158,8 @@ impl<R: Readers> Pool<R> {
         }
     }
 
-    /// Waits until the reads that have met a part of an entry have their views. Hold the result
-    /// for the whole apply.
+    /// Waits until the reads that have met a partial mark have their views, and then records that
+    /// an apply is running. Hold the result for the whole apply.
     pub(super) fn begin_apply(&self) -> Applying<'_, R> {
         let mut applies = lock(&self.applies);
         while applies.waiting > 0 {
@@ -153,7 +169,8 @@ impl<R: Readers> Pool<R> {
         Applying(self)
     }
 
-    /// Takes a view at the end of the running apply.
+    /// Waits for the end of the running apply, and takes a view before the next apply begins. None
+    /// if the backend holds reads back.
     fn view_between_applies(&self, read: &Interrupt) -> Result<Option<R::View>> {
         let mut applies = lock(&self.applies);
         applies.waiting += 1;
@@ -164,6 +181,9 @@ impl<R: Readers> Pool<R> {
         applies.waiting -= 1;
         self.changed.notify_all();
         read.check()?;
+
+        // `applies` stays locked until this function returns. So `begin_apply` cannot start the
+        // next apply before the view is taken, although this read no longer counts as waiting.
         self.readers.view_for(read)
     }
 
@@ -180,6 +200,8 @@ impl<R: Readers> Pool<R> {
                     self.readers.view_for(read)
                 }
             })?;
+            // SQLite holds new reads back while it waits to empty its WAL. No commit may come to do
+            // that, so this read asks the writer for it, and then tries again.
             let Some(view) = view else {
                 // The backend holds reads back until it has done some work.
                 self.files()?.admit_reads()?;
@@ -187,10 +209,13 @@ impl<R: Readers> Pool<R> {
                 continue;
             };
 
+            // A database without a mark has applied nothing, so its index is 0.
             let mark = view.mark()?;
             if !mark.is_some_and(Mark::is_partial) {
                 return Ok((view, mark.map_or(0, Mark::index)));
             }
+            // Even between two applies the mark is partial: the rest of the entry is not applied
+            // yet, as after a crash or a lack of space.
             if was_partial {
                 return Err(partly_applied());
             }
@@ -198,7 +223,8 @@ impl<R: Readers> Pool<R> {
         }
     }
 
-    /// Fails if the read that is about to begin has waited too long for an overloaded database (R70).
+    /// Fails if the database is overloaded, and the read that is about to begin has waited too long
+    /// (R70). `halfway` is the time at which the read has used half of its timeout.
     fn admit(&self, halfway: Halfway) -> Result<()> {
         self.mailbox.get().map_or(Ok(()), |mailbox| mailbox.replica.admit_query(halfway))
     }
@@ -287,6 +313,7 @@ impl<T: Backend, C: Codec> Durable<Database<T, C>> {
         self.store_mut().answer = Some(|readers, view, query| {
             let query = decode_as::<T::Query, C>(Subject::Message, query)
                 .map_err(|reason| Error::rejected(format!("not a query: {reason}")))?;
+            // `.0` drops the digest, which only the replies to commands need.
             let answer = encode_reply::<_, C>(&T::answer(readers, view, query)?, NEWEST).0;
             answer.map_err(|why| Error::rejected(format!("the answer cannot be encoded: {why}")))
         });
@@ -317,7 +344,8 @@ impl<T, C: Codec> Handle<T, C> {
 
         let left = self.mailbox.timeout().saturating_sub(began.elapsed());
         let (result, index) = self.view_within(left, read).await?;
-        // An entry without commands does not move the mark.
+        // An entry without commands does not move the mark, so the mark may be below the read index
+        // although the state is current.
         Ok((result, index.max(read_index)))
     }
 
@@ -352,7 +380,8 @@ impl<T, C: Codec> Handle<T, C> {
         self.mailbox.replica.shedding.watch(halfway, result).await
     }
 
-    /// Implements `Queryable`. `finish` runs on the thread of the read.
+    /// Answers a query from this node's state as it is, for the backends' `Queryable`. `finish`
+    /// gets the answer on the thread of the read, where it may encode it.
     pub(crate) async fn answer_in_view<R: Send + 'static>(
         &self,
         query: T::Query,

@@ -13,6 +13,7 @@ use crate::mailbox::Mailbox;
 use crate::types::Index;
 use crate::types::deadline::Deadline;
 
+/// Proposes `payload` as a command of the backend, and waits for its outcome.
 pub(crate) async fn propose_reserved(mailbox: &Mailbox, payload: &[u8]) -> Result<()> {
     let data = [RESERVED, payload].concat().into();
     mailbox.check(&data)?;
@@ -27,6 +28,7 @@ pub(crate) async fn propose_reserved(mailbox: &Mailbox, payload: &[u8]) -> Resul
 /// Until the log holds a key, `Mailbox::propose_once` of release 0.3 waits for that agreement. So
 /// this command has a key, and does not wait.
 pub(crate) async fn propose_first(mailbox: &Mailbox, payload: &[u8], index: Index) -> Result<()> {
+    // Wait for the protocol version of the envelope, but for no version of the program.
     let left = mailbox.await_versions(V2, 0).await?;
 
     let key = [RESERVED, &index.to_be_bytes()].concat();

@@ -3,6 +3,9 @@
 //! A *turn* is the permission to take a thread for reads. The *first* read of a database is the one
 //! that runs while it has no other. Any *further* read needs a permit from a smaller share.
 //!
+//! `queue` takes a turn before it starts a thread. A turn consists of up to three permits: one of
+//! the database, one of the node's share for further reads, and one of the node's total.
+//!
 //! Invariant: half of a node's threads for reads are kept for the first read of each database, so
 //! busy groups do not starve a quiet one.
 
@@ -18,7 +21,8 @@ pub(super) const MAX_READS: usize = 16;
 /// Likewise for all databases of a node. It is a quarter of tokio's blocking threads.
 const MAX_READS_OF_A_NODE: usize = 128;
 
-/// The permits of a node.
+/// The permits that the databases of a node's groups share. Every read takes one of `all`, and a
+/// further read also one of `further`, which has half as many.
 pub(super) struct Threads {
     /// Every read takes one of these.
     all: Arc<Semaphore>,
@@ -55,6 +59,8 @@ impl Turns {
         let node = self.node.as_ref();
         let further =
             async { (take(Some(&self.further)).await, take(node.map(|n| &n.further)).await) };
+        // The read becomes the first or a further one, whichever is possible sooner. `biased`
+        // prefers the first, which leaves the node's share for further reads untouched.
         let (own, further) = tokio::select! {
             biased;
             first = take(Some(&self.first)) => (first, None),
@@ -69,7 +75,8 @@ async fn take(permits: Option<&Arc<Semaphore>>) -> Option<OwnedSemaphorePermit> 
     permits?.clone().acquire_owned().await.ok()
 }
 
-/// Ends one read. It belongs to that read, so it cannot hit the next user of a connection.
+/// A flag that asks one read to end. Each read has its own, so a late interrupt cannot hit the next
+/// user of a connection.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Interrupt(Arc<AtomicBool>);
 

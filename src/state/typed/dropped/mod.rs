@@ -8,6 +8,11 @@
 //! tasks. It restores the `Some`s around each nil in format 4, and it detects a type that reads a
 //! packed list of bytes differently from an array.
 //!
+//! A *nil* is MessagePack's value for `None` and `()`. *Format 4* has a header with the number of
+//! `Some`s around each nil: see `nils`. A *packed* list is a long list of bytes that was written as
+//! a `bin`: see `codec::packed`. If such a list may have been misread, the decoding fails, and the
+//! codec tries again with arrays.
+//!
 //! Invariants:
 //! - The decoded value and any error are the same as without the notes, and a packed value
 //!   decodes to the same as its arrays, or not at all.
@@ -34,7 +39,8 @@ type Name = &'static str;
 type Names = &'static [Name];
 
 thread_local! {
-    /// It cannot be a result of [`deserialize`], because a user's codec may wrap the default one.
+    /// The fields that were dropped on this thread. [`deserialize`] cannot return them, because a
+    /// user's codec may wrap the default one, and returns only the value.
     static NOTED: RefCell<Fields> = RefCell::default();
 }
 
@@ -168,6 +174,7 @@ impl<'a, 'de> Place<'a, 'de> {
         Noting { wrapped, place: self }
     }
 
+    /// The place of a value inside the current one. `owner` is set only for the fields of a struct.
     #[inline]
     fn within<'b>(self, owner: Option<&'b Owner<'b>>) -> Place<'b, 'de>
     where
@@ -317,7 +324,9 @@ impl<'de, V: Visitor<'de>, const ANY: bool> Visitor<'de> for Noting<'_, 'de, V, 
     fn visit_seq<A: de::SeqAccess<'de>>(self, items: A) -> Result<V::Value, A::Error> {
         let length = items.size_hint().unwrap_or(0);
         let value = self.wrapped.visit_seq(self.place.within(None).wrap(items));
-        // rmp-serde lets a tuple leave the rest of a `bin`, and a type may discard an error.
+        // A packed list is read like an array only if the type has asked for a sequence, and has
+        // succeeded. rmp-serde lets a tuple leave the rest of a `bin` unread, and a type may
+        // discard an error.
         let was_read_as_list = self.place.is_list && value.is_ok();
         if !was_read_as_list {
             self.place.decoding.suspect(length);

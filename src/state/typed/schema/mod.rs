@@ -5,6 +5,11 @@
 //! end, and fails there. So it needs no value, and the program's validation and conversion code
 //! never sees an invented one. serde-reflection does invent values, and needs each enum listed.
 //!
+//! To *trace* a type is to describe it in this way. A *part* is a type or a variant, and its
+//! *children* are its fields, variants or elements. For `struct A { x: u8, y: Option<u8> }` there
+//! are four runs: the path `[]` finds the struct, `[0]` finds `x`, `[1]` the option, and `[1, 0]`
+//! the `u8` in it.
+//!
 //! Invariants:
 //! - Types that differ have different hashes. If a part cannot be traced, the hash includes the
 //!   identity of the executable instead.
@@ -41,7 +46,9 @@ type Names = &'static [Name];
 /// Returns the hash of `T`.
 pub(super) fn of<T: DeserializeOwned>() -> u64 {
     traced::<T>().unwrap_or_else(|| {
-        // The layout of the code also identifies a program that is loaded as a library.
+        // The executable does not identify a program that is loaded as a library. So the hash also
+        // has the distance between a function and a text of this build, which does not depend on
+        // the address at which the code is loaded.
         let name = type_name::<T>();
         let code = traced::<T> as fn() -> Option<u64>;
         let layout = (code as usize).wrapping_sub(name.as_ptr().addr());
@@ -68,6 +75,7 @@ fn traced<T: DeserializeOwned>() -> Option<u64> {
         let run = || drop(tracer.trace(PhantomData::<T>));
         with_stack(path.len(), || catch_unwind(AssertUnwindSafe(run))).ok()?;
 
+        // A run that has described no part, or a path that is too long, makes `T` untraceable.
         let part = found.get().filter(|_| path.len() <= MAX_LEVELS)?;
         hash = mix(mix(hash, path.len() as u64), part.hash);
         // Each type is entered once, which also ends a recursion.
@@ -114,7 +122,8 @@ impl<'a> Tracer<'a> {
         seed.deserialize(Self { declared: type_name::<S::Value>(), ..self })
     }
 
-    /// Enters the next child on the path. At the end of the path, describes the current part.
+    /// Enters the next child on the path. At the end of the path, it describes the current part in
+    /// `found`, and returns the error that ends the run.
     fn step(
         self,
         names: &[&[Name]],
@@ -146,7 +155,8 @@ impl<'a> Tracer<'a> {
         self.step(&[&[kind]], 0, None).and(Err(refusal()))
     }
 
-    /// A leaf, but only for a known type of text. That of any other type may encode a struct.
+    /// Describes a text or bytes as a leaf, but only for a known type such as `String`. Any other
+    /// type may parse a struct out of the text, so it is untraceable.
     fn text<T>(self, kind: Name) -> Result<T, Error> {
         if is_text(self.declared) { self.leaf(kind) } else { Err(refusal()) }
     }
@@ -295,11 +305,13 @@ struct Child<'a> {
     index: usize,
     /// The name of the field or variant, until it has been read.
     name: Option<Name>,
+    /// Whether the visitor has already asked for the child.
     is_traced: bool,
 }
 
 impl Child<'_> {
-    /// A type that replaces errors with a default lets its parent ask for one child after another.
+    /// Continues the run in this child, but only once. If the child's type replaces errors with a
+    /// default, its parent goes on and asks for another child, which must not overwrite `found`.
     fn trace<'de, S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Error> {
         if mem::replace(&mut self.is_traced, true) {
             Err(refusal())
@@ -308,7 +320,8 @@ impl Child<'_> {
         }
     }
 
-    /// Fails in a map that is not a struct, so `flatten` is untraceable.
+    /// Gives the visitor the name of the field or variant. A map that is not a struct has no names,
+    /// so this fails, which makes `flatten` untraceable.
     fn identify<'de, S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Error> {
         seed.deserialize(StrDeserializer::new(self.name.take().ok_or_else(refusal)?))
     }

@@ -2,6 +2,9 @@
 //!
 //! It refuses any type with a `Deserialize` impl or a conversion of the program's own. Such code may
 //! panic at an invented value, and a panic may end the process.
+//!
+//! The parent module describes a type by running its `Deserialize` up to one field or element. To
+//! reach the third element of a tuple, it needs values for the first two.
 
 use std::any::type_name;
 use std::iter;
@@ -40,6 +43,8 @@ impl Sample {
         let name = self.declared;
         let is_std =
             (name.starts_with("core::") || name.starts_with("std::")) && !name.contains('<');
+        // If the visitor builds another type than the one that was asked for, a conversion follows.
+        // That is accepted only for a type of the standard library without type parameters.
         let is_direct = is_std || name == type_name::<V::Value>();
         if is_direct && is_generated::<V>() { Ok(visitor) } else { Err(refusal()) }
     }

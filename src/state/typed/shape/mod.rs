@@ -5,6 +5,12 @@
 //! an empty collection. `stored` decides which values of a state are *stored*, so that their order
 //! counts.
 //!
+//! `codec` calls `Shape::of` before it encodes a value, and again on the decoded value as a check.
+//! `state_digest` hashes a state for a comparison of replicas. Items whose order counts are chained
+//! with `mix`. The hashes of other items are added up, so that any order gives the same sum. An
+//! item is *in doubt* if its order is ignored although it may matter, and the digest is then
+//! *partial*.
+//!
 //! Invariants:
 //! - Replicas compare digests, so these depend on neither the architecture nor the compiler. A
 //!   change of how they are computed needs a new format in `crate::store::digest`.
@@ -100,8 +106,8 @@ pub(super) fn state_digest<T: Serialize + ?Sized>(
     Ok(StateDigest { value: value.map_err(|e| e.to_string())?, is_partial: walk.is_partial.get() })
 }
 
-/// The value of an item whose type is `&u8`. It uses the walk, because a program would compile each
-/// of its types again for another serializer.
+/// The value of an item whose type is `&u8`, which generic code can get only through `Serialize`.
+/// It uses `Walk`, because a program would compile each of its types again for another serializer.
 #[inline]
 pub(super) fn byte_of<T: Serialize>(item: &T) -> u8 {
     item.serialize(Found { returns_byte: true, ..Found::default() }.walk()).unwrap_or(0) as u8
@@ -126,6 +132,7 @@ pub(super) fn is_too_deep<T: Serialize + ?Sized>(value: &T, limit: usize) -> boo
 /// The options of one walk, and what it has found besides the digest.
 #[derive(Default)]
 struct Found<'a> {
+    /// The greatest depth that the value may have.
     limit: usize,
     /// Set only in [`somes_around_nil`].
     stops_at_compound: bool,
@@ -133,12 +140,14 @@ struct Found<'a> {
     somes: Cell<u8>,
     /// Present only in [`state_digest`].
     state: Option<&'a StateWalk<'a>>,
+    /// The greatest depth so far, or `usize::MAX` once the limit is exceeded.
     depth: Cell<usize>,
     has_two_forms: Cell<bool>,
     has_byte_list: Cell<bool>,
     has_long_bin: Cell<bool>,
-    /// Set only in [`byte_of`].
+    /// Set only in [`byte_of`]. A `u8` then gives its value in place of its digest.
     returns_byte: bool,
+    /// The sum of the hashes of the blank fields.
     blanks: Cell<u64>,
 }
 
@@ -171,7 +180,8 @@ struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    /// Enters a compound value that adds `levels` to the depth.
+    /// Enters a compound value that adds `levels` to the depth. `digest` is the hash of its kind
+    /// and names. A variant with fields adds two levels, because MessagePack puts a map around it.
     fn begin(self, levels: usize, digest: u64) -> Result<Parts<'a>, Error> {
         let depth = self.depth + levels;
         if depth > self.found.limit {
@@ -245,7 +255,8 @@ impl<'a> Walk<'a> {
             return Ok(mix_bytes(kind, bytes));
         }
 
-        // The text may list the items of a `HashSet`, so only its bytes count, not their order.
+        // The text may list the items of a `HashSet`, so only its bytes count, not their order. If
+        // all bytes are equal, there is only one order, and nothing is ignored.
         if bytes.iter().any(|byte| Some(byte) != bytes.first()) {
             state.is_partial.set(true);
         }
@@ -415,6 +426,7 @@ impl<'a> Serializer for Walk<'a> {
     }
 
     fn serialize_map(self, length: Option<usize>) -> Result<Parts<'a>, Error> {
+        // serde writes a struct with a flattened field as a map of unknown length.
         let entries = match self.stored() {
             Some(state) if state.is_at_json() => Entries::Json,
             Some(_) if length.is_none() => Entries::Fields,

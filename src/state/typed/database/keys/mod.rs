@@ -12,6 +12,10 @@
 //! - [`BY_NUMBER`] and a number: the agreed time, the [`key_index`] and the key;
 //! - [`OUTCOME`] and a number: the reply or the refusal, unless it was evicted.
 //!
+//! `batch` calls `Keys::recall` before each command, `Keys::remember` after it, and `Keys::save`
+//! before the commit. The *fingerprint* is a hash of the bytes of a command. Each queue has its own
+//! range of numbers, which begins at its value in `FIRST`, so a number also names its queue.
+//!
 //! Invariants:
 //! - Which keys are known depends only on the log. It never depends on a reply, whose bytes may
 //!   differ between equal replicas, so replies are left out of the digest.
@@ -48,7 +52,8 @@ const REFUSED: u8 = 1;
 /// How many expired keys a new key removes. Removing a whole day at once would cause a long pause.
 const EXPIRE_STEP: usize = 4;
 
-/// Adds a record to the digest of a state.
+/// Adds a record to the digest of a state. An outcome is left out, and so is the head, which has
+/// the total size of the replies. Their bytes count only against the rate limit of the hashing.
 pub(crate) fn hash_record(
     hasher: &mut StateHasher<'_>,
     key: &[u8],
@@ -103,6 +108,7 @@ impl Head {
         let mut numbers = self.queues[PROGRAM].fields().map(|field| *field).to_vec();
         numbers.push(self.horizon.long);
 
+        // A queue has been used if its next number has moved from its first one.
         let has_short = self.queues[SHORT].next > FIRST[SHORT];
         if has_short || self.queues[GENERATED].next > FIRST[GENERATED] {
             numbers.extend(self.queues[GENERATED].fields().map(|field| *field));
@@ -152,6 +158,7 @@ impl Queue {
         Ok((queue, bytes))
     }
 
+    /// Records the agreed time of the current command, and notices if that time was set back.
     fn set_time(&mut self, time: u64) {
         if time < self.newest {
             self.reset_before = self.next;
@@ -219,6 +226,7 @@ impl Queue {
         horizon: &mut Horizon,
     ) -> Result<()> {
         let now = millis(command);
+        // The oldest key was already found valid at this time, and the queue is not too long.
         if self.valid_at == Some(now) && self.next - self.first <= MAX_KEYS as u64 {
             return Ok(());
         }
@@ -237,6 +245,7 @@ impl Queue {
                 records.remove_record(&by_key(&key))?;
             }
             records.remove_record(&numbered(BY_NUMBER, number))?;
+            // The 0 removes the outcome whatever its size.
             self.remove_outcome(records, number, 0)?;
             self.first += 1;
             *horizon = horizon.past(queue_of(number), index, command);
@@ -266,6 +275,7 @@ impl Queue {
     fn evict_replies(&mut self, records: &mut impl Records) -> Result<()> {
         self.evicted = self.evicted.max(self.first);
         while self.large_bytes > MAX_REPLY_BYTES && self.evicted + 1 < self.next {
+            // The 1 removes the outcome only if it is large.
             self.remove_outcome(records, self.evicted, 1)?;
             self.evicted += 1;
         }
@@ -310,6 +320,7 @@ impl Keys {
             return Ok(Some(Err(KEY_REUSED.to_owned())));
         }
 
+        // The key is known, so the command must not run again, even if its reply was evicted.
         let Some(mut outcome) = records.record(&numbered(OUTCOME, number))? else {
             return Ok(Some(Err(ANSWER_DROPPED.to_owned())));
         };
@@ -423,6 +434,7 @@ fn split_number(bytes: &[u8]) -> Result<(u64, &[u8])> {
 
 /// How much a stored outcome adds to [`Queue::large_bytes`].
 fn large(outcome: &[u8]) -> u64 {
+    // The last byte, `APPLIED` or `REFUSED`, is no part of the reply.
     let size = outcome.len().saturating_sub(1);
     if size > SMALL_BYTES { size as u64 } else { 0 }
 }
