@@ -40,7 +40,6 @@ impl BootstrapConfig {
             return Ok(Self { expect: None, addrs });
         };
 
-        addrs.retain(|addr| addr != own || given.contains(addr));
         let config = Self { expect: Some(expect), addrs };
 
         // A group can include `needed` seeds only if there are that many seeds, and the group is
