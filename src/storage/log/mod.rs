@@ -68,7 +68,8 @@ impl StorageError {
         matches!(self, Self::Io { source, .. } if vfs::is_out_of_files(source))
     }
 
-    /// Marks a lack of space for a file that is not part of the log yet.
+    /// For an error in creating a file that is not part of the log yet: wraps a lack of space in
+    /// `Unallocated`, so that `lacks_file` recognises it. Any other error stays as it is.
     fn in_allocation(self) -> Self {
         match self {
             Self::Io { op, path, source } if vfs::is_full(&source) => {

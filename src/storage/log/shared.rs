@@ -4,6 +4,11 @@
 //! names its replica by group and raft id, so a later replica of a group never inherits anything
 //! from an earlier one. The log decides nothing about replicas. It only decides when to copy the
 //! live records of its oldest segment to its end ("carrying"), so that no replica pins a segment.
+//!
+//! The *catalogue* is the state of group 0, which lists the groups and their replicas. An "index of
+//! the catalogue" is a log index of group 0. A record is *live* while a start would need it. A
+//! replica is removed in two steps: `Dropping` is written before its Store and files are deleted,
+//! and `Dropped` afterwards. `wal::groups` implements `SharedLog`.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,7 @@
 //! Reads a snapshot or a backup from a file, whose length is known and which can be read again.
+//!
+//! The *body* of the file is the data of the Store, and the *head* is the metadata before it. A
+//! *label* is further fields in the head of a backup, such as its group and its agreed time.
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -71,6 +74,8 @@ impl SnapshotReader {
 
     /// Skips the first bytes of the body, which have this checksum. The checksum of the whole body
     /// is still verified at its end.
+    ///
+    /// A resumed transfer calls this with the part that the receiver already has (R24).
     pub(crate) fn skip(&mut self, bytes: u64, crc32: u32) {
         let crc32 = if zoo::has(Bug::ResumedUnchecked) { 0 } else { crc32 };
         self.cursor = Cursor::at(bytes.min(self.meta().size), crc32);

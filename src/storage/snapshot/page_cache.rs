@@ -13,6 +13,9 @@ const STEP: u64 = 4 << 20;
 
 /// The range to evict when the reader or writer of a file has passed these bytes. It stays a step
 /// behind, because the last bytes may not be synced yet.
+///
+/// Only a call that crosses a multiple of `STEP` returns a range. For example, passing from 299.9
+/// MiB to 300.1 MiB evicts the bytes from 292 MiB to 296 MiB.
 pub(super) fn evictable(passed: Range<u64>) -> Option<Range<u64>> {
     let step_behind = |at: u64| (at - at % STEP).saturating_sub(STEP).max(KEPT);
     let start = step_behind(passed.start);

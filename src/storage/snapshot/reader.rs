@@ -1,5 +1,10 @@
 //! The reading side of every transfer: reads a snapshot or a backup in chunks, and verifies it.
 //!
+//! The *body* is the data of the Store, and the *head* is everything before it. The head begins
+//! with the signature (8 bytes), the protocol version (at offset 8), the length of the head (at
+//! 12), and the length of the protobuf header (at 16). The header, padding and a checksum follow.
+//! `file`, `sequential` and `dir::scrub` each supply a `Source`.
+//!
 //! Invariant: the last bytes of the body are returned only if the checksum is right and the input
 //! ends there.
 
@@ -92,6 +97,8 @@ impl<S: Source> Input<S> {
             return Err(self.corrupt(16, "the header length exceeds the space reserved for it"));
         };
 
+        // The label and the header are different fields of the same protobuf bytes. Their errors
+        // wait until the version is checked, so that a newer format is not reported as damage.
         let label = BackupLabel::decode(header);
         let header = pb::SnapshotHeader::decode(header);
         if !(OLDEST..=NEWEST).contains(&version) {
@@ -149,6 +156,7 @@ impl<S: Source> Reader<S> {
         // The last chunk is returned only if the checksum is right and the input ends here.
         let is_cut_off = chunk.len() < len;
         if is_cut_off || self.cursor.offset() == self.meta.size {
+            // Reading one more byte shows whether the input ends with the body.
             let excess = if is_cut_off { 0 } else { self.input.read(self.offset(), 1)?.len() };
             let fits = self.cursor.check_fits(&self.meta, excess);
             let whole = fits.and_then(|()| self.cursor.check_end(&self.meta));

@@ -5,6 +5,11 @@
 //! it cannot fail. Its size is limited by compaction and by `max_apply_lag`. It changes only
 //! between calls of `RawNode` (R9).
 //!
+//! The node owns this cache through the engine, and appends to it what each Ready writes. An entry
+//! is *unloaded*, or evicted, if only its term and its size are still in memory. For example, with
+//! the compaction point at 10, the last entry at 15, and 11 and 12 unloaded, `unloaded.terms` has
+//! two items, `entries` holds 13 to 15, and `ends` has an item for each of 11 to 15.
+//!
 //! Invariants:
 //! - `entries[i].index == unloaded_through() + 1 + i`, and terms never decrease.
 //! - `ends[i]` is the size of all entries up to and including index `compacted.index + 1 + i`,
@@ -29,10 +34,13 @@ use crate::types::{
 pub(crate) struct LogCache {
     compacted: Position,
     unloaded: unloaded::Unloaded,
+    /// The entries that are in memory. They follow the unloaded ones.
     entries: VecDeque<eraftpb::Entry>,
+    /// The running total of sizes after each entry above the compaction point, unloaded or not.
     ends: VecDeque<u64>,
     /// The total size of all entries that compaction has dropped so far, in bytes.
     base: u64,
+    /// The hard state and the members with which raft-rs starts. It is never updated.
     initial: RaftState,
     snapshot: Option<SnapshotMeta>,
     /// Whether the file of `snapshot` is unreadable. Then it is not given to any follower.
@@ -181,7 +189,8 @@ impl LogCache {
         self.pinned.remove(&to);
     }
 
-    /// The readable snapshots that can be sent to a peer, in order of preference.
+    /// The snapshots that can be sent to a peer, in order of preference: its pinned snapshot, if
+    /// that is older than the newest, and then the newest, unless its file is unreadable.
     pub(crate) fn snapshots_for(&self, to: RaftId) -> impl Iterator<Item = &SnapshotMeta> {
         let newest = self.snapshot.as_ref();
         let older = |m: &&SnapshotMeta| newest.is_some_and(|n| m.position.index < n.position.index);
@@ -255,6 +264,7 @@ impl Storage for LogCache {
         max_size: impl Into<Option<u64>>,
         context: GetEntriesContext,
     ) -> raft_rs::Result<Vec<eraftpb::Entry>> {
+        // An entry that could not be read back counts as compacted, so its peer gets a snapshot.
         let Some(from) = self.offset(low).filter(|_| low > self.unloaded.lost) else {
             return Err(StorageError::Compacted.into());
         };
@@ -275,8 +285,8 @@ impl Storage for LogCache {
                 entries.extend(self.entries.range(from..from + count).cloned());
                 entries
             }
-            // These entries were evicted from memory. Only an append to a peer can wait until they
-            // are read from disk; any other caller would retry forever.
+            // The range begins with an unloaded entry. Only an append to a peer (`can_async`) can
+            // wait until the entry is read from disk; any other caller would retry forever.
             None if !context.can_async() => return Err(StorageError::Compacted.into()),
             // If the entries are not yet read from disk, raft-rs sends an empty append.
             None => self.read_from(low).iter().take(count).cloned().collect(),

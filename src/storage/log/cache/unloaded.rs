@@ -1,5 +1,10 @@
 //! Evicted entries: the oldest ones of the cache, of which only term and size stay in memory (R28).
 //!
+//! The node evicts entries to limit its memory (`consensus::node::snapshots::log_eviction`). If a
+//! slow peer needs an evicted entry, the node has the entry *read back* from the log on disk, and
+//! passes the result to `reload`. If that read fails, the node calls `lose_unloaded`, and the peer
+//! gets a snapshot.
+//!
 //! Invariant: an entry that was read back is used only if its index, term and size match the ones
 //! kept here. Then it is the same entry (Raft paper, section 5.3), whatever has happened to the
 //! files meanwhile.
@@ -88,7 +93,8 @@ impl LogCache {
         self.unloaded.lost = self.unloaded_through();
     }
 
-    /// The peers for which entries read from disk are cached, each with the last cached index.
+    /// The peers for which entries read from disk are cached, each with the last cached index. That
+    /// index is 0 if no entry of the read has matched the log.
     pub(crate) fn reloaded(&self) -> Vec<(RaftId, Index)> {
         let last = |read: &[eraftpb::Entry]| read.last().map_or(0, |e| e.index);
         self.unloaded.read.iter().map(|(peer, read)| (*peer, last(read))).collect()
@@ -99,7 +105,8 @@ impl LogCache {
         self.unloaded.read.remove(&peer);
     }
 
-    /// The evicted entries, from this index on, that were read from disk again for a peer.
+    /// The entries from this index on that were read back, for whichever peer. Empty if no read
+    /// holds the index.
     pub(super) fn read_from(&self, index: Index) -> &[eraftpb::Entry] {
         for read in self.unloaded.read.values() {
             let Some(first) = read.first() else { continue };

@@ -2,6 +2,11 @@
 //!
 //! [`read`] returns the log as recovery sees it, or the reason why it is refused. [`files`] reads
 //! each file on its own without validating the log, so that a tool can describe a damaged log.
+//!
+//! `Wal::load` calls `read`; the offline tools call `examine` and `files`. A log is of one of two
+//! *kinds*: the *shared* log of a node with many groups, or the *plain* log of a single `Raft`.
+//! `recovery` returns the last write of a log separately, because that write may not be synced.
+//! This module applies the last write, so that its callers see the whole log.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -36,6 +41,7 @@ pub(super) struct Read {
     pub(super) found: Found,
     /// The number in the name of the next segment file.
     pub(super) next_slot: u64,
+    /// Whether the directory has any segment file, even an unused one.
     pub(super) has_files: bool,
 }
 
@@ -151,7 +157,8 @@ pub(super) fn read_with(
     Ok(Read { recovered, found, next_slot, has_files: !paths.is_empty() })
 }
 
-/// Applies the last write, and returns the state and the entries of group 0.
+/// Checks that the log is of the kind that its identity file records, and applies the last write.
+/// Returns the state and the entries; in a shared log, those of group 0.
 #[cfg_attr(not(feature = "groups"), expect(unused_variables, reason = "only an index is read"))]
 fn complete(
     found: &mut Found,
@@ -185,6 +192,7 @@ fn complete_shared(
     dir: &Path,
 ) -> Result<(State, Vec<Entry>), StorageError> {
     let index = found.index.get_or_insert_with(|| SharedIndex::empty().into());
+    // The next segment begins with the state from before the last write, and repeats that write.
     found.state = index.state();
     for (segment, offset, payload) in &found.shared {
         let applied = index.apply(segment.generation, &segment.path, *offset, payload);
@@ -237,6 +245,7 @@ pub(crate) fn examine_kind(
     is_shared: Option<bool>,
 ) -> Result<Option<Examined>, StorageError> {
     let Some(stored) = identity::read(vfs, dir)? else {
+        // Without an identity, `survey` refuses a directory that holds segments or foreign files.
         return identity::survey(vfs, dir, false).map(|_| None);
     };
     if is_shared.is_some_and(|wanted| wanted != stored.is_shared) {
@@ -304,6 +313,7 @@ pub(crate) fn files(vfs: &dyn Vfs, dir: &Path) -> Result<Salvaged, StorageError>
     for name in names.iter().filter(|name| slot_of(name).is_some()) {
         scanned.push(scan_file(vfs, dir.join(name))?);
     }
+    // Files without a valid header have no generation, and `None` sorts first.
     scanned.order_by(|(a, _), (b, _)| (a.generation, &a.path).cmp(&(b.generation, &b.path)));
 
     let mut salvaged = Salvaged::default();

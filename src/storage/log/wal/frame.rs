@@ -5,6 +5,11 @@
 //! without the frames before it, and cannot be confused with old data, data of another directory,
 //! or a user's command.
 //!
+//! A *write* is the frames that one system call writes and one sync makes durable. The *generation*
+//! is the sequence number of a segment, and the *incarnation* is the random id of the data
+//! directory. The writer uses `Encoder`; `scan` and `scrub` parse the headers. The offsets of the
+//! fields are listed under "A frame" in `docs/internals/wal-format.md`.
+//!
 //! Invariants:
 //! - The checksum of a header covers the checksum of the payload and that of the previous frame, so
 //!   the frames form a chain.
@@ -94,6 +99,7 @@ impl FrameHeader {
         let flags = *bytes.get(5)?;
         Some(Self {
             checksum,
+            // An unknown flag, like an unknown kind, comes from a newer release.
             kind: Kind::from_u8(*bytes.get(4)?).filter(|_| flags <= BEGINS),
             begins: flags & BEGINS != 0,
             generation,

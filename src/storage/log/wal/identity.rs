@@ -7,6 +7,9 @@
 //! A second file of the same size exists beside it. A new identity is written to that file, and
 //! then the two files exchange their names. So the identity is replaced as a whole, even on a full
 //! disk.
+//!
+//! `Wal` reads the file when it opens a directory, and writes it in `identify` and before the first
+//! segment. `docs/internals/wal-format.md` lists the offsets of its fields.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -211,8 +214,9 @@ fn put(mut file: Box<dyn VfsFile>, path: &Path, stored: &Stored) -> Result<(), S
     Ok(())
 }
 
-/// Lists the segment files of a directory by the number in their names. Refuses a directory that
-/// holds files of another program, or a log without an identity.
+/// Lists the segment files of a directory, each with the number in its name, in ascending order.
+/// `identified` is whether the directory has an identity file. If it has none, this refuses a
+/// directory that holds segments, or files of another program.
 pub(super) fn survey(
     vfs: &dyn Vfs,
     dir: &Path,

@@ -2,6 +2,12 @@
 //!
 //! The writer and the replay both change the index by applying the payloads of shared frames. So a
 //! start rebuilds the index that the writer had. Bytes are *live* while a start would need them.
+//!
+//! A *shared* log holds the replicas of many groups. The payload of one of its frames is a sequence
+//! of *items*, each of which changes one replica. A *slot* is the place of some live bytes, and a
+//! *span* is a segment with the count of its live bytes (see `span`). To *carry* a record is to
+//! copy it to the end of the log, so that its segment can be freed. The *catalogue* is the state of
+//! group 0, which lists the groups.
 
 use std::collections::hash_map::Entry as Place;
 use std::path::Path;
@@ -116,6 +122,8 @@ impl SharedIndex {
             (Place::Occupied(_), Item::Create { .. }) => return Err("a replica is created twice"),
             (Place::Occupied(place), _) => place.into_mut(),
             (Place::Vacant(place), Item::Create { .. }) => place.insert(Box::default()),
+            // In a replay, the item that created the replica may be in a freed segment. Its carried
+            // state then follows later, which `settle` checks.
             (Place::Vacant(place), _) => place.insert(Replica::unknown().into()),
         };
 
@@ -134,6 +142,8 @@ impl SharedIndex {
                 replica.change(change, payload, spans)
             }
             Item::Append(mut change) => {
+                // Group 0 keeps its membership record in memory, and has no snapshot file in the
+                // log.
                 if id == OWN {
                     let membership = change.membership.take().map(|range| payload.copy(range));
                     self.membership = membership.or(self.membership.take());
@@ -172,6 +182,7 @@ impl SharedIndex {
                 .settle()
                 .map_err(|index| format!("entry {index} of group {group} is missing"))?;
         }
+        // No slot moves. The call counts the carried entries that `settle` has just put in place.
         self.relocate(|_| {});
         Ok(())
     }

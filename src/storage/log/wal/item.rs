@@ -2,6 +2,12 @@
 //!
 //! Numbers are varints, because most items are one small entry. Decoding accepts any bytes and
 //! allocates nothing: it returns ranges of the payload, which the index turns into addresses.
+//!
+//! A *shared frame* is a record in the log of many groups, and an *item* is one change of one
+//! replica. A *carried* item is a copy of an older state or of older entries, which lets the log
+//! free their segment. A *blob* is a length followed by bytes. `about` describes a replica, and the
+//! log does not interpret it. `catalogue` is the log index of group 0 that has caused the item.
+//! "Items" in `docs/internals/wal-format.md` describes the bytes.
 
 use std::ops::Range;
 
@@ -15,13 +21,21 @@ use crate::types::{Entry, EntryKind, HardState, Index, Position};
 pub(super) const OWN: ReplicaId = ReplicaId { group: 0, raft_id: 0 };
 
 /// The most bytes that an item of carried entries takes besides the entries.
+///
+/// That is the tag, and then group, raft id, first index and count.
 pub(super) const MAX_RUN_HEADER: u64 = 1 + 4 * MAX_VARINT;
 /// The most bytes that a carried state takes besides its three blobs.
+///
+/// Four single bytes: the tag, `is_dropping`, the flags and `installing`. Thirteen numbers: group
+/// and raft id, the last index, two for the compaction point, three for the hard state, two for the
+/// snapshot, and the lengths of the blobs (`about`, membership record and snapshot file).
 pub(super) const MAX_STATE_HEADER: u64 = 4 + 13 * MAX_VARINT;
 /// The most bytes that an entry takes besides its data and context.
 pub(super) const MAX_ENTRY_HEADER: u64 = 1 + 3 * MAX_VARINT;
+/// The most bytes that a `u64` takes as a varint.
 const MAX_VARINT: u64 = 10;
 
+// The tag in the first byte of an item.
 const CREATE: u8 = 1;
 const APPEND: u8 = 2;
 const COMPACT: u8 = 3;
@@ -30,6 +44,7 @@ const DROPPED: u8 = 5;
 const CARRIED_STATE: u8 = 6;
 const CARRIED_ENTRIES: u8 = 7;
 
+// The flags of a change: which of its optional parts follow.
 const HAS_RESET: u8 = 1;
 const HAS_HARD_STATE: u8 = 2;
 const HAS_SNAPSHOT: u8 = 4;
@@ -79,6 +94,7 @@ pub(super) struct Change {
 pub(super) struct Run {
     pub(super) first: Index,
     pub(super) count: usize,
+    /// The offset of the first entry in the payload.
     start: usize,
 }
 
@@ -299,6 +315,7 @@ impl<'a> Cursor<'a> {
         let mut shift = 0;
         loop {
             let byte = self.u8()?;
+            // Nine bytes hold 63 bits, so the tenth has room for only one.
             if shift == 63 && byte > 1 {
                 return None;
             }
@@ -318,7 +335,8 @@ impl<'a> Cursor<'a> {
         Some(start..end)
     }
 
-    /// Reads a field that exists only if its `flag` is not 0.
+    /// Reads a field that exists only if its `flag` is not 0. Returns `Some(None)` if the field is
+    /// absent, and `None` if it is malformed.
     fn optional<T>(&mut self, flag: u8, read: fn(&mut Self) -> Option<T>) -> Option<Option<T>> {
         if flag == 0 { Some(None) } else { read(self).map(Some) }
     }
@@ -364,6 +382,7 @@ impl<'a> Cursor<'a> {
     }
 
     fn change(&mut self) -> Option<Change> {
+        // `HAS_FILE` is the highest flag, so this refuses unknown ones.
         let flags = self.u8().filter(|flags| *flags < HAS_FILE * 2)?;
         Some(Change {
             reset: self.optional(flags & HAS_RESET, Self::position)?,

@@ -342,7 +342,8 @@ impl Wal {
     }
 
     /// Like [`Wal::change`], for a change that has no effect if it cannot get a file. That error
-    /// leaves the log usable.
+    /// leaves the log usable. If this is the first change after `load`, it first begins a new
+    /// segment.
     fn retryable_change(
         &mut self,
         run: impl FnOnce(&mut Self) -> Result<(), StorageError>,
@@ -351,6 +352,7 @@ impl Wal {
         self.change(Self::begin)?;
         match run(self) {
             Err(error) if error.lacks_file() => Err(error),
+            // Passing the result through `change` poisons the log if it is an IO error.
             result => self.change(|_| result),
         }
     }
@@ -358,11 +360,13 @@ impl Wal {
     /// Records in the identity that a log exists from now on, so that a missing log is noticed.
     fn record_has_log(&mut self) -> Result<(), StorageError> {
         let Some(stored) = self.stored.filter(|stored| !stored.has_log) else { return Ok(()) };
+        // `next_file` is already set if an earlier call has failed after `ready_file`.
         if self.writer()?.next_file.is_some() {
             // An earlier attempt may have swapped the identity file with its spare without syncing
             // the directory. Sync now, before the spare is overwritten.
             sync_dir(&*self.vfs, &self.dir)?;
         }
+        // A segment file must exist first, or a start after a crash would report a missing log.
         self.writer()?.ready_file()?;
         self.write_identity(&Stored { has_log: true, ..stored })
     }

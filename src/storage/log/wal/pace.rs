@@ -3,6 +3,11 @@
 //! A write of the log waits for whatever the disk is doing, so the thread works in small steps and
 //! pauses between them. The pace never decides what is written or whether it is synced.
 //!
+//! The `Pool` calls `follow` as the log is written, and the filling thread calls `next_step`. Bytes
+//! are *due* if they should be filled by now. For example, with segments of 16 MiB, nothing is due
+//! while the log has used 8 MiB of its segment, half of the next file is due at 11 MiB, and all of
+//! it at 14 MiB.
+//!
 //! Invariant: the thread pauses only while it is ahead of the log. When it is behind, or a caller
 //! waits for the file, it takes its largest steps.
 
@@ -21,6 +26,7 @@ pub(super) const PAUSE: Duration = Duration::from_millis(4);
 /// The progress of one file, shared by the log and the thread that fills it.
 #[derive(Debug)]
 pub(super) struct Pace {
+    /// The length that the file will have.
     size: u64,
     pause: Duration,
     filled: AtomicU64,
@@ -42,6 +48,7 @@ impl Pace {
     /// begun at one half, and is due at seven eighths.
     pub(super) fn follow(&self, used: u64, length: u64, filler: &Thread) {
         let passed = used.saturating_sub(length / 2);
+        // From one half to seven eighths of the segment.
         let window = (length / 8 * 3).max(1);
         let due = u128::from(self.size) * u128::from(passed) / u128::from(window);
         self.require(u64::try_from(due).unwrap_or(u64::MAX), filler);
@@ -66,6 +73,7 @@ impl Pace {
         if filled > 0 && behind() == 0 {
             thread::park_timeout(self.pause);
         }
+        // The backlog, rounded down to whole small steps. It is read anew, after the pause.
         (behind() / MIN_STEP * MIN_STEP).clamp(MIN_STEP, MAX_STEP)
     }
 }

@@ -2,6 +2,10 @@
 //!
 //! The read changes nothing. If the log reuses the file meanwhile, the checksums end the read
 //! early.
+//!
+//! A leader needs this for a peer that lacks entries which were evicted from memory. `stream` uses
+//! it to list the entries of a stopped node. A later batch of the segment may replace entries of an
+//! earlier one, as in the log itself.
 
 use std::path::PathBuf;
 

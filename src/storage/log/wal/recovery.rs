@@ -8,6 +8,24 @@
 //! The *chain* is the segments that the log needs, each linked from the header of the next. All
 //! other files are *off the chain*. A write is *proven* if a later write follows it.
 //!
+//! `examine::read` calls `Recovery::run`, and `Writer::restart` later acts on the result. A
+//! *generation* is the sequence number of a segment. A *torn* write is one that a crash has
+//! interrupted. The steps:
+//! 1. `inspect` reads the header of each file.
+//! 2. `newest` finds the newest segment whose first write is complete.
+//! 3. `chain` follows the links from there back to the oldest segment that is needed.
+//! 4. `finish` searches the rest of the newest segment, and all files off the chain, for frames of
+//!    a later write. Then it replays the chain, oldest first.
+//!
+//! Example: the newest segment holds the writes 42 and 43, and then damaged bytes where write 44
+//! began. If a frame of write 45 exists, 44 was synced, and the log is refused. Otherwise the
+//! damaged bytes are dropped. If no frame of 44 is valid, 43 is the last write, and is returned as
+//! `pending`.
+//!
+//! The numbers passed to `corrupt` are offsets in the file. In the header of a segment, the
+//! generation is at 32, the oldest needed generation at 48, and the link to the previous
+//! segment at 56.
+//!
 //! Invariants:
 //! - Only a later write proves that a write was synced. So the last write is returned separately,
 //!   as `pending`, and must be written again elsewhere. It is not part of `state` and `entries`.
@@ -83,6 +101,7 @@ pub(super) struct Found {
     /// The path of the newest segment and the offset at which to truncate it, once its last write
     /// is copied to the next segment. None if the log will no longer need that segment.
     pub(super) cut: Option<(PathBuf, u64)>,
+    /// Describes the torn write that was dropped, if there was one.
     pub(super) dropped_tail: Option<String>,
     /// Whether the disk has no space for another segment.
     pub(super) low_space: bool,
@@ -241,6 +260,7 @@ impl Recovery<'_> {
             }
         }
 
+        // A link with generation 0 means that there is no previous segment.
         let mut chain = Vec::new();
         let mut link = newest.header.previous;
         let mut successor = newest.path.clone();
@@ -310,7 +330,9 @@ impl Recovery<'_> {
             found.note_slack(&file.path, link.end, file.length);
         }
 
-        // The number of the first write that is not complete.
+        // The number of the first write that is not complete: a torn write, or one that never
+        // began. Writes and generations count from 1, so these initial values describe an empty
+        // log.
         let mut damaged = 1;
         let mut newest_generation = 0;
         let mut newest_valid = None;
@@ -321,7 +343,8 @@ impl Recovery<'_> {
             found.next_write += u64::from(zoo::has(Bug::TakeOverAnew));
 
             let rest = self.require_no_later(&scan, &bytes, damaged)?;
-            // Truncate the log at a torn write, which was never acknowledged.
+            // A torn write was never acknowledged, so the log ends before it. `rest.generation` is
+            // 0 unless valid frames of that write lie beyond the damage.
             if scan.is_torn(&bytes) || rest.generation != 0 {
                 found.drop_tail(&scan.path, scan.end as u64);
             }
@@ -361,6 +384,8 @@ impl Recovery<'_> {
         }
 
         for file in off_chain {
+            // A file is reused at once only if disk space is low, and the log does not need the
+            // file even if the last write is lost.
             let must_wait = file.held || !self.low_space;
             let files = if must_wait { &mut found.surplus } else { &mut found.free };
             files.push((file.path, file.length));
@@ -377,6 +402,10 @@ impl Recovery<'_> {
 
     /// Checks a file that is not part of the log. It must not hold anything newer than the end of
     /// the log.
+    ///
+    /// `newest` is the generation of the newest segment, and `damaged` is the number of the first
+    /// write that is not complete. This also raises `found.next_generation` to every generation
+    /// that the file names, so that no generation is used twice.
     fn check_off_chain(
         &self,
         file: &Listed,
@@ -410,6 +439,7 @@ impl Found {
         }
     }
 
+    /// Records where a torn write was dropped, unless one was recorded before. No file is changed.
     fn drop_tail(&mut self, path: &Path, offset: u64) {
         let what = "the rest of a write that was never acknowledged";
         self.dropped_tail.get_or_insert(format!("{} at offset {offset}: {what}", path.display()));
@@ -441,6 +471,7 @@ fn replay_newest(
     for frame in scan.frames {
         let at = frame.offset as u64;
         let unproven = copies_whole || frame.frame.write == last;
+        // The proven writes end at the first unproven frame. Generation 0 means "not found yet".
         if unproven && proven_end.generation == 0 {
             proven_end =
                 Link { generation: scan.header.generation, end: at, chain: frame.frame.previous };
@@ -494,6 +525,7 @@ pub(super) fn complete(found: &mut Found, dir: &Path) -> Result<(State, Vec<Entr
         replay.batch(batch.clone()).map_err(|reason| corrupt(dir, 0, reason))?;
     }
 
+    // The segments hold the entries above `floor`, which must reach down to the compaction point.
     let floor = replay.floor.min(found.floor);
     if floor > replay.state.compacted.index {
         let first = replay.state.compacted.index.saturating_add(1);

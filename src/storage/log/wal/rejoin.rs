@@ -6,6 +6,8 @@
 //! - the directory belongs to its cluster at every moment, so it never bootstraps another one;
 //! - the file `identity` never exists together with only a part of the old log;
 //! - `identity.first` is the directory's original identity, by which a durable Store recognises it.
+//!
+//! `raft::opening` calls `begin` when the node has rejoined, and `finish` before it opens the log.
 
 use std::path::Path;
 
@@ -63,6 +65,7 @@ pub(crate) fn finish(
 
     // A process that was killed may not have synced its last rename.
     sync_dir(vfs, dir)?;
+    // The old identity goes before the old log. At the first rejoin it is kept as `identity.first`.
     match first(vfs, dir)? {
         None => rename(vfs, dir, FILE, FIRST)?,
         Some(_) => remove(vfs, dir, |name| name == FILE)?,

@@ -2,6 +2,11 @@
 //!
 //! This code does no IO; `recovery` reads and validates the files. A record that does not continue
 //! the previous ones is refused with a reason. The replay must not be used after that.
+//!
+//! The oldest segment may begin in the middle of the log, because older ones were freed. For
+//! example, its state record has the last index 100 and the compaction point 80. Then `floor` is
+//! 100, and the entries 81 to 100 are not available. A later record must compact or replace them,
+//! which `recovery::complete` checks.
 
 use std::path::PathBuf;
 
@@ -58,9 +63,11 @@ impl Replay {
         not(feature = "groups"),
         expect(unused_variables, reason = "only an index needs it")
     )]
+    /// Replays the record at this offset of the segment that `begin_segment` has named last.
     pub(super) fn frame(&mut self, offset: u64, record: Record) -> Result<(), &'static str> {
         #[cfg(feature = "groups")]
         if let Some(segment) = self.closed.last() {
+            // Only the state record of a log of many groups has a `catalogue`.
             if !self.begun && matches!(record, Record::State(State { catalogue: Some(_), .. })) {
                 self.index.get_or_insert_default();
             }
@@ -132,6 +139,7 @@ impl Replay {
             if !zoo::has(Bug::ReplayUntruncated) {
                 self.entries.truncate(usize::try_from(kept).unwrap_or(usize::MAX));
             }
+            // A batch can replace entries of a freed segment. The log is then held from `above` on.
             self.floor = self.floor.min(above);
             self.truncate(above);
 

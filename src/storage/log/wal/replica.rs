@@ -3,6 +3,17 @@
 //! A replay begins at the oldest segment that is still needed, so it can meet items of a replica
 //! before its state, and carried entries in any order. [`Replica::settle`] checks at the end that
 //! nothing is missing. An item that cannot follow the earlier ones is refused with a reason.
+//!
+//! This concerns the log of many groups, whose `SharedIndex` calls these methods. An *item* is one
+//! change of one replica. A *slot* is the place of some bytes in the files, and `Spans` counts the
+//! *live* bytes of each segment: those that a start would need. So each method that adds or drops a
+//! slot reports that to `spans`. A *carried* item is a copy of older bytes, which lets the log free
+//! their segment.
+//!
+//! Example: the segment with the entries 5 and 6 of a replica was carried and freed. The replay
+//! first meets an append of entry 7, which sets `floor` to 6. The carried copies of 5 and 6 follow.
+//! They are not above `floor`, so they wait in `strays`. The carried state shows the compaction
+//! point 4, and `settle` puts 6 and then 5 in front of 7.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -80,6 +91,9 @@ impl Replica {
     }
 
     /// Points `state` to the item that contains `about`, so that its segment is kept.
+    ///
+    /// This slot is never read, because the state is carried from memory. So it has no checksum,
+    /// and its length is only an estimate for the count of live bytes.
     pub(super) fn anchor(&mut self, about: Range<usize>, payload: Payload<'_>, spans: &mut Spans) {
         let length = (about.len() as u32).saturating_add(STATE_SIZE);
         let slot = Slot { address: payload.address + about.start as u64, length, checksum: 0 };
@@ -105,6 +119,7 @@ impl Replica {
             if above > self.last() || above < self.compacted.index {
                 return Err("a record's entries leave a gap in the log, or replace compacted ones");
             }
+            // For a replica whose end is unknown, this also sets `floor`.
             self.truncate(above, spans);
             if self.entries.capacity() - self.entries.len() < run.count {
                 // Doubling would waste a third of the whole index.
@@ -121,6 +136,7 @@ impl Replica {
             spans.replace(&mut self.membership, Some(payload.slot(membership)));
         }
         if let Some(new) = change.snapshot {
+            // A record for the same position keeps the stored file, unless it brings a new one.
             let is_same = self.snapshot.replace(new).is_some_and(|s| s.position == new.position);
             if change.file.is_some() || !is_same {
                 spans.replace(&mut self.file, change.file.map(|file| payload.slot(file)));
@@ -179,6 +195,7 @@ impl Replica {
         last: Index,
         spans: &mut Spans,
     ) -> Result<(), &'static str> {
+        // The end of the log was unknown so far: see `unknown`.
         if self.floor == Index::MAX {
             self.floor = last;
         }
@@ -236,6 +253,8 @@ impl Replica {
     pub(super) fn settle(&mut self) -> Result<(), Index> {
         let mut strays = mem::take(&mut self.strays);
         strays.retain(|(index, _)| *index > self.compacted.index);
+        // The sort is stable, so in reverse order the newest copy of an index comes first. Older
+        // copies are then above `floor`, and are ignored.
         strays.sort_by_key(|(index, _)| *index);
 
         self.entries.reserve_exact(strays.len());

@@ -8,6 +8,13 @@
 //! If the disk is full, the segment goes into a file that the log does not need, or into
 //! space that other files do not use. Invariant: a start frees as much space as it uses, so that
 //! the next start succeeds, too.
+//!
+//! `Wal::begin` calls `Writer::restart` with the result of `recovery`. A *seal* is a small frame in
+//! a write of its own, whose presence proves that the write before it was synced. *Slack* is the
+//! unused space at the end of a segment file.
+//!
+//! Example: segment 8 ends with the writes 42 and 43. Segment 9 links to the end of 42, and its
+//! first write is a copy of 43. Once that copy is synced, segment 8 is truncated after 42.
 
 use std::mem;
 use std::path::Path;
@@ -56,6 +63,7 @@ impl Writer {
         let pending = if found.low_space { merged(pending) } else { pending };
         writer.allocate_first(&pending, &mut found)?;
 
+        // Repeat the last write. If it has no batches, the new segment gets only its state record.
         if !found.shared.is_empty() {
             let frames: Vec<_> =
                 found.shared.iter().map(|(.., items)| Frame::Shared(items)).collect();
@@ -68,8 +76,8 @@ impl Writer {
             writer.append(&pending)?;
         }
 
-        // Add a second write, a seal, as proof that the segment's first write was synced. Only with
-        // that proof may a later start reuse the files that this segment replaces.
+        // If the segment has only one write so far, add a seal as proof that this write was synced.
+        // Only with that proof may a later start reuse the files that this segment replaces.
         if found.low_space && writer.next_write == found.next_write + 1 {
             writer.write(&[Frame::Seal { clean: false }], 0)?;
         }

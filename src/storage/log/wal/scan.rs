@@ -2,6 +2,12 @@
 //! frames beyond that.
 //!
 //! `recovery` decides whether an invalid frame had been acknowledged.
+//!
+//! A *write* is the frames that were synced together, and writes are numbered consecutively. A
+//! *generation* is the sequence number of a segment. Files are reused without being cleared, so a
+//! frame with valid checksums may be left from an earlier use. A frame therefore counts only if it
+//! has the generation of the segment, the expected write number, and the checksum of the previous
+//! frame (the *chain*). A *stray* is a frame with a valid header that the scan has not reached.
 
 use std::path::{Path, PathBuf};
 
@@ -61,6 +67,7 @@ impl Scan {
         header: SegmentHeader,
         salt: Salt,
     ) -> Result<Self, StorageError> {
+        // The first frame must contain the checksum of the segment header.
         let chain = header.encode().1;
         let mut scan = Self { path, header, frames: Vec::new(), end: SEGMENT_HEADER, chain };
         while let Some((frame, payload)) = scan.next(bytes, salt) {
@@ -87,6 +94,7 @@ impl Scan {
             return None;
         }
 
+        // `left` counts the frames that follow in the same write. At 0, the next write begins.
         let in_order = match self.frames.last().map(|last| last.frame) {
             None => frame.write == self.header.write,
             Some(last) if last.left > 0 => frame.write == last.write && frame.left == last.left - 1,
@@ -106,7 +114,8 @@ impl Scan {
         frame.payload_matches(salt, payload).then(|| (frame, bytes.slice(start..end)))
     }
 
-    /// Frees the frames, and the part of the scanned `bytes` that follows them.
+    /// Drops the frames, and returns `bytes` without the part that follows the valid frames, whose
+    /// memory is freed.
     pub(super) fn into_valid_bytes(self, bytes: Bytes) -> Bytes {
         // Without the slices of the frames, the conversion copies nothing.
         drop(self.frames);
@@ -145,12 +154,13 @@ pub(super) struct Strays {
     /// The offset of the first frame that was written after the given write had been synced. Such a
     /// frame belongs to a later write, or to a newer segment but not to its first write.
     pub(super) later: Option<u64>,
-    /// The newest generation among these frames.
+    /// The newest generation among these frames. 0 if there are no such frames.
     pub(super) generation: u64,
 }
 
-/// Searches every 8-byte boundary for valid frames of the segment `newest` (0: none) or a newer
-/// one.
+/// Searches every 8-byte boundary from the offset `from` on for valid frame headers of the
+/// generation `newest` (0: none) or a newer one. The caller wants to know whether the write with
+/// the number `write` was synced: see `Strays::later`.
 pub(super) fn strays(bytes: &[u8], from: usize, salt: Salt, newest: u64, write: u64) -> Strays {
     let mut found = Strays::default();
     // Most of a new segment is zeros, and the first eight bytes of a frame never are.

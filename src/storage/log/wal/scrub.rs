@@ -6,6 +6,11 @@
 //!   counts only if the segment is still needed after the read.
 //! - The file of a segment whose check has failed is never reused. Once its repair has begun, the
 //!   segment gets no more writes.
+//!
+//! The node gets the checks from `LogStorage::file_checks`, and runs them on another thread. If one
+//! fails, the node calls `LogStorage::repair` until that is done. The identity file is repaired by
+//! writing it again. A segment is never rewritten, but *retired*: the log continues in a new
+//! segment, asks the node to compact the entries of the damaged one, and then removes its file.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -112,11 +117,13 @@ impl Writer {
                 }
                 self.roll()?;
             }
+            // Frees the segments that the log no longer needs, which may include this one.
             self.release(false)?;
         }
 
         if self.closed.iter().any(|s| s.generation == generation) {
-            // Segments are freed oldest first.
+            // Segments are freed oldest first, so the entries of the older ones must be compacted
+            // too.
             let older = self.closed.iter().take_while(|s| s.generation <= generation);
             return Ok(Repair::CompactThrough(older.map(|s| s.max).max().unwrap_or(0)));
         }
@@ -194,6 +201,8 @@ impl FileCheck for SegmentCheck {
     fn step(&mut self, max: usize) -> Result<usize, StorageError> {
         let left = self.segment.end.saturating_sub(self.cursor.offset);
         let generation = self.segment.generation;
+        // The check has passed, or the segment was freed. The guard in the condition is released
+        // before the block takes the lock again.
         if left == 0 || generation <= lock(&self.shared).freed {
             lock(&self.shared).suspects.remove(&generation);
             return Ok(0);
@@ -207,6 +216,7 @@ impl FileCheck for SegmentCheck {
         if generation <= shared.freed {
             return Ok(0);
         }
+        // The writer does not reuse the file of a suspect. A lack of descriptors is no damage.
         if !error.is_out_of_files() {
             shared.suspects.insert(generation);
         }
@@ -236,6 +246,8 @@ impl SegmentCheck {
         }
 
         let is_last = start + count as u64 == *end;
+        // Headers and payloads alternate. The loop ends when the cursor has passed these bytes, or
+        // at a header or a payload that continues in the next step.
         while let Some(rest) = bytes.get((cursor.offset - start) as usize..) {
             match cursor.payload.take() {
                 Some(payload) => cursor.read_payload(payload, rest, path)?,

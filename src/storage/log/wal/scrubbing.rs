@@ -1,4 +1,9 @@
 //! What the writer shares with the checks of its segments (R36).
+//!
+//! *Scrubbing* is the background verification of files (see `scrub`). A check runs on another
+//! thread, so it must learn when the writer frees its segment, and the writer must not reuse a file
+//! whose check has failed. A segment is identified by its *generation*, its sequence number. It is
+//! a *suspect* once a check has failed, and *damaged* once the writer has acted on that.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -31,6 +36,8 @@ pub(super) struct Scrubbing {
 
 impl Scrubbing {
     /// Publishes that a segment is freed. Returns whether its file may be recycled.
+    ///
+    /// The file of a suspect or damaged segment may not. `own` is the id of this data directory.
     pub(super) fn free(&mut self, vfs: &dyn Vfs, own: Incarnation, segment: &Segment) -> bool {
         let Segment { generation, path, .. } = segment;
         let mut shared = lock(&self.shared);

@@ -4,6 +4,10 @@
 //! offset at which that one ends. The header is written together with the first frames. So
 //! switching to a prepared file costs no extra write. A file that is no longer needed can be reused
 //! without clearing it, because its old frames have an older generation.
+//!
+//! The *generation* of a segment is its sequence number in the log. The number in the name of its
+//! file (the *slot*) only makes that name unique. The offsets of the fields are listed under "A
+//! segment" in `docs/internals/wal-format.md`.
 
 use super::frame::{self, MAX_NUMBER};
 use crate::base::protocol::{NEWEST, OLDEST, Release};
@@ -18,6 +22,7 @@ const MAGIC: &[u8; 8] = b"RAFTLOG\0";
 pub(super) struct Link {
     /// The generation (sequence number) of the closed segment. 0 if there is no previous segment.
     pub(super) generation: u64,
+    /// The offset after the last frame of the segment.
     pub(super) end: u64,
     /// The checksum of the last frame of the segment.
     pub(super) chain: u32,

@@ -1,7 +1,14 @@
 //! Where the live bytes of a shared log are, and how they are read again.
 //!
-//! Bytes are *live* while a start would need them. A [`Span`] is a segment as the index sees it,
-//! and a [`Slot`] is the place of some live bytes within a span.
+//! A *shared* log holds the replicas of many groups. Bytes are *live* while a start would need
+//! them. A [`Span`] is a segment as the index sees it, and a [`Slot`] is the place of some live
+//! bytes within a span. The index counts the live bytes of each span, and the oldest segment is
+//! freed once it has none. *Carrying* achieves that by copying its live bytes to the end of the
+//! log.
+//!
+//! The *address* of a slot is the `base` of its span plus the offset in the file. Consecutive spans
+//! have bases that are `1 << OFFSET_BITS` apart. So with the oldest span at `3 << 40`, the address
+//! `(5 << 40) + 200` is offset 200 in the third span.
 //!
 //! A slot holds the checksum of its bytes, taken from memory when they were written or from a
 //! verified frame at a start. So a read needs no whole frame, and detects both damage and a file
@@ -144,7 +151,7 @@ impl Spans {
         self.all.get(self.position(slot))
     }
 
-    /// The paths of the spans, for a read on another thread.
+    /// A copy of the spans without their lists of replicas, for a read on another thread.
     pub(super) fn paths(&self) -> Self {
         let copy = |s: &Span| Span { path: s.path.clone(), replicas: VecDeque::new(), ..*s };
         Self { all: self.all.iter().map(copy).collect(), live: self.live }

@@ -2,6 +2,10 @@
 //!
 //! A first pass validates the log as a start does, and keeps no entries. It finds out which indices
 //! each segment holds, so the second pass reads only the segments that are wanted.
+//!
+//! `offline::entries` uses it, so that listing a large log needs memory for only one segment.
+//! Recovery returns the last write of the log separately. Its entries are the *tail*, which the
+//! stream returns after those of the segments.
 
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -47,6 +51,8 @@ impl Stream {
         wanted: RangeInclusive<Index>,
     ) -> Result<Option<Self>, StorageError> {
         let Some(stored) = identity::read(&*vfs, dir)? else {
+            // Without an identity, `survey` refuses a directory that holds segments or foreign
+            // files.
             return identity::survey(&*vfs, dir, false).map(|_| None);
         };
 
@@ -66,6 +72,8 @@ impl Stream {
         let first = recovered.compacted.index + 1;
         let mut tail = recovered.entries;
         let is_reset = found.pending.iter().any(|batch| batch.reset.is_some());
+        // The last index that is read from the segments. The last write may have replaced later
+        // entries, or dropped all of them with a reset.
         let below_tail = match tail.first() {
             Some(entry) => entry.index - 1,
             None if is_reset => recovered.compacted.index,

@@ -1,5 +1,10 @@
-//! Backups that are staged in the snapshot directory until the entry that restores them is applied
-//! (R27), and those that keep the state which a resync or a join has replaced (R34, R48).
+//! Backup files in the snapshot directory. They have the format of a snapshot, and differ by name:
+//! - `backup-*` is *staged*: every member gets it before the entry that restores it is appended,
+//!   and keeps it while that entry may be applied (R27).
+//! - `before-resync-*` keeps the state that a *resync* has replaced with that of another member
+//!   (R34).
+//! - `before-join-*` keeps the contents that a Store had before its node joined the cluster (R48).
+//! - `before-replay-*` was written by release 0.5: see `UndoCopy`.
 
 use std::fmt;
 use std::io::ErrorKind;
@@ -94,6 +99,8 @@ impl SnapshotDir {
 
     /// Makes the backup of the contents with which a Store has begun durable. Their size and digest
     /// name the file, so repeated starts leave at most one for each value of `is_larger`.
+    ///
+    /// `is_larger` is whether these contents were larger than the cluster's initial contents.
     ///
     /// # Errors
     /// As [`SnapshotWriter::finish`].

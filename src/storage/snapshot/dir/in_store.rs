@@ -3,6 +3,10 @@
 //!
 //! The marker is empty. It is durable before the first snapshot record without a file is written,
 //! and it is never removed.
+//!
+//! A durable Store can sync its own state, and the log is then compacted without a snapshot file.
+//! The log still writes a snapshot record for that position. The marker lets a start distinguish
+//! this case from a snapshot file that was lost.
 
 use std::sync::atomic::Ordering;
 

@@ -1,4 +1,7 @@
 //! Writes a backup with a [`BackupLabel`], outside of a data directory.
+//!
+//! A label is further fields in the head of the file, such as the group and the agreed time of the
+//! state. `import` uses this module to turn existing contents into a backup.
 
 use std::path::Path;
 

@@ -316,7 +316,9 @@ pub(crate) struct SnapshotWriter {
     meta: SnapshotMeta,
     /// Whether the snapshot comes from a peer. Then its length and checksum must match `meta`.
     received: bool,
+    /// The bytes that are reserved for the head, which is written last. The body follows them.
     head_len: usize,
+    /// The length and the checksum of the body so far.
     cursor: Cursor,
     /// How many bytes of the body were written since the last sync.
     unsynced: usize,
@@ -325,9 +327,10 @@ pub(crate) struct SnapshotWriter {
 }
 
 impl SnapshotWriter {
-    /// Checks that a body of this size fits on the disk. The log then keeps its reserve, or half of
-    /// the remaining space if that is less. On a nearly full disk a snapshot can still help,
-    /// because the log is compacted after it.
+    /// Checks that a body of this size fits on the disk, and sets how much the writes must leave
+    /// free for the log: its reserve, or half of the remaining space if that is less. The whole
+    /// reserve is not required, because on a nearly full disk a snapshot can still help: the log is
+    /// compacted after it. With a `size` of 0, this only sets the space to leave free.
     ///
     /// # Errors
     /// `Io` of the kind `StorageFull`.
@@ -455,6 +458,8 @@ impl SnapshotWriter {
         let path = path.unwrap_or_else(|| self.shared.dir.join(file_name(self.meta.position)));
         let failed = StorageError::io("rename to", &path);
         let rename = || self.shared.vfs.rename(&self.temp, &path);
+        // `replace` runs the rename, and keeps a transfer of the old file from resuming in this
+        // one.
         match self.shared.numbers.replace(self.meta.position, rename) {
             Ok(()) => self.temp = PathBuf::new(),
             // Windows may refuse to replace a file that is being read.

@@ -5,6 +5,14 @@
 //! enough, or a snapshot, or the empty state at bootstrap. The snapshot that the log names is the
 //! first choice. This code does not change the disk.
 //!
+//! The start of a node and `offline::inspect` call `find`, which tries these states in order:
+//! 1. The snapshot that the log names, unless the record has no file because the Store keeps the
+//!    state.
+//! 2. The Store's own state, if the log continues from its applied index.
+//! 3. Another intact snapshot from which the log continues.
+//! 4. The empty state, if the log was never compacted. If the log names no unusable snapshot, this
+//!    comes before the third choice.
+//!
 //! Invariants:
 //! - A snapshot that will be restored has been read completely and is intact.
 //! - Another snapshot may replace the one that the log names only if the log holds the entry at its
@@ -108,6 +116,7 @@ pub(crate) fn find(
         let will_restore = record.is_needed(held, log.compacted);
         match checked_meta(snapshots, record.position, will_restore) {
             Ok(meta) => return Ok(RecoveryPoint { snapshot: Some((record, meta)), lost }),
+            // A lack of file descriptors does not show that the snapshot is unusable.
             Err(e) if e.is_out_of_files() => return Err(e),
             Err(e) => lost = Some(e),
         }
@@ -153,7 +162,7 @@ fn checked_meta(
     if restored { reader.verify() } else { Ok(reader.meta().clone()) }
 }
 
-/// The newest intact snapshot from which the log continues.
+/// The newest intact snapshot from which the log continues, other than the one that the log names.
 fn older(snapshots: &SnapshotDir, log: &Recovered) -> Option<SnapshotMeta> {
     let named = log.snapshot.map(|record| record.position);
     // If the directory cannot be listed, no snapshot in it can be read.
@@ -163,6 +172,7 @@ fn older(snapshots: &SnapshotDir, log: &Recovered) -> Option<SnapshotMeta> {
     others.find_map(|p| checked_meta(snapshots, p, true).ok())
 }
 
+/// The term of an entry, or of the compaction point. None for any other index.
 fn term_at(log: &Recovered, index: Index) -> Option<Term> {
     let above = index.checked_sub(log.compacted.index)?;
     match above.checked_sub(1) {
@@ -189,13 +199,15 @@ pub(crate) fn remedy(membership: Option<&Membership>, raft_id: RaftId) -> Remedy
     }
 }
 
-/// The membership of the newest readable snapshot, if the log has none.
+/// The membership of the newest snapshot whose head is readable. The caller needs it if the log has
+/// no membership.
 pub(crate) fn last_membership(snapshots: &SnapshotDir) -> Option<Membership> {
     let mut positions = snapshots.positions().ok()?.into_iter();
     positions.find_map(|p| Some(checked_meta(snapshots, p, false).ok()?.membership))
 }
 
-/// The same error with another remedy.
+/// The same error with another remedy. An IO error has no remedy, so it becomes `Corrupt`. A lack
+/// of file descriptors is no damage, and stays as it is.
 pub(crate) fn with_remedy(damage: StorageError, remedy: impl Into<&'static str>) -> StorageError {
     let remedy = remedy.into();
     match damage {

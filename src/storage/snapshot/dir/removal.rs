@@ -1,5 +1,8 @@
 //! Removes old snapshots, and replaces a directory that another program has removed.
 //!
+//! The driver calls `schedule_removal` when the node orders a removal, and runs the `Removal`
+//! later, where it may block.
+//!
 //! Invariant: a new snapshot begins only after the removals that were scheduled before it, because
 //! it may need their disk space.
 

@@ -65,8 +65,10 @@ struct Check {
 
 impl FileCheck for Check {
     fn step(&mut self, max: usize) -> Result<usize, StorageError> {
+        // The id is taken once, at the first step.
         self.number = self.number.or_else(|| self.current_number());
         match self.read(max) {
+            // The file was replaced or removed meanwhile, so the check ends (0) without a finding.
             Err(_) if self.current_number() != self.number => Ok(0),
             read => read,
         }

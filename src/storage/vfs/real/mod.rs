@@ -119,6 +119,7 @@ pub(crate) fn check_free_descriptors(count: usize) -> io::Result<()> {
     feature = "service",
     all(feature = "groups", any(feature = "redb", feature = "sqlite"))
 ))]
+/// `usize::MAX` if there is no limit, or if this is not Unix.
 pub(crate) fn max_open_files() -> usize {
     #[cfg(unix)]
     if let Some(limit) = rustix::process::getrlimit(rustix::process::Resource::Nofile).current {
@@ -140,6 +141,7 @@ fn explain_lock(error: io::Error) -> io::Error {
 /// Reads whole blocks from the disk, and returns the requested bytes of them.
 fn read_direct(path: &Path, offset: u64, count: usize) -> io::Result<Vec<u8>> {
     let file = os::open_uncached(path)?;
+    // The read begins at the start of the block that holds `offset`, `skipped` bytes early.
     let skipped = (offset % BLOCK as u64) as usize;
     let length = (skipped + count).next_multiple_of(BLOCK);
     let mut buffer = vec![0u8; length + BLOCK];

@@ -4,6 +4,15 @@
 //! The work is divided into steps. This module only reads, and builds the payload of one step,
 //! which the caller writes.
 //!
+//! A *span* is a segment as the index of the log sees it, with a list of the replicas that have
+//! written to it. A *slot* is the place of some live bytes in a span. An *item* is one change of
+//! one replica in a payload. `write` calls `plan` before each write for which carrying is due.
+//!
+//! Example: the oldest span lists the replicas A and B, and holds the entries 5 to 9 of A, of which
+//! 5 and 6 are compacted. If the budget allows two entries, the first step copies 7 and 8, and ends
+//! with `finished` = 0 and `above` = 8. The second step copies 9, sets `finished` to 1, and
+//! continues with B.
+//!
 //! Invariants:
 //! - Bytes are live only if the index points to this very copy of them.
 //! - Each item stands alone, so a crash may keep any prefix of the steps.
@@ -36,6 +45,7 @@ pub(super) struct Budget {
 /// How far carrying has come in a span.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Progress {
+    /// The generation of the span. The progress starts over when another span is the oldest.
     pub(super) generation: u64,
     /// How many replicas at the front of the span's list have no live bytes left in the span.
     pub(super) finished: usize,
@@ -114,7 +124,8 @@ impl Planner<'_> {
     /// Adds the state of a replica to the payload, if the span holds that state. Returns false if
     /// the step must end, because the state exceeds the budget or cannot be read.
     fn carry_state(&mut self, id: ReplicaId, replica: &Replica) -> bool {
-        // The membership record and the file are never older than the state.
+        // The membership record and the snapshot file were written with the state or after it. So
+        // if the oldest span does not hold the state, it holds neither of them.
         if !replica.state.is_some_and(|slot| self.holds(slot)) {
             return true;
         }
@@ -154,6 +165,8 @@ impl Planner<'_> {
     /// contiguous run. Returns false if the step must end, because an entry exceeds the budget or
     /// cannot be read.
     fn carry_entries(&mut self, id: ReplicaId, replica: &Replica) -> bool {
+        // `replica.entries` begins just above the index `replica.floor`. `at` is a position in that
+        // list, and starts after the entries that earlier steps have carried.
         let done = self.step.progress.above.clamp(replica.floor, replica.last()) - replica.floor;
         let mut at = done as usize;
         while let Some(skipped) = replica.entries.range(at..).position(|slot| self.holds(*slot)) {
@@ -187,6 +200,7 @@ impl Planner<'_> {
                 self.step.unreadable = Some(Unreadable { replica: id, index, error });
                 return false;
             }
+            // Not even one entry has fitted into the budget.
             if count == 0 {
                 return false;
             }

@@ -1,6 +1,11 @@
 //! Checks the changes of one call against the contract of the log, and encodes them as items.
 //!
 //! This module changes neither the index nor the files, so a call that is refused has no effect.
+//!
+//! An *item* is one change of one replica, and a payload is a sequence of items. `Groups::append`
+//! creates a `Draft` for each call, lets the caller add its changes, and writes the payload. A
+//! later change of a call may depend on an earlier one, so the draft tracks the `Bounds` that each
+//! replica will have. Group 0 has the id `OWN`.
 
 use fnv::FnvHashMap;
 

@@ -4,6 +4,11 @@
 //! spare files and continues the log in a new one. The older segments are then carried, and removed
 //! instead of reused.
 //!
+//! A segment is *carried* by copying the records that are still needed (the live ones) to the end
+//! of the log. `groups::erasure` requests an erasure periodically, and each call of `Groups::carry`
+//! tries to begin it. Setting `Writer::erased_through` does the rest: the segments up to that
+//! generation are carried even if carrying is not due, and their files are never reused.
+//!
 //! Invariants:
 //! - One erasure serves all drops before it, and carries each live byte once.
 //! - No record marks an erasure. Every start assumes that the files hold bytes of dropped replicas.
@@ -29,6 +34,8 @@ fn is_running(writer: &Writer) -> bool {
 impl Erasure {
     /// As `SharedLog::erase`.
     pub(super) fn request(&mut self, writer: &Writer) -> bool {
+        // A request counts only if there is something to erase. The previous erasure has ended
+        // unless it has yet to begin, or is running.
         let was_waiting = std::mem::replace(&mut self.is_requested, self.is_needed);
         !was_waiting && !is_running(writer)
     }

@@ -8,6 +8,9 @@
 //! The batches of group 0 are items, too, so that its entries are carried like all others. Only the
 //! small state of group 0 is repeated at the start of every segment.
 //!
+//! The index (`SharedIndex`) is in memory, and records where the *live* items are: those that a
+//! start would need. "Own" in a name, and the id `OWN`, refer to group 0.
+//!
 //! Invariant: segments are freed oldest first, and only when the index points to nothing in them.
 //! So a replay sees every item that is newer than any live one, and needs no tombstones.
 
@@ -42,10 +45,13 @@ impl Wal {
         self
     }
 
-    /// Takes the index out of what recovery has found.
+    /// Takes the index out of what recovery has found. The first change after a start copies the
+    /// last write into a new segment, so this also computes where each of its frames will be.
+    /// `Groups::attach` then points the index to the copies.
     pub(super) fn adopt_index(&mut self, found: &mut Found) {
         let (Some(groups), Some(index)) = (&mut self.groups, found.index.take()) else { return };
         groups.index = *index;
+        // No record marks an erasure, so every start assumes bytes of dropped replicas.
         groups.erasure.is_needed = true;
         let last_write: usize = found.shared.iter().map(|(.., payload)| payload.len()).sum();
         groups.loaded_size = found.closed.iter().map(|s| s.end).sum::<u64>() + last_write as u64;
@@ -110,6 +116,7 @@ impl Wal {
         let above = from.checked_sub(1).filter(|a| (replica.floor..replica.last()).contains(a))?;
 
         let mut size = 0;
+        // The entry that crosses the limit is included, so even a larger entry is read.
         let has_space = |slot: &Slot| {
             let before = size;
             size += u64::from(slot.length);
@@ -131,7 +138,9 @@ impl Wal {
             let mut encoded = Vec::new();
             let read = reader.read(&slots, &mut encoded);
 
-            // A segment that was freed in the meantime is not damaged.
+            // The error of the read is returned only if not even the first entry was read, and the
+            // log still needs its segment. A segment that was freed meanwhile is not damaged. In
+            // all other cases the result is the intact entries, which may be none.
             let freed = scrubbing.map_or(0, |shared| crate::base::lock::lock(&shared).freed);
             let first = slots.first().and_then(|slot| spans.of(*slot));
             if reader.verified == 0 && first.is_some_and(|span| span.generation > freed) {

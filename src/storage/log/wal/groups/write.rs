@@ -4,6 +4,18 @@
 //! Carrying copies the records that are still needed (the live ones) out of the oldest segment. See
 //! "Carrying" in `docs/internals/wal-format.md` for when it is due.
 //!
+//! Terms:
+//! - A *generation* is the sequence number of a segment, and a *span* is a segment as the index
+//!   sees it.
+//! - Bytes that are not live are *dead*, and so is a segment without live bytes.
+//! - A *step* is what one write carries. `carry::plan` builds it within a `Budget`.
+//! - Carrying is *stalled* if it has met a record that cannot be read.
+//!
+//! Example: with segments of 16 MiB and ample disk space, carrying is due once the log has more
+//! than 256 MiB, and less than half of that is live. A write of 10 KiB of new items may then carry
+//! 10 KiB, plus what earlier writes have left unused (`credit`). An idle log carries 2 MiB in each
+//! write.
+//!
 //! Invariants:
 //! - The index changes only after the write is synced, so a call that gets no file has no
 //!   effect.
@@ -126,6 +138,7 @@ impl Groups {
     fn publish(&mut self, writer: &mut Writer) {
         self.index.spans.trim();
         writer.state = self.index.state();
+        // With nothing live, `u64::MAX` lets the writer free every closed segment.
         let oldest = self.index.spans.oldest().map_or(u64::MAX, |span| span.generation);
         writer.pinned = oldest.saturating_add(zoo::has(Bug::FreeUncarried).into());
     }
@@ -177,6 +190,7 @@ impl Groups {
     pub(super) fn carry(&mut self, writer: &mut Writer) -> Result<bool, StorageError> {
         self.erasure.begin(writer)?;
         let before = (self.progress, self.carried);
+        // A write without new items holds only what is carried.
         self.write(writer, &[])?;
         release(writer)?;
 
@@ -200,6 +214,8 @@ impl Groups {
     ) -> Result<Option<Repair>, StorageError> {
         self.damaged_through = self.damaged_through.max(generation);
         self.stall = None;
+        // `pinned` is the oldest generation with live bytes, so above `generation` the work is
+        // done.
         for _ in 0..STEPS_PER_SEGMENT {
             if writer.pinned > generation || !self.carry(writer)? {
                 break;
@@ -237,9 +253,9 @@ impl Groups {
     }
 
     /// How many dead bytes the log tolerates while disk space is low, beyond a quarter of its live
-    /// bytes. That is one segment, but less once databases have filled the disk almost to the
-    /// reserve. A segment of dead bytes could then use up the reserve, which deletes need. It would
-    /// also make the free space differ from node to node.
+    /// bytes. Normally that is one segment. It is less once the free space is below three times the
+    /// reserve of the Stores. A whole segment of dead bytes could then use up that reserve, which
+    /// commands that delete data need. It would also make the free space differ from node to node.
     fn slack(&self, writer: &Writer, free: u64) -> u64 {
         if free < writer.pool.store_reserve.saturating_mul(3) {
             writer.pool.least_unused().min(self.segment_size)
@@ -250,6 +266,7 @@ impl Groups {
 
     /// How much may be carried beside `new` bytes. None if carrying is not due, or impossible.
     fn budget(&self, writer: &Writer, new: u64) -> Option<Budget> {
+        // Nothing is carried if only the segment that is being written has live bytes.
         let oldest = self.index.spans.oldest().filter(|span| span.generation < newest(writer))?;
         let total = size(writer, writer.dead());
         let live = self.index.spans.live;
@@ -257,8 +274,10 @@ impl Groups {
             Some(free) => total > (live + live / 4).saturating_add(self.slack(writer, free)),
             None => total > self.segment_size.saturating_mul(MIN_SEGMENTS) && total / 2 > live,
         };
+        // An idle log (`new` is 0) stops at the horizon, so that it does not carry its own copies.
         let is_due = is_due && (new > 0 || oldest.generation <= self.horizon);
         let is_stalled = self.stall.as_ref().is_some_and(|(at, _)| *at == newest(writer));
+        // A repair or an erasure must free the oldest segment, whatever the size of the log.
         let is_forced = oldest.generation <= self.damaged_through.max(writer.erased_through);
         if is_stalled || !(is_due || is_forced) {
             return None;
@@ -306,6 +325,7 @@ impl Groups {
                 self.credit = (self.credit + new.len() as u64).saturating_sub(carried);
                 self.carried += carried;
                 self.progress = progress;
+                // A lack of file descriptors is no damage, so the next write tries again.
                 let unreadable = unreadable.filter(|u| !u.error.is_out_of_files());
                 self.stall = unreadable.map(|unreadable| (newest(writer), unreadable));
             }
@@ -340,6 +360,9 @@ impl Groups {
 
 /// Frees the dead segments with a write of its own. What came before is durable and must not be
 /// retried, so without a new file this is left to the next write.
+///
+/// `Writer::release` writes the compaction frame that allows this, and nothing if no segment is
+/// dead.
 pub(super) fn release(writer: &mut Writer) -> Result<(), StorageError> {
     match writer.release(false) {
         Err(error) if error.lacks_file() => Ok(()),

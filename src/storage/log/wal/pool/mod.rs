@@ -5,6 +5,11 @@
 //! Store writes to the same disk, new files get shorter as the disk fills, and spare ones are
 //! removed.
 //!
+//! The `Writer` owns the pool. It calls `take` when it begins a segment, `prepare` after a write,
+//! and `recycle_all` for the segments that it has freed. A *spare* is a file that the log does not
+//! need and keeps for reuse. The *prepared* file is one that a background thread fills with zeros
+//! in advance.
+//!
 //! Invariants:
 //! - A new file is filled with zeros, synced and listed in its directory before the first frame is
 //!   written to it.
@@ -131,8 +136,10 @@ impl Pool {
         self.store_reserve / 8
     }
 
-    /// The length of a new file of at least `least` bytes. If a Store shares the disk, the file
-    /// must not fill it, even briefly.
+    /// The length for a new file: at least `least` bytes, and at most a segment. If a Store shares
+    /// the disk, the file must not fill that disk, even briefly, so it takes half of the `surplus`.
+    /// For example, with 140 MiB free and a reserve of 64 MiB, the surplus is 12 MiB, and the file
+    /// gets 8 MiB: half would be 6 MiB, but `least_unused` is the minimum.
     fn affordable(&self, least: u64) -> u64 {
         let share = match self.surplus() {
             Some(free) if self.store_reserve > 0 => free / 2,
@@ -200,6 +207,8 @@ impl Pool {
 
     /// Returns a file of at least `need` bytes: a spare one, the prepared one, or a new one. If
     /// less than a whole segment is free, a new file takes `1 / parts` of the free space.
+    ///
+    /// With `quickly`, it does not wait for the preparing thread, and a new file is short.
     fn take_part(&mut self, need: u64, parts: u64, quickly: bool) -> Result<Fresh, StorageError> {
         self.last_was_short = false;
 
@@ -231,6 +240,9 @@ impl Pool {
         let path = self.next_path();
         let created = if need > self.segment_size {
             // The file grows as it is written, unless that write would fail and stop the log (R5).
+            //
+            // So if the disk has too little free space, the file is filled in advance. A lack of
+            // space then fails here, where the caller may retry.
             let is_short = self.vfs.free_space(&self.dir).is_some_and(|free| free < need);
             let least = if is_short { need } else { 0 };
             let size = Size { wanted: least, least, parts: 1 };
@@ -352,7 +364,8 @@ impl Pool {
         files.into_iter().try_for_each(|(path, length)| self.recycle(path, length))
     }
 
-    /// The error of the thread that removes files, once it has ended.
+    /// Returns the error of the thread that removes files, if that thread has ended. It does not
+    /// wait.
     pub(super) fn check_removals(&mut self) -> Result<(), StorageError> {
         let ended = self.removing.take_if(|thread| thread.is_finished());
         let Some(thread) = ended else { return Ok(()) };
@@ -492,6 +505,8 @@ fn fill(
                 if written < least.max(1) {
                     return Err(io_error("fill segment", path)(e).in_allocation());
                 }
+                // The disk is full, so `written` is all the space there was. The file keeps its
+                // share of that space, and returns the rest.
                 capacity = least.max(written / parts);
                 file.set_len(capacity).map_err(io_error("fill segment", path))?;
                 break;

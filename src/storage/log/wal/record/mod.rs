@@ -2,6 +2,10 @@
 //!
 //! Decoding accepts any bytes. Malformed ones return None, and never cause an allocation that is
 //! larger than the input.
+//!
+//! A *frame* wraps one record in a header with checksums (see `frame`). The type `Frame` is a
+//! record that the writer is about to encode, and borrows its data. `Record` is one that was read.
+//! "Payloads" in `docs/internals/wal-format.md` describes the bytes.
 
 use bytes::{Buf, Bytes};
 
@@ -57,6 +61,7 @@ impl State {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Compaction {
     pub(super) through: Position,
+    /// A generation, which is the sequence number of a segment.
     pub(super) oldest: u64,
 }
 
@@ -112,6 +117,7 @@ pub(super) enum Frame<'a> {
     Shared(&'a [u8]),
 }
 
+// The flags in the first byte of a state or a batch: which of its optional parts follow.
 const HAS_RESET: u8 = 1;
 const HAS_HARD_STATE: u8 = 2;
 const HAS_SNAPSHOT: u8 = 4;
@@ -119,6 +125,8 @@ const HAS_MEMBERSHIP: u8 = 8;
 const HAS_ENTRIES: u8 = 16;
 const HAS_CATALOGUE: u8 = 32;
 /// The size of an entry without its data and context, in bytes.
+///
+/// That is the term, the kind, and the lengths of data and context.
 const ENTRY_OVERHEAD: usize = 8 + 1 + 4 + 4;
 
 /// The encoded size of a position: index and term.
@@ -286,7 +294,8 @@ impl Reader {
         self.u8().filter(|byte| *byte <= 1).map(|byte| byte == 1)
     }
 
-    /// Reads a field that exists only if its `flag` is not 0.
+    /// Reads a field that exists only if its `flag` is not 0. Returns `Some(None)` if the field is
+    /// absent, and `None` if it is malformed.
     fn optional<T>(&mut self, flag: u8, read: fn(&mut Self) -> Option<T>) -> Option<Option<T>> {
         if flag == 0 { Some(None) } else { read(self).map(Some) }
     }
@@ -327,10 +336,11 @@ impl Reader {
         if count == 0 || count > self.bytes.len() / ENTRY_OVERHEAD {
             return None;
         }
+        // The indices of the entries must not overflow.
         first.checked_add(count as u64)?;
 
-        // A segment may have 100,000 batches of one entry, and `collect` would reserve four for
-        // each.
+        // A segment may have 100,000 batches of one entry, and `collect` would reserve space for
+        // four entries in each batch.
         let mut entries = Vec::with_capacity(count.min(4));
         for index in first..first + count as u64 {
             entries.push(self.entry(index)?);
@@ -339,6 +349,7 @@ impl Reader {
     }
 
     fn batch(&mut self) -> Option<LogBatch> {
+        // `HAS_ENTRIES` is the highest flag of a batch, so this refuses unknown ones.
         let flags = self.u8().filter(|flags| *flags < HAS_ENTRIES * 2)?;
         // The fields are in the order of the format.
         Some(LogBatch {

@@ -3,6 +3,12 @@
 //!
 //! The caller must stop after the first error (R5), unless it only lacks a file for a segment.
 //!
+//! `Wal` is the caller. A *segment* is one file of the log, and its *generation* is its sequence
+//! number. The *current* segment is being written, and the older ones are *closed*. A closed
+//! segment is *dead* once the log needs nothing in it. To *free* it is to hand its file to the
+//! `Pool`, which reuses or removes the file. A *seal* is a small frame in a write of its own, whose
+//! presence proves that the write before it was synced.
+//!
 //! Invariants:
 //! - A write never spans two segments.
 //! - Every segment reserves space for two sealing frames. So sealing a vote is one short write, and
@@ -70,6 +76,7 @@ pub(super) struct Writer {
     pub(super) protocol: u32,
     salt: Salt,
     pub(super) pool: Pool,
+    /// The current records of the log, with which the next segment begins.
     pub(super) state: State,
     /// The segments before the current one that the log still needs, oldest first.
     pub(super) closed: VecDeque<Segment>,
@@ -78,12 +85,14 @@ pub(super) struct Writer {
     /// The files of the segments up to this generation are never reused, because they may hold
     /// bytes of dropped replicas.
     pub(super) erased_through: u64,
+    /// None until this writer has made its first write.
     current: Option<Current>,
     /// A file that was taken in advance for the next segment, because a later step must not fail
     /// for lack of one.
     pub(super) next_file: Option<Fresh>,
     /// The end of the newest closed segment, for the header of the next segment.
     pub(super) link: Link,
+    /// The sequence number of the next write.
     pub(super) next_write: u64,
     pub(super) next_generation: u64,
     pub(super) scrubbing: Scrubbing,
@@ -249,6 +258,8 @@ impl Writer {
             return Ok(());
         }
         check_compaction(through.index, self.state.snapshot, self.state.last)?;
+        // `release` writes the new compaction point, even if no segment is dead. If that fails, the
+        // old point is put back, so that a retry is not taken for a repeat.
         let before = std::mem::replace(&mut self.state.compacted, through);
         self.release(true).inspect_err(|_| self.state.compacted = before)
     }
@@ -262,6 +273,7 @@ impl Writer {
         }
 
         let freeing = self.freeing(dead);
+        // Without the injected bug `early` is 0: segments are freed only after the write (R10).
         let early = if zoo::has(Bug::FreeFirst) { dead } else { 0 };
         self.free(early)?;
         self.write(&[freeing], SEALS)?;
@@ -409,6 +421,8 @@ impl Writer {
             chain: c.chain,
         });
         let generation = self.next_generation;
+        // The oldest segment that is needed: the oldest closed one, or else the one that ends now,
+        // or else the new one itself.
         let below = self.current.as_ref().map_or(generation, |c| c.segment.generation);
         let header = SegmentHeader {
             protocol: self.protocol,
@@ -511,6 +525,8 @@ impl Current {
         }
         self.offset += bytes.len() as u64;
 
+        // Once less than `PREFETCH` bytes ahead are prefetched, extend that to twice as many. So
+        // most writes make no such system call.
         if bytes.len() <= SMALL_WRITE
             && self.fetched < self.segment.length.min(self.offset + PREFETCH)
         {

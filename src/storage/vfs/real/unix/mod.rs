@@ -114,12 +114,14 @@ pub(super) fn is_at(file: &File, path: &Path) -> io::Result<bool> {
     Ok((open.dev(), open.ino()) == (named.dev(), named.ino()))
 }
 
+/// How many names the file has. 0 once it is deleted.
 pub(super) fn links(file: &File) -> io::Result<u64> {
     Ok(file.metadata()?.nlink())
 }
 
 #[cfg(not(target_vendor = "apple"))]
 pub(super) fn free_space(dir: &Path) -> Option<u64> {
+    // A file system that reports no blocks at all has an unknown free space, and is not full.
     let disk = rustix::fs::statvfs(dir).ok().filter(|disk| disk.f_blocks > 0)?;
     // Without a free inode no file can be created, however many blocks are free.
     let no_inodes = disk.f_files > 0 && disk.f_favail == 0;
@@ -138,6 +140,7 @@ pub(super) fn overwritable(file: &File) -> Option<u64> {
     if is_copy_on_write(file) {
         return Some(0);
     }
+    // `stat` counts blocks of 512 bytes, whatever the block size of the file system.
     file.metadata().ok().map(|file| file.blocks().saturating_mul(512))
 }
 

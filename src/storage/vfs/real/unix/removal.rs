@@ -28,6 +28,7 @@ pub(in crate::storage::vfs::real) fn prevent_truncation(file: &File) {
 
 pub(in crate::storage::vfs::real) fn remove(path: &Path) -> io::Result<()> {
     let is_large = fs::symlink_metadata(path).is_ok_and(|file| file.len() > SMALL);
+    // An open handle keeps the blocks of the file allocated after its name is removed.
     let held = is_large.then(|| File::options().write(true).open(path));
     fs::remove_file(path)?;
     if let (Some(Ok(file)), Some(dir)) = (held, path.parent()) {
