@@ -1,4 +1,7 @@
 //! Converts the errors that a Store returns with `?`.
+//!
+//! Text becomes a rejection, which is a normal reply to the proposer. An IO error or a boxed error
+//! becomes fatal, and stops the node if `apply` or `restore` returns it.
 
 use super::Error;
 

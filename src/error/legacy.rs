@@ -5,7 +5,7 @@
 use super::Error;
 
 /// The rejection for a retried idempotency key whose cached reply was evicted. It is sent as a
-/// rejection because the entry counts as applied.
+/// rejection, because that is the only error of a Store with which the entry counts as applied.
 pub(crate) const ANSWER_DROPPED: &str = "the command with this key was applied before, and its \
     answer is no longer known: read the state";
 

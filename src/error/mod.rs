@@ -444,6 +444,7 @@ impl Error {
                 | Self::NotReady { .. }
                 | Self::Dropped
                 | Self::Overloaded { .. }
+                // Node 0 means that the command fits on no replica, so it is not retryable.
                 | Self::DiskFull { node: 1.., .. }
                 | Self::Timeout
                 | Self::Unreachable { .. }

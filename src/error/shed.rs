@@ -1,11 +1,17 @@
-//! The `Overloaded` of a call that is *shed*: it is refused after it has waited for a Store until
-//! near its deadline (R69, R70).
+//! The `Overloaded` error of a call that is *shed*: the call is refused after it has waited for a
+//! Store until near its deadline (R69, R70).
 //!
-//! A limit on calls or bytes refuses at once, so a retry has nearly the whole timeout left. A call
-//! that was shed has not: a `Client` does not retry it, and the rest of its list is not sent.
+//! Other `Overloaded` errors come from a limit on calls or bytes. They are returned at once, so a
+//! retry has nearly the whole timeout left. A call that was shed has used up its time. So a
+//! `Client` does not retry it, and does not send the commands that follow it in the same list.
+//!
+//! Both cases share one variant of `Error`. Within a process, the field `what` distinguishes them.
+//! That field is not sent, so on the wire a special value of `bound` does.
 
 use super::Error;
 
+/// The `what` of a shed call. With the bound of 100, the message reads "the load of the Store, in
+/// percent, has reached its limit of 100".
 const WHAT: &str = "the load of the Store, in percent,";
 
 /// Stands for the bound of a shed call on the wire. No real limit is ever reached at this value,

@@ -3,11 +3,14 @@
 use super::Leader;
 use crate::types::{NodeId, node_name};
 
+/// The end of the message of `NotLeader`. Empty if the leader is unknown.
 pub(super) fn hint(leader: &Option<Leader>) -> String {
     let describe = |l: &Leader| format!("; the leader is {}", node_name(l.id, &l.addr));
     leader.as_ref().map(describe).unwrap_or_default()
 }
 
+/// The message of `DiskFull`. A `node` of 0 stands for all members: the command fits on no replica
+/// (R58). If both sizes are then 0, they are unknown, and the message omits them.
 pub(super) fn disk_full(node: NodeId, free: u64, reserve: u64) -> String {
     if node == 0 {
         let sizes = match (free, reserve) {

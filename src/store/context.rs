@@ -1,4 +1,9 @@
 //! [`Context`]: what every replica knows alike about a command.
+//!
+//! The *agreed time* is the time that the leader has written into the entry. A *wake* is the call
+//! of a typed state's `wake` at a deadline. A *probe* is a wake that a state with leases schedules
+//! in order to notice an outage: if the probe comes late, the cluster was unable to serve
+//! meanwhile.
 
 use std::time::{Duration, SystemTime};
 
@@ -7,8 +12,8 @@ use crate::base::protocol::{GROUP_IDENTITY, NEWEST, PROBES, TOKEN_FLOOR, may_fol
 use crate::base::zoo::{self, Bug};
 use crate::types::{Index, Term};
 
-// These three determine replicated states, so they must never change.
-/// The shortest time until a probe. A lease loses this much between any two outages, so it ends.
+/// The shortest time until a probe. An outage extends a lease only by the time after the probe, so
+/// each outage uses up at least this much of the lease, and the lease ends at some point.
 const MIN_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// The time until a probe is what remains of the lease, divided by this.
 const PROBE_DIVISOR: u32 = 4;
@@ -37,9 +42,10 @@ pub struct Context {
     pub(crate) protocol: u32,
     /// The agreed version of the program at the entry.
     pub(crate) program: u32,
-    /// As [`Token::offset`].
+    /// The position of the command in its entry, from 1. The wake before the commands has 0.
     pub(crate) offset: u32,
-    /// As in the token: 0, the id of a group, or [`token::SINGLE`].
+    /// The group that the token names: the id of a group, or 0 for none. [`token::SINGLE`] stands
+    /// for a single `Raft` whose tokens have the same form as those of a group (R61).
     pub(crate) group: u64,
 }
 
@@ -206,8 +212,10 @@ impl Context {
         Self { term, ..Self::new(index, time.unwrap_or(SystemTime::UNIX_EPOCH)) }
     }
 
-    /// The same context for an entry of this protocol version in the log of this group. From the
-    /// term of a restore or a recovery on, a single `Raft` may have qualified tokens too (R61).
+    /// The same context for an entry of this protocol version in the log of this group (0 for a
+    /// single `Raft`). A single `Raft` may have taken over the state of a group in a restore or a
+    /// recovery, which its term shows. Its tokens then get the form of a group's (the *qualified*
+    /// form), because plain tokens would be lower than those in the state (R61).
     pub(crate) fn in_log(self, protocol: u32, group: u64) -> Self {
         let is_qualified = group == 0 && protocol >= TOKEN_FLOOR && may_follow_a_group(self.term);
         Self { protocol, group: if is_qualified { token::SINGLE } else { group }, ..self }

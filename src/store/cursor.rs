@@ -1,4 +1,15 @@
 //! [`Cursor`], a position in the change feed that is valid on every node.
+//!
+//! A *change* is an applied command or wake. A cursor has the three numbers of a `Token`, and one
+//! of three forms:
+//! - After a change: the numbers of its token. The offset is `END` if it is the last change of its
+//!   entry.
+//! - After a bare index: the offset is `END`, and the term is 0.
+//! - After an index in a group: the offset is `END`, and `term` holds `NO_TERM` and the group.
+//!
+//! With many groups, `term` is *qualified*: it has the term in its upper 32 bits, and the id of the
+//! group in the lower ones. The term lets a feed detect a cursor from before a *recovery*, which
+//! can lose entries and use their indices again.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -69,6 +80,7 @@ impl Cursor {
 
     /// The last entry that lies before this position completely.
     pub(crate) fn whole_entries(self) -> Index {
+        // A position inside an entry has passed only the entries before that one.
         self.index.saturating_sub((self.offset != END).into())
     }
 
@@ -81,6 +93,7 @@ impl Cursor {
     #[cfg(feature = "groups")]
     pub(crate) fn is_foreign_to(self, group: u64) -> bool {
         let own = if group == 0 { token::SINGLE } else { u64::from(group as u32) };
+        // A cursor whose group is 0 names no group, so it may belong to any.
         ![0, own].contains(&token::split(self.term).1)
     }
 

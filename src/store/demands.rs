@@ -1,4 +1,8 @@
 //! What a database of the library needs from its node, besides space for its commands.
+//!
+//! The SQLite and redb Stores report these values, and the driver reads them. Such a database does
+//! not take disk space byte by byte: its file grows in large steps, or only some time after a
+//! commit. The driver subtracts that future growth from the free space of the disk.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -13,16 +17,17 @@ use crate::base::lock::lock;
 pub struct Demands {
     /// Set if its file takes disk space in large steps, or after its commits.
     pub(crate) growth: Option<Arc<Growth>>,
-    /// Each view for a snapshot or a comparison needs one of these turns.
+    /// Limits the frozen views of the state that are open at once. Each view for a snapshot or a
+    /// comparison needs one permit.
     pub(crate) views: Option<Arc<Semaphore>>,
 }
 
 /// How a file will grow, in bytes.
 #[derive(Debug, Default)]
 pub(crate) struct Growth {
-    /// What it takes at once when it is full.
+    /// The size of the step by which the file grows when it is full.
     pub(crate) next: AtomicU64,
-    /// What can be written before that, at least.
+    /// How much can be written, at least, before the file is full.
     pub(crate) unused: AtomicU64,
     pub(crate) owed: Owed,
 }
@@ -30,6 +35,7 @@ pub(crate) struct Growth {
 /// The bytes by which a file has yet to grow for its past commits, as at a checkpoint of SQLite.
 #[derive(Debug, Default)]
 pub(crate) struct Owed {
+    /// The bytes of this file alone.
     own: Mutex<u64>,
     /// The sum over the databases of a node's groups, which share a disk.
     shared: OnceLock<Arc<AtomicU64>>,
@@ -40,11 +46,13 @@ impl Owed {
         let mut own = lock(&self.own);
         let before = std::mem::replace(&mut *own, bytes);
         if let Some(sum) = self.shared.get() {
+            // If the value has fallen, adding the wrapped difference subtracts from the sum.
             sum.fetch_add(bytes.wrapping_sub(before), Ordering::Relaxed);
         }
     }
 
-    /// Makes it a part of `sum`.
+    /// Adds the bytes of this file to `sum`, now and at each change. Only the first call has an
+    /// effect.
     #[cfg(any(test, feature = "sqlite", feature = "redb"))]
     pub(crate) fn join(&self, sum: &Arc<AtomicU64>) {
         let own = lock(&self.own);
@@ -68,6 +76,10 @@ impl Drop for Owed {
 impl Growth {
     /// How much of the free space of its disk is left for commands. It falls gradually, so that a
     /// leader refuses commands before the Store has to wait.
+    ///
+    /// For example, with 52 bytes free and a next step of 64, the file cannot grow. Only its
+    /// `unused` bytes are usable, and they fall to 0. With 100 bytes free, 36 are still usable when
+    /// the file is full. The result never exceeds the free space less what is owed.
     pub(crate) fn usable(&self, free: u64) -> u64 {
         let next = self.next.load(Ordering::Relaxed);
         let unused = self.unused.load(Ordering::Relaxed);

@@ -67,15 +67,20 @@ pub struct Command<'a> {
     /// For a client's command, an index that was committed before its first attempt. Otherwise 0.
     /// The highest bit can mark the key as short-lived (R65).
     pub(crate) since: Index,
+    /// Whether the command reaches the Store with its batch, alone, or not at all (R35).
     pub(crate) handling: Handling,
     /// The position, from 1, in an entry that is split or partly skipped. Otherwise 0.
     pub(crate) position: u32,
-    /// The command has no data, and only brings the agreed time to a typed layer whose timer is due.
+    /// The command has no data. The leader has appended it only so that a typed state, whose
+    /// deadline has come, sees an entry with the agreed time and is woken (R38).
     pub(crate) is_no_op: bool,
+    /// How strictly a database checks its disk space for this command (R58).
     pub(crate) room: Room,
-    /// The command is refused `skipping::UNDER_KEY`, so a typed database only records the refusal.
+    /// The command fits on no replica, and its refusal becomes the outcome for its key
+    /// (`skipping::UNDER_KEY`). A typed database records that outcome, and does not run the
+    /// command.
     pub(crate) is_refused: bool,
-    /// How the wake before its entry is handled.
+    /// As `handling`, for the wake before its entry: the call of a typed state at its deadline.
     pub(crate) waking: Handling,
     /// The `wake::fingerprint` of the last wake that an operator has skipped. 0: none.
     pub(crate) skipped_wake: u32,

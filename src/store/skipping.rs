@@ -6,6 +6,19 @@
 //!   memory, which starts over, or [`Durable`](crate::Durable), whose mark counts the commands.
 //! - Whether a key counts as skipped depends only on the log and its skips. A key is recorded
 //!   durably before it has an effect, and snapshots carry it.
+//!
+//! `IdempotentStore` calls `SkippedKeys::screen` and then `apply` for each batch. Terms:
+//! - A command is *skipped* if it has made the Store fail, and an operator has listed its entry in
+//!   `Config::skip_apply`. It is *refused* if it fits on the disk of no replica (R58). In both
+//!   cases it is *withheld*: the Store does not see it.
+//! - An entry is *split* if its commands go to the Store in a call each. A database may then hold
+//!   only the first commands of the entry, and the next attempt *resumes* after them.
+//! - The *position* of a command is its place in its entry, from 1.
+//! - A *wake* is the call of a typed state at its deadline, before the commands of an entry.
+//!
+//! Example: entry 40 has three commands. The entry is split, and the database commits command 1 and
+//! fails at command 2. After a restart with the skip, `apply` passes only command 3 to the Store.
+//! It returns rejections for the other two, so that there is still one reply for each command.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -25,26 +38,32 @@ use crate::types::Index;
 
 /// The rejection of a skipped command, and of each retry with its key.
 const SKIPPED: &str = "the command is skipped by Config::skip_apply, and was not applied";
-/// No caller waits for it: the command was proposed before this run.
+/// The reply to a command that the database has committed in an earlier attempt at its entry. After
+/// a restart no caller waits for it. Within one run, `EarlyReplies` replaces it with the real
+/// reply.
 const APPLIED_EARLIER: &str = "the command was applied before a restart, and its reply is lost";
 const PART_REMEDY: &str =
     "When the other members run, empty the Store and the data directory of this node";
-/// In a snapshot, the key of a [`SkippedKey`] is this and its hash.
+/// In a snapshot, the key of a [`SkippedKey`] is this prefix followed by its hash.
 const KEY_PREFIX: &[u8] = b"\x9d\x3a\xe1\x7cskipped:";
-/// In place of the hash of a [`SkippedKey`]: a wake, whose fingerprint is in place of the time.
+/// The `hash` of a [`SkippedKey`] that stands for a skipped wake. Its `time` then holds the
+/// `wake::fingerprint`.
 const OF_A_WAKE: u64 = 0;
 /// In place of a position: the wake before the commands of the entry.
 pub(crate) const WAKE: u32 = u32::MAX - 1;
-/// Added to the position of a refused command: the refusal becomes the outcome for its key, which a
-/// `Client` has generated. That settles all attempts of the call, also one that is still on its way.
-/// If not even that record fits, the plain position is refused next (R58).
+/// A flag in the position of a refused command whose key a `Client` has generated. It means that
+/// the database records the refusal as the outcome for that key. Every attempt of the call then
+/// gets this outcome, also an attempt that is still on its way. If not even that record fits on the
+/// disk, the command is refused again without the flag (R58).
 pub(crate) const UNDER_KEY: u32 = 1 << 30;
-/// That outcome. It travels as a rejection, and the `Client` returns `DiskFull`.
+/// The outcome that `UNDER_KEY` records. It travels as a rejection, and the `Client` returns
+/// `DiskFull`.
 #[cfg(any(feature = "client", feature = "redb", feature = "sqlite"))]
 pub(crate) const FITS_NOWHERE: &str =
     "the command fits on the disk of no replica, and no attempt of it was applied";
 
-/// A position without [`UNDER_KEY`].
+/// A position without the flag [`UNDER_KEY`]. `WAKE` and the value above it are no positions of
+/// commands, and stay as they are.
 pub(crate) fn command_at(position: u32) -> u32 {
     if position < WAKE { position & !UNDER_KEY } else { position }
 }
@@ -107,6 +126,7 @@ pub(super) async fn apply<S: Store + ?Sized>(
     if let Some(index) = passed.filter(|_| resumes(store)) {
         return vec![Err(skipped_whole(index))];
     }
+    // Whether the database has already committed the command. Position 0 never counts.
     let is_done = |command: &Command<'_>| (1..=done.unwrap_or(0)).contains(&command.position);
     if let Some(command) = batch.iter().find(|c| c.handling.is_withheld() && is_done(c))
         && batch.iter().all(|c| c.handling.is_withheld())
@@ -117,13 +137,16 @@ pub(super) async fn apply<S: Store + ?Sized>(
     let is_due = |command: &Command<'_>| !command.handling.is_withheld() && !is_done(command);
     let due: Vec<Command<'_>> = batch.iter().copied().filter(is_due).collect();
 
-    // A state machine in memory is locked for a whole entry, and names the command by itself.
+    // An entry is split only if the Store can stop in the middle of it: `Durable`, which counts the
+    // commands (`done`), or a Store of bytes in memory. A typed state in memory is locked for a
+    // whole entry, and reports the failing command by itself.
     let is_typed = store.internals().is_some();
     let can_stop = done.is_some() || (store.applied().is_none() && !is_typed);
     let can_split = can_stop && store.allows_split_entries();
     let given = match due.first() {
         Some(first) if can_split && first.handling == Handling::Alone => split(store, &due).await,
-        // An empty call resets the digests of replies, or completes the mark of a resumed entry.
+        // No command is due. A typed Store is called anyway, to reset its digests of replies. So is
+        // a database with a partly applied entry, to complete its mark. Any other Store is not.
         None if !is_typed && done.unwrap_or(0) == 0 => Vec::new(),
         Some(_) | None => store.apply_commands(&due).await,
     };
@@ -141,6 +164,7 @@ pub(super) async fn apply<S: Store + ?Sized>(
             _ if is_done(command) => Err(Error::rejected(APPLIED_EARLIER)),
             Handling::Batched | Handling::Alone | Handling::Unfinished => match given.next() {
                 Some(reply) if !is_fatal(&reply) => reply,
+                // The Store has failed, or has returned too few replies. The replies end here.
                 last => return replies.into_iter().chain(last).collect(),
             },
         };
@@ -180,6 +204,8 @@ pub(super) fn only_reply(given: std::thread::Result<Vec<Result<Vec<u8>>>>) -> Re
 }
 
 /// The replies to the commands that a database had committed of an entry when its space ran out.
+///
+/// The next attempt resumes after those commands, but their callers still wait for the replies.
 #[derive(Debug, Default)]
 pub(super) struct EarlyReplies {
     index: Index,
@@ -257,6 +283,8 @@ pub(crate) type Recorder = Box<dyn Fn(&[SkippedKey]) -> Result<()> + Send + Sync
 /// It also has the skipped wakes of any typed state.
 #[derive(Default)]
 pub(crate) struct SkippedKeys {
+    /// Ordered by hash, then by index. So the records of one key are neighbours, and the wakes come
+    /// first, because their hash is 0.
     keys: BTreeSet<SkippedKey>,
     /// None if there is no data directory.
     recorder: Option<Recorder>,
@@ -292,7 +320,8 @@ impl SkippedKeys {
     #[cold]
     fn add_wake(&mut self, first: &Command<'_>, deadline: Option<SystemTime>) -> Result<()> {
         let index = first.context.index;
-        // The first commands of a resumed entry may have moved the deadline.
+        // The wake of an entry is recorded only once. If the entry is resumed, its first commands
+        // may have moved the deadline, which would give another fingerprint.
         let is_new = self.last_wake(index).is_none_or(|last| last.index < index);
         let time = deadline
             .filter(|_| is_new)
@@ -319,6 +348,7 @@ impl SkippedKeys {
             return Ok(Cow::Borrowed(batch));
         }
 
+        // A command is a retry if its key was skipped at or before its entry, within `KEY_TTL`.
         let is_retry = |SkippedKey { hash, index, time }| {
             let lowest = SkippedKey { hash, index: 0, time: 0 };
             let mut earlier = self.keys.range(lowest..=SkippedKey { hash, index, time: u64::MAX });

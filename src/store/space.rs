@@ -31,7 +31,7 @@ impl OutOfSpace {
         Self { needed: bytes, ..Self::default() }
     }
 
-    /// Finds it in an error and its sources.
+    /// Finds an `OutOfSpace` in an error and its sources.
     pub(crate) fn find<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a Self> {
         iter::successors(Some(error), |&error| error.source())
             .find_map(|error| error.downcast_ref())
@@ -47,10 +47,12 @@ pub(crate) fn lacks_space(error: &(dyn StdError + 'static)) -> bool {
 /// How a database treats the space on its disk for a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Room {
+    /// The normal case, in which the database need not check the space.
     Ample,
     /// An attempt has failed, so the database checks the space after each command.
     Tight,
-    /// The same, and it may use the reserve: the command frees space, or can no longer be refused.
+    /// As `Tight`, but the command may use `Config::disk_reserve`, because it frees space or can no
+    /// longer be refused.
     Reserve,
 }
 

@@ -3,6 +3,9 @@
 //!
 //! A *wake* is the call of a typed state's `wake` before an entry whose agreed time has reached its
 //! deadline. A *repeat* is a command that is answered from its idempotency key.
+//!
+//! A *typed layer* is one of the library's own Stores, which run a typed state in memory or in a
+//! database. The apply task calls `deadline`, and the change feed reads the `Journal`.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::SystemTime;
@@ -58,12 +61,15 @@ pub(crate) struct WakePanicked {
     pub(crate) reason: String,
 }
 
-/// Identifies a wake, as a key does a command. So a skip lasts until the deadline or the agreed
-/// version of the program changes. It is never 0, and snapshots hold it.
+/// Identifies a wake by its deadline and the agreed version of the program, as an idempotency key
+/// identifies a command. If an operator skips a wake, later wakes with the same fingerprint are
+/// skipped too, so the skip lasts until one of the two values changes. The result is never 0, which
+/// stands for no skipped wake. Snapshots hold it.
 pub(crate) fn fingerprint(deadline: SystemTime, program: u32) -> u32 {
     ((mix(mix(0, rounded_up(deadline)), program.into()) >> 32) as u32).max(1)
 }
 
+/// The time in milliseconds since 1970, rounded up.
 fn rounded_up(time: SystemTime) -> u64 {
     let nanos = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_nanos();
     u64::try_from(nanos.div_ceil(1_000_000)).unwrap_or(u64::MAX)

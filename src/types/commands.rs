@@ -2,6 +2,16 @@
 //!
 //! A command is a line of words: its name, then its fields in order. A flag is the name of its
 //! field, or is absent. A [`Name`] or a chunk of a backup follows the line, so it needs no quoting.
+//!
+//! `admin` sends and serves these commands. The macro `commands!` generates each enum with its
+//! encoder and its parser, from lines of the form `Variant(field: Type) = "name"`. A field may
+//! itself be a command, and a variant with an empty name adds no word. For example:
+//! - `MayStop(3, true, false)` is `may-stop 3 restart`.
+//! - `Within(10, Action::Remove(3))` is `within 10 remove 3`.
+//! - `Groups(10, OnGroups::Delete(name))` is `groups 10 delete`, a newline, and the name.
+//!
+//! An `Option` or a `Vec` reads the words that are left, so it must be the last field on the line.
+//! The *catalogue* is group 0 of a node with many groups.
 
 use std::iter::Peekable;
 use std::str::{FromStr, Split};
@@ -23,8 +33,9 @@ pub const NOT_UNDERSTOOD: &str =
 /// give no other sign of that, so this text never changes.
 pub const FORGOTTEN: &str = "the transfer timed out, or a newer one replaced it";
 
-/// The first byte of an answer to [`OnArchive::Next`].
+/// The first byte of an answer to [`OnArchive::Next`] that reports progress.
 pub const PROGRESS: &[u8] = b".";
+/// The first byte of such an answer that holds a chunk of the result.
 pub const RESULT: &[u8] = b"=";
 
 /// The name of a group or a kind.
@@ -207,7 +218,8 @@ commands! {
         Restoring(command: OnRestore) = "restoring",
         /// Answers with the nodes whose replicas start again.
         Retry(skip: Vec<Index>, group: Name) = "retry",
-        /// An older raftctl would take the answer to `Action::State` for that of all groups.
+        /// Compares the replicas of the catalogue. It is a command of its own, because an older
+        /// raftctl would take the answer to `Action::State` for that of all groups.
         CompareCatalogue = "compare-catalogue",
         /// The node must have a replica. Release 0.3.0 knows only `Compare` and `Snapshot`.
         State(command: OnState, group: Name) = "",
@@ -263,7 +275,7 @@ struct Text<'a> {
 }
 
 impl Text<'_> {
-    /// Reads this word if it is the next one.
+    /// Reads this word if it is the next one. An empty word always matches, and reads nothing.
     fn skip(&mut self, word: &str) -> bool {
         word.is_empty() || self.words.next_if(|next| *next == word).is_some()
     }

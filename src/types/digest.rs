@@ -1,6 +1,9 @@
 //! The digest of the replies to a range of log entries, and the fast hash behind it.
 //!
 //! It detects accidents. It does not resist a member that forges collisions.
+//!
+//! Replicas compare digests to find out whether their Stores have diverged (R33). `store::digest`
+//! computes them, and the node compares them. The large constants only scramble bits.
 
 use super::Index;
 pub(crate) use crate::base::internal::RoundId;
@@ -54,8 +57,9 @@ pub(crate) struct StateDigest {
     pub(crate) is_partial: bool,
 }
 
-/// The replies to one entry, or the sum of such digests for a range of entries. A sum needs no
-/// common starting point, so a replica that began from a snapshot can take part.
+/// The digest of the replies to one entry, or the sum of such digests for a range of entries. The
+/// digest of a range is the difference of two running sums, wherever they began. So a replica that
+/// began from a snapshot can take part in a comparison.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ReplyDigest {
     /// Which commands were applied, and which of them were rejected. Every version of a program
@@ -101,6 +105,7 @@ impl ReplyDigest {
     }
 }
 
+/// The upper 32 bits.
 fn high(word: u64) -> u32 {
     (word >> 32) as u32
 }

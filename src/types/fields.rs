@@ -1,5 +1,10 @@
 //! Reads and writes the fields of protobuf messages, for the few that every write passes through.
 //! The generated code costs several times as much.
+//!
+//! `transport::convert::direct` uses this for Raft messages, and `consensus::node::envelope` for
+//! the metadata of entries. In protobuf, a field begins with its *key*, `number << 3 | wire type`.
+//! Keys, lengths and numbers are *varints*: 7 bits in each byte, lowest first, with 0x80 set in all
+//! bytes but the last. So field 2 with the value 300 is `10 ac 02`.
 
 use prost::encoding::encoded_len_varint;
 
@@ -59,6 +64,7 @@ impl Sink for Vec<u8> {
             return part.write(self);
         }
 
+        // One byte is reserved for the length. From 128 on, a second one is inserted afterwards.
         self.push(0);
         let start = self.len();
         part.write(self);
@@ -97,7 +103,8 @@ impl Sink for Length {
 pub(crate) trait Part {
     fn write(&self, out: &mut impl Sink);
 
-    /// True only if it has far fewer than 16,384 bytes, which two bytes of a length can count.
+    /// True only if the message has far fewer than 16,384 bytes, so that its length certainly fits
+    /// into a varint of two bytes.
     fn is_short(&self) -> bool {
         false
     }
@@ -133,7 +140,8 @@ impl<'a> Fields<'a> {
         if self.skip_key(field, NUMBER) { self.varint() } else { Some(0) }
     }
 
-    /// As [`Fields::number`], for bytes or a message. The inner None: another field is next.
+    /// The bytes or the message in this field. `Some(None)` if another field is next, and `None` if
+    /// the input is invalid.
     #[inline(always)]
     pub(crate) fn bytes(&mut self, field: u64) -> Option<Option<&'a [u8]>> {
         if !self.skip_key(field, BYTES) {

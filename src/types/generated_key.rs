@@ -9,11 +9,16 @@
 //!
 //! A generated key is *short-lived* if its attempts have [`SHORT_LIVED`] set in their `since`. The
 //! mark is not in the key, because a watcher may pass the key of a change to `propose_once`.
+//!
+//! `since` is a number that a client sends with each attempt: a log index that was committed before
+//! its first attempt. It is 0 for a command that no client has sent. The *horizon* is the log index
+//! up to which keys may have been forgotten. An unknown key whose `since` is below it is refused.
 
 use super::Index;
 
 const PREFIX: [u8; 3] = [0xff, 0xc1, 0];
-/// No UUID or common hash has this length, or that with a position.
+/// The length of a generated key. No UUID or common hash has 19 bytes, or the 21 of a key in a
+/// chain.
 pub(crate) const LENGTH: usize = 19;
 /// All attempts with one key must agree on this bit of `since`: one without it is not checked
 /// against the horizon of the short-lived keys.
@@ -41,7 +46,8 @@ pub(crate) fn is_generated(key: &[u8]) -> bool {
     split(key).is_some()
 }
 
-/// Whether an attempt asks for a short-lived key. That needs an index beside the mark.
+/// Whether an attempt asks for a short-lived key. `since` must have the mark, which is its highest
+/// bit, and an index above 0 in its other bits.
 pub(crate) fn is_short_lived(key: &[u8], since: Index) -> bool {
     since > SHORT_LIVED && is_generated(key)
 }
@@ -50,6 +56,7 @@ pub(crate) fn is_short_lived(key: &[u8], since: Index) -> bool {
 /// chains.
 pub(crate) fn previous(key: &[u8], since: Index) -> Option<Vec<u8>> {
     let (first, position) = split(key).filter(|_| since > 0)?;
+    // The first key of a chain, at position 0, has no predecessor.
     Some(chained(first, position.checked_sub(1)?))
 }
 

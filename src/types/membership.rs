@@ -125,12 +125,14 @@ impl Membership {
         self.members.iter().find(|m| m.raft_id == id)
     }
 
-    /// The voter that must leave the address of this learner before the leader promotes it unasked
-    /// (R17). One machine would count twice, and enlarge the quorum. Nor may that voter be removed on
-    /// a guess, because it may return elsewhere with its data.
+    /// The voter, if any, that keeps the leader from promoting this learner automatically (R17): a
+    /// voter with another node id and the same address. The promotion would count one machine
+    /// twice, and enlarge the quorum. The leader does not remove that voter either, because it may
+    /// return at another address with its data.
     pub(crate) fn voter_blocking(&self, learner: &Member) -> Option<&Member> {
         let voters = &self.conf_state.voters;
         let awaits_vote = !learner.learner_only && !voters.contains(&learner.raft_id);
+        // From an even number of voters, one more needs the same quorum: 3 of 4, and 3 of 5.
         let keeps_quorum_size = voters.len().is_multiple_of(2);
         if !awaits_vote || keeps_quorum_size {
             return None;

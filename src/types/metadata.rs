@@ -2,6 +2,10 @@
 //!
 //! The leader merges the two when it plans a change. Entries hold the result, so every release
 //! applies them alike.
+//!
+//! The *leader weight* is a number by which the cluster prefers a voter as its leader. It is stored
+//! as the line `leader-weight=N`. A program may also store arbitrary bytes as metadata. Those have
+//! "another format", and no line can be added to them.
 
 use std::collections::BTreeMap;
 
@@ -50,6 +54,7 @@ pub(crate) fn value<'a>(metadata: &'a [u8], name: &str) -> Option<&'a str> {
     (!value.is_empty()).then_some(value)
 }
 
+/// Whether the metadata already has all of these values.
 pub(crate) fn has_values(metadata: &[u8], values: &Values) -> bool {
     values.iter().all(|(name, wanted)| value(metadata, name).unwrap_or("") == wanted.as_str())
 }

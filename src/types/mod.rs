@@ -189,6 +189,7 @@ pub(crate) struct BackupId {
 }
 
 impl BackupId {
+    /// False for an aborted restore, which has no backup file.
     pub(crate) fn names_a_file(self) -> bool {
         self.number != 0
     }
@@ -267,6 +268,7 @@ pub struct Message {
     /// With a snapshot: the sessions as of its index, which deduplicate retried commands. None if
     /// nothing has been recorded in them.
     pub(crate) sessions: Option<Box<sessions::Sessions>>,
+    /// Fields that raftline adds to the message, and that the engine never sees.
     pub(crate) aside: HeartbeatExtra,
     /// Health data, from protocol version 3 on: see `node::health::vitals`. Few messages have any, and the
     /// box keeps a message within 256 bytes, above which each move costs twice as much.
@@ -291,13 +293,18 @@ pub(crate) struct Resume {
 /// releases do not send these fields, and ignore them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HeartbeatExtra {
-    /// An index plus one, so that 0 can mean unknown. In a response, the applied index of the
-    /// sender's Store. In a heartbeat of a group in a database, the index above which to keep the log.
+    /// An index plus one, so that 0 can mean unknown. In a response, it is the applied index of the
+    /// sender's Store. In a heartbeat of a group in a database, it is the index above which the
+    /// followers keep their log for members that are behind.
     pub(crate) applied: Index,
-    /// In a heartbeat, the health level of the cluster: 1 healthy, 2 degraded, 3 at risk, 4
-    /// unavailable. In a response, 4 means that the sender is low on disk space or file
-    /// descriptors. In a `MsgTimeoutNow` of a group, 1 means that a return is owed (R45). In an
-    /// acknowledgement, 8 asks for each commit at once (R64).
+    /// A small number whose meaning depends on the type of the message:
+    /// - In a heartbeat, the health level of the cluster: 1 healthy, 2 degraded, 3 at risk, 4
+    ///   unavailable.
+    /// - In the response, 4 means that the sender is low on disk space or file descriptors.
+    /// - In a `MsgTimeoutNow` of a group, 1 means that the receiver must return the leadership to
+    ///   the preferred leader of the group (R45).
+    /// - In the acknowledgement of an append, 8 asks the leader to announce each commit at once
+    ///   (R64).
     pub(crate) health: u32,
     /// In a response: the newest protocol version to which the sender allows the cluster to
     /// upgrade.

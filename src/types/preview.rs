@@ -1,6 +1,10 @@
 //! Formats the bytes of a command or a key for an operator: as text, as JSON if they are
 //! MessagePack, or in hexadecimal.
 //!
+//! The *default codec* is the one in which typed states encode their commands. Its format 1 is a
+//! plain MessagePack value. Later formats begin with 0xc1, a byte that MessagePack never uses, and
+//! their number.
+//!
 //! Invariants: the output holds no character that a terminal interprets, and neither a length nor
 //! the nesting in the bytes decides how much memory or stack is used.
 
@@ -123,12 +127,14 @@ impl Output {
     /// bytes are anything else.
     fn typed(&mut self, mut bytes: &[u8]) -> Option<()> {
         if let Some(mut rest) = bytes.strip_prefix(&FORMAT_4) {
+            // Skip the header, whose length is in its first 4 bytes.
             take(number(2, &mut rest)?, &mut rest)?;
             bytes = rest;
         }
         if !bytes.starts_with(&FORMAT_2) {
             self.value(&mut bytes, 0)?;
         }
+        // If the value is there in both formats, the output starts over, and shows only format 2.
         if let Some(readable) = bytes.strip_prefix(&FORMAT_2) {
             *self = Self::new(self.limit);
             bytes = readable;
@@ -140,6 +146,9 @@ impl Output {
     /// Writes the MessagePack value at the start of `rest`. serde writes no extension types.
     fn value(&mut self, rest: &mut &[u8], depth: usize) -> Option<()> {
         let marker = *rest.split_off_first().filter(|_| depth <= MAX_DEPTH)?;
+        // The first byte, the marker, gives the type. A short map, array or string has its length
+        // in the low bits of the marker. Otherwise consecutive markers stand for numbers or lengths
+        // of 1, 2, 4 and 8 bytes, so a subtraction gives the `size` for `number`.
         let short = |mask: u8| Some(u64::from(marker & mask));
         match marker {
             0x00..=0x7f | 0xe0..=0xff => self.put(marker as i8),
@@ -153,6 +162,7 @@ impl Output {
             0xcb => self.float(f64::from_bits(number(3, rest)?)),
             0xcc..=0xcf => self.put(number(marker - 0xcc, rest)?),
             0xd0..=0xd3 => {
+                // A signed integer. Shifting it up and down again extends its sign to 64 bits.
                 let unused = 64 - (8 << (marker - 0xd0));
                 self.put((number(marker - 0xd0, rest)? << unused) as i64 >> unused);
             }

@@ -9,6 +9,14 @@
 //! - Once a later session of a member is known, commands of an earlier one are refused. So are
 //!   commands of a removed member.
 //! - A number below `settled` is never retried, so it is not recorded.
+//!
+//! The node calls `Sessions::apply` for each *run* in a committed entry: commands of one session
+//! with consecutive numbers. The *origin* of a session is the raft id of its member. With each run,
+//! the session sends `settled`, the number below which it will retry nothing.
+//!
+//! Example: a session has `settled` = 5, and its commands 5, 6 and 9 are applied, which is stored
+//! as the ranges `5..7` and `9..10`. Another command 6 is refused as `Repeated`, and 4 as `Late`.
+//! Command 7 is applied, and the first range becomes `5..8`.
 
 use std::ops::Range;
 
@@ -28,8 +36,8 @@ const MAX_GAPS: usize = 1024;
 const MAX_REMOVED: usize = 256;
 /// The boot counter of a removed member, which is higher than any real one.
 const REMOVED: u64 = u64::MAX;
-/// No member has this raft id. `pb::Sessions` can get no field, so the index of the last restore is
-/// stored as the `start` of its session, which earlier releases pass on.
+/// No member has this raft id. `pb::Sessions` is public and can get no new field, so `restored_at`
+/// is stored as the `start` of a session with this origin. Earlier releases pass that session on.
 const LAST_RESTORE: RaftId = 0;
 /// The largest valid sequence number or id; a larger one means corruption. It leaves room to add a
 /// count without overflow.
@@ -57,6 +65,7 @@ pub(crate) struct Sender {
 /// Whether a `Run`, which describes commands with consecutive sequence numbers, is well-formed.
 pub(crate) fn is_possible(run: &pb::Run) -> bool {
     let largest = [run.origin, run.start, run.settled, run.first].into_iter().max();
+    // Origin 0 marks commands that are never retried, and their numbers are not checked.
     run.origin == 0 || largest <= Some(MAX_NUMBER) && run.first > 0 && run.settled <= run.first
 }
 
@@ -72,6 +81,7 @@ pub(crate) enum Refusal {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Session {
+    /// With `token`, identifies the newest known run of the member, as in `SessionId`.
     start: u64,
     token: u64,
     settled: u64,
@@ -98,7 +108,8 @@ pub(crate) struct Sessions {
 }
 
 impl Sessions {
-    /// Whether nothing has been recorded, as under protocol version 1.
+    /// Whether nothing has been recorded, as under protocol version 1. `last_command` and
+    /// `restored_at` do not count.
     pub(crate) fn is_blank(&self) -> bool {
         let Self { last_command, restored_at, .. } = *self;
         *self == Self { last_command, restored_at, ..Self::default() }
@@ -163,6 +174,7 @@ impl Sessions {
             }
         };
 
+        // The run is from an earlier session, or from another one with the same boot counter.
         let ended = (session.start, session.token) != (run.start, run.token);
         if ended && !zoo::has(Bug::SessionGoesOn) {
             (0..run.count as usize).for_each(|offset| refuse(offset, Refusal::Late));
@@ -195,6 +207,7 @@ impl Sessions {
             *session = Session { start: REMOVED, ..Session::default() };
             let removed = |(id, s): (&RaftId, &Session)| (s.start == REMOVED).then_some(*id);
             let all: Vec<RaftId> = self.by_origin.iter().filter_map(removed).collect();
+            // The ids ascend, so this forgets the removed members with the lowest raft ids.
             for oldest in all.iter().rev().skip(MAX_REMOVED) {
                 self.by_origin.remove(oldest);
             }
@@ -215,6 +228,7 @@ impl Sessions {
             start: s.start,
             token: s.token,
             settled: s.settled,
+            // Each range is stored as its first number and its length.
             applied: s.applied.iter().flat_map(|r| [r.start, r.end - r.start]).collect(),
         };
 
@@ -227,6 +241,7 @@ impl Sessions {
             time: self.time,
             program: self.program,
             keyed: self.keyed,
+            // The index plus one, so that 0 can mean unknown.
             commands: self.last_command.map_or(0, |index| index + 1),
         }
     }
@@ -242,6 +257,7 @@ impl Sessions {
             let mut applied: Vec<Range<u64>> = Vec::with_capacity(s.applied.len() / 2);
             for pair in s.applied.chunks(2) {
                 let &[start, count] = pair else { return Err(damaged()) };
+                // A range must not be empty, begin below `settled`, or touch the range before it.
                 let after = applied.last().map_or(s.settled, |before| before.end + 1);
                 let end = start.checked_add(count).filter(|end| start >= after && *end > start);
                 applied.push(start..end.filter(|end| *end < u64::MAX).ok_or_else(damaged)?);
@@ -354,8 +370,8 @@ impl Session {
         Ok(())
     }
 
-    /// If there are more than [`MAX_GAPS`] gaps, moves `settled` past the oldest one. A command
-    /// from that gap is then refused as `Late`.
+    /// If there are more than [`MAX_GAPS`] ranges, forgets the oldest one, and moves `settled` to
+    /// its end. A command from the gap before that range is then refused as `Late`.
     fn bound(&mut self) {
         if self.applied.len() > MAX_GAPS {
             self.settled = self.applied.remove(0).end;

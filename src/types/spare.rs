@@ -1,5 +1,5 @@
-//! Keeps an emptied `Vec` for its next use, because a lone write would otherwise allocate each of
-//! its lists anew.
+//! Keeps an emptied `Vec` for its next use. A command that is proposed alone passes through several
+//! short lists, and each of them would otherwise be allocated anew for it.
 
 /// A `Vec` with capacity for more items is freed, so that a burst holds no memory afterwards.
 const MAX_KEPT: usize = 64;

@@ -1,4 +1,7 @@
 //! A cheap identity of the running executable. Copies of one file have the same identity.
+//!
+//! A program may change without a new `Config::program_version`. This identity lets a node notice
+//! that its build is not the one that ran before. The schema of a typed state can include it, too.
 
 use std::fs::File;
 use std::hash::{BuildHasher as _, RandomState};
@@ -14,6 +17,8 @@ const BLOCK_BYTES: u64 = 8 << 10;
 
 /// If the executable cannot be read, the identity is random. This node then counts as a program of
 /// its own, and is never taken for a replica that differs.
+///
+/// The identity is computed once in a process.
 pub(crate) fn identity() -> u64 {
     static IDENTITY: LazyLock<u64> =
         LazyLock::new(|| open().and_then(hash).unwrap_or_else(|_| RandomState::new().hash_one(0)));

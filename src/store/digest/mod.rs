@@ -5,6 +5,11 @@
 //! not take each other's digests for a difference.
 //!
 //! The digests of commands are an exception: snapshots hold them, with [`CommandHasher::id`].
+//!
+//! A *digest* is a short hash. The apply task gets a `DigestView` from the Store for a comparison
+//! of whole states, and reads `ReplyDigests` after each batch. This file also has `Internals`,
+//! through which the library's own Stores (the typed state, SQLite and redb) offer more than
+//! `Store` does.
 
 pub(crate) mod executable;
 
@@ -207,6 +212,7 @@ impl fmt::Debug for StateHasher<'_> {
     }
 }
 
+/// The first 8 bytes of the SHA-256, as a number.
 pub(crate) fn first_word(hasher: Sha256) -> u64 {
     u64::from_le_bytes(hasher.finalize().first_chunk().copied().unwrap_or_default())
 }
@@ -226,14 +232,15 @@ pub trait Internals {
     /// log and the health. None if there are none.
     fn dropped_fields(&self) -> Option<String>;
 
-    /// The deadline of the current state. The apply task asks at the start, and after each batch
-    /// and restore.
+    /// The time at which the current state wants to be woken (R38). The apply task asks at the
+    /// start, and after each batch and restore.
     ///
     /// # Errors
     /// An error or a panic stops the node.
     fn next_wake(&self) -> Result<Option<SystemTime>, Error>;
 
-    /// The wakes and the repeats in the last batch.
+    /// The wakes in the last batch, and its commands that were answered from their idempotency
+    /// keys.
     fn journal(&self) -> &Journal;
 
     /// Whether `capture` and `digest` would now compute for long before they return (R41).
@@ -241,7 +248,7 @@ pub trait Internals {
         false
     }
 
-    /// What it needs from its node. The result never changes.
+    /// What the Store needs from its node. The result never changes.
     fn demands(&self) -> Demands {
         Demands::default()
     }
@@ -249,7 +256,7 @@ pub trait Internals {
     /// Passes `Config::disk_reserve`, at the start.
     fn set_reserve(&self, _bytes: u64) {}
 
-    /// Whether every earlier program of this database has taken commands with keys, too.
+    /// Whether every earlier program that has used this database supported idempotency keys, too.
     fn always_took_keys(&self) -> bool {
         false
     }
@@ -321,6 +328,7 @@ impl ReplyDigests {
     /// As [`Self::add`] for each reply of a Store that works with bytes, with fewer instructions.
     pub(crate) fn add_bytes(&mut self, batch: &[Command<'_>], mut replies: &[Result<Vec<u8>>]) {
         for entry in batch.chunk_by(|a, b| a.context.index == b.context.index) {
+            // After a fatal error there are fewer replies than commands, and the loop ends early.
             let own = replies.split_off(..entry.len().min(replies.len())).unwrap_or_default();
             let (Some(first), false) = (entry.first(), own.is_empty()) else { return };
 

@@ -1,4 +1,14 @@
 //! [`Mark`]: how far the state in a database is, and which data directory it belongs to.
+//!
+//! `Durable` and the shared database of groups keep a `Marks`, which computes the mark that the
+//! database stores with each change. A mark is *whole* if the state ends with an entry. It is
+//! *partial* if the state also holds the first commands of the next entry, because that entry was
+//! applied one command at a time (R35).
+//!
+//! A mark has no field for the number of those commands, so the number is XORed into the directory
+//! id. For example, after 2 commands of entry 41, a mark has the index `40 | PARTIAL` and the id
+//! `directory ^ 2`. XOR with the real id gives 2 again. With the random id of another directory,
+//! the result is almost certainly too large for a count, and the mark is refused.
 
 use super::partly_applied;
 use crate::base::zoo::{self, Bug};
@@ -44,7 +54,8 @@ impl Mark {
         Self { directory: Incarnation::from_u128(directory), index }
     }
 
-    /// The mark of the state between two commands of the batch that ends with this whole mark.
+    /// The mark of the state after the command `last`, and before the command `next`. `self` only
+    /// supplies the directory id, so it must be a whole mark.
     pub(crate) fn between(self, last: &Context, next: &Context) -> Self {
         if last.index == next.index {
             Self::new(self.directory, last.index.saturating_sub(1), last.offset)
@@ -101,7 +112,8 @@ pub(crate) struct Marks {
 impl Marks {
     pub(crate) fn new(found: Option<Mark>) -> Self {
         let applied = found.map_or(0, Mark::index);
-        // The number of commands is known only with the directory, in `belongs_to`.
+        // The number of commands can be decoded only with the directory id, in `belongs_to`. Until
+        // then, 1 stands for any number above 0.
         let commands = found.is_some_and(Mark::is_partial).into();
         Self { found, directory: Incarnation::from_u128(0), applied, commands }
     }
@@ -127,6 +139,8 @@ impl Marks {
 
     /// The mark of the state once this batch is applied.
     pub(crate) fn after(&self, batch: &[Command<'_>]) -> Result<Mark> {
+        // The batch must begin after the commands that the state holds. `position` counts from 1,
+        // and is 0 unless the entry is split or partly skipped.
         if self.commands > 0 && batch.first().is_some_and(|first| first.position <= self.commands) {
             let reason = "the database holds a part of this entry, which only an unwrapped Durable \
                 can resume: pass it to Raft::new directly";
@@ -138,14 +152,16 @@ impl Marks {
                 (last.context.index.saturating_sub(1), last.position)
             }
             Some(last) => (last.context.index, 0),
-            // The rest of a resumed entry is skipped.
+            // An empty batch completes a partly applied entry, whose other commands are all
+            // skipped. Otherwise it changes nothing.
             None => (self.applied + u64::from(self.commands > 0), 0),
         };
         Ok(Mark::new(self.directory, applied, commands))
     }
 
-    /// Refuses to count the log up to `index` as applied if that passes a partly applied entry. An
-    /// entry of protocol version 2 or less is skipped whole, without a call of the Store (R35).
+    /// Checks that the log up to `index` may count as applied. It may not if that includes a partly
+    /// applied entry. This happens if an entry of protocol version 2 or less is skipped: it is
+    /// skipped whole, without a call of the Store (R35).
     pub(super) fn check_reaches(&self, index: Index) -> Result<()> {
         if self.commands > 0 && index > self.applied {
             return Err(skipped_whole(self.applied + 1));
@@ -158,7 +174,8 @@ impl Marks {
         Mark::new(self.directory, snapshot.index(), 0)
     }
 
-    /// The mark of the present state, which no entry up to `index` changes.
+    /// The mark of the present state, moved forward to `index`. The caller ensures that no entry up
+    /// to `index` changes the state any more.
     pub(crate) fn through(&self, index: Index) -> Mark {
         Mark::new(self.directory, index, self.commands)
     }
@@ -169,7 +186,8 @@ impl Marks {
         self.commands = mark.commands(self.directory).unwrap_or(0);
     }
 
-    /// Refuses a query while the state is that of no index, because it holds a part of an entry (R35).
+    /// Refuses a query while the state holds a part of an entry, because it is then not the state
+    /// at any log index (R35). The error is retryable.
     pub(crate) fn check_readable(&self) -> Result<()> {
         if self.commands > 0 { Err(partly_applied()) } else { Ok(()) }
     }

@@ -27,6 +27,8 @@ use crate::types::{Incarnation, Index};
 pub use mark::Mark;
 pub(crate) use mark::Marks;
 
+/// The remedy for a failure in the middle of an entry that `Config::skip_apply` can only skip
+/// whole.
 const NO_SKIP: &str = "Fix the Store and restart. Do not skip this entry: with its protocol version \
     it is skipped whole, and its first commands are committed";
 
@@ -241,6 +243,7 @@ impl<D: DurableStore> Durable<D> {
         result
     }
 
+    /// Applies the batch in one call of the database. A failure is returned as the last reply.
     fn commit(&mut self, batch: &[Command<'_>], mark: Mark) -> Vec<Result<Vec<u8>>> {
         match self.change(|store| store.apply(batch, mark)) {
             Ok(answers) => {
@@ -261,6 +264,7 @@ impl<D: DurableStore> Durable<D> {
         batch: &[Command<'_>],
     ) -> Vec<Result<Vec<u8>>> {
         let committed = std::mem::take(&mut lack.committed);
+        // The database has committed a part of the batch with a mark of its own, so read that mark.
         if !committed.is_empty() {
             match self.change(|store| store.mark()) {
                 Ok(Some(mark)) => self.marks.on_written(mark),
@@ -269,6 +273,7 @@ impl<D: DurableStore> Durable<D> {
             }
         }
 
+        // If the batch has only one command, that must be the command which did not fit.
         if let [lone] = batch {
             lack.position.get_or_insert(lone.context.offset);
         }

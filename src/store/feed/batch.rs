@@ -1,4 +1,8 @@
 //! Changes on their way to a client, or to a node without a replica.
+//!
+//! A *change* is a command or a wake that a Store has applied. A `Client`, and the handle of a
+//! group, pass their `Source` to `follow`, which polls it for one batch after the other. This file
+//! also converts changes to and from their form on the wire.
 
 use std::collections::VecDeque;
 

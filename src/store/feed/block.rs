@@ -1,5 +1,9 @@
 //! Consecutive changes of one entry, as the buffer holds them: in one piece of memory, so that a
 //! node which keeps its changes allocates nothing for each command.
+//!
+//! A *change* is an applied command, or a *wake*: the call of a typed state at its deadline. `Feed`
+//! builds the blocks, and its subscribers copy changes out of them. The *number* of a change is its
+//! place in the block, from 0. A *position* is a `Cursor`.
 
 use super::{Change, Record};
 use crate::store::Context;
@@ -41,7 +45,8 @@ pub(super) struct Block {
 struct Item {
     /// The offset in the token of the change.
     offset: u32,
-    /// Where its command, its key and its answer end in the bytes. No key is empty.
+    /// Where its command, its key and its answer end in the bytes. A real key is never empty, so an
+    /// empty range means that there is no key.
     ends: [usize; 3],
     is_wake: bool,
     is_rejected: bool,
@@ -80,7 +85,9 @@ impl Block {
         self.bytes.len() + self.items.len() * OVERHEAD
     }
 
-    /// How many of its changes lie before a position that is below its end.
+    /// How many changes of the block lie before `position`, which must be below the end of the
+    /// block. That is also the number of the next change. The last change never counts, because its
+    /// position is `end`, which can be above its token.
     pub(super) fn count_before(&self, position: Cursor) -> usize {
         let is_before = |item: &Item| Cursor::after(self.context_of(item).token()) <= position;
         self.items.partition_point(is_before).min(self.items.len() - 1)
@@ -100,6 +107,7 @@ impl Block {
     pub(super) fn record(&self, at: usize) -> Option<Record> {
         let item = self.items.get(at)?;
         let &Item { ends: [command_end, key_end, answer_end], is_wake, .. } = item;
+        // The command begins where the answer of the previous change ends.
         let begin = at.checked_sub(1).map_or(0, |previous| self.items[previous].ends[2]);
         let answer = &self.bytes[key_end..answer_end];
 

@@ -1,4 +1,9 @@
-//! Keeps the feeds of all groups of a node within the size of one.
+//! Limits the memory of the change feeds of a node with many groups.
+//!
+//! Each group has a `Feed`, which buffers its recent changes up to `MAX_BYTES`. With thousands of
+//! groups that would be too much, so the hosted groups also share one `Budget` of the same size.
+//! `Feed::push` charges each batch to the budget, which evicts the oldest batches of any group. The
+//! feed of group 0 creates the budget, and is not charged.
 //!
 //! Invariant: the lock of the budget and that of a buffer are never held together.
 
@@ -33,7 +38,7 @@ pub(super) struct Share {
 }
 
 impl Feed {
-    /// The feed of a hosted group on the node whose group 0 has this one.
+    /// Creates the feed of a hosted group. `self` is the feed of group 0 on the same node.
     pub(crate) fn for_group(&self) -> Arc<Self> {
         let budget = self.share.budget().clone().into();
         Arc::new_cyclic(|own| Self {

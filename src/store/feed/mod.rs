@@ -2,6 +2,11 @@
 //!
 //! Recent changes are buffered in memory once the feed is enabled. Invariant: a subscriber receives
 //! every change in order, or a [`Missed`] error with the last index that it may lack.
+//!
+//! A *change* is an applied command, or a *wake*: the call of a typed state at its deadline. A
+//! *position* is a `Cursor`, which lies between two changes. `IdempotentStore` calls `push` after
+//! each batch, and each subscriber reads the buffer at its own position. A *recovery* recreates a
+//! cluster from one member, so it can lose entries and use their indices again under a later term.
 
 #[cfg(any(feature = "client", feature = "groups"))]
 pub(crate) mod batch;
@@ -125,6 +130,7 @@ impl Feed {
         let (Some(first), Some(last)) = (batch.first(), batch.last()) else { return };
         let indices = first.context.index..=last.context.index;
         let wakes = journal.wakes.iter().filter(|(context, _)| indices.contains(&context.index));
+        // A no-op is no change, and neither is a command that was skipped or answered from its key.
         let applied = batch.iter().zip(answers).enumerate().filter(|(at, (command, _))| {
             !command.is_no_op
                 && left_out.binary_search(at).is_err()
@@ -141,6 +147,7 @@ impl Feed {
             // Nothing is kept. The position still moves, so that a later subscriber learns of the
             // gap.
             let command = applied.next_back().map(|(command, _)| command.context.token());
+            // The later of the last command and the last wake. `None` is less than any token.
             let last = command.max(wakes.map(|(context, _)| context.token()).max());
             buffer.begin = last.map_or(buffer.begin, |last| Cursor::after(last).end_of_entry());
             return;
@@ -183,7 +190,8 @@ impl Feed {
         self.wake();
     }
 
-    /// Keeps the changes from the subscribers, or lets them go on.
+    /// Withholds the changes from the subscribers while the replica is isolated, or releases them.
+    /// They are buffered either way.
     pub(crate) fn hold(&self, is_held: bool) {
         let was_held = std::mem::replace(&mut lock(&self.buffer).is_held, is_held);
         if was_held != is_held {
@@ -261,7 +269,8 @@ impl Buffer {
     }
 
     fn insert(&mut self, block: Block) {
-        // The buffer begins after an entry that an earlier run has applied in part.
+        // If an earlier run has applied a part of an entry, the buffer begins after that entry, and
+        // the rest of its changes are ignored.
         if block.end <= self.begin {
             return;
         }
@@ -279,7 +288,7 @@ impl Buffer {
         self.begin = oldest.end;
     }
 
-    /// As [`Buffer::first_after`], for a subscriber.
+    /// As [`Buffer::first_after`], but returns no change while the changes are withheld.
     fn next_after(&self, after: Cursor) -> Result<Option<Place>, Missed> {
         self.first_after(after).map(|first| first.filter(|_| !self.is_held))
     }
@@ -303,8 +312,8 @@ impl Buffer {
         if [Some(previous), next].into_iter().flatten().any(|p| p.conflicts_with(after)) {
             return Err(Missed { through: after.index() });
         }
-        // A position with a term comes from a change. If a later one is here and that change is not,
-        // a recovery has lost it.
+        // A position with a term comes from a change, so its entry had one. If the buffer has a
+        // later change and none of that entry, a recovery has lost the entry.
         if after.has_term() && previous.index() < after.index() && next.is_some() {
             return Err(Missed { through: after.index() });
         }
@@ -315,6 +324,7 @@ impl Buffer {
 /// A block, and the number of a change in it.
 type Place = (Arc<Block>, usize);
 
+/// The state of one subscriber.
 struct Reader {
     feed: Arc<Feed>,
     notify: Option<watch::Receiver<()>>,
@@ -348,6 +358,8 @@ impl Reader {
             }
 
             if self.next.is_none() {
+                // Wait for the next change. Either `?` ends the stream, because the node has
+                // stopped.
                 let notify = self.notify.as_mut()?;
                 notify.changed().await.ok()?;
             }

@@ -3,6 +3,17 @@
 //! The keys are in three queues (see `generated`), in the order of their arrival. Each record has a
 //! number, and `by_key` maps a key to that number.
 //!
+//! `IdempotentStore` calls `classify` for each command with a key, and `record_reply` once the
+//! Store has applied a new one. Terms:
+//! - The *check* of a key is a hash of the bytes of its first command. It detects a key that is
+//!   used again for another command. A *digest* does the same for typed commands, by value (see
+//!   `values`).
+//! - The *horizon* is the log index up to which keys of clients may have been evicted. A command
+//!   that may have been applied there is refused, because its key would no longer be found (see
+//!   `horizon`).
+//! - A *chain* is commands of a client that must be applied in order, and whose keys show that
+//!   order.
+//!
 //! Invariant: what it evicts depends only on the log, so every replica caches the same keys.
 
 use std::collections::hash_map::Entry;
@@ -35,6 +46,7 @@ pub(super) const V3: u32 = 3;
 /// From this protocol version on, a Store that ignores the bytes of a retry does not hash them. Its
 /// keys have [`ANY_COMMAND`] as their check, also for a later Store that would compare the bytes.
 const V4: u32 = 4;
+/// The check of a key whose retries may have any bytes.
 const ANY_COMMAND: u64 = 0;
 /// Longer keys are stored as hashes, and only longer replies are evicted. [`MAX_KEYS`] of this size
 /// take 61 MiB. Documented in docs/guarantees.md.
@@ -53,6 +65,7 @@ pub(super) type NewKeys = [Vec<(u64, usize)>; QUEUES];
 pub(super) struct Queue {
     pub(super) first: u64,
     pub(super) kept: VecDeque<Kept>,
+    /// Total size of the keys.
     pub(super) key_bytes: u64,
     /// Total size of the cached replies.
     pub(super) bytes: u64,
@@ -63,6 +76,7 @@ pub(super) struct Queue {
 }
 
 impl Queue {
+    /// Adds a reply of this size to the totals.
     fn hold(&mut self, size: u64) {
         self.bytes += size;
         self.large_bytes += large(size);
@@ -115,6 +129,8 @@ impl Queue {
     }
 
     /// Evicts the oldest replies, but never that of `newest`, until the size limit is met.
+    ///
+    /// With `keeps_small`, replies of up to `SMALL_BYTES` neither count nor are evicted.
     fn evict_replies(&mut self, newest: u64, keeps_small: bool) {
         self.dropped = self.dropped.max(self.first);
         let counted = |all: &Self| if keeps_small { all.large_bytes } else { all.bytes };
@@ -163,8 +179,9 @@ impl IdempotencyCache {
     pub(super) fn restored(records: Vec<pb::Kept>, ignores_payload: bool) -> Self {
         let mut cache = Self::new(ignores_payload);
 
-        // The last record without a key has the horizon and the index of each key. The one before
-        // it has the digests.
+        // `records` explains the layout: the last record without a key has the horizon and the
+        // index of each key. If there is another record without a key before it, that one has the
+        // digests.
         let last = records.iter().rfind(|kept| is_horizon(kept)).cloned().unwrap_or_default();
         cache.horizon = Horizon { long: last.check, short: last.time };
         let indices =
@@ -173,6 +190,7 @@ impl IdempotencyCache {
         let digests = records.iter().rev().filter(|kept| is_horizon(kept)).nth(1).cloned();
 
         for kept in records.into_iter().filter(|kept| !is_horizon(kept)) {
+            // A snapshot without indices has only keys of the program's queue, with the index 0.
             let index = indices.next().unwrap_or(0);
             let queue = queue_of(index);
             cache.push(queue, Kept::decode(kept, index - FIRST[queue]));
@@ -217,8 +235,12 @@ impl IdempotencyCache {
         part
     }
 
-    /// The records for a snapshot. `pb::Kept` is public and can get no field, so the horizon and the
-    /// indices follow in a record without a key, unless all are 0 and no digests precede it.
+    /// The records for a snapshot: first one for each key, queue after queue. `pb::Kept` is public
+    /// and can get no new field, so up to two records with an empty key follow:
+    /// - The digests of typed commands, if there are any.
+    /// - The horizon, in the fields `check` (long) and `time` (short). Its reply has 8 bytes for
+    ///   each key: the index of the key, with its queue in the highest bits. This record is left
+    ///   out if all of those values are 0 and there are no digests.
     pub(super) fn records(&self) -> impl Iterator<Item = pb::Kept> + use<> {
         // The highest bits of an index name the queue, like those of a number.
         let queues = self.queues.iter().zip(FIRST);
@@ -310,7 +332,8 @@ impl IdempotencyCache {
         let ignores_payload = self.ignores_payload;
         let check =
             if ignores_payload && protocol >= V4 { ANY_COMMAND } else { fingerprint(command.data) };
-        // A command of a chain is early if the key of its predecessor is unknown (R65).
+        // A command of a chain is early if the key of its predecessor is unknown. It is refused
+        // like a command whose key may be forgotten, and its own key stays unused (R65).
         let is_early =
             required_key(command).is_some_and(|key| !self.by_key.contains_key(&Blob::new(&key)));
 
@@ -353,6 +376,7 @@ impl IdempotencyCache {
             return Source::Cached(Err(Error::rejected(KEY_REUSED)));
         }
 
+        // If the first command with the key is in this batch, its reply does not exist yet.
         let new_in_batch = &new_in_batch[queue_of(number)];
         match new_in_batch.binary_search_by_key(&number, |(number, _)| *number) {
             Ok(at) => Source::SameBatch(new_in_batch[at].1),

@@ -1,4 +1,8 @@
 //! The idempotency keys of a snapshot, on their way into the snapshots of other groups.
+//!
+//! `groups::from_value` uses this when it makes groups from the state in a backup. It reads the
+//! keys, and writes the chosen ones in front of each new state, so that a retry is still recognised
+//! there.
 
 use std::io::{self, Read, Write};
 
@@ -26,6 +30,7 @@ impl Carried {
                 kept.answer = None;
             }
         }
+        // This cache never classifies a command, so `ignores_payload` has no effect.
         Ok((Self(IdempotencyCache::restored(records, true)), state))
     }
 

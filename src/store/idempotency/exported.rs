@@ -1,4 +1,8 @@
 //! The idempotency keys of a state in memory, on their way into a database.
+//!
+//! A database keeps its keys itself. So when a backup is converted for one
+//! (`state::typed::database::convert`), the keys must be taken out of the front of the snapshot.
+//! The *horizon* is the log index up to which keys may have been forgotten.
 
 use super::cache::{IdempotencyCache, SMALL_BYTES, hashed};
 use super::horizon::Horizon;
@@ -15,8 +19,9 @@ pub(crate) struct Exported {
     pub(crate) key: Vec<u8>,
     /// The agreed time, in milliseconds since 1970.
     pub(crate) time: u64,
+    /// The hash of the bytes of the command, or 0 if a retry may have any bytes.
     pub(crate) fingerprint: u64,
-    /// Its `key_index`.
+    /// The log index of the command if it came from a client, otherwise 0 (`horizon::key_index`).
     pub(crate) index: Index,
     /// The reply, or the reason of a rejection. None if it is evicted.
     pub(crate) outcome: Option<Result<Vec<u8>, String>>,
@@ -28,8 +33,9 @@ pub(crate) fn read(snapshot: &mut Snapshot) -> Result<(Vec<Exported>, Horizon)> 
     snapshot.exclude_prefix(bytes);
     let cache = IdempotencyCache::restored(records, true);
 
-    // A converted backup has one queue and one horizon, as its protocol version requires. With the
-    // generated keys in front, they evict no others (R65).
+    // A converted backup has one queue and one horizon, as its protocol version requires. The
+    // oldest keys are evicted first. Reversing the queues puts the keys that clients have generated
+    // in front, so they go before the keys of the program (R65).
     let all = cache.queues.iter().rev().flat_map(|queue| &queue.kept);
     let horizon = Horizon { long: cache.horizon.long.max(cache.horizon.short), short: 0 };
     Ok((all.map(export).collect(), horizon))

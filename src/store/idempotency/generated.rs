@@ -4,6 +4,10 @@
 //! keys never evict those of the program, and each queue expires in order. Each key has a number,
 //! whose highest two bits name its queue.
 //!
+//! The queues are for the keys of the program, for generated keys, and for generated keys that the
+//! client has marked as *short-lived*. `types::generated_key` defines the form of such keys, and
+//! the *chains* that order commands. The cache in memory and the databases both use these rules.
+//!
 //! Invariant: one index covers all queues, so a retry finds its key under any protocol version.
 
 use std::time::Duration;
@@ -35,14 +39,16 @@ pub(crate) fn new_key() -> crate::error::Result<[u8; generated_key::LENGTH]> {
     Ok(generated_key::key_at(crate::base::system::wall_clock().as_millis() as u32, random))
 }
 
-/// The key that must be known before this command is applied. Without it, the command is refused
-/// like one whose key may be forgotten, and its own key stays unused.
+/// For a command of a chain, the key of its predecessor, which must be known before this command is
+/// applied. If it is unknown, the command is refused like one whose key may be forgotten, and its
+/// own key stays unused.
 pub(crate) fn required_key(command: &Command<'_>) -> Option<Vec<u8>> {
     let key = command.key.filter(|_| command.context.protocol >= GENERATED_KEYS)?;
     generated_key::previous(key, command.since)
 }
 
-/// Whether this command has a short-lived key. In older entries, all of `since` is an index.
+/// Whether this command has a short-lived key, which the highest bit of `since` marks. In entries
+/// before `SHORT_KEYS`, that bit is no mark.
 pub(crate) fn has_short_key(command: &Command<'_>) -> bool {
     command.context.protocol >= SHORT_KEYS
         && command.key.is_some_and(|key| generated_key::is_short_lived(key, command.since))

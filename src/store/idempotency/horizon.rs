@@ -4,6 +4,10 @@
 //! attempt was applied, that was above `since`. So while the horizon is not above `since`, an unknown
 //! key proves that no attempt was applied.
 //!
+//! Example: a client sends a command with `since` = 100, which is applied at index 105, but the
+//! reply is lost. Later the key is evicted, which moves the horizon to 105. A retry now has an
+//! unknown key, and 100 is below the horizon, so it is refused instead of being applied twice.
+//!
 //! Invariants:
 //! - The horizon depends only on the log, and snapshots carry it, so all replicas refuse alike.
 //! - Only the keys of commands with `since` move it. No log that release 0.2 reads has one.
@@ -49,6 +53,7 @@ impl Horizon {
             // A converted backup has its short-lived keys among the others.
             return (command.since & !SHORT_LIVED) < long.max(of_this_log(self.short, command));
         }
+        // A `since` of 0 is that of a command which no client has sent. It is never refused.
         (1..long).contains(&command.since)
     }
 }

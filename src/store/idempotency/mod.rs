@@ -4,6 +4,17 @@
 //! caches the same keys. It also passes applied commands to the [`Feed`]. Invariant: whether a
 //! command is a duplicate depends only on the log, not on how entries are batched or on the Store's
 //! replies.
+//!
+//! The apply task calls the wrapper in place of the Store. A batch takes these steps:
+//! 1. `SkippedKeys::screen` marks the retries of commands that an operator has skipped.
+//! 2. For a Store in memory, the cache answers the duplicates. A Store that persists its state gets
+//!    the keys, and must do that itself.
+//! 3. `skipping::apply` passes the other commands to the Store.
+//! 4. The feed gets the commands that were applied.
+//!
+//! A snapshot has the cached keys and replies in a section before the state of the Store. A *typed*
+//! Store is one of the library's own, which implements `Internals`. It is *woken* at its deadlines,
+//! and the leader appends a *no-op* command if no other entry brings that time.
 
 pub(crate) mod cache;
 #[cfg(feature = "groups")]
@@ -77,6 +88,7 @@ pub(crate) struct OldestKey {
 }
 
 impl OldestKey {
+    /// The time of the oldest key, if the queue is so full that the next new key evicts it.
     #[cfg(feature = "groups")]
     pub(crate) fn millis_if_full(&self) -> Option<u64> {
         self.is_full.load(Ordering::Relaxed).then(|| self.millis.load(Ordering::Relaxed))
@@ -129,8 +141,11 @@ pub(crate) fn check_backup<S: Store>(snapshot: &mut Snapshot) -> Result<()> {
     check_snapshot(snapshot, false, S::check_snapshot)
 }
 
+/// Checks the section of keys, and passes the rest to `state`, the check of the Store. A Store that
+/// persists its own state (`is_durable`) cannot take over cached replies.
 fn check_snapshot(snapshot: &mut Snapshot, is_durable: bool, state: SnapshotCheck) -> Result<()> {
     let mut has_answers = false;
+    // A record is a cached reply unless it holds the horizon or a skipped key.
     let found = |kept| has_answers |= !is_horizon(&kept) && SkippedKey::decode(&kept).is_none();
     let bytes = snapshot.read_here(|body| scan(body, found))?;
     if is_durable && has_answers {
@@ -187,7 +202,8 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
 
     /// Applies commands to the user's Store, and records the digests of its replies.
     async fn apply_to_store(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
-        // Other replicas wake their state at a no-op, and this Store would take it for a command.
+        // A no-op wakes a typed state. A Store that is not typed would take it for a command, and
+        // differ from the replicas that are woken, so the node stops instead.
         let mut no_ops = batch.iter().filter(|c| c.is_no_op && !c.handling.is_withheld());
         if let Some(no_op) = self.store.internals().is_none().then(|| no_ops.next()).flatten() {
             let index = no_op.context.index;
@@ -196,6 +212,8 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
         }
 
         let mut replies = skipping::apply(&mut *self.store, batch).await;
+        // If an earlier attempt at this entry ran out of disk space, put back the replies that it
+        // gave.
         self.early_replies.exchange(batch, &mut replies);
         match (&mut self.digests, self.store.internals()) {
             (None, _) => {}
@@ -295,11 +313,14 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
 
         // The feed leaves out the commands that the Store does not see.
         let is_skipped = |c: &Command<'_>| c.handling.is_withheld();
+        // `repeated` holds the positions of the skipped commands, and later those of the
+        // duplicates.
         let mut repeated: Vec<usize> =
             (0..batch.len()).filter(|at| is_skipped(&batch[*at])).collect();
 
         // The cache serves a Store in memory. One that persists its state keeps the keys itself.
         let keyed = batch.iter().find(|c| c.key.is_some());
+        // `applied` is None for a Store in memory. It is called only if the batch has a key.
         let replies = match (keyed, keyed.and_then(|_| self.store.applied())) {
             (None, _) => self.apply_to_store(batch).await,
             (Some(_), None) => self.apply_keyed(batch, &mut repeated).await,

@@ -1,5 +1,5 @@
-//! A remembered key with its reply. Each command of a `Client` has one, so it allocates nothing if
-//! both are short.
+//! The record of the idempotency cache: a remembered key with its reply. Each command of a `Client`
+//! adds such a record, so a record allocates nothing if key and reply are short.
 
 use std::hash::{Hash, Hasher};
 use std::num::NonZeroU32;
@@ -11,12 +11,14 @@ use bytes::Bytes;
 use crate::base::pb::{self, kept::Answer};
 use crate::types::Index;
 
-/// With this many bytes, a [`Blob`] is as large as one that is shared.
+/// The most bytes that a [`Blob`] stores without an allocation. With its length and the tag, that
+/// variant takes 24 bytes, as the shared one does.
 const INLINE: usize = 22;
 
 /// Bytes that are cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Blob {
+    /// The length, and the bytes followed by zeros.
     Inline(u8, [u8; INLINE]),
     Shared(Arc<[u8]>),
 }
@@ -58,7 +60,7 @@ pub(super) struct Kept {
     pub(super) check: u64,
     /// The digest of a typed command: see [`super::values`].
     pub(super) digest: Option<NonZeroU32>,
-    /// Its `key_index`.
+    /// The log index of the command if it came from a client, otherwise 0 (`horizon::key_index`).
     pub(super) index: Index,
     /// The reply, or the reason of a rejection. None if it is evicted.
     pub(super) answer: Option<Blob>,

@@ -1,6 +1,10 @@
 //! The idempotency section of a snapshot, which precedes the state. `docs/internals/snapshot-format.md`
 //! describes the bytes.
 //!
+//! The section holds the cached idempotency keys and replies, the keys of skipped commands, and the
+//! *horizon*: the log index up to which keys may have been forgotten. `IdempotentStore` writes and
+//! reads it, so the Store sees only its own bytes.
+//!
 //! Invariant: without cached keys and a horizon, a snapshot is exactly what the Store wrote, so every
 //! release can read it. [`EscapeMagic`] handles the one exception.
 

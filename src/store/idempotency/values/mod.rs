@@ -3,6 +3,10 @@
 //! It never decides whether a command is applied, only which answer a duplicate gets. That answer
 //! is in no state, reply digest or change feed, so replicas need not agree on the digests.
 //!
+//! The cache refuses a known key that comes with another command. Comparing bytes does not work for
+//! a typed command, whose encoding may differ between retries. So the cache keeps a *digest* with
+//! each key: a hash of the decoded value.
+//!
 //! Invariants:
 //! - A command is refused only if one program has computed both digests.
 //! - A digest is never the `check` of a key, which a later Store would compare with a hash of bytes.
@@ -35,6 +39,7 @@ impl Comparison {
     /// The digest to store with the key. 32 bits fit into the padding of a [`Kept`].
     pub(super) fn digest(&self, command: &Command<'_>) -> Option<NonZeroU32> {
         let hash = self.hasher?.digest;
+        // A key that a `Client` has generated never comes with another command.
         if command.key.is_some_and(is_generated) {
             return None;
         }
@@ -44,7 +49,8 @@ impl Comparison {
         }
 
         let data = command.data;
-        // The Store decodes a new command again, and reports a panic with its entry.
+        // Both a panic and a command that cannot be compared give no digest. The panic is not lost:
+        // the Store decodes a new command again, and reports the panic with its entry.
         let digest = catch_unwind(move || hash(data)).ok()??;
         NonZeroU32::new((digest ^ (digest >> 32)) as u32)
     }
@@ -65,7 +71,8 @@ impl Comparison {
     }
 }
 
-/// The inverse of [`Comparison::record`]. The result only identifies the digests.
+/// The inverse of [`Comparison::record`]: puts the digests into `keys`. The result has no hasher,
+/// only the id of the program that has computed the digests.
 pub(super) fn restore(record: pb::Kept, keys: &mut VecDeque<Kept>) -> Comparison {
     if let Some(Answer::Reply(bytes)) = &record.answer {
         for (kept, digest) in keys.iter_mut().zip(bytes.as_chunks::<4>().0) {
