@@ -19,6 +19,7 @@ pub(crate) struct Retry {
     /// None: the pause is always `pause`.
     backoff: Option<ExponentialBackoff>,
     pause: Duration,
+    /// No attempt begins later than this after the start. `Duration::MAX` means no limit.
     limit: Duration,
     started: Started,
 }

@@ -1,6 +1,20 @@
 //! Sends the concurrent commands, or the concurrent queries, of one connection together, without a
 //! timer.
 //!
+//! A gRPC call costs much more than one more request inside a call. So each connection has a
+//! `Batcher` for commands, one for queries, and one for the chains of `propose_many`. A *batch* is
+//! one gRPC call with many requests, whose outcomes stream back one by one. The node *confirms* a
+//! batch by sending the headers of that stream.
+//!
+//! A request goes through these steps:
+//! 1. `Batcher::call` sends it alone if no other call is in progress, and otherwise queues it.
+//! 2. The first queued request starts a `Flush` task. That task lets more requests gather, and
+//!    waits until fewer than `MAX_UNCONFIRMED` batches are unconfirmed.
+//! 3. `Batcher::send` sends each batch in a task of its own, which passes the outcomes to the
+//!    callers.
+//!
+//! The module `chain` builds its batches itself, and uses only step 3.
+//!
 //! Invariants:
 //! - A call never waits for the outcome of another one. A lone one is a plain `Propose` or `Query`.
 //! - A call whose caller has given up is not sent.
@@ -26,25 +40,28 @@ use super::wire::{self, cluster_client::ClusterClient, query_outcome};
 use crate::base::lock::lock;
 use crate::mailbox::Answer;
 
-/// While this many batches are on their way to the node, calls wait for the next one.
+/// While this many batches are sent but not confirmed, further calls wait in the queue.
 const MAX_UNCONFIRMED: usize = 4;
-/// A batch counts among those for at most this long, so a longer link carries more of them. A proxy
-/// may also have passed it to a frozen node.
+/// A batch counts towards `MAX_UNCONFIRMED` for at most this long. So a link with a long round trip
+/// can carry more batches, and a batch that a proxy has passed to a frozen node blocks no others.
 const CONFIRMATION: Duration = Duration::from_millis(5);
 /// A batch yields to other callers at most this often before it is sent.
 const MAX_YIELDS: usize = 5;
-/// For this long after a proxy has not routed a batch, calls go alone.
+/// After a node or a proxy has refused the method of a batch, calls are sent alone for this long.
 const PAUSE: Duration = Duration::from_secs(60);
 /// The most bytes of requests in a batch. A larger request is sent alone.
 const MAX_BYTES: usize = 256 << 10;
-/// The same for a chain. It is more, because a caller has only one in flight.
+/// The most bytes of requests in a chain. It is more than for a batch, because a call of
+/// `propose_many` has only one chain in flight.
 pub(super) const MAX_CHAIN_BYTES: usize = 1 << 20;
 /// An upper bound for the bytes of a length and a tag.
 const FRAMING: usize = 16;
-/// How long a stream without callers is left to end. Proxies limit the number of resets.
+/// How long a stream may stay open after all its callers have gone. Dropping it earlier would reset
+/// it, and proxies limit the number of resets.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// None if the request was not sent, and must go alone.
+/// What the caller of a queued request gets. None if the node has not taken the request, so that
+/// the caller must send it alone.
 pub(super) type Outcome = Option<Result<Answer, Status>>;
 
 /// A method that takes many requests. All of them have the same messages on the wire.
@@ -81,6 +98,8 @@ impl Request {
         }
     }
 
+    /// Subtracts the time in the queue from the timeout that the node gets. At least 1 ms remains,
+    /// because the node would replace 0 by its default timeout.
     fn shorten_timeout(&mut self, waited: Duration) {
         let timeout_ms = match self {
             Self::Command(request) => &mut request.timeout_ms,
@@ -90,9 +109,11 @@ impl Request {
     }
 }
 
+/// A request that waits for its batch.
 #[derive(Debug)]
 struct Queued {
     request: Request,
+    /// When the request was queued.
     since: Instant,
     caller: oneshot::Sender<Outcome>,
 }
@@ -119,6 +140,7 @@ impl Batch {
 /// When the [`PAUSE`] of one method ends. All connections of a client share it.
 pub(super) type Pause = Arc<Mutex<Option<Instant>>>;
 
+/// Sends the requests of one method on one connection.
 #[derive(Debug)]
 pub(super) struct Batcher {
     /// The runtime of the connection. A caller's runtime may stop once that caller has its outcome.
@@ -127,10 +149,11 @@ pub(super) struct Batcher {
     pause: Pause,
     channel: ErrorPages<Channel>,
     cluster_id: String,
+    /// The most bytes of encoded requests in one batch.
     max_bytes: usize,
-    /// 0 if the node lacks the method.
+    /// The most requests in one batch. 0 if the node lacks the method.
     max_requests: usize,
-    /// Each call in progress holds a clone.
+    /// Counts the calls in progress: each holds a clone.
     calls: Arc<()>,
     /// A permit for each batch that may be on its way to the node ([`MAX_UNCONFIRMED`]).
     unconfirmed: Arc<Semaphore>,
@@ -166,6 +189,7 @@ impl Batcher {
         })
     }
 
+    /// Whether the node takes batches of this method, and none was refused within the last `PAUSE`.
     pub(super) fn is_supported(&self) -> bool {
         self.max_requests > 0 && lock(&self.pause).is_none_or(|end| end <= Instant::now())
     }
@@ -182,6 +206,7 @@ impl Batcher {
 
     /// Sends a request, in a batch if other calls are in progress.
     pub(super) async fn call(self: &Arc<Self>, request: Request) -> Result<Answer, Status> {
+        // This is read before the next line counts this call as well.
         let is_concurrent = self.is_busy();
         let _in_progress = self.calls.clone();
         if is_concurrent
@@ -213,6 +238,7 @@ impl Batcher {
         }
     }
 
+    /// Queues a request, and starts a `Flush` task unless one is waiting already.
     fn push(self: &Arc<Self>, request: Request) -> oneshot::Receiver<Outcome> {
         let (caller, outcome) = oneshot::channel();
         let since = Instant::now();
@@ -241,7 +267,7 @@ impl Batcher {
         }
     }
 
-    /// Takes a batch from the front of `queue`.
+    /// Takes a batch from the front of `queue`, and drops the requests whose callers have gone.
     fn next_batch(&self, queue: &mut VecDeque<Queued>) -> Batch {
         let now = Instant::now();
         let expected = queue.front().map_or(0, |first| first.request.size()) * queue.len();
@@ -266,11 +292,15 @@ impl Batcher {
         let Batch { requests, mut callers } = batch;
         let this = self.clone();
         self.runtime.spawn(async move {
+            // Only a failure of the whole stream has to be passed on. After a normal end, a caller
+            // without an outcome gets an error because its sender is dropped.
             let Some(Err(status)) = this.exchange(requests, &mut callers, permit).await else {
                 return;
             };
 
-            // A proxy may have chosen a node of an earlier release, or may refuse the method.
+            // A proxy may have chosen a node of an earlier release, or may refuse the method or the
+            // size of the batch. A status without our trailer (`Failure::of`) does not come from
+            // the service.
             let is_unknown_method = status.code() == Code::Unimplemented
                 || (matches!(status.code(), Code::PermissionDenied | Code::OutOfRange)
                     && Failure::of(&status).is_none());
@@ -286,6 +316,8 @@ impl Batcher {
         });
     }
 
+    /// Starts the gRPC call of a batch, and returns once the node has confirmed it. The messages
+    /// for queries serve all three methods, because they have the same bytes on the wire.
     async fn open(&self, requests: Vec<u8>) -> Result<Streaming<wire::QueryBatchResponse>, Status> {
         let cluster_id = self.cluster_id.clone();
         let request = wire::QueryBatchRequest { requests: requests.into(), cluster_id };
@@ -296,7 +328,8 @@ impl Batcher {
         Ok(opened.await?.into_inner())
     }
 
-    /// Passes each outcome to its caller. None if all callers have given up.
+    /// Sends a batch, and passes each outcome to its caller. Returns how the stream has ended, or
+    /// None if all callers have given up before that.
     async fn exchange(
         &self,
         requests: Vec<u8>,
@@ -305,6 +338,7 @@ impl Batcher {
     ) -> Option<Result<(), Status>> {
         let confirmed = async {
             let mut confirmed = pin!(self.open(requests));
+            // The permit is released at the confirmation, or after `CONFIRMATION` at the latest.
             let early = timeout(CONFIRMATION, &mut confirmed).await;
             drop(permit);
             if let Ok(response) = early { response } else { confirmed.await }
@@ -336,7 +370,8 @@ pub(super) async fn outcome(receiver: oneshot::Receiver<Outcome>) -> Outcome {
 /// The callers of a batch. None stands for one that has its outcome.
 type Callers = [Option<oneshot::Sender<Outcome>>];
 
-/// `parts` holds the beginnings of large answers, by position.
+/// Passes one outcome to the caller at its position. A large answer arrives in several parts, and
+/// `parts` holds the bytes that have arrived so far for each position.
 fn deliver(outcome: wire::QueryOutcome, callers: &mut Callers, parts: &mut BTreeMap<u32, Vec<u8>>) {
     let wire::QueryOutcome { position, result } = outcome;
     let Some(caller) = callers.get_mut(position as usize) else { return };
@@ -379,10 +414,12 @@ async fn while_wanted<F: Future>(callers: &mut Callers, future: F) -> Option<F::
 struct Flush(Option<Arc<Batcher>>);
 
 impl Flush {
+    /// Sends the whole queue. The result has no meaning: it only allows the use of `?`.
     async fn run(mut self) -> Option<()> {
         self.0.as_ref()?.gather().await;
         let mut permit = self.0.as_ref()?.unconfirmed.clone().acquire_owned().await.ok()?;
 
+        // From here on, `drop` leaves the batcher alone, and the next request starts a new task.
         let batcher = self.0.take()?;
         let mut queue = lock(&batcher.queue).take()?;
         loop {

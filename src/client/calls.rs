@@ -1,4 +1,12 @@
 //! The commands and queries of a client, from their bytes to the request of each attempt.
+//!
+//! `Client` and the handles of groups call `propose` and `query`. Both build a request for each
+//! *attempt*, which is one try on one node, and leave the retries to `retries::call`.
+//!
+//! Each command carries `since`, a committed index from before its first attempt. The replicas
+//! refuse the command if they may have forgotten a key from after that index (R39). So this file
+//! also keeps the client's index up to date: each response raises it, and a command first asks for
+//! a new one if it is old.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -27,7 +35,8 @@ use crate::transport::grpc::outside::{self, Dialer};
 use crate::types::{Index, NodeId};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
-/// A command waits for at most this long for the index that another one has asked for.
+/// While one command asks a node for an index, the others wait for its result. After this time,
+/// they ask for themselves.
 const MAX_TURN: Duration = Duration::from_secs(1);
 
 impl Calls {
@@ -59,7 +68,7 @@ impl Calls {
         self.group.as_ref().map(|group| group.id)
     }
 
-    /// The same calls, with what is left of the timeout if it started at `began`.
+    /// The same calls, with the part of the timeout that is left of a call that started at `began`.
     pub(super) fn rest(&self, began: Instant) -> Self {
         self.with_timeout(self.timeout.saturating_sub(began.elapsed()))
     }
@@ -70,10 +79,13 @@ impl Calls {
         wire::GroupRequest { group: self.group(), cluster_id, timeout_ms, stale: false }
     }
 
+    /// Streams the changes after this position, from one node after the other.
     pub(super) fn records(&self, after: Cursor) -> batch::Records {
         batch::follow(Follower::new(self.current().into_owned()), after)
     }
 
+    /// Proposes a command with retries. If its group is gone, `look_again` either returns the group
+    /// that has the name now, to which the command goes next, or ends the call with the error.
     pub(super) async fn propose(&self, key: &Key<'_>, command: &Encoded) -> Result<Answer> {
         let began = Instant::now();
         let mut calls = self.current();
@@ -94,11 +106,13 @@ impl Calls {
         }
     }
 
-    /// Whether a command must ask for its `since` first.
+    /// Whether a command must first ask a node for a recent index, which becomes its `since`.
     pub(super) fn needs_index(&self) -> bool {
         match self.group {
+            // `is_recent` is None if no index is known yet. For a group, the command must then ask.
             Some(_) => self.index.is_recent() != Some(true),
-            // A new client gets an index as it connects.
+            // Without a group it need not ask then, because a new client gets an index as it
+            // connects.
             None => self.nodes.index.is_recent() == Some(false),
         }
     }
@@ -115,6 +129,7 @@ impl Calls {
             node.service().read_index(request).await.map_err(|status| node.failure(&status))
         };
 
+        // The command that had the turn before this one may have renewed the index.
         if !self.needs_index() {
             return Ok(self.rest(began));
         }
@@ -128,13 +143,15 @@ impl Calls {
         Ok(self.rest(began))
     }
 
+    /// Builds the request for one attempt. The id of the cluster stays empty: the batcher adds it.
     pub(super) fn command_request(
         &self,
         attempt: &Attempt,
         key: &Key<'_>,
         command: &Encoded,
     ) -> wire::ProposeRequest {
-        // A node that takes no batches does not know packed lists either.
+        // A release that takes no batches cannot read the compact ("packed") encoding of byte lists
+        // either, so it gets the older encoding.
         let reads_packed = attempt.node.commands.is_supported();
         wire::ProposeRequest {
             command: if reads_packed { command.bytes.clone() } else { command.unpacked() },
@@ -147,6 +164,7 @@ impl Calls {
         }
     }
 
+    /// Makes one attempt of a command, without retries.
     pub(super) async fn attempt_command(
         &self,
         attempt: Attempt,
@@ -167,7 +185,8 @@ impl Calls {
         Ok(result?)
     }
 
-    /// Notes what the outcome of a command shows about its group.
+    /// Records the index in the outcome of a command. An outcome from the log, even an error, also
+    /// shows that the group exists, so `confirm` ties the handle to that group.
     pub(super) fn note_outcome(&self, result: &Result<Answer, Failure>) {
         if let Ok(answer) = result {
             self.learn(answer.index);
@@ -190,6 +209,7 @@ impl Calls {
     }
 
     async fn send_query(&self, query: &Bytes, consistency: Consistency) -> Result<Answer> {
+        // On the wire, no index asks for a linearizable query, and the index 0 for a stale one.
         let at_least = match consistency {
             Consistency::Linearizable => None,
             Consistency::AtLeast(index) => Some(index),
@@ -237,7 +257,9 @@ impl Calls {
         Ok(result?)
     }
 
-    /// Notes an index that a quorum of the group has just confirmed.
+    /// Records an index that a quorum of the group has just confirmed. For one of many groups, the
+    /// index then counts as recent, and the handle is tied to that group. Without groups, only the
+    /// descriptions of the cluster make the index recent.
     fn learn(&self, index: Index) {
         if self.group.is_some() {
             self.confirm();
@@ -253,8 +275,9 @@ impl Calls {
         self.saw_committed(index);
     }
 
-    /// An index that is committed. Those that the nodes describe are the catalogue's, if they run
-    /// many groups, and say nothing about any other group.
+    /// The highest index that is known to be committed in the log that gets the commands.
+    /// `Nodes::index` cannot serve for a group: if the nodes run many groups, they report the index
+    /// of their catalogue.
     pub(super) fn committed(&self) -> Index {
         match self.group {
             Some(_) => self.index.last(),

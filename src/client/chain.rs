@@ -4,6 +4,16 @@
 //! replicas refuse a command unless that one was applied. So the order does not depend on the
 //! network, on a node, or on which attempts are lost.
 //!
+//! `Calls::propose_many` repeats these steps until each command has a result:
+//! 1. Send the next commands as a chain, in a single attempt, and record their replies in order.
+//! 2. If the chain has stopped at a command, send that command alone, with the ordinary retries.
+//!
+//! A command that was sent in a chain and has no result yet is a *link*. A link is *in doubt* if
+//! one of its attempts may have been applied. Suppose that A, B and C are sent, and the connection
+//! breaks after the reply to A. B and C remain as links in doubt. B is retried alone under its key,
+//! and then C. If B is instead *refused for good*, so that no attempt of it can be applied, its
+//! error is its result, and C begins anew with another key.
+//!
 //! Invariants:
 //! - A chain begins only when every earlier command has a known outcome.
 //! - A command keeps its key for all attempts, because a proxy may repeat a request unnoticed.
@@ -32,7 +42,7 @@ use crate::store::idempotency::generated::new_key;
 use crate::types::Index;
 use crate::types::generated_key::chained;
 
-/// Fewer commands are sent alone.
+/// The fewest commands in a chain. A single command is sent alone.
 const SHORTEST: usize = 2;
 /// The most commands in the first chain, while the speed of the link and the Store is unknown.
 const FIRST_WINDOW: usize = 64;
@@ -40,16 +50,19 @@ const FIRST_WINDOW: usize = 64;
 /// A command that was sent in a chain, and has no outcome yet.
 struct Link {
     key: Key<'static>,
+    /// Set once an attempt of the command may have been applied.
     doubt: Option<Doubt>,
 }
 
-/// One call of `propose_many`.
+/// The state of one call of `propose_many`.
 struct Progress {
+    /// The results of the first commands, in order. Its length is the position of the next command.
     replies: Replies,
-    /// The commands after those with a reply, as far as they were sent.
+    /// The commands that follow those in `replies`, as far as they were sent in a chain.
     links: VecDeque<Link>,
-    /// The most commands in the next chain. It follows what gets through, because the rest of a
-    /// broken chain is sent in vain. 0 if the cluster takes no chains.
+    /// The most commands in the next chain: twice as many as the last chain has finished. The
+    /// commands after a break in a chain are sent in vain, so chains stay short while they break. 0
+    /// once a node has refused the method, after which every command is sent alone.
     window: usize,
 }
 
@@ -67,7 +80,8 @@ impl Calls {
             if progress.is_shed() {
                 break;
             }
-            // Commands in doubt stay with the group that may have applied them.
+            // The handle may have switched to a newer group of the same name. Links must stay with
+            // the group that may have applied them, so the switch is followed only without links.
             if progress.links.is_empty() {
                 calls = self.current();
             }
@@ -87,6 +101,8 @@ impl Calls {
             }
         }
 
+        // The loop may have ended early. Links in doubt then have an unknown outcome, and all other
+        // remaining commands were certainly not applied.
         let unsent = if progress.is_shed() { Error::shed } else { || Error::Dropped };
         let Progress { mut replies, links, .. } = progress;
         let reason = "it was sent together with an earlier command whose outcome is unknown";
@@ -98,8 +114,10 @@ impl Calls {
         replies
     }
 
-    /// Retries a command whose predecessor has its outcome. None if it was never applied, and the
-    /// replicas still refuse its key: the predecessor may have left none.
+    /// Retries the first link alone, under its key, until the timeout.
+    ///
+    /// Returns None if the command was never applied, and the replicas refuse its key. They do so
+    /// if they do not know the key before it in the chain, so the command needs a new key.
     async fn retry_link(&self, link: &Link, command: &Encoded) -> Option<Result<Answer, Failure>> {
         let send = |attempt: Attempt| async move {
             let in_doubt = attempt.in_doubt;
@@ -120,8 +138,8 @@ impl Calls {
 }
 
 impl Progress {
-    /// Whether the leader has shed the last command. The rest is then not sent, because the list
-    /// would get a hole (R69).
+    /// Whether the leader has refused the last command because its Store is overloaded. The rest is
+    /// then not sent, because the list would get a hole (R69).
     fn is_shed(&self) -> bool {
         self.replies.last().is_some_and(|reply| reply.as_ref().is_err_and(Error::is_shed))
     }
@@ -132,13 +150,16 @@ impl Progress {
         self.replies.push(reply);
     }
 
+    /// Sends the next command alone, with retries. A link keeps its key unless that key is refused.
     async fn send_alone(&mut self, calls: &Calls, command: &Encoded) -> Result<Vec<u8>> {
         let began = Instant::now();
         if let Some(link) = self.links.front() {
             let retried = calls.retry_link(link, command).await;
             match retried {
-                // After `NoSuchGroup`, the handle may find that its lookup was stale.
+                // The command was not applied, and is proposed below with a new key. After
+                // `NoSuchGroup`, that call may find a newer group of the same name.
                 None | Some(Err(Failure::Error(Error::NoSuchGroup { .. }))) => self.links.clear(),
+                // The command is refused for good, so the keys of the later links are useless.
                 Some(Err(Failure::Error(error))) if !error.outcome_unknown() => {
                     self.links.clear();
                     return Err(error);
@@ -154,8 +175,11 @@ impl Progress {
         Ok(rest.propose(&Key::generated(&new_key()?), command).await?.data)
     }
 
-    /// Makes one attempt with the first of these commands. None if the next one must go alone.
+    /// Makes one attempt to send a chain from the start of `commands`. Returns None if the next
+    /// command must be sent alone: the chain would be too short, no node is ready in time, or the
+    /// attempt has left a command without a result.
     async fn try_chain(&mut self, calls: &Calls, commands: &[Encoded]) -> Option<()> {
+        // While links remain, only they are sent. New commands wait for a chain of their own.
         let available = if self.links.is_empty() { commands.len() } else { self.links.len() };
         let commands = commands.get(..available.min(self.window))?;
         let time = patience(calls.timeout).min(calls.timeout);
@@ -168,10 +192,12 @@ impl Progress {
             if calls.needs_index() {
                 calls.fetch_index().await?;
             }
+            // With a size of 0, the chain does not wait for the room of large commands.
             retries::choose(calls, Effect::Writes, 0, began + calls.timeout).await
         };
         let (node, _permit) = timeout_at(began + time, ready).await.ok()?.ok()?;
 
+        // The limit is read only now, because a new client learns it as it connects.
         let commands = commands.get(..commands.len().min(calls.nodes.max_chain()))?;
         let before = self.replies.len();
         let result = self.send_chain(&calls.rest(began), &node, commands).await;
@@ -181,12 +207,14 @@ impl Progress {
         result
     }
 
-    /// An index from before each attempt that is in doubt.
+    /// The lowest `since` of the links in doubt, which precedes every attempt that may have been
+    /// applied. None if no link is in doubt.
     fn since(&self) -> Option<Index> {
         self.links.iter().filter_map(|link| link.doubt.as_ref()).map(|doubt| doubt.since).min()
     }
 
-    /// Sends as many commands as fit. Returns the receiver of each outcome, with its permit.
+    /// Sends as many commands as fit into a batch and get a permit, and adds the new ones to
+    /// `links`. Returns the receiver of each outcome, with its permit. None if nothing was sent.
     fn send_links<'a>(
         &mut self,
         calls: &'a Calls,
@@ -222,7 +250,8 @@ impl Progress {
         Some(sent)
     }
 
-    /// Sends a chain, and takes the outcomes of its commands. None if one must be retried.
+    /// Sends a chain, and records the outcomes of its commands. Returns None if nothing was sent,
+    /// or if a command remains without a result.
     async fn send_chain(
         &mut self,
         calls: &Calls,
@@ -235,6 +264,8 @@ impl Progress {
         let attempt = Attempt::new(node, time, since, self.since().is_some());
         let sent = self.send_links(calls, &attempt, commands)?;
 
+        // This future is ready, with the reason, once the node has failed or the deadline has
+        // passed. It is shared, so that it ends the wait of every remaining command.
         let abandoned = supervise(calls, node, size(commands), !attempt.in_doubt, deadline);
         let abandoned = abandoned.map(retries::reason_of).boxed().shared();
 
@@ -247,6 +278,7 @@ impl Progress {
                 received = outcome(receiver) => match received {
                     Some(result) => result.map_err(|status| node.failure(&status)),
                     None => {
+                        // The node or a proxy has refused the method `ProposeChain`.
                         self.window = 0;
                         return None;
                     }
@@ -269,6 +301,7 @@ impl Progress {
                 {
                     self.links.clear();
                     self.finish(Err(error));
+                    // As in `retries::call`, such an error is reported only at the timeout.
                     sleep_until(deadline).await;
                     return Some(());
                 }
@@ -297,7 +330,8 @@ impl Link {
         }
     }
 
-    /// Whether the command was never applied, and a retry would only make its outcome unknown.
+    /// Whether the command was never applied, and so little time is left that a retry would only
+    /// make its outcome unknown.
     fn has_run_out(&self, error: &Error, timeout: Duration, deadline: Instant) -> bool {
         let left = deadline.saturating_duration_since(Instant::now());
         self.doubt.is_none()
@@ -305,9 +339,11 @@ impl Link {
             && retries::is_too_late(timeout, left)
     }
 
-    /// Takes the result of an attempt after which the command is sent again.
+    /// Records an attempt after which the command is sent again. The link is in doubt from now on
+    /// if that attempt was or may have been applied.
     fn note(&mut self, calls: &Calls, node: &Node, since: Index, result: Result<Answer, Failure>) {
         let reason = match result {
+            // The command was applied, but replies are recorded only in order.
             Ok(_) | Err(Failure::Applied(..)) => "an earlier command had no reply".to_owned(),
             Err(Failure::Error(error)) if error.outcome_unknown() => {
                 calls.nodes.leave(node);

@@ -1,5 +1,10 @@
 //! Follows the changes of a cluster from one node after the other.
 //!
+//! `Client::changes` polls a `Follower` for one response at a time. While the stream of a node
+//! works, each response comes from there. Otherwise a *search* asks the other nodes. A node reports
+//! a *gap* (`Missed`) if it no longer has the changes after the client's position. Another node may
+//! still have them, so the search goes on until every member has reported the gap.
+//!
 //! Invariants:
 //! - A new node is asked for what follows the last response that arrived, so each change comes once.
 //! - A gap is reported only if no reachable member has the changes, or if the node that was
@@ -27,7 +32,8 @@ use crate::store::feed::{ChangesError, Missed};
 
 /// A node is left after this many of its intervals without a response.
 const SILENT_INTERVALS: u32 = 3;
-/// The same, as a lower limit in time. Both grow with each failed attempt.
+/// The least time that a node gets for a response, however short its interval is. After n failed
+/// attempts, a node gets n + 1 times as long.
 const MIN_SILENCE: Duration = Duration::from_secs(1);
 /// An address that may be a load balancer is asked this often for each member before a gap is
 /// reported. One that chooses at random then overlooks a member in less than 1 of 2,900 cases.
@@ -39,6 +45,7 @@ const SUSPENSION: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct Follower {
     calls: Calls,
+    /// The stream that has delivered the last response, and its connection.
     open: Option<(Node, Streaming<wire::WatchResponse>)>,
 }
 
@@ -47,7 +54,8 @@ impl Follower {
         Self { calls, open: None }
     }
 
-    /// Receives a response from this node. None if the search must go on.
+    /// Receives a response from this node, on `stream` or else on a new one. Returns None if the
+    /// search must go on, and an error if no other node can help.
     async fn ask(
         &mut self,
         node: Node,
@@ -77,7 +85,8 @@ impl Follower {
                 self.open = Some((node, stream));
                 return Ok(Some(response));
             }
-            // For one of many groups, that node has asked every replica.
+            // If the changes are those of one of many groups, the node has already asked every
+            // replica of the group, so the gap is final.
             Err(Failure::Missed(gap)) if self.calls.group.is_some() => return Err(gap.into()),
             Err(Failure::Retracted(gap, _)) => return Err(gap.into()),
             Err(Failure::Error(end @ (Error::NoSuchGroup { .. } | Error::PermissionDenied(_)))) => {
@@ -110,6 +119,8 @@ impl Follower {
             }
 
             let opened = timeout_at(deadline, self.calls.nodes.open(rank)).await;
+            // `until` is the time at which the search gives up, if this attempt has failed. After a
+            // gap, members that cannot be reached get only a short grace period.
             let until = match opened {
                 Ok(Ok(node)) => match self.ask(node, None, search).await? {
                     Some(response) => return Ok(Some(response)),
@@ -123,6 +134,7 @@ impl Follower {
                 Err(_) => return Ok(None),
             };
 
+            // A gap is no failure, so the next node is asked without a pause after it.
             if search.failures > failures && !pause(search.failures, until).await {
                 return Ok(None);
             }
@@ -145,7 +157,8 @@ impl Follower {
             return Ok(response);
         }
 
-        // The second round is for a search that was suspended.
+        // If the search has ended far too late, this process was suspended, and the nodes have not
+        // had their time. Such a search is repeated once.
         for _ in 0..2 {
             let deadline = Instant::now() + self.calls.timeout;
             if let Some(response) = self.resume(&mut search, deadline).await? {
@@ -156,6 +169,7 @@ impl Follower {
             }
         }
 
+        // A gap is reported in preference to the last failure.
         Err(match (search.missed, search.last) {
             (Some((missed, _)), _) => missed.into(),
             (None, Some(Error::Unknown { reason })) => self.calls.nodes.unreachable(reason).into(),
@@ -171,7 +185,8 @@ impl Source for Follower {
                 Err(ChangesError::Failed(error)) => error,
                 result => return result,
             };
-            // A watcher must not bring its group back.
+            // If the lookup of the group was stale, follow the group that has the name now.
+            // `Find::Get` creates nothing, because a watcher must not bring a deleted group back.
             let found = self.calls.look_again(error, Find::Get, Instant::now()).await?;
             self.calls = found.with_timeout(self.calls.timeout);
         }
@@ -185,7 +200,9 @@ struct Search {
     gaps: BTreeMap<String, usize>,
     /// The last gap, and until when to wait for members that are busy, or whose address is unknown.
     missed: Option<(Missed, Instant)>,
+    /// How many attempts have failed for another reason than a gap.
     failures: u32,
+    /// The error of the last of those attempts.
     last: Option<Error>,
     /// When the last wait for a response was to time out.
     due: Instant,
@@ -197,7 +214,9 @@ impl Search {
         self.last = Some(error);
     }
 
-    /// The number of gaps at an address. None if every node behind it has been asked.
+    /// The rank of an address for `Nodes::open`, which tries lower ranks first: the number of gaps
+    /// that the address has reported. None if it has reported so many that every node behind it
+    /// counts as asked.
     fn rank(&self, addr: &str, members: &[wire::Member]) -> Option<usize> {
         // A member whose address is not known yet may share this one.
         let is_one_node = members.len() <= 1

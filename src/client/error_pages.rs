@@ -1,4 +1,8 @@
 //! Gives the error page of a proxy a gRPC status. tonic would take it for a malformed message.
+//!
+//! A proxy that cannot pass a request on responds with an HTTP error and a page of text.
+//! `ErrorPages` wraps the channel of each `Batcher`, and adds the header `grpc-status` to such a
+//! response.
 
 use std::task::{Context, Poll};
 
@@ -31,7 +35,8 @@ fn with_status<B>(mut response: http::Response<B>) -> http::Response<B> {
         return response;
     }
 
-    // With the first two, a proxy has not passed the request on, because of its method or its size.
+    // With `Unimplemented` and `OutOfRange`, the proxy has refused the request for its method or
+    // its size, so no node has seen it. After any other status, a node may have processed it.
     let code = match status.as_u16() {
         403..=405 | 501 => Code::Unimplemented,
         413 => Code::OutOfRange,

@@ -1,5 +1,8 @@
 //! Converts errors to and from gRPC statuses.
 //!
+//! The service turns a `Failure` into a status, or into a `wire::Refusal` for one call of a batch.
+//! The client turns it back with `Failure::of`.
+//!
 //! Invariant: an error keeps its [`Outcome`](crate::Outcome) on the way. The kind travels in a
 //! trailer, because gRPC libraries and proxies produce status codes of their own.
 
@@ -21,11 +24,14 @@ const MAX_TEXT: usize = 500;
 /// Why one attempt failed.
 #[derive(Debug)]
 pub(super) enum Failure {
+    /// An error that did not come from applying the call. Its outcome may still be unknown.
     Error(Error),
     /// The log has given the command this error as its outcome, at or before this index.
     Applied(Error, Index),
-    /// Not applied, because the key may be forgotten. Holds a current index.
+    /// The replicas have not applied this attempt, because they may have forgotten its key (R39).
+    /// Holds a current index, which the client can use as the `since` of a new attempt.
     KeyExpired(Index),
+    /// The node no longer has the changes that a watch asks for.
     Missed(Missed),
     /// The changes that this node has sent on the stream may be wrong.
     Retracted(Missed, NodeId),
@@ -55,7 +61,7 @@ impl From<Failure> for Status {
     }
 }
 
-/// The status of a single call.
+/// Converts a refusal into a status that carries the failure in its trailer.
 pub(super) fn status_of(wire::Refusal { code, message, failure }: wire::Refusal) -> Status {
     let mut status = Status::new(code.into(), message);
     let sent = failure.unwrap_or_default();
@@ -65,6 +71,8 @@ pub(super) fn status_of(wire::Refusal { code, message, failure }: wire::Refusal)
 
 impl From<Failure> for wire::Refusal {
     fn from(failure: Failure) -> Self {
+        // None means that the kind or the code follows from the error, and 0 that there is no
+        // index.
         let (kind, index, code) = match &failure {
             Failure::Error(_) => (None, 0, None),
             Failure::Applied(_, index) => (None, *index, None),
@@ -73,6 +81,7 @@ impl From<Failure> for wire::Refusal {
                 (Some(Kind::Missed), missed.through, Some(Code::DataLoss))
             }
         };
+        // On the wire, a retraction is a `Missed` that names a node.
         let retracts = if let Failure::Retracted(_, node) = failure { Some(node) } else { None };
 
         let error = Error::from(failure);
@@ -89,7 +98,8 @@ impl From<Failure> for wire::Refusal {
     }
 }
 
-/// The kind, the text, and the fields `size`, `limit` and `node` of an error.
+/// The kind, the text, and the fields `size`, `limit` and `node` of an error. A field that the kind
+/// does not use is 0.
 fn describe(error: Error) -> (Kind, String, [u64; 3]) {
     let text = error.to_string();
     match error {
@@ -123,6 +133,8 @@ impl Failure {
         let reason = status.message().to_owned();
 
         Some(Self::Error(match sent.kind() {
+            // The log has recorded that the command fits on no disk. That outcome travels as a
+            // rejection with a fixed text, and names no node.
             Kind::Rejected if reason == FITS_NOWHERE => {
                 let error = Error::DiskFull { node: 0, free: 0, reserve: 0 };
                 return Some(Self::Applied(error, index));

@@ -1,5 +1,9 @@
 //! The client of a cluster with many groups. All its handles share one connection.
 //!
+//! A `ClientKind` finds a group by its name, and returns a `ClientGroup`. That wraps a `Client`
+//! whose requests name the group. `since` is the index by which the replicas can tell whether they
+//! may have forgotten the key of a command.
+//!
 //! Invariants (R39):
 //! - A handle names its group by id, so no retry reaches a later group with the same name.
 //! - The `since` of a command is a recent index of its own group.
@@ -122,7 +126,7 @@ impl<T> ClientKind<T> {
 pub struct ClientShards<T> {
     kind: ClientKind<T>,
     count: u32,
-    /// No shard is ever deleted, so they stay valid.
+    /// The shards that were opened, by number. No shard is ever deleted, so the entries stay valid.
     known: Arc<Mutex<BTreeMap<u32, Calls>>>,
 }
 
@@ -399,6 +403,7 @@ impl KindCalls {
 
     async fn delete(&self, name: &str) -> Result<()> {
         let began = Instant::now();
+        // The id is looked up once, so that no retry deletes a newer group of the same name.
         let group = &self.find(Find::ToDelete(name.to_owned())).await?;
         let send = |attempt: Attempt| async move {
             let request = group.group_request(&attempt);

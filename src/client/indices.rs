@@ -1,7 +1,12 @@
 //! The log indices that a client knows of its groups, for the `since` of their commands (R39).
 //!
+//! `since` is a committed index from before the first attempt of a command. The replicas refuse a
+//! command with an unknown key if they have forgotten any key from after that index, because the
+//! command may be a repeat.
+//!
 //! Any committed index is safe. If it is too old, the group refuses the attempt and returns a
-//! current one; only a command that was in doubt by then ends with `Unknown`.
+//! current index for the next one. Only if an earlier attempt may have been applied does the call
+//! end with `Unknown`.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,10 +27,11 @@ const MAX_GROUPS: usize = 16_384;
 #[derive(Debug, Default)]
 pub(super) struct KnownIndex {
     last: AtomicU64,
-    /// When an index was last current, in milliseconds since 1970; 0 if none ever was. A monotonic
-    /// clock may stand still while the machine is suspended.
+    /// When an index was last current, in milliseconds since 1970; 0 if none ever was. This is the
+    /// wall clock, because a monotonic clock may stand still while the machine is suspended.
     renewed: AtomicU64,
-    /// Held by the command that asks for one.
+    /// Held by the command that asks a node for a new index, so that concurrent commands share one
+    /// request.
     pub(super) turn: tokio::sync::Mutex<()>,
 }
 
@@ -34,6 +40,7 @@ impl KnownIndex {
         self.last.load(Ordering::Acquire)
     }
 
+    /// Records a committed index of unknown age. It does not make the index count as recent.
     pub(super) fn raise(&self, index: Index) {
         self.last.fetch_max(index, Ordering::AcqRel);
     }

@@ -1,5 +1,9 @@
 //! The idempotency key of a client's command, and the choice of its lifetime (R65).
 //!
+//! The replicas remember a key for up to 24 hours. They forget a *short-lived* key after 15
+//! minutes, which suits a key that only the attempts of one call use. A request *marks* its key as
+//! short-lived with the top bit of its field `since`.
+//!
 //! Invariant: the first attempt decides whether a key is short-lived. Otherwise a delayed attempt
 //! without the mark could be applied after a marked one has expired.
 
@@ -19,6 +23,7 @@ const MAX_SHORT_TIMEOUT: Duration = SHORT_TTL.saturating_sub(Duration::from_secs
 #[derive(Clone, Debug)]
 pub(super) struct Key<'a> {
     pub(super) bytes: Cow<'a, [u8]>,
+    /// Empty until the first attempt has decided it.
     is_short_lived: OnceLock<bool>,
 }
 
@@ -38,7 +43,8 @@ impl<'a> Key<'a> {
     pub(super) fn since(&self, index: Index, timeout: Duration, takes_short_keys: bool) -> u64 {
         let decide = || takes_short_keys && timeout <= MAX_SHORT_TIMEOUT;
         let mark = if *self.is_short_lived.get_or_init(decide) { SHORT_LIVED } else { 0 };
-        // 0 would turn the check off.
+        // With a `since` of 0, the replicas would not check whether they may have forgotten the
+        // key.
         index.max(1) | mark
     }
 }

@@ -1,7 +1,12 @@
 //! Finds the group of a name, and finds it again if the node's catalogue was stale (R50).
 //!
-//! A node answers `open` without a quorum, and the first call of the handle confirms the group. If
-//! that is gone instead, the same node decides whether it was deleted before the `open`.
+//! A node answers `open` from its own copy of the catalogue, without a quorum. So it may return a
+//! group that is already deleted. The first call of the handle shows whether the group exists. If
+//! that call fails with `NoSuchGroup`, the client repeats the lookup, and the node that made the
+//! first one decides:
+//! - If the group was deleted before the `open`, the catalogue was stale. The handle switches to
+//!   the group that has the name now, and the call is repeated there.
+//! - If the group was deleted after the `open`, the error stands.
 //!
 //! Invariants:
 //! - A handle changes its group at most once, and never after that group has answered it.
@@ -21,14 +26,18 @@ use crate::error::{Error, Result};
 /// One call of `open` that no quorum has confirmed.
 #[derive(Debug)]
 pub(super) struct Lookup {
+    /// The node's record of the lookup, which the client only passes back.
     of_node: wire::Lookup,
+    /// When the response arrived.
     ended: Instant,
-    /// Set once the handle names a group for good: None if that is the first one.
+    /// Empty while the handle may still switch groups. Then it holds the calls of the new group, or
+    /// None if the handle keeps its first group.
     replacement: OnceLock<Option<Calls>>,
 }
 
 impl Calls {
-    /// The calls of a group of this kind. With `gone`, it repeats that lookup.
+    /// Looks a group of this kind up, and returns the calls for it. `gone` describes an earlier
+    /// lookup whose group has turned out not to exist. A lookup with `gone` is final.
     pub(super) async fn find(
         &self,
         kind: &str,
@@ -70,7 +79,8 @@ impl Calls {
         }
     }
 
-    /// A quorum of the group has answered, so the handle keeps naming it.
+    /// Ties the handle to its group, because a quorum of that group has answered. It has no effect
+    /// if the handle has switched already.
     pub(super) fn confirm(&self) {
         if let Some(lookup) = &self.lookup {
             lookup.replacement.get_or_init(|| None);
@@ -99,7 +109,9 @@ impl Calls {
             let creates = matches!(find, Find::Open(_));
             let found = match rest.find(&group.kind, find, Some(gone)).await {
                 Ok(found) => Some(found),
-                // After a watcher's lookup, a command may still have to create the group.
+                // The error stands, so the handle keeps its first group for good. A watcher's
+                // lookup, which creates nothing, must not decide that: a later command may still
+                // have to create the group.
                 Err(Error::NoSuchGroup { .. }) if creates => None,
                 // Whatever became of the creation, the caller's command was not sent.
                 Err(error) if error.outcome_unknown() => return Err(Error::Timeout),
@@ -108,6 +120,7 @@ impl Calls {
             lookup.replacement.get_or_init(|| found);
         }
 
+        // `current` returns an owned value only if the handle has switched to another group.
         match self.current() {
             Cow::Owned(other) => Ok(other.rest(began)),
             Cow::Borrowed(_) => Err(error),

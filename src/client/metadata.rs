@@ -73,6 +73,7 @@ impl Metadata {
 
 impl Interceptor for Metadata {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
+        // Format 2 asks for values as the library encodes them, and not in plain MessagePack.
         request.metadata_mut().insert(FORMAT, AsciiMetadataValue::from_static("2"));
         for (key, value) in lock(&self.0).iter() {
             request.metadata_mut().insert(key, value.clone());

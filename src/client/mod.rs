@@ -1,5 +1,10 @@
 //! Clients outside the cluster, and the gRPC service that nodes offer them (R39).
 //!
+//! A client reaches the cluster over a network that may lose any response, so it must be able to
+//! repeat a command. Each command therefore carries an idempotency key (`key`), by which the
+//! replicas recognise a repeat. It also carries `since` (`indices`), a log index from before its
+//! first attempt, by which the replicas can tell whether they may have forgotten the key.
+//!
 //! A [`Client`] encodes its values, and passes the bytes to `Calls` (`calls`, or `chain` for
 //! `propose_many`). `retries` makes the *attempts* of a call: each takes a permit (`permits`) and a
 //! connection (`nodes`), and may travel in a batch (`batcher`). `supervision` abandons an attempt
@@ -242,16 +247,21 @@ impl<M: Queryable<Command: Send, Reply: Send>, C: Codec> Locator for Client<M, C
     }
 }
 
-/// The calls of a [`Client`] in bytes, which are compiled once for all types.
+/// The calls of a [`Client`] in bytes, which are compiled once for all types. The modules `calls`,
+/// `chain` and `lookup` implement its methods.
 #[derive(Clone, Debug)]
 struct Calls {
+    /// The connections and the known members, which all clones and groups of a client share.
     nodes: Arc<Nodes>,
+    /// The time for one call, including its retries.
     timeout: Duration,
     /// The group that commands and queries go to, if the nodes run many.
     group: Option<Arc<wire::Group>>,
-    /// None if that group is final. Otherwise see [`Calls::current`].
+    /// Set if a node has found `group` in its own catalogue, which may be stale. The handle may
+    /// then switch once to a newer group of the same name: see [`Calls::current`].
     lookup: Option<Arc<Lookup>>,
-    /// An index of that group, or of the only one.
+    /// The highest known log index of `group`. Without a group, it is the highest index of a reply
+    /// or an answer, and `Nodes::index` supplies the `since` of commands.
     index: Arc<KnownIndex>,
 }
 

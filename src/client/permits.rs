@@ -1,5 +1,12 @@
 //! Bounds the attempts that a client has in flight. Further ones wait.
 //!
+//! Without these bounds, a busy client would exceed the limits of its node, and get refusals.
+//! `retries::choose` takes up to three things before each attempt, in this order:
+//! 1. *Room*, for a large command: a part of the bytes that the node admits for this client.
+//! 2. A *turn*, for a command: the right to wait for a permit.
+//! 3. A *permit*: one of `MAX_ATTEMPTS`. Most attempts first need one from their *half*, a
+//!    semaphore of half that size for each group, and for the queries of a cluster without groups.
+//!
 //! Invariants:
 //! - The calls of one group take at most half, and so do the queries of a single `Raft`.
 //! - No more commands wait for a permit than could hold one. So a query does not wait behind the
@@ -19,8 +26,9 @@ use super::deadline::ready_by;
 use crate::base::lock::lock;
 use crate::error::{Error, Result};
 
-/// Below a connection's share of the default of `max_calls`, so that a node refuses none of them,
-/// and still answers `Describe`.
+/// The most attempts in flight. A connection may hold about 768 of the 1024 calls that a node
+/// admits by default. This is less, so that the node refuses no attempt, and still answers
+/// `Describe`.
 const MAX_ATTEMPTS: usize = 720;
 /// A command of more bytes needs room. Smaller ones are bounded by their number.
 pub(super) const LARGE_COMMAND: usize = 16 << 10;
@@ -35,7 +43,8 @@ pub(super) struct Permits {
     all: Semaphore,
     /// Half of the permits for each group. The key 0 is for the queries of a single `Raft`.
     halves: Semaphores,
-    /// The *room* of each group: the bytes of large commands that it may have in flight.
+    /// The *room* of each group: the bytes of large commands that it may have in flight. The key 0
+    /// is for a single `Raft`.
     rooms: Semaphores,
     /// The turns of the commands of a single `Raft`, and of each group.
     commands: Arc<Semaphore>,
@@ -53,7 +62,8 @@ impl Permits {
         }
     }
 
-    /// Waits for a permit. All attempts with the same `half` share one.
+    /// Waits for a permit, which lasts until the result is dropped. Attempts with the same key in
+    /// `half` together get at most half of the permits. With None, an attempt may take any of them.
     ///
     /// # Errors
     /// `Overloaded` at the deadline.
@@ -111,6 +121,8 @@ impl Permits {
             return Ok(None);
         }
 
+        // A command of a quarter of `bound` takes 256 of the 1024 parts. One above `bound` takes
+        // all parts, and so runs alone.
         let parts = (bytes as u64 * ROOM_PARTS).div_ceil(bound).min(ROOM_PARTS);
         let room = semaphore(&self.rooms, group.unwrap_or(0), ROOM_PARTS as usize);
         match timeout_at(deadline, unconstrained(room.acquire_many_owned(parts as u32))).await {
@@ -132,6 +144,7 @@ fn too_many_calls() -> Error {
 fn semaphore(all: &Semaphores, key: u64, permits: usize) -> Arc<Semaphore> {
     let mut all = lock(all);
     all.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
+        // Remove the unused entries only now and then, because that scans the whole map.
         if all.len().is_power_of_two() {
             all.retain(|_, semaphore| semaphore.strong_count() > 0);
         }

@@ -1,5 +1,15 @@
 //! Repeats a call on one node after the other until it succeeds or its deadline passes (R39).
 //!
+//! Every command and query of a `Client` runs in `call`. An *attempt* is one request to one node.
+//! An attempt of a write that ends with an unknown outcome puts the call *in doubt*: the command
+//! may have been applied, so no later refusal proves that it was not.
+//!
+//! `since` is a committed index that each attempt carries. The replicas refuse an unknown key if
+//! they have forgotten any key from after that index. For example, an attempt with `since` = 100 is
+//! applied at index 105, and its reply is lost. The retry carries 100 again, and gets the recorded
+//! reply, or a refusal if the key is forgotten by then. With a newer `since`, it could be applied
+//! twice.
+//!
 //! Invariants:
 //! - Once an attempt of a proposal has ended with an unknown outcome, the call ends with a reply,
 //!   with the error that is recorded for its key, or with `Unknown`.
@@ -30,9 +40,11 @@ const SHORTEST_ATTEMPT: Duration = Duration::from_millis(100);
 const MAX_GRACE: Duration = Duration::from_millis(500);
 /// The first pause between two attempts, and the longest one.
 const PAUSES: [Duration; 2] = [Duration::from_millis(5), Duration::from_millis(320)];
-/// An overloaded node is left only at every so many attempts, because a new connection costs more.
+/// A call leaves an overloaded node only at every fourth attempt, because a new connection costs
+/// more than a retry.
 const OVERLOADED_ATTEMPTS: u32 = 4;
-/// A read ends with an error of the Store after this many of them, or one for each member.
+/// A read ends with the error of a Store once it has met this many, or as many as there are
+/// members.
 const MAX_STORE_ERRORS: usize = 3;
 
 /// One attempt of a call.
@@ -81,6 +93,7 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
     let nodes = &calls.nodes;
     let timeout = calls.timeout;
     let deadline = Instant::now() + timeout;
+    // The error of the last attempt.
     let mut last = None;
     let mut attempts = 0;
     let mut store_errors = 0;
@@ -118,10 +131,12 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
                 if is_final(&failure, doubt.is_some()) || is_bad_read(calls, effect, store_errors) {
                     return Err(failure);
                 }
-                // The call has waited for most of its time, so a retry would end without an outcome.
+                // The node has shed the call because its Store is overloaded. The call has then
+                // waited for most of its time, so a retry would end without an outcome.
                 if matches!(&failure, Failure::Error(error) if error.is_shed()) {
                     return Err(conclude(doubt, failure.into()).into());
                 }
+                // Unless the call is in doubt, the next attempt uses this newer index as `since`.
                 if let Failure::KeyExpired(index) = failure {
                     calls.saw_committed(index);
                 }
@@ -134,6 +149,7 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
                     nodes.leave(&node);
                 }
                 last = Some(match (Error::from(failure), effect == Effect::Writes) {
+                    // A read changes nothing, so its outcome cannot be unknown.
                     (Error::Unknown { reason }, false) => nodes.unreachable(reason),
                     (error, true) if error.outcome_unknown() => {
                         let reason = reason_of(error);
@@ -150,6 +166,7 @@ pub(super) async fn call<T, F: Future<Output = Result<T, Failure>>>(
         }
     }
 
+    // An error that a retry might have mended is reported only at the timeout.
     sleep_until(deadline).await;
     let unanswered = || nodes.unreachable(format!("no node answered in {timeout:?}"));
     Err(conclude(doubt, last.unwrap_or_else(unanswered)).into())
@@ -165,7 +182,8 @@ async fn choose_in_time(
     ready_by(deadline, pin!(choose(calls, effect, bytes, deadline))).await.ok()
 }
 
-/// Waits until an attempt may begin, and returns its node. Each of many groups has its own leader.
+/// Waits until the limits of `permits` allow an attempt. Returns its node, and a guard that the
+/// caller must hold during the attempt.
 pub(super) async fn choose(
     calls: &Calls,
     effect: Effect,
@@ -173,6 +191,8 @@ pub(super) async fn choose(
     deadline: Instant,
 ) -> Result<(Arc<Node>, impl Sized)> {
     let nodes = &calls.nodes;
+    // The key of the half of the permits that this attempt may use: the id of its group, or 0 for a
+    // read without a group. None for a command without a group, which may use all permits.
     let half = calls.group_id().or((effect != Effect::Writes).then_some(0));
     // A later attempt would probably time out, with an unknown outcome.
     let latest = deadline - MAX_PATIENCE.min(calls.timeout / 3);
@@ -189,6 +209,7 @@ pub(super) async fn choose(
     };
     let permit = nodes.permits.take(half, latest).await?;
 
+    // Only a command without a group prefers the leader. Each of many groups has its own leader.
     let node = match half {
         None => nodes.for_commands().await?,
         Some(_) => nodes.current().await?,
@@ -196,7 +217,8 @@ pub(super) async fn choose(
     Ok((node, (room, permit, turn)))
 }
 
-/// The node's timeout for an attempt of a call that has `left` of its `timeout`.
+/// The node's timeout for an attempt of a call that has `left` of its `timeout`. It ends a little
+/// before the call does, so that the node's error arrives in time: 29.5 s for a new call of 30 s.
 pub(super) fn for_node(timeout: Duration, left: Duration) -> Duration {
     left - grace(timeout).min(left / 2)
 }
@@ -221,7 +243,9 @@ pub(super) fn reason_of(error: Error) -> String {
     }
 }
 
-/// After an attempt of unknown outcome, a refusal is not final: another node may know the reply.
+/// Whether this failure is the result of the call. `is_retry` means that the call is in doubt. A
+/// refusal is not final then, because another node may know the reply. `DiskFull` for node 0 means
+/// that the command fits on no disk.
 pub(super) fn is_final(failure: &Failure, is_retry: bool) -> bool {
     match failure {
         Failure::Applied(..) => true,
@@ -247,8 +271,8 @@ fn is_bad_read(calls: &Calls, effect: Effect, store_errors: usize) -> bool {
         && store_errors >= calls.nodes.members().len().clamp(1, MAX_STORE_ERRORS)
 }
 
-/// Whether every node would refuse each further attempt with the same `since`. The horizon only
-/// rises, and the id of a group is never used again.
+/// Whether every node would refuse each further attempt with the same `since`. For example, a
+/// forgotten key stays forgotten, and the id of a deleted group is never used again.
 fn is_lasting(failure: &Failure) -> bool {
     matches!(
         failure,
@@ -274,7 +298,8 @@ fn leaves(failure: &Failure, attempts: u32) -> bool {
     }
 }
 
-/// The error of a call that makes no further attempt.
+/// The error of a call that makes no further attempt. If the call is in doubt, the outcome of that
+/// error is always unknown.
 fn conclude(doubt: Option<Doubt>, last: Error) -> Error {
     match doubt {
         Some(Doubt { reason: first, .. }) if !last.outcome_unknown() => Error::unknown(format!(
@@ -288,6 +313,7 @@ fn conclude(doubt: Option<Doubt>, last: Error) -> Error {
 pub(super) async fn pause(attempts: u32, deadline: Instant) -> bool {
     let [first, longest] = PAUSES;
     let most = first.saturating_mul(2_u32.saturating_pow(attempts)).min(longest);
+    // In thousandths. The pause is between half of `most` and all of it.
     let jitter = (system::random().unwrap_or_default() % 500) as u32;
     sleep_until(deadline.min(Instant::now() + most - most * jitter / 1000)).await;
     Instant::now() < deadline

@@ -1,5 +1,12 @@
 //! Decides when an attempt is abandoned: at the deadline of its call, or when its node fails (R39).
 //!
+//! `retries` and `chain` run `supervise` beside each attempt. Once the attempt has taken one
+//! *period*, which is a sixth of the call's timeout within limits, the node is *probed* in every
+//! period: it is asked for its leader and its applied index. The node is
+//! - *silent* if it does not respond to a probe;
+//! - *behind* if its index is below one that was committed before the attempt;
+//! - at a *standstill* if its index has not changed for `MIN_STANDSTILL`.
+//!
 //! Invariants:
 //! - A node fails only if it is silent, has no leader, or is behind. A slow call is no failure.
 //! - A write also leaves a node that stands still while another is ahead. A query does not, because
@@ -32,7 +39,8 @@ pub(super) fn silent(node: &Node, time: Duration) -> Error {
     Error::unknown(format!("{} did not respond within {time:.1?}", node.addr()))
 }
 
-/// Returns when the attempt on this node is to be abandoned. `bytes` is the size of its commands.
+/// Returns when the attempt on this node is to be abandoned, with the reason. `bytes` is the size
+/// of its commands.
 ///
 /// `is_first_write` is false for a read, and for a write that may have been applied. So a write
 /// leaves a standstill at most once.
@@ -44,6 +52,7 @@ pub(super) async fn supervise(
     deadline: Instant,
 ) -> Error {
     let began = Instant::now();
+    // This index is of the same log as those that probes return.
     let committed = calls.nodes.index.last();
     let period = (patience(calls.timeout) / 2).max(node.round_trip() * 2);
 
@@ -96,6 +105,8 @@ impl Watch<'_> {
                 // A node that is full or shutting down still finishes its calls, and a broken
                 // connection ends them by itself.
                 Probe::Refused => false,
+                // The node has no leader, or is behind. The attempt leaves at the second such
+                // probe, if the next node is better.
                 Probe::Leaderless | Probe::Applied(_) => {
                     let is_repeat = was_unfit;
                     was_unfit = true;
@@ -109,7 +120,8 @@ impl Watch<'_> {
         }
     }
 
-    /// Whether the node stays at this index although another one has passed it.
+    /// Whether the attempt should leave because the node stays at this index although another one
+    /// has passed it. If so, the client has moved to a node with a higher index.
     async fn stands_alone(&mut self, index: Index) -> bool {
         let Some(standstill) = &mut self.standstill else { return false };
         let step = standstill.observe(index, Instant::now());
@@ -120,7 +132,8 @@ impl Watch<'_> {
         step == Step::Leave && self.finds_node_at(index.saturating_add(1)).await
     }
 
-    /// Whether a retry on another connection is better than waiting on the silent one.
+    /// Whether a retry on another connection is better than waiting on the silent one. To find that
+    /// out, it moves the client to the next node.
     async fn is_lost(&self) -> bool {
         let nodes = &self.calls.nodes;
         // A probe may wait behind an upload, in buffers that show no progress.
@@ -150,8 +163,13 @@ impl Watch<'_> {
 
 /// Follows the applied index of the node of a write.
 ///
-/// A write that leaves may be in the log twice, and can no longer end with a refusal. Busy nodes pass
-/// each other all the time, so a node must also stand still after another one has passed it (R69).
+/// Leaving has a price: the write may then be in the log twice, and can no longer end with a
+/// refusal. Busy nodes pass each other all the time, so a node must also stand still after another
+/// one has passed it (R69). For example:
+/// 1. The node has reported index 70 for 500 ms, so another node is asked (`Step::Compare`).
+/// 2. That node reports 75, which sets `is_passed`.
+/// 3. If the first node still reports 70 after another 500 ms, the write leaves (`Step::Leave`).
+///    Any other index begins the count anew.
 struct Standstill {
     index: Index,
     /// When the node reached `index`, or was last compared.

@@ -1,5 +1,8 @@
 //! Admission control: bounds the number and the size of the requests in flight.
 //!
+//! Each replica has an `Admission`. The `Mailbox` admits the calls of this process with it, and the
+//! handler of requests admits the commands that other nodes forward.
+//!
 //! A request gets a [`Permit`] before it enters the node, and counts towards the limits until that
 //! permit is dropped. A request above a limit fails with `Overloaded`, and does not wait.
 
@@ -14,7 +17,9 @@ const RESERVED: u64 = 1024;
 /// Reads may exceed each limit by the limit divided by this number. They take at most half of the
 /// [`RESERVED`] slots.
 const LIMIT_PER_EXTRA: u64 = 128;
-/// The unit of the upper half of [`AdmissionState::count`].
+/// What one abandoned request adds to [`AdmissionState::count`]. A count of `3 + 2 * ABANDONED`
+/// means three requests in flight, of which two are abandoned. So `count % ABANDONED` gives the
+/// requests in flight, and `count / ABANDONED` the abandoned ones.
 const ABANDONED: u64 = 1 << 32;
 
 /// Limits the number and the size of the requests in flight. Clones share the limits and are cheap.
@@ -48,8 +53,10 @@ impl AdmissionState {
     fn enter(&self, bytes: u64, max_count: u64, max_bytes: u64) -> Result<()> {
         let (mut count_before, mut bytes_before) = self.add(bytes);
         if let Some(node) = &self.node {
-            // The group's requests count twice here. So a group can hold only as much as is still
-            // free in the node.
+            // The node's counts include those of this group, so the group's requests count twice in
+            // the sums. A group can therefore hold only as much as is still free in the node. With
+            // a limit of 100 and no other group, 50 requests give a sum of 100, and the next is
+            // refused.
             let (node_count, node_bytes) = node.add(bytes);
             count_before += node_count;
             bytes_before += node_bytes;
@@ -58,12 +65,15 @@ impl AdmissionState {
         if count_before >= max_count {
             return Err(Error::Overloaded { what: "requests in flight", bound: max_count });
         }
+        // A request without bytes always passes. So does the only request with bytes, which could
+        // otherwise never be admitted if it is larger than the limit.
         if bytes > 0 && bytes_before > 0 && bytes_before + bytes > max_bytes {
             return Err(Error::Overloaded { what: "bytes in flight", bound: max_bytes });
         }
         Ok(())
     }
 
+    /// Stops counting requests, here and in the node. `count` includes their abandoned half.
     #[inline]
     fn leave(&self, count: u64, bytes: u64) {
         self.remove(count, bytes);
@@ -85,7 +95,8 @@ pub(crate) struct Permit {
     /// What this permit has added to [`AdmissionState::count`].
     count: u64,
     bytes: u64,
-    /// The permit of the same request in a narrower [`Admission`].
+    /// The permit of the same request in a second `Admission`, which bounds the share of the node
+    /// that external clients may use. It is only kept here to be dropped with this permit.
     pub(super) share: Option<Box<Permit>>,
 }
 
@@ -129,6 +140,7 @@ impl Admission {
     /// # Errors
     /// `Overloaded` if there are [`RESERVED`] requests more than the limit for proposals and reads.
     pub(crate) fn reserve(&self) -> Result<Permit> {
+        // The request counts with 0 bytes, so the limit on bytes is not checked.
         self.admit_within(0, self.shared.max_count.saturating_add(RESERVED), 0)
     }
 
@@ -145,7 +157,8 @@ impl Admission {
         Ok(permit)
     }
 
-    /// A permit for no request yet. See [`Permit::extend`].
+    /// Returns a permit that counts no request yet. The handler of a forwarded batch adds each
+    /// command to it with [`Permit::extend`].
     pub(crate) fn empty_permit(&self) -> Permit {
         Permit { shared: self.shared.clone(), count: 0, bytes: 0, share: None }
     }
@@ -156,7 +169,7 @@ impl Admission {
         (count, self.shared.bytes.load(Ordering::Acquire))
     }
 
-    /// Whether a caller still waits for a request in flight.
+    /// Whether any request in flight is not abandoned. A graceful stop waits for such requests.
     pub(crate) fn has_callers(&self) -> bool {
         let count = self.shared.count.load(Ordering::Acquire);
         count % ABANDONED > count / ABANDONED

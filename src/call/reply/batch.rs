@@ -1,5 +1,9 @@
 //! One reply channel for all commands of a forwarded request.
 //!
+//! The leader's handler of such a request calls `replies`, and posts each command with its own
+//! reply handle. As in the parent module, the *fate* of a command says whether it was appended, and
+//! decides which error it gets if no answer arrives.
+//!
 //! Each command has a [`Reply`] with the usual guarantees. The answers are encoded into the response
 //! as they arrive, and only the last one wakes the waiter.
 
@@ -18,7 +22,8 @@ use crate::base::lock::lock;
 use crate::base::pb::Outcome;
 use crate::error::{Error, Result};
 
-/// Encodes an answer. It may take the bytes of a short one from the buffer.
+/// Encodes the answer to one command for the response. It may copy a short answer into the buffer,
+/// which all commands of the batch share, and return a slice of that buffer.
 pub(crate) type Encode<T> = fn(Result<T>, &mut BytesMut) -> Outcome;
 
 /// The space for each command in the buffer of [`Encode`], in bytes.
@@ -41,12 +46,15 @@ pub(super) struct Batch<T> {
 
 #[derive(Debug, Default)]
 struct State {
-    /// An outcome without a kind is not answered yet.
+    /// The outcome of each command, at its place. Its `kind` is `None` until the command is
+    /// answered.
     outcomes: Vec<Outcome>,
+    /// The buffer that is passed to `Batch::encode`.
     buffer: BytesMut,
-    /// How many [`Reply`] handles exist.
+    /// How many [`Reply`] handles have neither answered nor been dropped.
     open: usize,
     waker: Option<Waker>,
+    /// Counts all commands of the batch against the limits on requests in flight.
     permit: Option<Permit>,
 }
 
@@ -57,7 +65,7 @@ pub(crate) fn replies<T>(
 ) -> (impl Iterator<Item = Reply<T>>, BatchWaiter<T>) {
     let state = State {
         outcomes: (0..count).map(|_| Outcome::default()).collect(),
-        // A lone reply keeps its own buffer.
+        // A single answer needs no shared buffer.
         buffer: BytesMut::with_capacity(if count > 1 { count * REPLY_BYTES } else { 0 }),
         open: count,
         ..State::default()
@@ -79,7 +87,7 @@ impl<T> Batch<T> {
 
         let mut state = lock(&self.state);
         let State { outcomes, buffer, .. } = &mut *state;
-        // A waiter that has given up has taken the outcomes.
+        // The list is empty if the waiter has given up, because `give_up` takes the outcomes.
         if let Some(outcome) = outcomes.get_mut(place) {
             *outcome = (self.encode)(answer, buffer);
         }
@@ -100,6 +108,7 @@ impl<T> BatchWaiter<T> {
     /// Keeps the permit of all commands until the last one is answered.
     pub(crate) fn hold(&self, permit: Permit) {
         let mut state = lock(&self.0.state);
+        // If all commands are answered already, the permit is dropped here.
         state.permit = (state.open > 0).then_some(permit);
     }
 

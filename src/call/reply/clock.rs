@@ -1,6 +1,9 @@
 //! Timeouts for calls from any thread: outside tokio, or in a tokio runtime without timers, where
 //! tokio's own timers would panic.
 //!
+//! Calls use `timeout` and `sleep`. Each call that has to wait registers an *alarm*, which is its
+//! deadline and its waker, with the timer thread.
+//!
 //! One thread per process handles all timeouts. The first call that has to wait starts it.
 //! Invariants:
 //! - A call does not wake the thread. The thread sleeps until the earliest deadline that was set,
@@ -42,6 +45,7 @@ fn is_paused() -> bool {
     if FOLLOWS_TOKIO.get() {
         return true;
     }
+    // A unit test inside a tokio runtime uses tokio's clock, and so does every simulation.
     cfg!(test) && Handle::try_current().is_ok() || system::is_simulated()
 }
 
@@ -70,9 +74,11 @@ pub(crate) async fn with_timers<F: Future>(future: F) -> F::Output {
     if is_paused() {
         return future.await;
     }
+    // Without the timer thread, the future has to rely on the caller's runtime.
     let Some(clock) = clock() else { return future.await };
     let mut future = pin!(future);
     poll_fn(|cx| {
+        // The timers that the future creates in this poll belong to the timer thread's runtime.
         let _inside = clock.runtime.enter();
         future.as_mut().poll(cx)
     })
@@ -218,6 +224,7 @@ impl Alarm {
             return Poll::Ready(());
         }
 
+        // If the timer thread cannot be started, the wait ends at once.
         let Some(clock) = self.set.map(|(clock, _)| clock).or_else(clock) else {
             return Poll::Ready(());
         };

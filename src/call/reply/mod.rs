@@ -1,5 +1,13 @@
 //! One-shot reply channels that always deliver exactly one result.
 //!
+//! For example, a caller's timeout passes while its command is still queued. The fate changes from
+//! `WAITING` to `ABANDONED`, the caller gets `Timeout`, and the node drops the command because
+//! `Reply::begin` returns false. Had the node called `begin` first, the fate would be `APPENDED`,
+//! and the caller would get `Unknown`.
+//!
+//! A follower that forwards a command creates a *twin* of its reply. One handle gets the leader's
+//! response, and the other the reply of the follower's own Store. The first answer counts.
+//!
 //! A [`Reply`] travels through the node with its request, and the caller keeps the [`Waiter`]. The
 //! two share the request's *fate*: how far the request has come. The fate decides which error the
 //! caller gets if no answer arrives.
@@ -56,7 +64,8 @@ enum To<T> {
         /// Whether another [`Reply`] was created for the same call.
         is_twin: bool,
     },
-    /// This place in the response to another node.
+    /// The response to a batch that another node has forwarded, and the place of this command in
+    /// it.
     Batch(Arc<Batch<T>>, u32),
 }
 
@@ -80,8 +89,10 @@ struct Call<T> {
 struct Slot<T> {
     /// How many [`Reply`] handles can still send the answer; 0 once one of them has sent it.
     replies: usize,
+    /// The answer, until the waiter takes it.
     answer: Option<Result<T>>,
     waker: Option<Waker>,
+    /// Counts the request against the limits on requests in flight, until it is answered.
     permit: Option<Permit>,
 }
 
@@ -96,10 +107,12 @@ impl<T> Call<T> {
     /// Ends one [`Reply`] handle, which either sent an answer (`Some`) or was dropped (`None`).
     fn end(&self, answer: Option<Result<T>>) {
         let mut slot = lock(&self.slot);
+        // A twin has answered already.
         if slot.replies == 0 {
             return;
         }
         slot.replies -= 1;
+        // This handle was dropped, and a twin can still answer.
         if slot.replies > 0 && answer.is_none() {
             return;
         }
@@ -116,7 +129,8 @@ impl<T> Call<T> {
         }
     }
 
-    /// Keeps a second permit for as long as the call has its own.
+    /// Attaches `share` to the permit of the call, so that both are released together. If the call
+    /// has no permit, for example because it is answered already, `share` is released at once.
     fn hold(&self, share: Option<Permit>) {
         if let Some(share) = share
             && let Some(own) = &mut lock(&self.slot).permit
@@ -149,7 +163,8 @@ impl<T> Reply<T> {
         Self(To::Nobody)
     }
 
-    /// Releases `share` together with the permit of the request.
+    /// Releases `share` together with the permit of the request. `share` counts the request against
+    /// the part of the node's limits that external clients may use.
     pub(crate) fn holding(self, share: Option<Permit>) -> Self {
         if let To::Caller { call, .. } = &self.0 {
             call.hold(share);
@@ -166,11 +181,14 @@ impl<T> Reply<T> {
         }
     }
 
-    /// Creates another handle that can answer the same caller. Only the first answer counts. A
-    /// forwarded command has its twin on the node of its caller, and gets none here.
+    /// Creates another handle that can answer the same caller. Only the first answer counts.
+    ///
+    /// For a command that another node has forwarded here, the new handle discards its answer. The
+    /// twin of such a command is on the node of its caller.
     pub(crate) fn twin(&mut self) -> Self {
         let To::Caller { call, is_twin } = &mut self.0 else { return Self::to_nobody() };
         let mut slot = lock(&call.slot);
+        // A count of 0 means that the call is answered, and must stay 0.
         slot.replies += usize::from(slot.replies > 0);
         *is_twin = true;
         Self(To::Caller { call: call.clone(), is_twin: true })
@@ -210,12 +228,14 @@ impl<T> Reply<T> {
         }
     }
 
-    /// Drops this handle for a command that is committed, and that a Store may still fail at.
-    /// Another handle may deliver the result; otherwise the caller gets `Unknown`.
+    /// Drops this handle for a command that is committed, but not known to be applied, because a
+    /// Store may still fail to apply it. Another handle may deliver the result; otherwise the
+    /// caller gets `Unknown`.
     pub(crate) fn leave_undecided(self) {
         if zoo::has(Bug::CommittedMeansApplied) {
             return self.leave_to_twin();
         }
+        // `doubt` changes only the fate `APPENDED`, so `begin` has to set that fate first.
         self.begin();
         self.doubt();
     }
@@ -237,6 +257,8 @@ impl<T> Reply<T> {
         }
     }
 
+    /// Sets the fate to `to` if it is `from`, and returns the previous fate. A reply without a
+    /// caller counts as `ABANDONED`.
     fn change(&self, from: u8, to: u8) -> u8 {
         self.fate().map_or(ABANDONED, |fate| change(fate, from, to))
     }
@@ -295,7 +317,9 @@ impl<T> Waiter<T> {
         lock(&self.call.slot).answer.take()
     }
 
-    /// The result after the time has passed: the answer if it has just arrived, otherwise an error.
+    /// Ends the wait after the time has passed. A request that was not appended is abandoned, and
+    /// ends with `Timeout`. Any other ends with its answer if that has just arrived, and otherwise
+    /// with the error for its fate.
     pub(crate) fn give_up(mut self, timeout: Duration) -> Result<T> {
         let was_waiting = change(&self.call.fate, WAITING, ABANDONED) == WAITING;
         if was_waiting || zoo::has(Bug::TimeoutMeansNever) {

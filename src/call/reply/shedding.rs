@@ -1,5 +1,11 @@
 //! Refuses queries that have waited long, once a Store gets more of them than it can answer (R70).
 //!
+//! For example, a query with a timeout of 5 s times out. For the next period, a query with a
+//! timeout of up to 10 s is refused if it has waited for half of its own timeout.
+//!
+//! The code that queues a query creates its `Halfway`, and calls `QueryShedding::admit` when the
+//! query reaches the front of the queue.
+//!
 //! A queue that grows serves each query just before its deadline, so the Store works only for
 //! callers that are about to leave. The first *loss*, a query that outlives its caller, shows that.
 //! From then on, a query with a similar or shorter timeout is refused if it has used half of that
@@ -18,9 +24,11 @@ use crate::error::{Error, Result};
 /// A loss says nothing about queries whose timeout is more than this many times as long.
 const SIMILAR_TIMEOUT: u32 = 2;
 
-/// The time at which a query has used half of its timeout. The default is never reached.
+/// The time at which a query has used half of its timeout. The default value stands for a request
+/// that is never refused.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Halfway {
+    /// None if the time is never reached.
     at: Option<Time>,
     timeout: Duration,
 }
@@ -44,6 +52,7 @@ pub(crate) struct QueryShedding {
     /// Whether `loss` is set, so that a query usually takes no lock and reads no clock.
     is_active: AtomicBool,
     loss: Mutex<Option<Loss>>,
+    /// When a query was last refused, for the health report.
     last_refusal: Mutex<Option<Time>>,
 }
 
@@ -55,7 +64,8 @@ struct Loss {
 }
 
 impl Loss {
-    /// Whether a query with this timeout may be lost, too.
+    /// Whether a query with this timeout may be lost, too: its timeout is at most `SIMILAR_TIMEOUT`
+    /// times that of the lost query.
     fn concerns(self, timeout: Duration) -> bool {
         timeout / SIMILAR_TIMEOUT <= self.timeout
     }
@@ -94,7 +104,8 @@ impl QueryShedding {
         }
 
         let new = Loss { at: Time::now(), timeout: halfway.timeout };
-        // An impatient caller must not end the shedding of the more patient ones.
+        // The new loss replaces a recent one only if it covers the timeout of that one. Otherwise a
+        // loss with a short timeout would end the shedding of the queries with long timeouts.
         if self.recent_loss().is_none_or(|earlier| new.concerns(earlier.timeout)) {
             let mut loss = lock(&self.loss);
             *loss = Some(new);
@@ -123,13 +134,15 @@ impl QueryShedding {
         let unanswered = Unanswered { shedding: self, halfway };
         let result = query.await;
         if !matches!(result, Err(Error::Timeout)) {
+            // The query has ended in time, so the guard must not record a loss.
             std::mem::forget(unanswered);
         }
         result
     }
 
-    /// Whether queries were refused lately. Under a lasting overload, the shedding pauses until the
-    /// queue has grown again, which two periods mostly cover.
+    /// Whether a query was refused within the last two periods, for the health report. Under a
+    /// lasting overload, the shedding pauses until the queue has grown again. One period would
+    /// often end during such a pause.
     pub(crate) fn refuses(&self) -> bool {
         lock(&self.last_refusal).is_some_and(|last| last.elapsed() / 2 <= self.period)
     }

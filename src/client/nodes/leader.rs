@@ -1,5 +1,8 @@
 //! A second connection, to the leader, for a client with concurrent commands.
 //!
+//! Commands that go straight to the leader need not be forwarded. A client opens this connection in
+//! the background, once a command finds another one in progress.
+//!
 //! Invariants:
 //! - No call waits for it, because every node takes commands.
 //! - It never bypasses a proxy: the client must have reached a member at that member's own address.
@@ -17,8 +20,10 @@ use crate::transport::grpc::outside;
 /// The same leader is tried again after this many of the node's intervals.
 const RETRY_INTERVALS: u32 = 5;
 
+/// What the client knows about the leader, and its connection there.
 #[derive(Debug, Default)]
 pub(super) struct Leader {
+    /// The leader's address for clients. None if it is unknown.
     addr: Option<String>,
     node: Option<Arc<Node>>,
     /// No attempt to connect begins before this time.
@@ -33,6 +38,7 @@ impl Leader {
         }
     }
 
+    /// Drops the connection to the leader if it is this one, and delays the next attempt.
     pub(super) fn leave(&mut self, node: &Node) {
         if self.node.take_if(|leader| std::ptr::eq(&**leader, node)).is_some() {
             self.delay(node);
@@ -45,7 +51,8 @@ impl Leader {
 }
 
 impl Nodes {
-    /// Returns the connection to the leader if there is one, and otherwise [`Nodes::current`].
+    /// Returns the connection to the leader if there is one, and otherwise [`Nodes::current`]. In
+    /// that case it may begin to connect to the leader, for later commands.
     pub(in crate::client) async fn for_commands(self: &Arc<Self>) -> Result<Arc<Node>> {
         let leader = lock(&self.known).leader.node.clone();
         if let Some(leader) = leader.filter(|leader| leader.link.is_usable()) {
@@ -65,8 +72,11 @@ impl Nodes {
         Ok(current)
     }
 
-    /// After any failure, commands stay with the current node.
+    /// Connects to the leader at `addr`. After any failure it returns None, and commands stay with
+    /// the current node.
     async fn connect_leader(self: Arc<Self>, addr: String, current: Arc<Node>) -> Option<()> {
+        // Find the member whose own address leads to the current connection. If there is none, the
+        // client has come through a proxy, which it must not bypass.
         let members = self.members();
         let is_current = members.iter().map(|member| {
             timeout(RESOLVE_TIMEOUTS[0], outside::is_same_place(&member.addr, current.addr()))

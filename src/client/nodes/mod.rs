@@ -1,5 +1,13 @@
 //! What a client knows about its cluster, and the choice of a node.
 //!
+//! A `Node` is one connection to a member. `Nodes` is the state that all clones of a client share.
+//! Calls use its *current* connection. When a call *leaves* a node after a failure, the next call
+//! opens a connection to another one.
+//!
+//! A new connection begins with the request `Describe`, whose response, the *description*, names
+//! the cluster, its members, its leader and the limits of the node. The *seeds* are the addresses
+//! that the program has configured. An address is *proven* once a member has answered there.
+//!
 //! Invariants:
 //! - The first node that answers determines the cluster, unless the program has named it. No
 //!   request goes to a node of another cluster.
@@ -64,8 +72,10 @@ pub(super) struct Node {
     pub(super) queries: Arc<Batcher>,
     pub(super) cluster_id: String,
     pub(super) max_message_size: u64,
-    /// 0 if the node does not report it.
+    /// The node's limit on the bytes of all requests in progress. 0 if the node does not report it.
     pub(super) max_request_bytes: u64,
+    /// The node's election timeout, within `INTERVALS`. The client refreshes the members this
+    /// often.
     pub(super) interval: Duration,
     probes: Probes,
     /// The last result of [`Nodes::is_reachable`], and its time.
@@ -91,7 +101,9 @@ impl Node {
         self.received() >= before + MIN_PROGRESS
     }
 
-    /// An error that the node reports of its own Store is `Fatal`, unlike a lost response.
+    /// Converts the status of a failed request. The node reports an error of its Store as `Unknown`
+    /// with the code `Internal`. That becomes `Fatal` here, so that the retries can tell it from a
+    /// lost response.
     pub(super) fn failure(&self, status: &Status) -> Failure {
         match Failure::of(status) {
             Some(Failure::Error(Error::Unknown { reason })) if status.code() == Code::Internal => {
@@ -108,6 +120,7 @@ fn service(link: &Link, metadata: &Metadata) -> ClusterClient<Channel> {
         .max_decoding_message_size(usize::MAX)
 }
 
+/// The failure that the service has sent in the status, or else the failure of the connection.
 fn failure(link: &Link, status: &Status) -> Failure {
     Failure::of(status).unwrap_or_else(|| link.failure(status).into())
 }
@@ -140,15 +153,17 @@ pub(super) struct Nodes {
     seeds: Vec<String>,
     dialer: Dialer,
     pub(super) metadata: Metadata,
-    /// Tells the watchers of this client from those of others.
+    /// A random id, by which a node recognises all watchers of this client.
     pub(super) id: u64,
     pub(super) permits: Permits,
     /// The highest index that any node has returned. Each description renews it.
     pub(super) index: KnownIndex,
+    /// The known index of each group, if the nodes run many.
     pub(super) indices: Indices,
     /// Whether any node has reported that the cluster takes short-lived keys (R65). That stays true,
     /// because the protocol version of a cluster never falls.
     takes_short_keys: AtomicBool,
+    /// Until when commands, and queries, are sent without batches, because a batch was refused.
     command_pause: Pause,
     query_pause: Pause,
     known: Mutex<Known>,
@@ -170,6 +185,7 @@ struct Known {
     proven: Vec<String>,
     current: Option<Arc<Node>>,
     leader: leader::Leader,
+    /// The task that runs `follow`.
     refresher: Option<JoinHandle<()>>,
 }
 
@@ -230,12 +246,14 @@ impl Nodes {
         if let Some(node) = usable() {
             return Ok(node);
         }
+        // All addresses have the same rank, so the order of `candidates` decides.
         let node = Arc::new(Box::pin(self.open(|_| Some(0))).await?);
         lock(&self.known).current = Some(node.clone());
         Ok(node)
     }
 
-    /// Moves on to another node. Calls in flight keep their connection.
+    /// Records a failure of this node, so that its address is tried last. If it is the current
+    /// connection or that to the leader, later calls no longer use it. Calls in flight keep it.
     pub(super) fn leave(&self, node: &Node) {
         let mut known = lock(&self.known);
         remember(&mut known.failed, node.addr());
@@ -244,7 +262,11 @@ impl Nodes {
     }
 
     /// Opens a new connection to any member. Addresses of a lower `rank` come first, and those
-    /// without one are skipped.
+    /// without a rank are skipped.
+    ///
+    /// The attempts overlap, and the first that succeeds wins. The next one begins when an attempt
+    /// fails, or after `NEXT_NODE_DELAY`. Unproven addresses before a proven one share the much
+    /// shorter `UNPROVEN_DELAY`: with five of them, each gets 10 ms.
     ///
     /// # Errors
     /// `WrongCluster` if an address belongs to another cluster, otherwise `Unreachable`, with the
@@ -257,7 +279,7 @@ impl Nodes {
         candidates.retain(|addr| rank(addr).is_some());
         candidates.order_by_key(|addr| rank(addr));
 
-        // An address is *proven* once a member has answered there.
+        // `unproven` counts the unproven addresses that have not failed yet.
         let proven = lock(&self.known).proven.clone();
         let mut unproven = candidates.iter().filter(|addr| !proven.contains(addr)).count();
         let short_delay = UNPROVEN_DELAY / unproven.max(1) as u32;
@@ -281,7 +303,8 @@ impl Nodes {
                 Ok(Some((addr, Ok(node)))) => {
                     lock(&self.known).failed.retain(|failed| *failed != addr);
                     self.keep_current(node.interval);
-                    // Otherwise a distant member would lose each race, and never become proven.
+                    // The other attempts run to their end in the background. Otherwise a distant
+                    // member would lose each race, and never become proven.
                     tokio::spawn(attempts.count());
                     return Ok(node);
                 }
@@ -292,14 +315,18 @@ impl Nodes {
                     continue;
                 }
                 Ok(Some((addr, Err(error)))) => (addr, error),
+                // Every attempt has failed.
                 Ok(None) => break,
+                // No attempt has ended within the delay, so the next one begins beside them.
                 Err(_) => continue,
             };
 
             if !proven.contains(&addr) {
                 unproven -= 1;
             } else if unproven > 0 {
-                // A load balancer chooses another node long before the other attempts time out.
+                // The proven address may be a load balancer, which chooses another node for a new
+                // connection. Retrying it is faster than waiting for unproven addresses to time
+                // out.
                 attempts.push(self.clone().attempt(addr.clone(), Some(retry_delay)));
                 retry_delay = NEXT_NODE_DELAY.min(retry_delay * 2);
             }
@@ -321,12 +348,14 @@ impl Nodes {
         Err(if is_foreign { Error::WrongCluster(reason) } else { self.unreachable(reason) })
     }
 
+    /// Connects to one address after `delay`, and records whether a member has answered there.
     async fn attempt(
         self: Arc<Self>,
         addr: String,
         delay: Option<Duration>,
     ) -> (String, Result<Node>) {
-        // It counts as failed until it is chosen, because the caller may give up first.
+        // The address counts as failed until `open` chooses it, because the caller may give up
+        // before this attempt ends.
         remember(&mut lock(&self.known).failed, &addr);
         if let Some(delay) = delay {
             sleep(delay).await;
@@ -347,6 +376,7 @@ impl Nodes {
     async fn candidates(&self) -> Vec<String> {
         let members = self.members().into_iter().map(|member| member.addr);
         let members: Vec<String> = members.filter(|addr| !addr.is_empty()).collect();
+        // Without a known member, the client depends on DNS, and waits longer for it.
         let limit = RESOLVE_TIMEOUTS[usize::from(members.is_empty())];
         let seeds = join_all(self.seeds.iter().map(|seed| resolve(seed, limit))).await;
 
@@ -358,6 +388,7 @@ impl Nodes {
         }
 
         let known = lock(&self.known);
+        // An address that has not failed has the key None, which sorts before every position.
         all.order_by_key(|addr| known.failed.iter().position(|failed| failed == addr));
         all
     }
@@ -387,8 +418,8 @@ impl Nodes {
         })
     }
 
-    /// Whether the address of a node answers on a new connection within `period`. The calls of that
-    /// period share one.
+    /// Whether the address of a node answers on a new connection within `period`. The result is
+    /// reused for that long, so that concurrent calls open only one connection.
     pub(super) async fn is_reachable(&self, node: &Node, period: Duration) -> bool {
         let mut reached = node.reached.lock().await;
         if let Some((result, at)) = *reached
@@ -406,6 +437,7 @@ impl Nodes {
         let began = Instant::now();
         let described = self.describe(&node.link).await?;
         node.probes.set_round_trip(began.elapsed());
+        // The id 0 means that the node knows no leader, or cannot serve calls at present.
         Ok(described.leader_id != 0)
     }
 
@@ -436,6 +468,7 @@ impl Nodes {
         self.takes_short_keys.fetch_or(described.takes_short_keys, Ordering::AcqRel);
         known.max_chain = described.max_chain as usize;
 
+        // A node that is behind must not replace a newer list of members.
         if described.index >= known.members_index {
             let mut members = described.members.clone();
             // A node that has just started has not asked the others for their addresses yet.

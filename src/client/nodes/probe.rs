@@ -1,5 +1,9 @@
 //! Asks a node with `Describe` whether it still works, for the calls that wait for it.
 //!
+//! A *probe* is one such request. `supervision` probes the node of each attempt that takes long, to
+//! tell a slow call from a failed node. The `period` of a call is both the time between its probes,
+//! and the time that the node gets for a response.
+//!
 //! Invariant: concurrent calls share a probe, so that slow calls do not double the load of a node.
 
 use std::sync::Arc;
@@ -19,9 +23,11 @@ use crate::types::Index;
 pub(in crate::client) enum Probe {
     /// The node has a leader, and has applied this index.
     Applied(Index),
+    /// The node knows no leader, or reports none because it cannot serve calls at present.
     Leaderless,
     /// The node or a proxy has returned an error.
     Refused,
+    /// The node has not responded in time.
     Silent,
 }
 
@@ -35,6 +41,7 @@ pub(super) struct Probes {
     round_trip_micros: AtomicU64,
 }
 
+/// The result of the last probe.
 #[derive(Clone, Copy, Debug)]
 struct Finished {
     result: Probe,
@@ -54,8 +61,9 @@ impl Probes {
 }
 
 impl Nodes {
-    /// Whether another node has a leader, and has applied more than this index of `node`. The client
-    /// stays where it is. The calls of a period share one connection, which is closed afterwards.
+    /// Whether another node has a leader, and has applied more than `index`, the applied index of
+    /// `node`. It asks on a temporary connection, so the current one stays. The answer is reused
+    /// for a `period`, so that concurrent calls share it.
     pub(in crate::client) async fn has_passed(
         self: &Arc<Self>,
         node: &Node,
@@ -74,6 +82,7 @@ impl Nodes {
 
         // The node's own address comes last. It leads to another node if it is a load balancer.
         let opened = self.open(|addr| Some(usize::from(addr == node.addr())));
+        // 0 stands for no answer, and passes no index.
         let mut applied = 0;
         if let Ok(Ok(other)) = timeout(period * 2, opened).await {
             if let Probe::Applied(reported) = other.probe(period).await {
@@ -101,7 +110,8 @@ impl Node {
         let Some(mut last) = self.unless_silent(period, || self.probes.last.lock()).await else {
             return Probe::Silent;
         };
-        // A node that is too slow for an impatient call may be quick enough for this call.
+        // Reuse a recent result, unless it is `Silent` and that probe had less than half of this
+        // period. A node that is too slow for an impatient call may be quick enough for this call.
         if let Some(last) = *last
             && last.at.elapsed() < period
             && (last.result != Probe::Silent || last.period * 2 >= period)
@@ -119,13 +129,15 @@ impl Node {
         result
     }
 
-    /// None if the node is silent.
+    /// Sends one probe. None if the node is silent.
     async fn describe(&self, period: Duration) -> Option<Result<wire::DescribeResponse, Status>> {
         let request = || async { self.service().describe(wire::DescribeRequest {}).await };
         let before = self.received();
         let silence = async {
             sleep(period).await;
-            // If a later request overtakes the first, a proxy has passed the first to a frozen node.
+            // If other responses keep arriving, the link may only be slow, so further requests are
+            // sent. If one of those is answered, the first request gets one more period. Should it
+            // remain unanswered, a proxy has passed it to a frozen node.
             if self.has_progressed(before) && self.unless_silent(period, request).await.is_some() {
                 sleep(period).await;
             }
@@ -137,7 +149,8 @@ impl Node {
         }
     }
 
-    /// Repeats a request in each period. None if the connection receives nothing for a period.
+    /// Awaits `request`, and starts it anew after each period in which other responses have
+    /// arrived. Returns None after a period without such progress.
     ///
     /// On a slow link a response waits behind earlier ones, and so does a ping of the node. Each new
     /// request shows the node that the client is alive.

@@ -1,5 +1,9 @@
 //! Asks the program whether a client may make a call.
 //!
+//! Each method of the service passes its request to `admit`, or each call of a batch to
+//! `authorize`. They run the callback of `ServeOptions::authorize`. A watch lasts long, so
+//! `while_admitted` repeats the check while it is open.
+//!
 //! Invariant: only an `Ok` of the callback admits a call, never a panic or a timeout.
 
 use std::fmt;
@@ -24,7 +28,8 @@ use crate::transport::grpc::outside::ClientIdentity;
 
 /// An open watch is authorized again after this long.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// It ends if that takes longer. Both together stay below the 15 s that the manual promises.
+/// A watch ends if its repeated check takes longer than this. Together with the interval, that
+/// stays below the 15 s that the manual promises.
 const RECHECK_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// What a client asks for, in a [`ClientCall`].
@@ -95,7 +100,7 @@ impl fmt::Debug for ClientCall {
 pub(super) type Authorize =
     dyn Fn(ClientCall) -> BoxFuture<'static, Result<(), String>> + Send + Sync;
 
-/// A callback, with the traits that [`ServeOptions`] has.
+/// Wraps a closure so that [`ServeOptions`] can be `Clone`, `Debug`, `Eq` and unwind safe.
 pub(super) struct Callback<F: ?Sized>(pub(super) Arc<F>);
 
 impl<F: ?Sized> Clone for Callback<F> {
@@ -156,6 +161,8 @@ pub(super) async fn admit<R>(
     Ok((message, call))
 }
 
+/// Splits a request into its metadata, its message, and the `Call` that `routes` has attached to
+/// count it against the limits.
 pub(super) fn split<R>(request: Request<R>) -> Result<(MetadataMap, R, Arc<Call>)> {
     let (metadata, mut extensions, message) = request.into_parts();
     let call = extensions.remove::<Arc<Call>>();
@@ -163,7 +170,8 @@ pub(super) fn split<R>(request: Request<R>) -> Result<(MetadataMap, R, Arc<Call>
     Ok((metadata, message, call))
 }
 
-/// Fails unless the program admits the call. Keeps the caller for the later callbacks.
+/// Fails unless the program admits the call. Stores the caller in `call`, for the callbacks that
+/// see its command, query or changes. `asked` runs only if the program has any callback.
 pub(super) async fn authorize(
     call: &Call,
     operation: ClientOperation,
@@ -184,6 +192,7 @@ pub(super) async fn authorize(
     Box::pin(ask(&call.limits, caller, call.deadline(0))).await
 }
 
+/// Runs the callback of `ServeOptions::authorize`, if there is one.
 async fn ask(limits: &Limits, caller: &ClientCall, deadline: Instant) -> Result<()> {
     let Some(Callback(check)) = &limits.options.authorizer else { return Ok(()) };
     let checking = AssertUnwindSafe(async { check(caller.clone()).await }).catch_unwind();
@@ -223,7 +232,9 @@ pub(super) fn while_admitted<T: Send + 'static>(
     })
 }
 
-/// Sends nothing while a check is due, so a client gains nothing by pausing its stream.
+/// Runs `check` after each `RECHECK_INTERVAL`, counted from `checked`, and ends the stream if it
+/// fails. A response is held back while a check is due, so a client gains nothing by pausing its
+/// stream.
 fn rechecked<T: Send + 'static>(
     responses: BoxStream<T>,
     checked: Instant,
@@ -238,6 +249,7 @@ fn rechecked<T: Send + 'static>(
                 let checking = check();
                 checking.await.map_err(expired)?;
             }
+            // An error only means that the interval has passed without a response.
             if let Ok(next) = next {
                 return Ok(next.transpose()?.map(|next| (next, (responses, checked, check))));
             }
@@ -245,7 +257,8 @@ fn rechecked<T: Send + 'static>(
     }))
 }
 
-/// The client may have renewed its token, so this is an error after which every release resumes.
+/// The status that ends a watch whose repeated check has failed. The client may have renewed its
+/// token meanwhile, so this is `NotReady`, after which clients of every release resume the watch.
 fn expired(cause: Error) -> Status {
     let reason = format!("resume the watch with current credentials: {cause}");
     Failure::from(Error::NotReady { reason }).into()

@@ -1,6 +1,8 @@
 //! Learns the addresses at which the other members serve clients, by asking them.
 //!
-//! They are not replicated: so they need no leader, and leave the metadata of members to the program.
+//! `Describe` lists these addresses, so that a client can find the other members. The addresses are
+//! not in the replicated membership. So learning them needs no leader, and the metadata of members
+//! stays free for the program.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -28,7 +30,7 @@ const REFRESH_ROUNDS: u64 = 10;
 pub(super) struct Addresses(Mutex<BTreeMap<RaftId, String>>);
 
 impl Addresses {
-    /// The members, by node id.
+    /// All members in the order of their node ids. An address that is not known is empty.
     pub(super) fn members(&self, replica: &ReplicaHandle) -> Vec<wire::Member> {
         let Some(peers) = replica.view().peers() else { return Vec::new() };
         let known = lock(&self.0);
@@ -42,6 +44,7 @@ impl Addresses {
         all
     }
 
+    /// Asks the peers for their addresses, in rounds of at least one election timeout.
     pub(super) async fn follow(&self, replica: &ReplicaHandle) -> Infallible {
         let mut round = 0_u64;
         loop {

@@ -1,5 +1,9 @@
 //! Shows the program the commands, queries and changes of each client, in its own types (R66).
 //!
+//! The program registers callbacks with `authorize_commands`, `authorize_queries` and
+//! `filter_changes`. The service passes the bytes of each call to `command`, `query` or `filtered`.
+//! Those decode the value with the `ValueTypes` of the served state, and run the callbacks on it.
+//!
 //! Invariants:
 //! - The state gets the value that the callbacks have left, never the bytes of the client.
 //! - A callback that could never run is an error, because the program relies on it.
@@ -51,7 +55,8 @@ impl Subject {
     }
 }
 
-/// An error refuses the call, and false hides a change. A value of another type passes.
+/// A callback without its type. It returns an error to refuse the call, and false to hide a change.
+/// For a value of another type than its own, it returns true.
 type Check = dyn Fn(&ClientCall, &mut dyn Any) -> Result<bool, String> + Send + Sync;
 
 /// A callback for the values of one type.
@@ -146,7 +151,8 @@ impl ServeOptions {
         self
     }
 
-    /// Fails if a callback takes a type that none of these states has, or leaves one of them out.
+    /// Fails if a callback takes a type that none of the served states has. It also fails if some
+    /// states have a callback for commands, queries or changes, and another state lacks one.
     pub(super) fn check_callbacks(&self, served: &[ValueTypes]) -> Result<()> {
         for callback in &self.callbacks {
             if !served.iter().any(|types| callback.subject.type_in(types) == callback.value_type) {
@@ -198,7 +204,8 @@ impl ServeOptions {
     }
 }
 
-/// Encodes the command of a client for the log, and counts the bytes that it gains.
+/// Decodes the command of a client, runs the callbacks on it, and encodes it for the log. If it has
+/// grown, the added bytes count against the limits of the call.
 pub(super) fn command(call: &Call, types: &ValueTypes, sent: &[u8]) -> Result<Encoded> {
     let inspect = |value: &mut dyn Any| {
         run(&call.limits, call.caller.get(), Subject::Command, value).map(drop)

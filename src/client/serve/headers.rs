@@ -7,7 +7,8 @@ use tonic::codegen::http::HeaderMap;
 use crate::client::metadata::{FORMAT, WATCHER};
 use crate::config::LONGEST_TIMEOUT;
 
-/// A call ends a twentieth of its time early, but at most this much, so that its cause arrives.
+/// The node ends a call a twentieth of its timeout early, but at most this much. Then the node's
+/// error, which names the cause, reaches the client before the client's own deadline.
 const MAX_MARGIN: Duration = Duration::from_millis(100);
 
 /// The time that the node has for a call. A malformed `grpc-timeout` counts as none.
@@ -27,8 +28,9 @@ pub(super) fn timeout(headers: &HeaderMap) -> Option<Duration> {
     Some(timeout - MAX_MARGIN.min(timeout / 20))
 }
 
-/// Whether the client reads plain MessagePack. A `Client` needs the prefix of format 2, and that
-/// of release 0.3.0 differs from other clients only in its user agent.
+/// Whether the client reads plain MessagePack, as clients in other languages do. A `Client` needs
+/// the library's own encoding, and says so in the header `FORMAT`. That of release 0.3.0 sends no
+/// such header, and is recognised by the user agent of tonic.
 pub(super) fn wants_plain(headers: &HeaderMap) -> bool {
     match headers.get(FORMAT) {
         Some(format) => format == "plain",

@@ -26,6 +26,7 @@ pub(super) enum Limit {
 }
 
 impl Limit {
+    /// The name of each limit, in the order of the variants.
     const NAMES: [&str; 6] = [
         "max_connections",
         "max_calls",
@@ -46,7 +47,9 @@ pub(super) struct Metrics {
     pub(super) calls: Gauge,
     pub(super) watchers: Gauge,
     pub(super) denied: Counter,
+    /// Indexed by `Method`, and then by the result: 0 for success, 1 for an error.
     ended: [[Counter; 2]; 4],
+    /// Indexed by `Limit`.
     refused: [Counter; 6],
 }
 

@@ -1,5 +1,10 @@
 //! Serves clients on a listener and a thread of their own, so that they never delay the event loop
 //! or take a connection from a member (R39).
+//!
+//! The program calls `serve_clients`, which binds the port and starts the thread. A request then
+//! passes through `routes`, which counts it against the `limits`, to its method in `service`. That
+//! asks the program whether to admit it (`access`, `callbacks`), and calls the node (`state`,
+//! `groups`, `watch`).
 
 mod access;
 mod addresses;
@@ -219,12 +224,15 @@ async fn run(
 ) -> io::Result<()> {
     let replica = mailbox.replica.clone();
     let mut status = mailbox.watch();
+    // The status has the id 0 until the node has started.
     let id = tokio::select! {
         biased;
         () = replica.reached(Phase::Stopping) => return Ok(()),
         started = status.wait_for(|status| status.id != 0) => started.map_err(io::Error::other)?.id,
     };
 
+    // While this receiver exists, the node's shutdown knows that calls of clients may still be
+    // open.
     let _serving = replica.serving.subscribe();
     let limits = Arc::new(Limits::new(options, mailbox.clone(), id));
     info!(replica.logger, "serving clients"; "addr" => replica.client_addr(),
@@ -234,6 +242,7 @@ async fn run(
     let routes = Routes::new(service, limits.clone());
 
     let refused = || limits.refuse_connection();
+    // The two background loops run until the node begins to stop.
     let stopping = async {
         tokio::select! {
             biased;
@@ -244,7 +253,7 @@ async fn run(
     };
     let ended = async {
         replica.reached(Phase::Stopping).await;
-        // A node whose disk hangs never ends.
+        // A node whose disk hangs never reaches `Ended`, so the wait has a limit.
         tokio::time::timeout(shutdown_timeout(&replica.host), replica.reached(Phase::Ended)).await
     };
     tokio::select! {

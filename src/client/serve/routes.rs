@@ -1,4 +1,8 @@
 //! Passes each request through the limits to its service.
+//!
+//! The listener calls `Routes::respond` when the headers of a request arrive. That admits the
+//! request as a `Call`, and wraps its body and that of its response, so that their bytes count
+//! against the limits.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -96,7 +100,8 @@ impl Responder for Routes {
                 match Code::from_bytes(code.as_bytes()) {
                     // tonic refuses a message by its announced length, before its bytes arrive.
                     Code::OutOfRange => return Ok(status(limits.too_large()).into_http()),
-                    // The message and the trailer still name the cause.
+                    // After the client's deadline, gRPC expects this code. The message and the
+                    // trailer still name the cause.
                     Code::Unavailable if deadline.is_some_and(|at| at <= Instant::now()) => {
                         *code = i32::from(Code::DeadlineExceeded).into();
                     }
@@ -112,7 +117,7 @@ fn status(error: Error) -> Status {
     Failure::from(error).into()
 }
 
-/// A request gets more time for its bytes, down to this many in a second.
+/// The lowest rate, in bytes per second, at which a request may arrive without timing out.
 const SLOWEST_UPLOAD: u64 = 32 << 10;
 
 fn upload_time(bytes: usize) -> Duration {
@@ -123,11 +128,14 @@ fn upload_time(bytes: usize) -> Duration {
 struct RequestBody {
     body: Body,
     call: Arc<Call>,
+    /// Fires when the next bytes are overdue.
     timer: Pin<Box<Sleep>>,
 }
 
 impl RequestBody {
-    /// Bytes earn time, but never for a longer pause than `handshake_timeout`.
+    /// Delays the timer by the time that these bytes take at the slowest rate: one second for 32
+    /// KiB. The timer is never set more than `handshake_timeout` ahead, nor beyond the gRPC
+    /// deadline.
     fn extend(&mut self, bytes: usize) {
         let latest = Instant::now() + self.call.limits.options.handshake_timeout;
         let latest = self.call.terms.grpc_deadline.map_or(latest, |at| at.min(latest));

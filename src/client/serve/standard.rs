@@ -1,4 +1,7 @@
 //! The standard services of gRPC: health and reflection.
+//!
+//! Load balancers ask the health service whether this node is ready. Tools read the definition of
+//! the services by reflection.
 
 use std::time::Duration;
 
@@ -38,6 +41,7 @@ const FILES: [(&str, &str, &[u8]); 2] = [
 
 pub(super) struct Standard;
 
+/// The health of the service with this name. The empty name stands for the whole server.
 fn health(mailbox: &Mailbox, service: &str) -> wire::HealthCheckResponse {
     let status = match service {
         "" | CLUSTER if mailbox.ready().and(mailbox.replica.check_sound()).is_ok() => {
@@ -76,7 +80,8 @@ impl wire::health_server::Health for Standard {
         // It does not count as a call, because gRPC libraries keep one open for each connection.
         let full = |_| Status::resource_exhausted("this connection has too many health streams");
         let permit = call.peer.health_streams.clone().try_acquire_owned().map_err(full)?;
-        // The name may be long, and would no longer count against any limit.
+        // The stream keeps a fixed name in place of the client's, which may be long, and would
+        // count against no limit.
         let service = if matches!(&*request.service, "" | CLUSTER) { CLUSTER } else { "unknown" };
 
         let state = (service, call.limits.clone(), permit, None);
@@ -135,6 +140,7 @@ fn read_ahead(
                 next = requests.next() => next,
             };
             let Some(mut request) = next else { return };
+            // The last free place of the queue is used for the error.
             if queue.capacity() == 1 {
                 request = Err(Status::resource_exhausted("read the earlier responses first"));
             }
@@ -147,6 +153,7 @@ fn read_ahead(
     stream::poll_fn(move |cx| queued.poll_recv(cx))
 }
 
+/// Answers one request of reflection. None if the file or the symbol is unknown.
 fn reflect(request: &MessageRequest) -> Option<MessageResponse> {
     let (_, _, descriptor) = match request {
         MessageRequest::FileByFilename(name) => FILES.into_iter().find(|file| file.0 == name)?,

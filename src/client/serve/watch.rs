@@ -1,5 +1,9 @@
 //! Streams the changes of this node to a client.
 //!
+//! The service calls `start` or `of_group` for each `Watch`. A response holds a batch of changes,
+//! and the *position* from which the client can resume on any node. An idle stream sends responses
+//! without changes. A large response needs *room* within the node's limit on unread responses.
+//!
 //! Invariants:
 //! - The stream responds at least once in each election timeout, unless it waits for room, and
 //!   ends if this node does not follow the cluster. So a client notices a silent node.
@@ -27,6 +31,7 @@ use crate::store::feed::{Missed, Record};
 /// An idle stream waits an election timeout for a read barrier, but at least this long.
 const MIN_BARRIER_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// One stream of the changes of the node's only state.
 struct Watcher {
     mailbox: Mailbox,
     limits: Arc<Limits>,
@@ -73,6 +78,7 @@ fn responses(watcher: Watcher) -> impl Stream<Item = Result<wire::WatchResponse,
 }
 
 impl Watcher {
+    /// Returns the next response, once there is room for it.
     async fn next(&mut self) -> Result<wire::WatchResponse, Failure> {
         loop {
             let position = self.position;
@@ -92,6 +98,7 @@ impl Watcher {
         }
     }
 
+    /// Waits for a change until a response is due, and adds the changes that are ready.
     async fn batch(&mut self) -> Result<wire::WatchResponse, Failure> {
         self.check_sound()?;
         if let Some(end) = self.end.take() {
@@ -100,6 +107,7 @@ impl Watcher {
 
         // One watcher that is far behind must not keep the thread from the other clients.
         tokio::task::consume_budget().await;
+        // None if the response is due before a change has arrived.
         let mut next = timeout_at(self.due, self.records.next()).await.ok();
         self.check_sound()?;
         if next.is_none() {
@@ -125,12 +133,16 @@ impl Watcher {
             }
         }
 
+        // The end of the feed is reported now only if no change precedes it. Otherwise it stays for
+        // the next call.
         match self.end.take_if(|_| changes.is_empty()) {
             Some(end) => Err(end),
             None => Ok(wire::WatchResponse { changes, position: self.position.to_string() }),
         }
     }
 
+    /// Fails if this replica differs from the majority. If changes that the stream has already sent
+    /// may be wrong, the failure is `Retracted`, which the client does not resume (R49).
     fn check_sound(&self) -> Result<(), Failure> {
         let replica = &self.mailbox.replica;
         let through = self.position.index();

@@ -1,5 +1,11 @@
 //! Enforces the limits of [`ServeOptions`] on requests (R39).
 //!
+//! `Limits` counts what all clients of the node use, and a `Peer` what one connection uses.
+//! `routes` creates a `Call` for each request, which adds to both until it is dropped. A *watcher*
+//! is an open stream of changes. A query also needs a *turn*: one of the few places for queries
+//! that run at the same time. The submodule `order` spreads the calls of a busy connection over
+//! *rounds* of the thread, and `responses` bounds the responses that clients have not read.
+//!
 //! Invariants:
 //! - A request counts from its headers on, and its bytes as they arrive, before they are decoded.
 //! - It counts until the node has finished with it, even if the client has cancelled it. Only a
@@ -56,7 +62,8 @@ const PEER_SHARE: usize = 3;
 /// Store, and would then shut out all queries (R69).
 const CALLS_PER_SPARE: usize = 32;
 
-/// Whether a connection that holds `own` of `all` has more than its share of `bound`.
+/// Whether a connection that holds `own` of `all` has more than its share of `bound`. With a bound
+/// of 1024 and no other connection, it may hold 768, which is three times the 256 that remain free.
 fn exceeds_share(own: usize, all: usize, bound: usize) -> bool {
     own > PEER_SHARE * bound.saturating_sub(all)
 }
@@ -67,9 +74,11 @@ pub(super) struct Peer {
     pub(super) identity: Option<Arc<ClientIdentity>>,
     calls: AtomicUsize,
     request_bytes: AtomicUsize,
+    /// How many of its responses are not written yet. The next field has their size.
     responses: AtomicUsize,
     response_bytes: AtomicUsize,
-    /// The number of the sweep after which it has last taken a full part of a large response.
+    /// When the connection has last written a full part of a large response, as the value of
+    /// `Responses::sweeps`, which counts seconds.
     read_at: AtomicU64,
     pub(super) rounds: order::Rounds,
     queries: Arc<Semaphore>,
@@ -95,7 +104,8 @@ impl Peer {
     }
 }
 
-/// The place of a watcher, on its node, on its connection and in its client.
+/// The place of a watcher on its node. The two references count it for its connection and for its
+/// client.
 pub(super) type WatchPermit = (OwnedSemaphorePermit, [Arc<()>; 2]);
 /// The turn of a query, on its connection and on its node.
 pub(super) type Turn = [OwnedSemaphorePermit; 2];
@@ -107,13 +117,16 @@ pub(super) struct Limits {
     pub(super) metrics: Metrics,
     pub(super) connections: Arc<Semaphore>,
     watchers: Arc<Semaphore>,
-    /// Each watcher holds a reference to the entry of its client.
+    /// Counts the watchers of each client, by the id in its header: each holds a strong reference.
+    /// A `Client` opens a connection for each watcher, so the count of a connection would not limit
+    /// it.
     clients: Mutex<BTreeMap<u64, Weak<()>>>,
     calls: AtomicUsize,
     request_bytes: AtomicUsize,
     responses: Responses,
     queries: Arc<Semaphore>,
-    /// The calls and the bytes of each group that has any.
+    /// The number of calls and their bytes, for each group that has calls. The key is a hash of its
+    /// kind and name.
     groups: Mutex<BTreeMap<u64, [usize; 2]>>,
     pub(super) mailbox: Mailbox,
     throttle: Mutex<Throttle>,
@@ -138,6 +151,8 @@ impl Limits {
         }
     }
 
+    /// The part of a limit of `Config` that the clients of this node may use: half of the limit,
+    /// divided by the number of members.
     fn share(&self, limit: u64) -> usize {
         usize::try_from(self.mailbox.share_of(limit)).unwrap_or(usize::MAX)
     }
@@ -174,6 +189,8 @@ impl Limits {
         self.note(Limit::Connections, self.options.max_connections);
     }
 
+    /// Admits a request whose headers have arrived. Fails if there are too many calls, or if its
+    /// connection has too many unread responses.
     pub(super) fn admit_call(
         self: &Arc<Self>,
         peer: Arc<Peer>,
@@ -195,6 +212,7 @@ impl Limits {
     }
 
     fn admit(self: &Arc<Self>, peer: Arc<Peer>, terms: Terms) -> Result<Call> {
+        // Both are the counts before this call.
         let own = peer.calls.fetch_add(1, Relaxed);
         let all = self.calls.fetch_add(1, Relaxed);
         // If the call is refused, dropping it takes both counts back.
@@ -234,8 +252,11 @@ impl Limits {
 pub(super) struct Terms {
     pub(super) began: Instant,
     pub(super) grpc_deadline: Option<Instant>,
+    /// Whether the client reads values as plain MessagePack.
     pub(super) wants_plain: bool,
+    /// The id of the client, if it has sent one with a watch.
     watcher: Option<u64>,
+    /// The limits on all calls of the node, and on their bytes, by which this request is judged.
     max_calls: usize,
     max_bytes: usize,
 }
@@ -250,6 +271,7 @@ pub(super) struct Call {
     pub(super) caller: OnceLock<Arc<ClientCall>>,
     /// 1 while it counts as a call, then 0.
     count: AtomicUsize,
+    /// The bytes that are counted for this request.
     bytes: AtomicUsize,
     /// The group that it counts for, and with how many bytes.
     group: OnceLock<(u64, usize)>,
@@ -273,7 +295,9 @@ impl Call {
         self.limits.request_bytes.fetch_sub(bytes, Relaxed);
     }
 
-    /// The gRPC deadline or the end of `timeout_ms`, whichever is earlier. 0 means not set.
+    /// The deadline of the call: its gRPC deadline or the end of `timeout_ms`, whichever is
+    /// earlier. A `timeout_ms` of 0 is not set. If neither is set, the timeout of the node's
+    /// mailbox applies. `MAX_TIMEOUT` caps the result.
     pub(super) fn deadline(&self, timeout_ms: u64) -> Instant {
         let default = self.limits.mailbox.timeout();
         let asked = (timeout_ms != 0).then(|| Duration::from_millis(timeout_ms));
@@ -302,6 +326,7 @@ impl Call {
             Failure::from(Error::ShuttingDown).into()
         }));
 
+        // If the future above has ended the stream, its status follows as the last item.
         Box::pin(stream::poll_fn(move |cx| {
             responses
                 .poll_next_unpin(cx)
@@ -309,6 +334,8 @@ impl Call {
         }))
     }
 
+    /// Admits a stream of changes, unless the node is full, or its connection or its client has
+    /// more than its share of `max_watchers`.
     pub(super) fn admit_watcher(&self) -> Result<WatchPermit> {
         let free = &self.limits.watchers;
         let bound = self.limits.options.max_watchers;
@@ -316,8 +343,8 @@ impl Call {
         let mut clients = lock(&self.limits.clients);
         let client = id.and_then(|id| clients.get(&id)?.upgrade()).unwrap_or_default();
 
-        // Each watcher holds a reference to the counters of its connection and its client. One
-        // further reference is not a watcher.
+        // Each watcher holds a reference to the counters of its connection and its client. Each
+        // counter has one more reference: the field of `Peer`, and the variable `client`.
         let own = Arc::strong_count(&self.peer.watchers).max(Arc::strong_count(&client)) - 1;
         let fits = !exceeds_share(own, bound - free.available_permits(), bound);
         let permit = free.clone().try_acquire_owned().ok().filter(|_| fits);
@@ -358,7 +385,8 @@ impl Call {
         Ok(())
     }
 
-    /// Counts this request for a group. One request of a group always fits.
+    /// Counts this request for a group, unless the group would then hold more calls or bytes than
+    /// are still free in the node. The first request of a group always fits.
     pub(super) fn assign(&self, group: u64) -> Result<()> {
         let limits = &self.limits;
         let own = self.bytes.load(Relaxed);
@@ -385,6 +413,7 @@ impl Drop for Call {
     fn drop(&mut self) {
         if let Some(&(group, own)) = self.group.get() {
             let mut groups = lock(&self.limits.groups);
+            // The entry of the group is put back only if it has other calls.
             if let Some([calls @ (2..), bytes]) = groups.remove(&group) {
                 groups.insert(group, [calls - 1, bytes - own]);
             }

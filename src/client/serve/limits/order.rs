@@ -1,6 +1,9 @@
 //! Serves the connections with few calls first.
 //!
-//! In each *round*, the thread for clients polls its sockets and runs the tasks that are ready.
+//! All clients of a node share one thread. In each *round*, that thread polls its sockets and runs
+//! the tasks that are ready. A batch of 256 calls that began in one round would delay the calls of
+//! every other connection. So it begins in slices of 32, over eight rounds, and a single call of
+//! another connection can run after each slice.
 //!
 //! Invariants:
 //! - A connection begins only a slice of its calls in each round, in the order of their arrival.
@@ -25,7 +28,8 @@ const SLICE: u32 = 32;
 /// A request of its own costs about as much as this many calls in a batch.
 const REQUEST_COST: u32 = 4;
 
-/// The calls of a connection that wait for their round.
+/// The calls of a connection that wait for their round. The semaphore has a permit for each call
+/// that may begin in one round, and serves its waiters in order.
 #[derive(Debug)]
 pub(in crate::client::serve) struct Rounds(Semaphore);
 
@@ -36,12 +40,15 @@ impl Default for Rounds {
 }
 
 impl Rounds {
-    /// Polls each call of a batch once, in order, and before those of any later batch. The event
-    /// loop is woken after the last one.
+    /// Begins the calls of a batch: polls each once, in order, and before those of any later batch.
+    /// The node's event loop is woken only after the last one, so that it gets their commands
+    /// together.
     pub(in crate::client::serve) async fn begin<F, T>(&self, calls: Vec<F>) -> Running<F, T>
     where
         F: Future<Output = T>,
     {
+        // The batch holds all permits, so no other call of the connection that waits for its round
+        // begins meanwhile.
         let _whole_rounds = self.0.acquire_many(SLICE).await;
         let mut running = Running { calls: FuturesUnordered::new(), ended: Vec::new() };
         let mut wakes = DeferredWakes::default();
@@ -51,6 +58,7 @@ impl Rounds {
             let mut polling = pin!(running.poll_woken());
             poll_fn(|cx| wakes.during(|| polling.as_mut().poll(cx))).await;
             if waiting.as_slice().is_empty() {
+                // Wake the event loop now, and not only after the next round.
                 drop(take(&mut wakes));
             }
             yield_now().await;
@@ -72,12 +80,13 @@ impl Call {
 /// The calls of a batch that have begun.
 pub(in crate::client::serve) struct Running<F, T> {
     calls: FuturesUnordered<F>,
+    /// The outcomes that `next_outcomes` has not returned yet.
     ended: Vec<T>,
 }
 
 impl<F: Future<Output = T>, T> Running<F, T> {
-    /// Waits for outcomes, and gathers more for as long as each round brings some, because a
-    /// response costs more than a call. None after the last.
+    /// Waits for an outcome, and gathers more for as long as each round brings some, because a
+    /// response costs more than a call. Returns None once all outcomes were returned.
     pub(in crate::client::serve) async fn next_outcomes(&mut self) -> Option<Vec<T>> {
         if self.ended.is_empty() {
             let first = unconstrained(self.calls.next()).await?;
@@ -93,7 +102,8 @@ impl<F: Future<Output = T>, T> Running<F, T> {
         Some(take(&mut self.ended))
     }
 
-    /// Never waits. With tokio's budget, calls would be suspended and then resumed out of order.
+    /// Polls the calls that were woken, and collects their outcomes. It never waits. It turns
+    /// tokio's cooperative budget off, which would suspend calls and then resume them out of order.
     async fn poll_woken(&mut self) {
         let polling = poll_fn(|cx| {
             while let Poll::Ready(Some(outcome)) = self.calls.poll_next_unpin(cx) {

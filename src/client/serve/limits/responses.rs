@@ -1,5 +1,11 @@
 //! Bounds the responses that clients have not read, for each stream, each connection and the node.
 //!
+//! A client that sends requests and reads no responses could fill the node's memory. So `routes`
+//! wraps each response body in a `ResponseBody`, which passes the bytes to the HTTP stack in
+//! *parts*. The stack drops a part once it has written it, and that drop updates the counters.
+//! There is *room* while the unwritten bytes are below `max_response_bytes`. Once a second, a
+//! *sweep* looks for *stalled* streams, whose parts are not being written.
+//!
 //! Invariants:
 //! - A response counts until the connection has written it.
 //! - A stream pauses while its client does not read.
@@ -31,7 +37,8 @@ use crate::transport::grpc::outside::InUse;
 pub(in crate::client::serve) const SMALL_RESPONSE: usize = 16 << 10;
 /// A larger response is written in parts of this size, which show that the client reads.
 pub(in crate::client::serve) const PART: usize = 64 << 10;
-/// A stream pauses with this many unwritten parts. With one, trailers would need their own write.
+/// A stream pauses with this many unwritten parts. If it were one, the trailers of a response could
+/// not be written together with its last part.
 const MAX_PARTS: usize = 2;
 /// A connection with fewer unread responses can make calls, however large those are.
 const FREE_RESPONSES: usize = 4;
@@ -62,6 +69,7 @@ impl Limits {
     /// keep its place in a queue, and block those behind it.
     pub(in crate::client::serve) async fn room(&self) {
         let [mut pause, longest] = PAUSES;
+        // Any large size will do, because the result does not depend on it.
         while !self.has_room(usize::MAX) {
             self.responses.is_short.store(true, Relaxed);
             sleep(pause).await;
@@ -77,10 +85,12 @@ impl Limits {
             lock(&self.responses.streams).iter().filter_map(|(_, s)| s.upgrade()).collect();
 
         for stream in streams.iter().filter(|stream| stream.parts.load(Relaxed) > 0) {
+            // The seconds since a part of this stream was last written.
             let seconds = stream.stalled_seconds.fetch_add(1, Relaxed);
             let is_idle = Duration::from_secs(seconds) >= self.options.idle_timeout
                 && stream.bytes.load(Relaxed) > MAX_PARTS * SMALL_RESPONSE;
-            // On a slow link, the streams of a connection take turns.
+            // On a slow link, the streams of a connection take turns. So a stream does not count as
+            // unread while its connection writes the parts of another one.
             let unread = seconds.min(now.saturating_sub(stream.peer.read_at.load(Relaxed)));
             if is_idle || (is_short && unread >= STALL_SECONDS) {
                 self.note(Limit::ResponseBytes, self.options.max_response_bytes);
@@ -91,7 +101,8 @@ impl Limits {
 }
 
 impl Call {
-    /// Fails if there is no room for a response of this size.
+    /// Fails if the connection has more than its share of unread responses, or if a response of
+    /// this size is large and the node has no room. A size of 0 checks only the connection.
     pub(in crate::client::serve) fn check_room(&self, bytes: usize) -> Result<()> {
         let Self { limits, peer, .. } = self;
         let all = limits.responses.bytes.load(Relaxed);
@@ -126,16 +137,21 @@ pub(in crate::client::serve) struct Unread {
     _charge: Unsent,
 }
 
-/// The unwritten responses of one call.
+/// The unwritten responses of one call. `in_use` can close its connection. It is None if the value
+/// only counts a response that has not reached the HTTP stack yet.
 #[derive(Debug)]
 struct Stream {
     limits: Arc<Limits>,
     peer: Arc<Peer>,
     in_use: Option<InUse>,
+    /// Its key in `Responses::streams`.
     key: usize,
     bytes: AtomicUsize,
+    /// How many parts the HTTP stack has taken, but not written.
     parts: AtomicUsize,
+    /// How many sweeps have found unwritten parts since a part was last written.
     stalled_seconds: AtomicU64,
+    /// Wakes the paused body when a part was written.
     written: AtomicWaker,
 }
 
@@ -185,8 +201,9 @@ impl Drop for Stream {
 
 /// Bytes that the HTTP stack drops once they are written, or their stream has ended.
 enum Unsent {
-    /// With the size that it counts as.
+    /// A whole response, with the size that it counts as. It lives until its last part is dropped.
     Response(Bytes, usize, Arc<Stream>),
+    /// A slice of a response, of at most `PART` bytes.
     Part(Bytes, Arc<Stream>),
 }
 
@@ -247,7 +264,8 @@ impl HttpBody for ResponseBody {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let Self { body, rest, stream } = &mut *self;
-        // The connection runs on this thread, so no part is written between these two lines.
+        // The connection runs on this thread, so no part is written between the check and the
+        // registration of the waker.
         if stream.parts.load(Relaxed) >= MAX_PARTS {
             stream.written.register(cx.waker());
             return Poll::Pending;

@@ -1,5 +1,10 @@
 //! Serves `ProposeBatch`, `ProposeChain` and `QueryBatch`.
 //!
+//! A *batch* is one gRPC request with many commands or queries, each of which is a *call*. A
+//! *chain* is a batch of commands that the replicas apply only in order (R68). A task runs the
+//! calls, and streams their outcomes back as they become known, each with its position in the
+//! batch. The stream begins with an empty response, which is sent before any outcome is known.
+//!
 //! Invariant: each call is authorized, counted against the limits and answered as if it had come
 //! alone. So a slow or refused one affects no other, except in a chain.
 
@@ -50,6 +55,8 @@ struct Batch<O> {
     metadata: MetadataMap,
     /// The call of the whole request.
     call: Arc<Call>,
+    /// The queue of responses for the client. Each counts against the limit on unread responses
+    /// until the stream takes it.
     responses: UnboundedSender<(Vec<O>, Unread)>,
 }
 
@@ -96,6 +103,7 @@ pub(super) fn query(
     tokio::spawn(async move {
         tokio::select! {
             biased;
+            // The client has cancelled the batch.
             () = parts.closed() => {}
             () = batch.answer_all(queries, &parts) => {}
         }
@@ -115,7 +123,8 @@ pub(super) fn query(
 }
 
 impl<O: Message> Batch<O> {
-    /// Counts each request in place of the batch.
+    /// Decodes the requests of the batch, and counts each against the limits as a call of its own.
+    /// The batch as a whole then stops counting.
     fn admit<R: Message + Default>(
         &self,
         cluster_id: &str,
@@ -167,24 +176,28 @@ impl<O: Message> Batch<O> {
 }
 
 impl Batch<wire::Outcome> {
-    /// A Store of bytes may keep its keys itself, and then knows no chains (R65).
+    /// Whether the replicas would keep the order of these commands. That needs a recent protocol
+    /// version, and typed states: a Store of bytes may keep its keys itself, and then knows no
+    /// chains (R65).
     fn are_chains_enforced(&self, commands: &[Admitted<wire::ProposeRequest>]) -> bool {
         let Served { mailbox, state, .. } = &*self.served;
         let protocol = mailbox.replica.status.borrow().protocol;
         let mut groups = commands.iter().filter_map(|(request, _)| request.group.as_ref());
-        // Every typed kind has the default codec.
+        // Every typed kind uses MessagePack, so a kind without it is a Store of bytes.
         let has_bytes =
             groups.any(|group| state.types(Some(group)).is_ok_and(|types| !types.is_message_pack));
         protocol >= GENERATED_KEYS && !has_bytes
     }
 
-    /// Returns the calls whose outcome is unknown.
+    /// Proposes the commands, and queues their outcomes for the client. Returns the calls whose
+    /// outcome is unknown.
     async fn propose_all(
         &self,
         mut commands: Vec<Admitted<wire::ProposeRequest>>,
         order: Sequencing,
     ) -> Vec<Call> {
-        // The program may take a different time for each command.
+        // The program's check may take a different time for each command. So a chain is authorized
+        // as a whole first, and its commands are then proposed in order.
         if order == Sequencing::Chain {
             let mut checks = Vec::with_capacity(commands.len());
             for (request, call) in &mut commands {
@@ -211,8 +224,10 @@ impl Batch<wire::Outcome> {
         in_doubt
     }
 
-    /// Also returns the call of a command whose outcome is unknown. It borrows the command and
-    /// empties it at the end, because a future holds each argument that it owns twice.
+    /// Proposes one command. Returns its outcome, and also its call if that outcome is unknown.
+    ///
+    /// It borrows the command and empties it at the end, because a future that owned the command
+    /// would hold it twice.
     async fn propose_one(
         &self,
         position: u32,
@@ -228,6 +243,7 @@ impl Batch<wire::Outcome> {
                 self.served.limits.metrics.ended(Method::Propose, result.is_err());
                 result
             }
+            // Here and below, `Error::Dropped` only fills the place of the value that is moved out.
             Err(refusal) => Err(Failure::from(replace(refusal, Error::Dropped))),
         };
 
@@ -260,7 +276,8 @@ impl Batch<wire::QueryOutcome> {
         }
     }
 
-    /// None if the answer is large, and has gone to `parts`.
+    /// Answers one query, and returns its outcome. Returns None for a large answer, which goes to
+    /// `parts` in pieces, so that it does not delay the small ones.
     async fn answer_one(
         &self,
         position: u32,
@@ -280,7 +297,8 @@ impl Batch<wire::QueryOutcome> {
 
         let outcome = |result| wire::QueryOutcome { position, result: Some(result) };
         match result {
-            // Such an answer counts as unread by itself, until its last part is dropped.
+            // `Call::answer` has already counted a large answer as unread, until its last part is
+            // dropped.
             Ok(mut response) if response.answer.len() > SMALL_RESPONSE => {
                 while response.answer.len() > PART {
                     let part = response.answer.split_to(PART);
@@ -295,7 +313,8 @@ impl Batch<wire::QueryOutcome> {
     }
 }
 
-/// Returns each request with its size. It is a copy, which does not keep the rest of the batch.
+/// Decodes the requests of a batch, and returns each with its encoded size. The requests are
+/// copies, so a slow one does not keep the bytes of the whole batch in memory.
 fn decode<R: Message + Default>(mut bytes: &[u8]) -> Result<Vec<(R, usize)>> {
     let mut requests = Vec::new();
     while !bytes.is_empty() {

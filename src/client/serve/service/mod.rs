@@ -1,5 +1,9 @@
 //! The methods of `proto/client.proto`, as calls of the node's `Mailbox`.
 //!
+//! Each method first asks the program whether to admit the call (`admit`), and then does its work
+//! on `Served`. A `Call` is the request's share of the limits, and is released when it is dropped.
+//! A request that names a group goes to `Kinds`; any other goes to the node's only state.
+//!
 //! Invariants (R39):
 //! - The log gets a command as this node encodes it, never the bytes of a client, and only once
 //!   every member runs the versions that it needs.
@@ -103,8 +107,9 @@ impl Service {
             // An error means that the client has cancelled the call.
             let _ = respond.send(result);
 
-            // The command may still be in the leader's log. Without this wait, a client with short
-            // timeouts could fill that.
+            // A command of unknown outcome may still be in the leader's log, so its call keeps
+            // counting until the node's own timeout. Otherwise a client with short timeouts could
+            // fill that log.
             if is_unknown {
                 sleep_until(call.terms.began + served.mailbox.timeout()).await;
             }
@@ -150,7 +155,9 @@ impl Served {
         Box::pin(self.barrier.read_index(&self.until(deadline))).await
     }
 
-    /// An error of a migration says nothing about the client's command, which was not proposed.
+    /// Waits until the migrations of the state are applied. An error of a migration says nothing
+    /// about the client's command, which was not proposed. So the returned error always means "not
+    /// applied".
     async fn migrate(&self, deadline: Instant) -> Result<()> {
         let migrated = ready_by(deadline, self.state.one()?.migrate()).await;
         migrated.map_err(|_| Error::Timeout)?.map_err(|error| match error.outcome() {
@@ -191,9 +198,12 @@ impl Served {
             Ok(Answer { data, index }) => {
                 Ok(wire::ProposeResponse { reply: format(data.into()), index })
             }
+            // The `since` of the command is too old. The client needs a current index to retry.
             Err(Error::Rejected(reason)) if reason == KEY_FORGOTTEN => {
                 Err(Failure::KeyExpired(self.read_index(deadline).await?))
             }
+            // The error is the command's outcome. It carries no index, so a read index supplies one
+            // that is not below that of the command.
             Err(error) if error.outcome() == Outcome::Applied => {
                 let unconfirmed = |e| Error::unknown(format!("the result is unconfirmed: {e}"));
                 Err(Failure::Applied(error, self.read_index(deadline).await.map_err(unconfirmed)?))
@@ -202,10 +212,11 @@ impl Served {
         }
     }
 
-    /// Counts a call for its group.
+    /// Counts a call against the share of its group, and returns the kinds that serve it.
     fn kinds_for(&self, group: &wire::Group, call: &Call) -> Result<&dyn Kinds> {
         let kinds = self.state.many()?;
-        // The name was authorized, and the id is not verified yet.
+        // The call is counted by name, because the program has authorized the name, and the id that
+        // the client has sent is not verified yet.
         call.assign(self.names.hash_one((&group.kind, &group.name))).map(|()| kinds)
     }
 
@@ -234,7 +245,8 @@ impl Served {
 
         let responses = match &request.group {
             Some(group) => {
-                // The timeout holds for each poll of the group, so it is not that of the stream.
+                // This deadline only sets the timeout for each poll of the group. The stream itself
+                // lasts until the gRPC deadline.
                 let deadline = call.deadline(self.mailbox.timeout().as_millis() as u64);
                 self.state.many()?.watch(group, after, call, deadline).await?
             }
@@ -254,12 +266,13 @@ impl Served {
     }
 }
 
-/// Whether calls would wait on this node although other nodes may serve them. A new client cannot
-/// tell that from the applied index, because it has seen no higher one.
+/// Whether calls would wait on this node although other nodes may serve them: its Store is loading
+/// or hangs, or it cannot forward commands to the leader. `Describe` then reports no leader,
+/// because a new client has seen no higher index by which it could notice the problem.
 fn is_stuck(replica: &ReplicaHandle) -> bool {
     let cannot_forward = replica.calls.probe_fails(Path::Forward, failure_period(&replica.host));
     let status = replica.status.borrow();
-    // Even while this node leads, the Stores of its followers can answer their callers.
+    // Loading counts on a leader too, because the Store of a follower could answer the caller.
     let is_loading = matches!(status.store, StoreState::Restoring | StoreState::Replaying);
     is_loading || hangs(&status) || (cannot_forward && !status.is_leader())
 }
@@ -311,7 +324,8 @@ impl Cluster for Service {
         let is_stuck = is_stuck(replica);
         let (cluster_id, leader_id, index) = {
             let status = replica.status.borrow();
-            // Clients leave a node without a leader as soon as they find a better one.
+            // The id 0 means no leader. Clients leave such a node as soon as they find a better
+            // one.
             let leader_id = if is_stuck { 0 } else { status.leader_id };
             // The index becomes the `since` of a new client. If that were as old as the state of a
             // restoring Store, the next node would refuse the retry, and its outcome be unknown.
@@ -319,7 +333,8 @@ impl Cluster for Service {
             (status.cluster_id.clone(), leader_id, index)
         };
 
-        // A client keeps the keys of a chain for its retries, and no earlier version takes those.
+        // A client keeps the keys of a chain for its retries, and a cluster with an earlier
+        // protocol version refuses such keys. So it must not begin a chain there.
         let takes_chains = replica.view().protocol() >= GENERATED_KEYS;
         Ok(Response::new(wire::DescribeResponse {
             cluster_id,

@@ -1,4 +1,8 @@
 //! Answers a query, which may be one of a batch.
+//!
+//! A query for one of many groups is passed to that group. For the node's only state, it first
+//! waits until the state is recent enough, then for its *turn* among the queries of clients, and
+//! then runs.
 
 use std::panic::AssertUnwindSafe;
 
@@ -17,7 +21,8 @@ use crate::mailbox::{Answer, Consistency};
 use crate::types::Index;
 
 impl Served {
-    /// The queries of a batch share a read `barrier`, because all have arrived before it begins.
+    /// Answers one query. `barrier` holds the read index that the linearizable queries of a batch
+    /// share. They can share it because all of them have arrived before it is requested.
     pub(super) async fn query(
         &self,
         request: wire::QueryRequest,
@@ -42,6 +47,7 @@ impl Served {
         }
 
         let typed = self.state.one()?;
+        // A replica that differs from the majority refuses, so that the client asks another (R49).
         self.mailbox.replica.check_sound()?;
         // A client cannot tell this wait from a slow query, so it would not try another node.
         if consistency != Consistency::Stale && hangs(&self.mailbox.replica.status.borrow()) {
@@ -49,6 +55,8 @@ impl Served {
             return Err(Error::NotReady { reason }.into());
         }
 
+        // The answer will show at least this index. A read without a query only waits for the
+        // state.
         let min_index = if consistency == Consistency::Linearizable {
             self.catch_up(barrier, deadline).await?
         } else {
@@ -59,9 +67,11 @@ impl Served {
         let halfway = Halfway::of(deadline.saturating_duration_since(Instant::now()));
         let answering = async {
             let turn = call.turn().await?;
+            // Under overload, this refuses a query that has waited for half of its time (R70).
             replica.admit_query(halfway)?;
             // A state in memory knows only the index of its last command, not that of a snapshot.
             let min_index = min_index.max(replica.status.borrow().applied);
+            // Do not run the query if its connection has too many unread responses by now.
             call.check_room(0)?;
             Ok((AssertUnwindSafe(typed.answer(&query, turn)).catch_unwind().await, min_index))
         };
@@ -80,7 +90,8 @@ impl Served {
         })
     }
 
-    /// Waits until this node may answer linearizably.
+    /// Waits until this node may answer linearizably, and its state is migrated. Returns the read
+    /// index.
     async fn catch_up(
         &self,
         barrier: Option<&OnceCell<Index>>,
@@ -91,7 +102,8 @@ impl Served {
             self.migrate(deadline).await.map(|()| index)
         };
         let Some(barrier) = barrier else { return pass().await };
-        // The query that passes the barrier for all may have a later deadline.
+        // The first query requests the read index for the whole batch. Its deadline may be later
+        // than that of this query, which therefore needs its own timeout.
         match timeout_at(deadline, barrier.get_or_try_init(pass)).await {
             Ok(index) => index.copied(),
             Err(_) => self.mailbox.explain(Err(Error::Timeout)),
