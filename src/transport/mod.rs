@@ -120,10 +120,13 @@ fn is_probe(request: &pb::Request) -> bool {
     matches!(request.kind, Some(pb::request::Kind::Info(_) | pb::request::Kind::Found(_)))
 }
 
-/// What came back before a connection or a request failed. Of several, the greatest counts.
+/// What came back before a connection or a request failed. The variants are ordered by how much
+/// they suggest that a node is there, and of several observations the greatest counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Heard {
+    /// Nothing, or only a proxy that cannot reach its backend.
     Silence,
+    /// A service that is no node, such as a web server.
     OtherService,
     /// Any other answer. A node may be behind it.
     Rejection,

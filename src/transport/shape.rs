@@ -1,5 +1,10 @@
 //! Decodes protobuf messages within a memory limit.
 //!
+//! A `Shape` describes one message type for that walk: its size in memory, and which of its fields
+//! are messages themselves. For example, a batch of 2 MiB can hold a million empty messages. Its
+//! limit is 64 MiB + 16 × 2 MiB, and the walk refuses it once the sizes of the messages add up to
+//! more.
+//!
 //! Two bytes on the wire can take hundreds in memory (an empty message inside a batch), so a limit
 //! on the encoded size alone would let a peer exhaust the memory. Before decoding, this module
 //! walks the tags, adds up the memory cost, and refuses a message above the limit. Decoding does
@@ -87,7 +92,9 @@ const fn of(size: usize, parts: &'static [(u64, &'static Shape)]) -> Shape {
     Shape { size, parts }
 }
 
-// The field numbers are those of `proto/raft.proto` and `proto/internal.proto`.
+// The field numbers are those of `proto/raft.proto` and `proto/internal.proto`. A factor covers the
+// copies that are made when a message is converted to other types. The size 0 is for a message that
+// occurs only once, so that its own size does not matter.
 static HELLO: Shape = leaf(size_of::<pb::Hello>());
 static CONF_STATE: Shape = leaf(size_of::<pb::ConfState>() * 3);
 static MEMBER: Shape = leaf(size_of::<pb::Member>() * 2);

@@ -1,6 +1,9 @@
 //! Writes messages as the bytes of a `pb::Batch`, and reads them back, without the generated types
 //! in between. For a small message, those types cost more time than the engine does.
 //!
+//! The lanes that use bare frames instead of gRPC call `encode` and `decode`. The *health data* of
+//! a message is its field `vitals`.
+//!
 //! The field numbers are those of `proto/raft.proto`. Field 2 of a batch holds the messages, and
 //! field 4 their health data (`BatchExtension` in `proto/internal.proto`).
 //!
@@ -121,6 +124,9 @@ pub(crate) fn decode(wire: &Bytes, mut messages: Vec<Message>) -> Option<Vec<Mes
     rest.end().map(|()| messages)
 }
 
+/// Reads the fields in the order of their numbers. `Fields::number` returns 0 for a field that is
+/// absent, and `Fields::bytes` returns `Some(None)`. Each `?` leaves the batch to the generated
+/// decoder.
 struct Decoder<'a> {
     wire: &'a Bytes,
     /// How many more messages and entries the batch may have.
@@ -156,6 +162,7 @@ impl Decoder<'_> {
         aside.protocol = rest.number(18)?.try_into().ok()?;
         aside.program = rest.number(19)?.try_into().ok()?;
 
+        // A snapshot message needs a header, which this decoder does not read.
         rest.end().filter(|()| inner.msg_type != eraftpb::MessageType::MsgSnapshot)
     }
 

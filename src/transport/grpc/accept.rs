@@ -1,5 +1,9 @@
 //! The listener, the accept loop, and the limits on accepted connections.
 //!
+//! A `Connection` wraps each accepted socket, for members and for clients. The HTTP stack owns it,
+//! so the connection closes itself by failing a read or a write. The service reports through the
+//! connection's `Activity` which streams and requests are in progress.
+//!
 //! Invariants:
 //! - At most `max_connections` are open. Further ones wait in the socket's backlog.
 //! - A connection without an admitted peer or a request is closed after the handshake timeout,
@@ -301,6 +305,7 @@ impl Connection {
             let begun = usage.begun.load(Ordering::Relaxed);
             // The client is still reading a long response over a slow link.
             let is_reading = std::mem::take(&mut self.resumed) && begun > 0;
+            // Nothing has begun during the whole timeout, and nothing is in progress.
             if begun == self.begun_at_reset && !usage.busy() && !is_reading {
                 return Poll::Ready(io::Error::new(io::ErrorKind::TimedOut, "an idle connection"));
             }
@@ -310,7 +315,8 @@ impl Connection {
         Poll::Pending
     }
 
-    /// Checks the timeouts when a write blocks, because the HTTP stack does not read meanwhile.
+    /// Takes the result of a write. If the write has blocked, it checks the timeouts, because the
+    /// HTTP stack does not read meanwhile, so `poll_read` would not check them.
     fn written<T>(
         &mut self,
         cx: &mut Context<'_>,

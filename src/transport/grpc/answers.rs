@@ -2,6 +2,10 @@
 //! requires that for *probes*, the requests that ask what is at an address, because a node may
 //! bootstrap a new cluster if its probes meet only silence.
 //!
+//! The result is a `Heard`: silence, another service, or a rejection behind which a node may be.
+//! The evidence is the first bytes of the connection (`Greeting`), and the HTTP status of the
+//! response (`HttpStatus`).
+//!
 //! This module never decides whether a request was processed. A proxy that reports its backend as
 //! unavailable counts as silence, because it does so for a node that has not started.
 
@@ -46,10 +50,11 @@ impl Greeting {
         self.0.extend(bytes.iter().take(MAX_GREETING - self.0.len()));
     }
 
-    /// Only another protocol than HTTP/2 counts as an answer.
+    /// Classifies the greeting. Only another protocol than HTTP/2 counts as an answer.
     pub(super) fn heard(&self) -> Heard {
         match &self.0[..] {
-            // SETTINGS, or the start of them, come from a proxy without a backend, too.
+            // A SETTINGS frame of HTTP/2, or its start: three bytes of length, then the type 4. A
+            // proxy without a backend sends one, too.
             [] | [0] | [0, _] | [0, _, _] | [0, _, _, 4, ..] => Heard::Silence,
             // A TLS record: an alert, or a handshake.
             [0x15 | 0x16, ..] => Heard::Rejection,

@@ -1,4 +1,7 @@
 //! Caches connections for requests, and replaces those that have failed.
+//!
+//! A *channel* is one such connection. `GrpcTransport` uses channels for single requests, such as
+//! forwarded commands and joins. Raft messages and snapshots have connections of their own.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, Weak};
@@ -55,6 +58,7 @@ struct Entry {
     progress: Arc<Progress>,
     /// Distinguishes this channel from earlier and later ones to the same address.
     number: u64,
+    /// When a request last asked for this channel.
     used: Instant,
 }
 
@@ -105,6 +109,7 @@ impl Channels {
     fn attempt(&self, addr: &str, options: &Arc<GrpcOptions>) -> (Entry, bool) {
         let mut cache = lock(&self.cache);
         let max_silence = options.keepalive_interval.saturating_add(OVERDUE);
+        // Reuse an attempt that is still running, or a channel that is still usable.
         if let Some(entry) = cache.by_addr.get_mut(addr)
             && entry.used.elapsed() < MAX_IDLE
             && !matches!(entry.attempt.peek(), Some(Ok(made)) if !made.state.is_usable(max_silence))
@@ -168,6 +173,7 @@ fn begin(addr: &str, options: &Arc<GrpcOptions>, cache: Arc<Mutex<Cache>>, numbe
 /// Evicts a channel after [`MAX_IDLE`] without use, or when its name no longer resolves to `at`. It
 /// closes once its requests are done. Returns early if the channel is evicted elsewhere.
 async fn evict_when_stale(addr: String, cache: Weak<Mutex<Cache>>, number: u64, at: SocketAddr) {
+    // An IP address cannot move, so only a host name is resolved again.
     let interval = if addr.parse::<SocketAddr>().is_ok() { MAX_IDLE } else { RESOLVE_INTERVAL };
     let mut resolved_at = Instant::now();
     loop {

@@ -71,19 +71,21 @@ struct LinkState {
 #[derive(Debug)]
 struct Handshake {
     hello: pb::Hello,
-    /// For each lane, the newest protocol version that the peer announced in its last handshake.
+    /// For the bulk lane and the fast lane, the newest protocol version that the peer announced in
+    /// its last handshake. None before the first handshake.
     spoken: [Option<u32>; 2],
 }
 
 /// One ordered stream of messages to the peer.
 struct Lane {
     link: Arc<LinkState>,
+    /// Which lane this is. `Traffic::Light` is the fast lane.
     traffic: Traffic,
     outbox: Arc<Outbox>,
     /// Ends the backoff early.
     retry: Notify,
-    /// The boot counter of the connected peer. While connecting: the highest counter that was known
-    /// when the attempt began.
+    /// The boot counter of the connected peer, which rises with each of its starts. While
+    /// connecting: the highest counter that was known when the attempt began.
     boot: AtomicU64,
     /// The resolved address of the last connection that was open.
     last_addr: Mutex<Option<SocketAddr>>,

@@ -104,6 +104,8 @@ impl Progress {
         })
     }
 
+    /// Keeps this error unless an earlier one shows more of what is at the address. `Heard` is
+    /// ordered from silence to a rejection.
     fn record(&self, error: DialError) {
         let mut failure = lock(&self.failure);
         if failure.as_ref().is_none_or(|earlier| error.heard >= earlier.heard) {
@@ -126,7 +128,8 @@ pub(super) async fn connect_with(
     options: &GrpcOptions,
     progress: &Progress,
 ) -> Result<Dialled, DialError> {
-    // The system's resolver has time limits of its own, which may be far above ours.
+    // The first look-up does not count towards `connect_timeout`. The system's resolver has time
+    // limits of its own, which may be far above ours.
     let resolve = || names::resolve(to.addr, IfSlow::UsePrevious);
     let mut targets = resolve().await.map_err(DialError::silent)?;
     progress.resolved.store(true, Ordering::Relaxed);

@@ -1,5 +1,8 @@
 //! Looks up host names with the system's resolver, which blocks and cannot be cancelled.
 //!
+//! When DNS is slow, a node should still reconnect to its peers. So a caller may choose to take the
+//! previous result of an address after `SLOW`, while the new look-up continues.
+//!
 //! Invariants:
 //! - A process runs at most one look-up for an address, and all callers share it.
 //! - A look-up outlives its callers, so the retry after a timeout gets its result. It has a thread
@@ -65,6 +68,7 @@ pub(super) async fn find(addr: &str, if_slow: IfSlow) -> Found {
     let Lookup { began, result, previous } = start_or_join(addr)?;
 
     let current = result.map(|done| done.map_err(|_| "the look-up has panicked".to_owned())?.0);
+    // Earlier addresses may stand in at any age, but an earlier failure only while it is recent.
     match previous.filter(|(found, at)| found.is_ok() || at.elapsed() < FAILURE_LIFETIME) {
         Some((previous, _)) if if_slow == IfSlow::UsePrevious => {
             timeout(SLOW.saturating_sub(began.elapsed()), current).await.unwrap_or(previous)

@@ -4,7 +4,12 @@
 //! send -> Link (peer) -> Lane (bulk, fast) -> Outbox -> Exchange ==> RaftService -> Handler
 //! ```
 //!
-//! If both ends support it, a lane switches from `Exchange` to bare frames on the same port.
+//! A *lane* is an ordered stream of Raft messages, and a *link* is the pair of lanes to one peer.
+//! `Exchange` is the gRPC method that carries a lane. If both ends support it, a lane switches from
+//! `Exchange` to *bare frames*, which omit HTTP/2, on the same port.
+//!
+//! Single requests use the cached connections of `channels`, and each snapshot gets a new
+//! connection.
 //!
 //! Invariants:
 //! - Each peer and lane has one ordered stream on its own connection. So a large append never
@@ -100,7 +105,8 @@ const ACCEPTED_KEEPALIVE: u32 = 3;
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl GrpcOptions {
-    /// Wraps the logger so that it cannot panic, and loads the TLS files.
+    /// Wraps the logger so that it cannot panic, and loads the TLS files. `listens` says whether
+    /// this end accepts connections itself.
     fn secured(self, listens: bool) -> Self {
         let logger = logger::harmless(self.logger.clone());
         let security = Arc::new(Security::new(self.tls.clone(), listens, logger.clone()));
@@ -117,6 +123,7 @@ impl GrpcOptions {
 /// A [`Transport`] over gRPC, with a listener of its own or mounted in the user's server.
 pub struct GrpcTransport {
     options: Arc<GrpcOptions>,
+    /// The bound socket, until the start. None if the transport is mounted.
     listener: Mutex<Option<std::net::TcpListener>>,
     /// The listener after the start. The accept loop owns it.
     port: Mutex<Weak<accept::Port>>,
@@ -342,6 +349,7 @@ impl Transport for GrpcTransport {
             let to = message.to();
             // A snapshot needs its body, so it must go through `send_snapshot`.
             let link = links.by_raft.get(&to).filter(|_| message.snapshot.is_none());
+            // `Link::send` returns false only for the first dropped message of a burst.
             let must_report = !link.is_some_and(|link| link.send(message));
             if must_report && !lost.contains(&to) {
                 lost.push(to);
@@ -415,6 +423,7 @@ impl Transport for GrpcTransport {
             if let Some(http) = &http {
                 request.extensions_mut().insert(http.clone());
             }
+            // Of the HTTP response and the bytes on the socket, the stronger evidence counts.
             let heard = |code| {
                 http.as_ref().map_or(Heard::Silence, |http| http.heard(code).max(state.answer()))
             };

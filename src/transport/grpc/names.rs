@@ -61,9 +61,9 @@ pub(super) async fn resolve(addr: &str, if_slow: IfSlow) -> Found {
     lookup::find(addr, if_slow).await
 }
 
-/// If the name resolves to several machines, returns an address for each except this node, which
-/// listens on `listen`. Otherwise returns `addr` itself. One IPv4 and one IPv6 address count as one
-/// machine.
+/// Returns one address for each machine behind a name, except this node, which listens on `listen`.
+/// If the name stands for one machine, or no other is found, returns `addr` itself. One IPv4 and
+/// one IPv6 address count as one machine.
 pub(super) async fn places(addr: &str, listen: Option<SocketAddr>, if_slow: IfSlow) -> Vec<String> {
     let alone = || vec![addr.to_owned()];
     if let Some(name) = srv_name(addr) {
@@ -95,7 +95,8 @@ async fn others_among(
     listen: Option<SocketAddr>,
     if_slow: IfSlow,
 ) -> Vec<String> {
-    // A client is not one of these nodes, so it need not wait for the slowest.
+    // These arguments come from a client outside the cluster. No address can be its own, so it need
+    // not wait for the slowest look-up.
     if listen.is_none() && if_slow == IfSlow::UsePrevious {
         return addrs;
     }
@@ -112,6 +113,7 @@ fn is_own(at: SocketAddr, listen: Option<SocketAddr>) -> bool {
     listen.is_some_and(|listen| {
         // Only an address of this machine can be bound.
         let is_here = || UdpSocket::bind((at.ip(), 0)).is_ok();
+        // A node that listens on all interfaces has its port at every address of this machine.
         at == listen || listen.ip().is_unspecified() && at.port() == listen.port() && is_here()
     })
 }

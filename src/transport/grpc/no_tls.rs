@@ -51,6 +51,7 @@ pub(super) fn time_left(_: &Io) -> Option<std::time::Duration> {
 
 #[derive(Debug, Default)]
 pub(super) struct Security {
+    /// Whether the program has configured TLS, which `check` then refuses.
     wanted: bool,
 }
 

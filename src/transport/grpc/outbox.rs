@@ -1,5 +1,8 @@
 //! The send queue of one lane to one peer, bounded in bytes.
 //!
+//! `Link::send` pushes the messages from the event loop, and the task of the connection takes them
+//! in batches. A *burst* lasts from a dropped message until the queue is empty again.
+//!
 //! Invariants:
 //! - A push never blocks. Above the limit it drops the message, and reports that once per burst.
 //! - A message counts towards the limit until it is passed to the connection.
@@ -175,8 +178,9 @@ impl Session {
         }
     }
 
-    /// How many pending messages make the next batch. None if the session has ended. The caller
-    /// must take them before it polls again.
+    /// Waits for messages, and returns how many at the front of `pending` make the next batch. None
+    /// if the session has ended. The caller must remove them before it polls again, because they no
+    /// longer count towards the limit.
     pub(super) fn poll_batch(&mut self, cx: &Context<'_>) -> Poll<Option<usize>> {
         loop {
             if self.pending.is_empty() {
@@ -192,6 +196,7 @@ impl Session {
                     return Poll::Pending;
                 }
 
+                // Take the whole queue, and leave the empty buffer in its place.
                 mem::swap(&mut queue.messages, &mut self.pending);
                 // A lone small message needs no exact length, and no second lock.
                 let is_small = |m| direct::max_len(m) + FRAMING <= self.outbox.max_batch;

@@ -1,5 +1,8 @@
 //! Both ends of the connections of clients outside the cluster: sockets, TLS and HTTP/2.
 //!
+//! The service for clients runs a `Listener`, and a `Client` opens each `Link` with a `Dialer`.
+//! This file knows nothing about the methods of that service, which it calls as a `Responder`.
+//!
 //! The listener shares no socket, connection slot or trusted CA with that of the members (R39).
 
 use std::convert::Infallible;
@@ -71,8 +74,10 @@ pub(crate) trait Responder: Send + Sync + 'static {
     /// The state of one connection.
     type Peer: Send + Sync;
 
+    /// Creates the state of a new connection. `identity` is None without TLS.
     fn connect(&self, identity: Option<ClientIdentity>) -> Self::Peer;
 
+    /// Answers one request. The connection counts as in use until `in_use` is dropped.
     fn respond(
         &self,
         peer: &Self::Peer,
@@ -254,6 +259,7 @@ async fn in_turns(
 /// connection could buffer a whole window before any of its calls runs.
 struct Rationed {
     io: Connection,
+    /// The bytes that were read since `in_turns` last reset this count.
     read: Arc<AtomicUsize>,
 }
 
@@ -374,6 +380,7 @@ impl Link {
                     status.message()
                 ));
             }
+            // A proxy has refused the request for its size. A local error would have a source.
             tonic::Code::OutOfRange if std::error::Error::source(status).is_none() => {
                 return Error::Invalid(format!(
                     "{}; raise its limit on the size of requests",

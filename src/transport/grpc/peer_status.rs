@@ -1,5 +1,8 @@
 //! Reports the reachability of one peer to the node and to the log.
 //!
+//! The two lanes to a peer share a `PeerStatus`, and report each handshake and each failure to it.
+//! An *outage* lasts from a failure until the next completed handshake.
+//!
 //! Invariants:
 //! - `unreachable` is reported once per outage, across both lanes.
 //! - A lasting outage and its end are each logged once. A quick restart of the peer is not logged,
@@ -48,6 +51,7 @@ struct Outage {
     reported: bool,
     /// The last refusal of the peer.
     refusal: Option<Refusal>,
+    /// When a connection was first lost or could not be made, in this outage.
     since: Option<Instant>,
     throttle: Throttle,
     /// Whether the current outage was logged.
@@ -89,6 +93,7 @@ impl PeerStatus {
             End::Refused(refusal) => {
                 // A peer that refuses is reachable.
                 self.handler.connected(self.peer, None);
+                // A removal is reported only once, and any other refusal each time.
                 let is_due = refusal.is_due(&mut lock(&self.outage).refusal);
                 if is_due {
                     self.handler.refused(self.peer, refusal);

@@ -290,7 +290,8 @@ impl pb::raft_server::Raft for RaftService {
         let _permit = permit(&self.shared.snapshots, "other snapshots are being received")?;
         let hello = start.hello.unwrap_or_default();
 
-        // A header without a message asks where an interrupted transfer can resume (R24).
+        // A header without a message asks where an interrupted transfer can resume (R24). The file
+        // number is 0 if the sender has named no file.
         if start.message.is_none() && resume.file != 0 {
             let held = handler.snapshot_held(hello.from, resume.file);
             return held.map(snapshot_resume::answer).map_err(refuse);
@@ -360,12 +361,15 @@ impl Source {
 struct Lane {
     hello: pb::Hello,
     peers_changed: watch::Receiver<()>,
+    /// The number of the lane, which tells the two streams of a peer apart.
     number: u32,
     handler: Arc<dyn Handler>,
     shared: Arc<ServerState>,
+    /// Notified when a newer stream of the same peer and lane is admitted.
     replaced: Arc<Notify>,
     /// The usage of the connection. `None` if the service is mounted in the user's own server.
     activity: Option<Activity>,
+    /// Keeps the connection from being closed as idle.
     _busy: Option<Busy>,
 }
 

@@ -172,6 +172,7 @@ impl Resolver {
             }
             match timeout(STAGGER, asked.next()).await {
                 Ok(Some((server, Ok(Some(targets))))) => {
+                    // Move this server to the front: its key is `false`, which sorts first.
                     self.servers.order_by_key(|other| *other != server);
                     return Ok(targets);
                 }

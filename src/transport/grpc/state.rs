@@ -1,5 +1,9 @@
 //! Observes an outgoing connection after the HTTP stack has taken its socket.
 //!
+//! So `dial` wraps the socket in an `Observed`, which records what happens to it in a `State`. The
+//! owner of the connection reads that state to decide whether to reuse it, and to explain a
+//! failure.
+//!
 //! The stack does not report that an unused connection has ended, and often reports a failure
 //! without its cause.
 
@@ -33,6 +37,7 @@ pub(super) struct State {
     heard: Mutex<Instant>,
     /// How many bytes were received.
     pub(super) received: AtomicU64,
+    /// The first bytes that were received, which show whether the peer speaks HTTP/2.
     greeting: Mutex<Greeting>,
     /// The peer has sent a TLS alert, or an invalid record.
     tls_failed: AtomicBool,

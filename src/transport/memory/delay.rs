@@ -29,7 +29,8 @@ struct DelayState {
 struct Queue {
     /// The messages by their due time and number, each with the listener to which it was sent.
     waiting: BTreeMap<(Instant, u64), (Listener, Message)>,
-    /// Later messages are not delivered before this time.
+    /// The due time of the last message that must not be overtaken. A later message that is not
+    /// chosen for reordering is not delivered before it.
     last: Option<Instant>,
     /// The number of the last message. It keeps messages with the same due time in order.
     count: u64,
@@ -102,6 +103,7 @@ impl DelayState {
         }
 
         let mut queue = lock(&self.queue);
+        // With the highest number in the key, all messages that are due by now stay behind.
         let later = queue.waiting.split_off(&(Instant::now(), u64::MAX));
         std::mem::replace(&mut queue.waiting, later).into_values().collect()
     }

@@ -1,4 +1,8 @@
 //! The shared state of a memory network: the listeners, the cut links and the injected faults.
+//!
+//! A *listener* is a transport that has started at an address. A *link* is one direction between
+//! two addresses. Every `MemoryTransport` asks the hub for a route and a delay before it calls the
+//! handler of another one.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -62,7 +62,9 @@ struct Link {
     admitted: Option<(u64, u64)>,
     /// The current outage was reported to the handler.
     down: bool,
+    /// The last refusal of the peer, so that a removal is reported only once.
     refusal: Option<Refusal>,
+    /// The messages in transit. None until a message is delayed.
     delayed: Option<DelayQueue>,
 }
 
@@ -262,6 +264,7 @@ impl Transport for MemoryTransport {
             self.network.route(&self.addr, addr).ok_or_else(|| self.unreachable(addr))?;
         let answer = async {
             sleep(self.network.delay()).await;
+            // The request is lost if the link was cut, or the peer has restarted, during the delay.
             self.network.route(&self.addr, addr).filter(|now| now.same(&listener))?;
             let response = listener.handler.call(request).await;
             sleep(self.network.delay()).await;

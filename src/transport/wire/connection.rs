@@ -1,5 +1,8 @@
 //! Both ends of the exchange of frames over a byte stream.
 //!
+//! A program's own transport uses them over any socket: `Connection` on the connecting end, and
+//! `serve` on the accepting end. The *hello* is the frame with which a member identifies itself.
+//!
 //! Each frame follows its length (u32, little endian). Invariants:
 //! - Only requests reach the handler before it has admitted the sender's hello. Until then,
 //!   the caller's size limit applies, and no other kind of frame is decoded.

@@ -1,6 +1,9 @@
 //! Splits the bytes of a socket into frames. Log entries stay in the buffer that they were read
 //! into.
 //!
+//! Small frames are read into a shared buffer, and split off it without a copy. A frame above
+//! `LARGE` gets a buffer of its own once its header is parsed.
+//!
 //! Invariants:
 //! - No memory is allocated for a frame above the limit.
 //! - At most [`READ_AHEAD`] bytes of a frame are copied, if it does not fit into its first buffer.
@@ -26,6 +29,7 @@ const LARGE: usize = 32 << 10;
 pub(super) struct Input {
     /// Maximum size of a body, in bytes.
     pub(super) limit: usize,
+    /// The bytes that were read but not yet returned, except those of a large frame.
     shared: BytesMut,
     /// Kind and length of the current frame, once its header is parsed.
     begun: Option<(u8, usize)>,
@@ -59,6 +63,7 @@ impl Input {
             self.begun = Some((kind, length));
             if length > LARGE {
                 self.large = BytesMut::with_capacity(length);
+                // These bytes all belong to this frame, because `READ_AHEAD` is below `LARGE`.
                 self.large.extend_from_slice(&self.shared);
                 self.shared.clear();
             }
@@ -86,6 +91,7 @@ impl Input {
         io: &mut (impl AsyncRead + Unpin),
         cx: &mut Context<'_>,
     ) -> Poll<io::Result<usize>> {
+        // The number of bytes that `next` needs: a header, or the body of the current frame.
         let length = self.begun.map_or(HEADER, |(_, length)| length);
         let (max_read, buffer) = if length > LARGE {
             (length - self.large.len(), &mut self.large)

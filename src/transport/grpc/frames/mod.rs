@@ -1,5 +1,13 @@
 //! A connection that carries one lane in bare frames, which cost less than a gRPC stream.
 //!
+//! A *lane* is an ordered stream of Raft messages to a peer. A *bare frame* is a byte for its kind,
+//! its length, and its body, sent without HTTP/2. Both ends of a lane switch to `Frames` after
+//! their gRPC handshake, if they can.
+//!
+//! The task of a lane is woken for each outgoing message, and should not poll the socket and the
+//! timer each time. A `Gate` prevents that: it opens when its own waker is woken, and `Gate::pass`
+//! closes it and returns whether it was open.
+//!
 //! `proto/raft.proto` describes the bytes. Invariants:
 //! - Memory is bounded by one incoming frame, one outgoing frame and a few keep-alives.
 //! - An end that receives nothing sends a ping. If it still receives nothing, it closes the
@@ -177,6 +185,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
 
         // If this is lost, the peer gets the same refusal when it reconnects.
         let flushed = poll_fn(|cx| {
+            // This only registers the task with the gate, whose waker `poll_flush` uses.
             self.gate.pass(cx);
             self.poll_flush()
         });
@@ -191,6 +200,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
         }
         let polled = self.poll_frames();
         if polled.is_ready() {
+            // More frames may be buffered, and no waker would announce them.
             self.gate.open();
         }
         polled

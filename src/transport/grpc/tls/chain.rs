@@ -81,6 +81,7 @@ impl Trust {
         Self { clients: clients.clients, client_port: Some(client_port), ..self }
     }
 
+    /// Whether both trust the same CAs, for members and for clients.
     pub(super) fn has_roots_of(&self, other: &Self) -> bool {
         let own_client_roots = self.client_port.as_ref().map(|port| &port.roots);
         let other_client_roots = other.client_port.as_ref().map(|port| &port.roots);
@@ -125,6 +126,7 @@ impl Trust {
         let is_needed = |(index, certificate): &(usize, &Certificate)| {
             let mut without = chain.to_vec();
             without.remove(*index);
+            // The first certificate is that of the node itself.
             *index == 0 || Some(certificate.not_after) == end || fails(&without, at)
         };
         chain.iter().enumerate().filter(is_needed).map(|(_, needed)| needed.clone()).collect()

@@ -1,5 +1,10 @@
 //! Derives keys and certificates from a secret. It never verifies anything: rustls does.
 //!
+//! With a shared secret, a cluster needs no certificate files. Every node derives the same three
+//! Ed25519 keys from it: a CA for nodes, a CA for clients, and the key of the certificate that all
+//! nodes present. The secret of a client holds its name, a random key, the public key of the nodes'
+//! CA, and a signature by the clients' CA, from which the client rebuilds its certificate.
+//!
 //! Invariants:
 //! - the bytes never change, because nodes of all releases must agree on them, and the secret of a
 //!   client holds only the signature of its certificate;
@@ -145,6 +150,8 @@ impl KeyPair {
         signer.ok_or_else(unsupported)?.sign(body)?.try_into().map_err(|_| unsupported())
     }
 
+    /// Joins the signed part of a certificate and its signature, and pairs the result with this
+    /// key.
     fn certified(&self, body: &[u8], signature: &[u8; 64]) -> Arc<CertifiedKey> {
         let certificate = der(SEQUENCE, &[body, ED25519, &bits(signature)]);
         Arc::new(CertifiedKey::new(vec![certificate.into()], self.private.clone()))
@@ -155,6 +162,7 @@ fn unsupported() -> Error {
     Error::General("the crypto provider lacks Ed25519 or HKDF-SHA256".to_owned())
 }
 
+/// The name of both CAs of a secret, made from the public key of the nodes' CA.
 fn issuer(node_ca: &[u8; 32]) -> String {
     let mut name = "raftline ".to_owned();
     name.extend(node_ca.iter().take(16).map(|byte| format!("{byte:02x}")));
@@ -208,6 +216,7 @@ fn key_info(public_key: &[u8; 32]) -> Vec<u8> {
     [ED25519, bits(public_key).as_slice()].concat()
 }
 
+/// Encodes a bit string. Its first byte is the number of unused bits.
 fn bits(bytes: &[u8]) -> Vec<u8> {
     der(BIT_STRING, &[&[0], bytes])
 }

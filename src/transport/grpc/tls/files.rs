@@ -1,6 +1,12 @@
 //! Reads the files of `Config::tls`, and decides which of their contents a running node
 //! takes.
 //!
+//! `Files` holds the bytes of one read. `Requirements::load` parses them into a `Loaded`, which has
+//! the node's *identity*, its certificate chain and key, and its *trust*, the CAs. When the files
+//! change, `Requirements::renew` tries the new identity with the new CAs, then the new CAs alone,
+//! and then the new identity alone. It takes the first combination with which peers would accept
+//! this node.
+//!
 //! Invariants:
 //! - a renewal never replaces a working certificate or CA file by one with which peers would refuse
 //!   this node;
@@ -136,7 +142,8 @@ impl Files {
             format!("{key}: the private key is damaged or of an unsupported kind: {ALGORITHMS}")
         })?;
 
-        // TLS wants the certificate of the key first, and takes the others in any order.
+        // TLS wants the certificate of the key first, and takes the others in any order. `false`
+        // sorts first, so the order is: those of the key, and among them one that is no CA.
         let public = private.public_key();
         let is_own = |c: &Certificate| public.as_deref() == Some(c.public_key.as_slice());
         chain.order_by_key(|certificate| (!is_own(certificate), certificate.is_ca));
@@ -273,8 +280,8 @@ impl Requirements<'_> {
             return (None, None);
         }
 
-        // If the current certificate lacks the node's name too, that is no reason to reject the new
-        // one.
+        // The new certificate must have the node's name only if the current one is free of faults.
+        // If that lacks the name too, for example, this is no reason to reject the new one.
         let member = self.member.filter(|_| self.fault(current).is_none());
         let required = Requirements { member, ..*self };
         let working = |loaded: Loaded| required.fault(&loaded).map_or(Ok(loaded), Err);

@@ -1,4 +1,7 @@
 //! Both ends of a handshake. They use a secret if they share one, and otherwise their certificates.
+//!
+//! `Security::accept` and `Security::dial` turn a TCP connection into an `Io`. Each TLS connection
+//! gets a `Grant`, by which it is closed later if its certificate or its secret becomes invalid.
 
 use std::io;
 use std::net::SocketAddr;
@@ -163,10 +166,13 @@ impl Security {
         let stream = match connector.connect(first, io).await {
             Ok(stream) => stream,
             Err(error) if tls.allow_plain && messages::speaks_no_tls(&error) => {
+                // Record that this member has no TLS, and connect again without it.
                 lock(&self.with_tls).retain(|other| Some(*other) != node);
                 return socket::connect(target, addr).await.map(Io::Plain);
             }
             Err(error) => {
+                // If the refused certificate comes from a secret, or this end has only secrets, the
+                // cause is that the two ends share no secret.
                 let reason = match verifier.refused.get() {
                     Some(shown) if shown.dns == [NODE_NAME] || !tls.has_certificates() => {
                         messages::OTHER_SECRET.to_owned()

@@ -32,6 +32,7 @@ impl ResolvesServerCert for ServerCertificate {
 impl ServerCertificate {
     /// Reads the files. Wrong dates pass, so that they cannot keep a node from restarting.
     pub(crate) fn read(cert: &Path, key: &Path) -> Result<Arc<Self>, String> {
+        // The path of the CA stays empty. Its read fails, and `identity` ignores that.
         let paths = Tls::new(cert, key, "");
         let current = Mutex::new(identity(&Files::read(&paths), &paths)?.key.clone());
         Ok(Arc::new(Self { paths, current }))

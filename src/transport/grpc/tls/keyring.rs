@@ -35,6 +35,7 @@ pub(super) struct Keyring {
 pub(super) struct Keys {
     /// The name of its CAs, in the form of [`Certificate::issuer`].
     pub(super) issuer: String,
+    /// The certificate that this end presents, with its private key.
     key: Arc<CertifiedKey>,
     /// Verifies the certificates of nodes that accept a connection.
     pub(super) servers: Arc<WebPkiServerVerifier>,
@@ -63,6 +64,8 @@ impl Keyring {
         roles: &[Role],
     ) -> Result<(), Box<dyn std::error::Error>> {
         let Derived { issuer, key, node_ca, client_ca } = Derived::new(credential)?;
+        // The CA for incoming connections: that of clients on their port, and otherwise that of
+        // nodes.
         let callers = client_ca.filter(|_| roles == CLIENT_PORT).unwrap_or_else(|| node_ca.clone());
         let callers = WebPkiClientVerifier::builder_with_provider(callers, provider()).build()?;
         let servers = WebPkiServerVerifier::builder_with_provider(node_ca, provider()).build()?;

@@ -1,6 +1,10 @@
 //! Mutual TLS between nodes: both ends present a certificate of a trusted CA. Certificates and
 //! CAs come from files, or are derived from a secret.
 //!
+//! `Security` holds the state of one transport or client. `handshake` uses it for each connection,
+//! and `Security::watch` keeps it up to date. `files` and `keyring` load certificates and secrets,
+//! and `open` closes the connections that are no longer valid.
+//!
 //! Invariants:
 //! - If `Config::tls` requires TLS, the node sends nothing and accepts no message or request
 //!   without it.
@@ -239,6 +243,8 @@ impl Security {
     ) -> Result<(), Refusal> {
         let Some(tls) = &self.tls else { return Ok(()) };
         let required = "this node requires TLS: set Config::tls on the node that connects";
+        // `names` is None on a plain connection. A certificate from a secret names no host, so it
+        // is not checked against the member.
         match (&shown.names, member.filter(|_| !shown.is_from_secret)) {
             (None, _) if !tls.allow_plain => Err(Refusal::Sender(required.to_owned())),
             (Some(has), Some((node, addr))) => {
@@ -266,6 +272,7 @@ impl Security {
             Ok(loaded) => loaded,
             Err(reason) => return Some(reason),
         };
+        // A fault of the certificate in use takes precedence over a warning about its expiry.
         let in_use = Requirements { tls, roles: self.roles, member, now }.fault(&loaded);
         let in_use = in_use.or_else(|| loaded.validity.as_ref().ok()?.warning(tls, now));
         let ignored = loaded.has_revocation_list.then(|| {

@@ -82,6 +82,7 @@ pub(super) fn check_member(tls: &Tls, has: &Names, node: NodeId, addr: &str) -> 
         ));
     }
 
+    // A node without an entry in `names` must not use the certificate of a node that has one.
     let mut others = tls.names.iter().filter(|(id, _)| **id != node);
     if named.is_none() && others.any(|(_, name)| has.covers(name)) {
         return Err(format!(
@@ -96,6 +97,7 @@ pub(super) fn check_member(tls: &Tls, has: &Names, node: NodeId, addr: &str) -> 
 fn fits(in_certificate: &str, host: &str) -> bool {
     let host = undotted(host);
     let rest = host.split_once('.').map(|(_, rest)| rest);
+    // For a wildcard, compare both names without their first label.
     let (pattern, host) =
         in_certificate.strip_prefix("*.").zip(rest).unwrap_or((in_certificate, host));
     flaw(in_certificate).is_none() && pattern.eq_ignore_ascii_case(host)

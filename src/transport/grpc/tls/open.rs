@@ -1,5 +1,8 @@
 //! Ends open connections whose certificates no longer verify, or whose secret was removed.
 //!
+//! Each TLS connection holds a `Grant`, which its reads and writes check. Once a second, `Security`
+//! reviews all `Grants`, and ends those that have become invalid.
+//!
 //! TLS verifies a certificate only in the handshake. Invariants:
 //! - a connection is verified again when one of its certificates has expired, and when the trusted
 //!   CAs change;
@@ -102,11 +105,13 @@ impl Grant {
 }
 
 impl Chains {
+    /// The first time, from `since` on, at which a certificate of either end expires.
     fn next_expiry(&self, since: Time) -> Option<Time> {
         let all = self.own.iter().flatten().chain(&self.peer);
         all.map(|certificate| certificate.not_after).filter(|end| *end >= since).min()
     }
 
+    /// Whether a certificate has expired, or the CAs were reloaded, since the last verification.
     fn is_due(&self, trust: &Arc<Trust>, now: Time) -> bool {
         let verified = lock(&self.verified);
         let expired = self.next_expiry(verified.at).is_some_and(|end| end < now);
@@ -121,6 +126,7 @@ impl Chains {
         if let Err(error) = trust.verify(&self.peer, peer_role, now) {
             return Some(messages::withdrawn("the other node", &error));
         }
+        // There is no fault if this node's chain is not checked, or if it verifies.
         let error = trust.verify(self.own.as_ref()?, self.role, now).err()?;
         Some(messages::withdrawn("this node", &error))
     }

@@ -49,6 +49,7 @@ pub(super) fn verify(
     let time = match verify_at(now) {
         Ok(()) => now,
         Err(error) => {
+            // If the chain is valid at any time, it is valid at one of its own start or end dates.
             let mut dates = chain.iter().flat_map(|c| [c.not_before, c.not_after]);
             let valid = dates.find(|date| verify_at(*date).is_ok());
             valid.ok_or_else(|| refused(explain(tls, chain, &error)))?
@@ -121,6 +122,8 @@ impl Validity {
         let date = date(certificate.not_after);
         // Coarse units, because each change of the text is logged.
         let left = match certificate.not_after.saturating_sub(now) {
+            // Only a CA gets here, because `fault` reports the expiry of the other certificates
+            // first.
             ..0 => return Some(format!("{name} has expired, on {date}: replace the CA")),
             left if left < 2 * HOUR => "less than 2 hours".to_owned(),
             left if left < 2 * DAY => format!("{} hours", left / HOUR),
