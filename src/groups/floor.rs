@@ -103,8 +103,8 @@ impl GroupsState {
         await_clock_above(known).await;
         let needed = floor_above(known, wall_clock());
 
-        // A floor that an earlier restore has just recorded is used again. Below, group 0 stands
-        // for the floor.
+        // A floor that an earlier restore has just recorded is used again. In `record_term`, the
+        // group id 0 stands for the floor.
         let mut floor = self.catalogue.read().floor();
         let is_too_old = floor.saturating_add(SHARED_FOR) <= needed;
         if floor <= known || is_too_old {

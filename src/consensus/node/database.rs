@@ -18,7 +18,7 @@ pub(super) fn on_changed(core: &mut Core, database: Database) {
 
 /// The version to which this leader may raise the program, if all members run `common`. Migrations
 /// are numbered like program versions: if one up to `common` has not run yet, the result is the
-/// last one that has.
+/// last one that has. That limit does not apply while the state is empty.
 pub(super) fn limit_program(core: &Core, common: u32) -> u32 {
     let Database { schema, pending, .. } = core.database;
     // A Store that lags may be empty although the state is not.

@@ -35,7 +35,7 @@ pub(super) struct CatchUp {
     /// The groups that have not caught up since the start. None until the node has loaded its
     /// replicas.
     behind: Option<Vec<GroupId>>,
-    /// When the last of them has caught up, or the loading has ended.
+    /// When a group has most recently caught up, or else when the loading has ended.
     progressed: Instant,
 }
 

@@ -4,9 +4,9 @@
 //! removes one, or does both. A *draft* is a group that is being filled from a backup.
 //!
 //! The lower 32 bits of a replica's raft id are the raft id of its node in group 0. The upper bits
-//! are its *generation*: 0 for a founder, and one more for each replica that is added. So if a
-//! group's first move goes to node 4, the new replica has the raft id `1 << 32 | 4`. The raft id 0
-//! stands for no replica.
+//! are its *generation*, which is 0 for a founder. Each added replica begins a new generation, and
+//! so does each cancelled removal. If a group's first move goes to node 4, the new replica has the
+//! raft id `1 << 32 | 4`. The raft id 0 stands for no replica.
 
 use super::records::{Draft, Entry, Move};
 use crate::consensus::multi_raft::node_of;

@@ -5,10 +5,13 @@
 //! log. The leader's heartbeats name the entries to keep, because leadership moves while the disks
 //! fill.
 //!
-//! `retention` compacts the log only up to `keep_above`. The leader computes that index from the
-//! progress of the members, and a follower takes it from the last heartbeat. The *reserve* is the
-//! free space below which a leader refuses commands. The *fallback window* is the small amount of
-//! log that is kept for a member whose position is unknown.
+//! `retention` normally keeps a trailing window of entries below the snapshot. If a nearly full
+//! disk or a shared log makes it drop entries of that window, it spares those above `keep_above`.
+//! The leader computes that index from the progress of the members, and a follower takes it from
+//! the last heartbeat.
+//!
+//! The *reserve* is the free space below which a leader refuses commands. The *fallback window* is
+//! the small amount of log that is kept for a member that is absent, or whose position is unknown.
 
 use std::ops::Range;
 

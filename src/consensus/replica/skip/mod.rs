@@ -158,7 +158,8 @@ impl Skips {
                     new.failure.get_or_insert((first, last, if first == last { ALL } else { 0 }));
                 }
                 Note::NoSpace { .. } | Note::Refused { .. } => {}
-                // An `unapplied` of 0 marks a failure of the disk, for which no command is skipped.
+                // An `unapplied` of 0 marks a failure of the disk or of another resource, for which
+                // no command is skipped.
                 Note::Failed { unapplied: 0, .. } | Note::SkippedKey(_) => {}
                 Note::Failed { first, last, culprit, .. } => {
                     let position = match culprit {
@@ -338,8 +339,7 @@ impl Skips {
     /// # Errors
     /// `Config` if a member has applied what this node would skip.
     pub(crate) fn decide(&self, index: Index, is_whole: bool, poll: &Poll) -> Result<Verdict> {
-        // The entry is the next one, so this run has not applied it: any lower index would do for
-        // 0.
+        // This run has not applied the entry yet, so 0 can stand in for the applied index.
         let own = self.standing(index, 0);
         let all = || poll.answers.iter().map(|(_, vote)| vote).chain([&own]);
         let skipped: Positions = all().flat_map(|s| &s.skipped).copied().collect();

@@ -13,9 +13,9 @@
 //! | 5. stop the rollout | `rollout`, [`Core::sides`] |
 //! | 6. end the report | [`Core::accept_cleared_replay`] |
 //!
-//! A report is identified by its `run`, the start of the member that has made it. It is *open*
-//! until witnesses *clear* it, by showing that the replayed state is right. `rollout` defines
-//! *opposed*. The *classes* of the verdict are the sets of members with equal states.
+//! A report is identified by its `run`, a number that changes with each restart of its member. It
+//! is *open* until witnesses *clear* it, by showing that the replayed state is right. `rollout`
+//! defines *opposed*. The *classes* of the verdict are the sets of members with equal states.
 //!
 //! The verdict lists the reports beside its classes, and [`Core::sides`] combines the two. So a
 //! report that ends leaves no trace in the classes. Invariants:
@@ -35,8 +35,8 @@ use crate::consensus::node::integrity::replies::{Replies, Start};
 use crate::status::alarm::{Alarm, Kind};
 use crate::types::{Index, RaftId};
 
-/// The digest of a reply is written to the log after this time, together with all later ones. R57
-/// promises one second, and the rest is left for the next tick and the disk.
+/// The digest of a reply is written to the log after this time, together with those that have
+/// followed it. R57 promises one second, and the rest is left for the next tick and the disk.
 const RECORD_AFTER: Duration = Duration::from_millis(700);
 
 impl Verdict {
