@@ -31,13 +31,16 @@ pub(super) const BASES: &str = "bases";
 pub(super) const RESERVE: &str = "reserve";
 
 /// Encodes a record as a *frame*: the magic, a checksum, the version, the length and the record.
+///
+/// The checksum covers all that follows it.
 pub(super) fn frame(record: &impl Message) -> Bytes {
     let body = record.encode_to_vec();
     let checked = [&VERSION.to_le_bytes()[..], &(body.len() as u64).to_le_bytes(), &body].concat();
     [MAGIC, &crc32fast::hash(&checked).to_le_bytes(), &checked].concat().into()
 }
 
-/// The length of the frame that begins with these bytes.
+/// The length of the whole frame that begins with these bytes. None if they do not begin with a
+/// complete prefix.
 pub(super) fn frame_len(bytes: &[u8]) -> Option<u64> {
     let mut length = bytes.get(PREFIX - 8..PREFIX).filter(|_| bytes.starts_with(MAGIC))?;
     length.get_u64_le().checked_add(PREFIX as u64)
@@ -64,12 +67,14 @@ pub(super) fn check(name: &str, bytes: &[u8], crc32: u32) -> Result<()> {
     if is_intact { Ok(()) } else { Err(damaged(name, "its checksum does not match")) }
 }
 
-/// The readers of the archive return `Invalid` only for an object that is missing or damaged.
+/// The error for an object that is missing or damaged. Code that reads objects returns `Invalid`
+/// for nothing else, so its callers recognise damage by that variant.
 pub(super) fn damaged(name: &str, reason: impl fmt::Display) -> Error {
     Error::Invalid(format!("the object {name} of the archive cannot be used: {reason}"))
 }
 
-/// The text of an error, without the advice for the caller of a node.
+/// The text of an error. For `Invalid` and `NotReady` that is only the reason, without the words
+/// that `Display` adds for the caller of a node.
 pub(super) fn reason(error: Error) -> String {
     match error {
         Error::Invalid(reason) | Error::NotReady { reason } => reason,
@@ -114,8 +119,9 @@ impl Id {
         format!("{SEGMENTS}/{self}/{self}_{number}")
     }
 
-    /// A member that restarts takes the same order again. With the checksum in the name, a late write
-    /// of one attempt replaces no part of another.
+    /// The name of a part of the base with this id. A member that restarts takes the same base
+    /// again, perhaps with other bytes. With the checksum in the name, a late write of one attempt
+    /// replaces no part of another.
     pub(super) fn part(self, number: usize, crc32: u32) -> String {
         format!("{BASES}/{self}_{number}_{crc32}")
     }
@@ -131,7 +137,9 @@ impl Entry {
 }
 
 impl Contents {
-    /// Adds the pieces with commands of a segment, whose frame has this length.
+    /// Records where the pieces of the segment with this number are. `offset` is the length of the
+    /// segment's frame, after which the data of the pieces follows. A piece without commands
+    /// (`changed` is 0) has no data, and is left out.
     pub(super) fn add(&mut self, segment: u64, pieces: &[Piece], mut offset: u64) {
         for &piece in pieces.iter().filter(|piece| piece.changed > 0) {
             self.places.push(Place { piece, segment, offset });

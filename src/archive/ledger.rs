@@ -1,5 +1,21 @@
 //! What the archive of a cluster holds: the spans and bases of each group. It does no IO.
 //!
+//! The archiver updates its ledger while it builds a segment, and a reader repeats that with
+//! `Ledger::add`. `proto/archive.proto` describes the fields. Times are milliseconds since 1970.
+//! - A *mark* is a term and an index. Marks are ordered by term first.
+//! - A *piece* is a run of entries of one group. Its `start` has the index before its first entry,
+//!   and `changed` is the index of its last command, or 0 if it has none.
+//! - A *span* is a part of a group's history without a gap or a restore. `until` is None while the
+//!   span is open.
+//! - A *base* is a backup. It is *usable* once its span has the entries up to its mark, and *sound*
+//!   unless it is damaged, or revoked because its replica has differed. `Base::chapter` is the
+//!   first chapter with commands after it, or 0 if there are none yet.
+//! - A group *lags* if it is archived only up to an earlier time than the ledger.
+//! - The *cutoff* is the time before which history has expired.
+//!
+//! Suppose a span has a base at time 10, and ends at 20. The next span gets its first base at 40.
+//! Then the times 10 to 20 and those from 40 on can be restored, and 21 to 39 are a *gap*.
+//!
 //! Invariants (R55):
 //! - The archiver and every reader get the same ledger from the same segments.
 //! - A span has every entry from its start to its last one. A gap or a restore begins a new span.
@@ -14,11 +30,14 @@ use super::format::{Base, Chapter, Group, Id, Ledger, Mark, Piece, Segment, Span
 const PIECE_COST: u64 = 16 << 10;
 /// A base is due when a replay costs more than its base, and than this.
 const MIN_COST: u64 = 64 << 20;
-/// But not sooner than this after the first change, in milliseconds.
+/// A costly replay makes a base due no sooner than this after the first change, in milliseconds.
 const MIN_BASE_AGE: u64 = 60_000;
-/// A span ends at most this many milliseconds in the future. It would hide later ones, and not expire.
+/// A restore ends its span at most this many milliseconds in the future. A span that ended later
+/// would hide the times of the following spans, and would not expire.
 const MAX_SKEW: u64 = 60_000;
-/// The `Group.created` of a group that is older than the archive, once its first time has expired.
+/// A group that is older than the archive has 0 in `Group::created`, and the times before its first
+/// base are no gap. Once that base is older than the cutoff, `created` becomes this value, so that
+/// all kept times count for its gaps.
 const BEFORE_KEPT_TIMES: u64 = 1;
 
 impl Ledger {
@@ -72,7 +91,7 @@ impl Ledger {
                     None => bases.retain(|base| base.id != *id),
                 }
             }
-            // The next base is due at once.
+            // A change at time 0 is so old that the next base is due at once.
             group.changed_since = Some(0);
         }
     }
@@ -95,12 +114,16 @@ impl Ledger {
 
         group.program_version = group.program_version.max(piece.program_version);
         let Some(span) = group.spans.last_mut() else { return };
+        // The piece has commands. If its first one is older than the last one of the span, the
+        // agreed time was set back, and some times occur twice.
         if piece.changed > 0 {
             if piece.first_time < span.last_time {
                 span.setbacks.insert(piece.start.index, piece.first_time);
             }
             span.changed = piece.changed;
             span.last_time = piece.last_time;
+            // This piece has the first commands after these bases, so their replays begin in the
+            // open chapter.
             let is_first = |base: &&mut Base| base.chapter == 0 && base.mark.index < piece.changed;
             for base in span.bases.iter_mut().filter(is_first) {
                 base.chapter = self.id.number;
@@ -110,6 +133,9 @@ impl Ledger {
         }
         span.last = piece.last;
 
+        // The last entry of the piece has restored a backup. The old span ends just before that
+        // entry, with the state that an undo brings back. Each undo time is above the one before,
+        // whatever the clocks do.
         if piece.replaced_at > 0 {
             self.undo = now.max(self.undo.saturating_add(1));
             span.last.index = piece.last.index.saturating_sub(1);
@@ -127,12 +153,16 @@ impl Ledger {
     /// Up to which time the last span of a group is complete.
     pub(super) fn complete(&self, id: u64) -> u64 {
         let span = self.groups.get(&id).and_then(|group| group.spans.last());
-        // Further entries may have the same time as the last one.
+        // A group that does not lag is complete up to the time of the ledger. One that lags is
+        // complete up to its recorded time, or up to just before its last archived command. The 1
+        // is subtracted because further entries may have the same time as that command.
         let by_entries = span.map_or(0, |span| span.last_time.saturating_sub(1)).min(self.time);
         self.lagging.get(&id).map_or(self.time, |time| by_entries.max(*time))
     }
 
-    /// The last time of a span of this group.
+    /// The last restorable time of a span of this group. An open span reaches as far as it is
+    /// complete. If the group is deleted, it ends when the group was last known to exist, or at its
+    /// last command if that is later.
     pub(super) fn until(&self, id: u64, span: &Span) -> u64 {
         let alive = self.groups.get(&id).and_then(|group| group.alive_until);
         span.until
@@ -142,12 +172,14 @@ impl Ledger {
     /// The kept times at which a group may have existed, and that no span restores. Times that may
     /// still be archived are no gap.
     pub(super) fn gaps(&self, id: u64, group: &Group) -> Vec<RangeInclusive<u64>> {
-        // The history of a group that is older than the archive begins with its first base.
+        // The search begins at the creation of the group. It begins at the first base instead if
+        // the ledger has no cutoff yet, or if the group is older than the archive (`created` is 0).
         let created = self.cutoff.and(Some(group.created)).filter(|created| *created > 0);
         self.uncovered(id, group, created, self.cutoff.unwrap_or(0))
     }
 
-    /// The gaps from `next` on, or else from the first base, without the times before `cutoff`.
+    /// The times that no span of the group restores, from `next` on, or from its first base if
+    /// `next` is None. Times before `cutoff` are left out.
     fn uncovered(
         &self,
         id: u64,
@@ -155,11 +187,15 @@ impl Ledger {
         mut next: Option<u64>,
         cutoff: u64,
     ) -> Vec<RangeInclusive<u64>> {
+        // Each span covers the times from its first base on. A pair has the first covered time, and
+        // the first time after the span.
         let covered = group.spans.iter().filter_map(|span| {
             let from = span.usable().map(|base| base.time).min()?;
             Some((from, self.until(id, span).saturating_add(1).max(from)))
         });
         let mut covered = Vec::from_iter(covered);
+        // A last pair covers all times after the deletion, or after the present if the group waits
+        // for a base. So the loop also finds the gap before those times.
         let end = group.deleted.or((!group.has_base()).then_some(self.time));
         covered.extend(end.map(|end| (end.saturating_add(1), u64::MAX)));
         covered.sort_unstable();
@@ -177,10 +213,13 @@ impl Ledger {
 
     /// Whether even the newest time that can be restored in all groups has expired.
     pub(super) fn is_outdated(&self, cutoff: u64) -> bool {
+        // 0 means that nothing is archived yet.
         (1..cutoff).contains(&self.newest())
     }
 
-    /// The newest time that can be restored in all groups that existed then, also by another cluster.
+    /// The newest time that can be restored in all groups that existed then. Times at which a
+    /// restore of many groups was unfinished do not count, because another cluster would refuse
+    /// them. None if there is no such time.
     pub(super) fn newest_restorable(&self) -> Option<u64> {
         let mut gaps = Vec::new();
         for (id, group) in &self.groups {
@@ -193,6 +232,7 @@ impl Ledger {
         }
         gaps.sort_unstable_by_key(|gap| *gap.start());
 
+        // Go back from the newest archived time to just before each gap that contains it.
         let mut time = self.newest();
         for gap in gaps.iter().rev() {
             if gap.contains(&time) {
@@ -200,6 +240,7 @@ impl Ledger {
             }
         }
 
+        // A time before the creation of the first group restores nothing.
         let first = self.groups.values().map(|group| group.created).min();
         first.is_none_or(|first| first <= time).then_some(time)
     }
@@ -221,9 +262,12 @@ impl Ledger {
         self.groups.iter().filter(|(_, group)| group.deleted.is_none()).any(|(id, group)| {
             let span = group.spans.last();
             let first = span.and_then(|span| span.usable().map(|base| base.time).min());
+            // The open span is not yet complete up to its own first base.
             if first.is_some_and(|first| self.complete(*id) < first && first <= limit) {
                 return true;
             }
+            // Otherwise look at the gaps after the first span, which leaves out that of a new
+            // group.
             let Some(end) = group.spans.first().and_then(|span| span.until) else { return false };
             self.uncovered(*id, group, Some(end.saturating_add(1)), 0).iter().any(has_newest)
         })
@@ -247,6 +291,7 @@ impl Ledger {
 
     /// Forgets what no time from `cutoff` on needs.
     pub(super) fn expire(&mut self, cutoff: u64) {
+        // The cutoff does not fall, unless the old one is ahead of the ledger's time.
         self.cutoff = Some(cutoff.max(self.cutoff.unwrap_or(0).min(self.time)));
         self.groups.retain(|_, group| group.deleted.is_none_or(|time| time >= cutoff));
         self.mixed.retain(|times| times.before.is_none_or(|time| time >= cutoff));
@@ -262,6 +307,7 @@ impl Ledger {
             let newest = spans.iter().rposition(|span| span.usable().next().is_some());
             let mut numbers = 0..;
             spans.retain(|span| numbers.next() == newest || span.until.is_none_or(|t| t >= cutoff));
+            // A span needs only its last good base at or before the cutoff, and the later ones.
             for span in spans {
                 let is_enough =
                     |base: &Base| base.is_sound() && base.time <= cutoff && span.reaches(base.mark);
@@ -271,7 +317,8 @@ impl Ledger {
         }
 
         let needed = self.bases().map(|base| base.chapter).filter(|number| *number > 0).min();
-        // A base that is being taken may need any recent chapter.
+        // A chapter stays if a kept base needs it. A recent one stays too, because a base that is
+        // being taken may need it.
         let is_recent = |c: &Chapter| c.until.unwrap_or(c.next.time) >= cutoff;
         self.chapters.retain(|c| is_recent(c) || needed.is_some_and(|n| c.id.number >= n));
     }
@@ -302,13 +349,17 @@ impl Group {
         let mark = base.mark;
         let time = base.time;
 
+        // An open span also takes a base that is ahead of its entries. Marks compare by term first,
+        // and a recovery reuses indices, so the index is checked as well.
         let fits = |span: &&mut Span| {
             let is_after_start = mark >= span.start && mark.index >= span.start.index;
             is_after_start && (span.until.is_none() || span.reaches(mark))
         };
         let Some(span) = self.spans.iter_mut().rfind(fits) else {
-            // The base lies in a gap. If the backlog overflows all the time, these are the only
-            // backups. Only its index can be restored, because writes have gone on until its time.
+            // The base lies in a gap, and gets a span of its own. If the members drop entries all
+            // the time, such bases are the only backups. The span ends before the time of its base,
+            // so it can be restored only by index: writes may have followed the base before that
+            // time.
             let until = Some(time.saturating_sub(1));
             let bases = vec![Base { chapter: 0, ..base }];
             let before =
@@ -320,7 +371,8 @@ impl Group {
 
         let has_changed = span.changed > mark.index;
         if !has_changed {
-            // After a restart, its node does not know the time of the last command.
+            // No archived command follows the base yet. The base must not be dated before its last
+            // command, whose time a node does not know after a restart.
             base.chapter = 0;
             base.time = time.max(span.last_time);
         }
@@ -359,7 +411,13 @@ impl Group {
         self.sound_base().is_some()
     }
 
-    /// Whether a base is due, if the history is kept for `keep` milliseconds.
+    /// Whether a new base is due, if the history is kept for `keep` milliseconds. That is so if the
+    /// last span has no sound newest base. Otherwise the group must have changed since that base,
+    /// and one of these must hold:
+    /// - The first change is a minute old, and the replay is costly or the base has a future time.
+    /// - The first change is older than a quarter of the kept time.
+    /// - A newer version of the program has written to the group.
+    /// - The agreed time was set back after the base.
     pub(super) fn needs_base(&self, now: u64, keep: u64) -> bool {
         let Some(span) = self.spans.last() else { return false };
         let Some(base) = span.bases.last().filter(|base| base.is_sound()) else { return true };

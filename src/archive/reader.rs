@@ -1,5 +1,9 @@
 //! Reads the objects of one cluster, and checks each before it is used.
 //!
+//! The archiver and every call of `History` begin with `Objects::load`. It reads the newest
+//! *ledger*, which describes the history up to the start of the open chapter. It then applies the
+//! *segments* of that chapter, one for each round of the archiver. The result is a `Current`.
+//!
 //! `Invalid` means damage: an object is missing, fails its checksum, or stays unreadable while
 //! others can be read. `NotReady` means that the destination fails.
 
@@ -21,7 +25,8 @@ const MAX_DATA: u64 = 64 << 20;
 /// After a failure, an object is read in slices of this size, so that a timeout on a slow link does
 /// not count as damage.
 const SLICE: u64 = 256 << 10;
-/// How many objects of each folder are tried before the whole destination counts as failing.
+/// If an object cannot be read, another one is read as a *witness* that the destination works. This
+/// many objects of each folder are tried before the whole destination counts as failing.
 const WITNESSES: usize = 2;
 
 /// Why an object cannot be used.
@@ -65,7 +70,8 @@ pub(super) struct Current {
 }
 
 impl Current {
-    /// Returns the damage of an object that it skips. Fails if the destination does.
+    /// Returns the text of the damage, so that the load can go on without that object. Also records
+    /// it if only this node may be unable to read the object. Fails if the whole destination does.
     fn skip(&mut self, failure: Failure) -> Result<String> {
         match failure {
             Failure::Unreadable(damage) => Ok(self.unreadable.insert(damage).clone()),
@@ -111,12 +117,15 @@ impl Objects {
     /// Reads the newest intact ledger and its segments. Keeps up to `max_data` bytes of their data.
     async fn load_after(&self, known: Current, max_data: u64) -> Result<Current> {
         let mut current = Current::default();
-        // Listed first, because a ledger is written before its segments.
+        // The newest folder of segments names a ledger too, so the loss of that ledger is noticed.
+        // The folders are listed first: a ledger is written before its segments, so the list of
+        // ledgers then has it, unless it is lost.
         let chapters = self.list(format::SEGMENTS).await?;
         let mut ledgers = self.ledgers().await?;
         ledgers.extend(chapters.iter().filter_map(|name| Id::parse(name)).max());
         current.number = ledgers.iter().map(|id| id.number).max().unwrap_or(0);
 
+        // The chapter is still the same, so only its new segments must be read.
         if known.damage.is_none() && ledgers.last() == Some(&known.ledger.id) {
             return self.add_segments(Current { number: current.number, ..known }, max_data).await;
         }
@@ -142,6 +151,7 @@ impl Objects {
         let prefix = format!("{id}_");
         let numbers =
             names.iter().filter_map(|name| name.strip_prefix(&prefix)?.parse::<u64>().ok());
+        // The count comes from the highest number, so a missing segment is noticed as damage.
         let count = numbers.max().map_or(0, |last| last.saturating_add(1));
         let share = max_data / count.max(1);
 
@@ -166,7 +176,8 @@ impl Objects {
         Ok(current)
     }
 
-    /// The record of an object, the length of its frame, and at least `ahead` of its first bytes.
+    /// Reads the record at the start of an object. Returns it, the length of its frame, and the
+    /// bytes that were read. Those include the first `ahead` bytes, if the object has that many.
     async fn head<T: Message + Default>(
         &self,
         name: &str,
@@ -213,8 +224,9 @@ impl Objects {
         Ok(bytes.len() as u64)
     }
 
-    /// As [`Objects::get`], but an object that stays unreadable is damaged. Another one must be
-    /// readable before and after its last failure, so an outage that begins or ends is no damage.
+    /// As [`Objects::get`], but an object that stays unreadable counts as damaged. To tell that
+    /// from an outage, it reads a witness, then the object again with all retries, and then the
+    /// witness again. Only if both reads of the witness succeed is the failure damage.
     pub(super) async fn read(&self, name: &str, range: Range<u64>) -> Result<Bytes> {
         self.try_read(name, range).await.map_err(Failure::into_error)
     }

@@ -1,9 +1,21 @@
 //! Polls the members, fetches their new entries, and decides which groups are completely archived.
 //!
+//! The archiver calls `poll` in each turn of its loop, and `collect` when it builds a segment. The
+//! terms:
+//! - An *offer* is what a member reports about one group: its last applied entry, and whether its
+//!   replica leads or differs from the majority.
+//! - A *want* asks a member for the entries of one group after the last archived one. The member
+//!   answers with a *piece*, a run of consecutive entries.
+//! - A group is *stuck* if members offer later entries, but no member has supplied the next one.
+//!   The archiver finally accepts a *gap*: the history continues without the missing entries.
+//! - A group *lags* if the archive may lack one of its acknowledged writes, or has no base (backup)
+//!   from which to replay them.
+//!
 //! Invariants (R55):
 //! - Entries come from any replica that is not known to differ. A gap is accepted only after no
 //!   member has had the next entry for several rounds.
-//! - Silence proves nothing: a group lags unless a node that has led it still answers.
+//! - A group without new offers may still have new writes on a silent node. So it lags unless a
+//!   node that has led it still answers.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::Ordering::Relaxed;
@@ -50,10 +62,12 @@ pub(super) enum Lag {
 struct Harvest {
     data: Vec<Bytes>,
     size: usize,
+    /// Whether a fetch has failed, so that a member may have entries that it could not deliver.
     has_failed: bool,
 }
 
 impl Archiver {
+    /// The node id of this node; 0 while it has no identity.
     fn own_id(&self) -> NodeId {
         self.root.replica.view().identity.map_or(0, |identity| identity.node_id)
     }
@@ -81,7 +95,9 @@ impl Archiver {
         answer.ok_or_else(|| Error::Invalid("its answer is malformed".to_owned()))
     }
 
-    /// Gets the clocks and the readers of the members. Unlike a poll, it needs no ledger of this term.
+    /// Sends each member an empty fetch, whose answer has its clock and says whether it reads the
+    /// archive. `make_room` uses this before the term has a ledger, when members would refuse a
+    /// poll.
     pub(super) async fn survey(&mut self) {
         for node in self.members() {
             match self.ask(node, Kind::Fetch(Fetch::default()), POLL_TIMEOUT).await {
@@ -108,7 +124,8 @@ impl Archiver {
         let mut polls = Vec::new();
         for &node in &nodes {
             let offers = self.answers.get(&node).into_iter().flat_map(|answer| &answer.offers);
-            // The history of a group that is not listed yet will begin with a base.
+            // The member may drop its entries up to these marks. It may drop all entries of a group
+            // that the ledger does not list yet, because that history will begin with a base.
             let archived =
                 offers.map(|(id, o)| (*id, groups.get(id).map_or(o.last, Group::last))).collect();
             let poll = Poll {
@@ -144,6 +161,7 @@ impl Archiver {
         let voters = Vec::from_iter(voters.map(|voter| voter.node_id));
         let quorum = clocks::quorum(&offsets, &voters, self.member.skew.load(Relaxed));
         self.member.skew.store(quorum, Relaxed);
+        // Each member gets the difference between the quorum's clock and its own in the next poll.
         self.skews =
             offsets.iter().map(|(node, own)| (*node, quorum.saturating_sub(*own))).collect();
 
@@ -154,6 +172,7 @@ impl Archiver {
     /// Updates `leaders` from the last answers. `is_steady` means that the same nodes were silent
     /// in the poll before.
     fn track_leaders(&mut self, is_steady: bool) {
+        // Forget a leader that is silent or has restarted. `run` changes with each start.
         self.leaders.retain(|_, (node, run)| self.answers.get(node).is_some_and(|a| a.run == *run));
 
         for (node, answer) in &self.answers {
@@ -166,10 +185,12 @@ impl Archiver {
             }
         }
 
-        // The silent nodes may have elected another leader.
+        // The silent nodes may have elected another leader. A known leader therefore counts only if
+        // a majority of its group answers.
         if !self.silent.is_empty() {
             let answers = |node| self.answers.contains_key(&node);
-            // The replicas of a deleted group are no longer known.
+            // The replicas of a deleted group are no longer known, so its majority cannot be
+            // counted. The earlier result holds for as long as the same nodes are silent.
             let had_majority = |id: &u64| is_steady && self.changes.deleted.contains_key(id);
             let program = &self.member.program;
             self.leaders.retain(|id, _| had_majority(id) || program.has_majority(*id, &answers));
@@ -183,14 +204,15 @@ impl Archiver {
             .filter_map(move |(node, answer)| Some((*node, *answer.offers.get(&id)?)))
     }
 
-    /// What this node has offered of a group, and the archive lacks.
+    /// A request for the entries of a group that the member `node` offers and the archive lacks.
+    /// None if there are no such entries, or if that member's replica differs from the majority.
     pub(super) fn want(&self, node: NodeId, group: u64) -> Option<Want> {
         let offer = self.answers.get(&node)?.offers.get(&group)?;
         let after = self.ledger.groups.get(&group)?.last();
         (!offer.differs && offer.last > after).then_some(Want { group, after })
     }
 
-    /// All that this node offers and the archive lacks. The smallest wants come first, so that a
+    /// The wants for all groups that the member `node` offers. The smallest come first, so that a
     /// busy group does not fill every segment.
     fn wants(&self, node: NodeId) -> Vec<Want> {
         let Some(Answer { offers, .. }) = self.answers.get(&node) else { return Vec::new() };
@@ -199,10 +221,12 @@ impl Archiver {
         wants
     }
 
-    /// Adds the pieces to the segment and to the ledger, and returns their data.
+    /// Fetches new entries from the members. Adds their pieces to the segment and to the ledger,
+    /// and returns the data of those pieces.
     pub(super) async fn collect(&mut self, segment: &mut Segment) -> Vec<Bytes> {
         let mut nodes = Vec::from_iter(self.answers.keys().copied());
         let own = self.own_id();
+        // This node comes first (`false` sorts before `true`). Its entries need no network request.
         nodes.sort_by_key(|node| *node != own);
 
         // First fetch the entries that continue each history without a gap.
@@ -212,6 +236,8 @@ impl Archiver {
             lacking.extend(self.fetch(node, self.wants(node), false, segment, &mut harvest).await);
         }
 
+        // A group that one node lacks and another has supplied is not stuck. For the others, count
+        // one more round.
         for piece in &segment.pieces {
             lacking.remove(&piece.group);
         }
@@ -223,11 +249,14 @@ impl Archiver {
         let patience = if has_failure { GAP_ROUNDS_WITH_FAILURE } else { GAP_ROUNDS };
         for &node in &nodes {
             let mut wants = self.wants(node);
+            // Index 0 means that nothing is archived. A group that is not stuck gives `None`, which
+            // is less than every `Some`.
             let is_due =
                 |w: &Want| w.after.index == 0 || self.stuck.get(&w.group) >= Some(&patience);
             wants.retain(is_due);
             self.fetch(node, wants.clone(), true, segment, &mut harvest).await;
-            // A full backlog would drop the following entries before the next round.
+            // Fetch the entries that follow the gap at once. A member whose memory for entries is
+            // full would drop them before the next round, which would cause another gap.
             let rest = wants.iter().filter_map(|want| self.want(node, want.group)).collect();
             self.fetch(node, rest, false, segment, &mut harvest).await;
         }
@@ -249,11 +278,13 @@ impl Archiver {
         while !queue.is_empty() {
             let fetch =
                 Fetch { wants: queue.iter().take(MAX_WANTS).copied().collect(), accepts_gaps };
-            // After an error the groups lag, and the next poll reports the cause.
+            // An error becomes an empty answer. The groups then lag, and the next poll reports the
+            // cause.
             let answer =
                 self.ask(node, Kind::Fetch(fetch), self.root.timeout()).await.unwrap_or_default();
             let has_failed = answer.fetched.is_empty();
 
+            // The results are in the order of the wants, and may cover only the first ones.
             for Fetched { piece, data } in answer.fetched {
                 let Some(Want { group, after }) = queue.pop_front() else { break };
                 let fits =
@@ -266,6 +297,8 @@ impl Archiver {
                 self.accept(piece, segment);
                 harvest.size += data.len();
                 harvest.data.push(data);
+                // The piece may have ended early, so ask for the rest of the group. With
+                // `accepts_gaps` the caller does that, because the rest must not skip another gap.
                 queue.extend(self.want(node, group).filter(|_| !accepts_gaps));
             }
 
@@ -300,6 +333,8 @@ impl Archiver {
 
     /// Why this group is not archived up to the last poll, if it is not.
     pub(super) fn lag(&self, id: u64, group: &Group) -> Option<Lag> {
+        // The entries of a replica that differs are never fetched. A deleted group would lag for
+        // ever if they counted.
         let is_ahead =
             |offer: Offer| offer.last > group.last() && !(offer.differs && group.deleted.is_some());
         if self.offers(id).any(|(_, offer)| is_ahead(offer)) {
@@ -314,6 +349,9 @@ impl Archiver {
     }
 
     /// The newest restorable time of a group that lags.
+    ///
+    /// Without a base, its new entries make no time restorable, so it keeps the time at which it
+    /// began to lag.
     pub(super) fn lags_since(&self, id: u64) -> u64 {
         if self.ledger.groups.get(&id).is_some_and(Group::has_base) {
             self.ledger.complete(id)
@@ -322,6 +360,7 @@ impl Archiver {
         }
     }
 
+    /// Why this group lags, as a sentence for the health of the nodes. None if it does not lag.
     pub(super) fn explain_lag(&self, id: u64) -> Option<String> {
         let group = self.ledger.groups.get(&id)?;
         let why = match (self.lag(id, group)?, self.silent.first_key_value()) {

@@ -1,8 +1,14 @@
 //! Detects the archiver of a copy of this cluster, which writes to the same folder.
 //!
-//! A copy that reaches its original stops (R56). Any other one elects a leader in the same or a
-//! higher term. That leader is refused if its log is visibly behind the archive. Otherwise readers
-//! follow the latest ledger, and the other archiver stops.
+//! A *copy* is a cluster that was started from copies of the data directories. It has the same
+//! cluster id, and so the same folder in the destination. Each archiver writes *ledgers*, the
+//! objects that list the whole history. Their names begin with its term, and a reader uses the one
+//! with the highest name. An archiver calls `claim_ledger` when it begins, and `check_followed` in
+//! each turn of its loop.
+//!
+//! A copy that reaches its original stops (R56). Any other copy elects a leader in the same or a
+//! higher term. That leader may not archive if its log is visibly behind the archive. Otherwise
+//! both clusters write, readers follow the later ledger, and the archiver of the earlier one stops.
 
 use tokio::time::Instant;
 
@@ -30,8 +36,10 @@ impl Archiver {
 
         check_succession(self.ledger.id.term, self.ledger.writer == writer, self.term, begun)?;
         if self.ledger.id.term < self.term {
-            // Other groups prove nothing, because their recovery reuses indices. That of group 0
-            // makes a new cluster, with a folder of its own.
+            // Only the log of group 0 can show a fork. The recovery of another group reuses
+            // indices, while a recovery of group 0 makes a new cluster with a folder of its own. A
+            // single Raft has archived entries of group 0, and a catalogue has only `applied`.
+            // `max` takes the later mark, or the one that exists.
             let archived = self.ledger.groups.get(&0).map(Group::last).max(self.ledger.applied);
             check_log(archived.unwrap_or_default(), lock(&self.member.tails).term_start)?;
         }
@@ -42,8 +50,9 @@ impl Archiver {
 
     /// Fails if readers follow a later ledger, and so ignore what this archiver writes (R59).
     ///
-    /// A list costs as much as a write. So it is made before a chapter ends, after a segment that a
-    /// caller waits for, and for other segments once in the time that the archive may be behind.
+    /// Listing the ledgers costs as much as a write. So the check runs only before a chapter ends,
+    /// after a segment that a caller waits for, and after other segments once in
+    /// `Member::patience`, the time that the archive may be behind without an alarm.
     pub(super) async fn check_followed(&mut self, ends_chapter: bool) -> Result<()> {
         let patience = self.member.patience(&self.root.replica);
         let is_due = self.answers.values().any(|answer| answer.is_awaited)
@@ -53,8 +62,8 @@ impl Archiver {
             return Ok(());
         }
 
-        // The list is repeated like a write, because a new archiver would not know which node has
-        // led each group.
+        // A failed list is repeated here, as a failed write is. Returning the error would start a
+        // new archiver, which would not know which node has led each group.
         let mut ledgers = loop {
             match self.objects.brief().ledgers().await {
                 Ok(ledgers) => break ledgers,
@@ -63,7 +72,8 @@ impl Archiver {
         };
 
         if let Some(later) = ledgers.pop_last().filter(|last| *last > self.ledger.id) {
-            // The next leader of this cluster is no copy.
+            // The later ledger may be that of this cluster's next leader. In that case one of these
+            // two calls fails, and no copy is reported.
             self.root.read_index().await?;
             self.check_leading().await?;
             return Err(taken_over(later.term));
@@ -101,8 +111,9 @@ fn check_succession(written: Term, is_own: bool, term: Term, begun: Term) -> Res
     Err(Error::NotReady { reason })
 }
 
-/// Fails if the term that begins at `start` reuses an index that was committed in an earlier one.
-/// Raft elects no such leader, so its log has forked from the archived one (R59).
+/// Fails if the current term, whose first entry is `start`, reuses an index that the archive has
+/// from an earlier term. `archived` is the last archived entry, which was committed. Raft elects no
+/// leader that lacks a committed entry, so this log has forked from the archived one (R59).
 fn check_log(archived: Mark, start: Mark) -> Result<()> {
     if archived.term >= start.term || archived.index < start.index {
         return Ok(());

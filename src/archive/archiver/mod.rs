@@ -1,6 +1,20 @@
 //! The archiver: on the leader, it collects what the replicas of all nodes have applied, and writes
 //! one segment in each round. With many groups, that is the leader of the catalogue.
 //!
+//! `service.rs` calls `run` on every node, and `finish` after the node has stopped. Each turn of
+//! `Archiver::run` takes these steps:
+//! 1. It confirms that this node still leads, and begins to delete expired objects if that is due
+//!    (`retention`).
+//! 2. It *polls* the members: each reports its new entries and finished backups, and gets a
+//!    *notice* with the state of the archive (`collect`).
+//! 3. It records the damage that checks have found (`reread`, `retention`).
+//! 4. If a *round* is due, it fetches the new entries, and writes them as one object, a *segment*.
+//!    It then orders the backups, or *bases*, that are due (`orders`).
+//! 5. If the *chapter*, a series of segments, is long enough or history is to expire, it begins the
+//!    next chapter. For that it writes a *ledger*, which describes the whole history so far.
+//!
+//! `archive/mod.rs` lists the other terms. Times are milliseconds since 1970.
+//!
 //! Invariants (R55):
 //! - Every name that it writes has its term, and readers follow the highest term.
 //! - It lets members drop entries, and deletes objects, only after it has written what replaces
@@ -51,7 +65,8 @@ const REFUSED_PAUSE: Duration = Duration::from_secs(60);
 /// A leader that shuts down takes at most this long to archive its last entries.
 const LAST_ROUND: Duration = Duration::from_secs(3);
 
-/// Archives whenever this node leads. `begun` is the last term in which this node has written.
+/// Archives whenever this node leads. `begun` is the last term in which this node has claimed the
+/// ledger, and so may have written; 0 if there is none.
 pub(super) async fn run(member: &Arc<Member>, root: &Mailbox, begun: &AtomicU64) -> Infallible {
     let mut status = root.watch();
     loop {
@@ -121,7 +136,8 @@ struct Archiver {
     contents: Contents,
     /// The number of segments in the current chapter.
     segments: u64,
-    /// The highest number of a chapter. After damage, that of the ledger may be lower.
+    /// The highest number of any chapter so far. It is above that of `ledger` if a later ledger was
+    /// damaged.
     number: u64,
     /// The time of the last segment.
     written: u64,
@@ -131,7 +147,8 @@ struct Archiver {
     restorable: u64,
     followed: copies::Followed,
     changes: roster::Changes,
-    /// If this archiver has begun by making room: the cutoff that it used, until the first poll.
+    /// Set if this archiver has begun by deleting expired objects from a full destination (`room`):
+    /// the time before which they had expired. `run` takes it after the first poll.
     made_room: Option<u64>,
     /// The last answer of each member that responds.
     answers: BTreeMap<NodeId, Answer>,
@@ -139,7 +156,8 @@ struct Archiver {
     silent: BTreeMap<NodeId, String>,
     /// What each member must add to its clock.
     skews: BTreeMap<NodeId, i64>,
-    /// For each group, the node and its run that offers every acknowledged write.
+    /// By group: the node that has last been seen to lead it, and the `Answer::run` of that node,
+    /// which changes with a restart. Such a node offers every acknowledged write of the group.
     leaders: BTreeMap<u64, (NodeId, u64)>,
     /// For how many rounds no member has had the next entry of a group.
     stuck: BTreeMap<u64, u32>,
@@ -159,16 +177,19 @@ impl Archiver {
         tenure: &Arc<Tenure>,
     ) -> Result<Self> {
         if begun.load(SeqCst) != term {
-            // The check for copies needs the first entry of this term.
+            // `claim_ledger` needs the index of the first entry of this term. A linearizable read
+            // waits for that entry.
             member.root()?.read_index().await?;
         }
 
         let objects = member.objects()?;
-        // This shows the cause of an outage at once. Only a read with all retries may find damage.
+        // A list with few retries reports an outage at once. The load below uses all retries, so
+        // that it does not mistake a brief failure for damage.
         objects.brief().ledgers().await?;
         let Current { ledger, contents, segments, damage, unreadable, number, .. } =
             objects.load().await?;
-        // A ledger without that object would drop its history for all nodes.
+        // This node cannot read an object that other nodes may be able to read. If it wrote a
+        // ledger without that object, all nodes would lose that part of the history.
         if let Some(cause) = unreadable {
             let advice = "Let this node read it, or let another node lead. If no node can read it, \
                 move it away, which gives up the times that need it";
@@ -203,7 +224,8 @@ impl Archiver {
         };
 
         if let Err(error) = archiver.claim_ledger(begun.load(SeqCst)) {
-            // Only an operator ends this, and each attempt reads a chapter.
+            // Only an operator can end this refusal, and each attempt reads a whole chapter. So the
+            // pause is long.
             let reason = reason(error);
             member.notice.send_modify(|notice| notice.cause.clone_from(&reason));
             sleep(REFUSED_PAUSE).await;
@@ -216,6 +238,8 @@ impl Archiver {
         }
         archiver.made_room = archiver.make_room().await?;
 
+        // Term 0 means that the destination has no ledger. If an earlier notice has reported a
+        // written segment, that history has disappeared.
         let is_emptied =
             archiver.ledger.id.term == 0 && archiver.member.notice.borrow().written > 0;
         archiver.turn_chapter(None).await?;
@@ -254,13 +278,16 @@ impl Archiver {
                 self.repair(damage).await?;
             }
 
-            // The poll may have shown that `time` was wrong.
+            // `time` was read before the poll. If the poll has corrected this node's clock by more
+            // than a second, begin again with the corrected time.
             if self.member.skew.load(SeqCst).abs_diff(skew) > millis(MAX_PAUSE) {
                 continue;
             }
             let time = time.min(self.member.clock());
 
             let large_backlog = (self.member.archive.max_backlog / BUSY_SHARE) as u64;
+            // A round begins early if a caller waits for it, if a member's memory fills with
+            // entries, or if a member has finished a base.
             let is_urgent =
                 |a: &Answer| a.is_awaited || a.backlog > large_backlog || !a.bases.is_empty();
             let is_due = began >= due || !self.stuck.is_empty() || self.changes.are_urgent();
@@ -310,7 +337,9 @@ impl Archiver {
             self.idle_since = time;
         }
 
-        // Only a segment makes a time restorable. An idle cluster doubles the pause between them.
+        // Only a written segment makes a time restorable, so an idle cluster writes empty ones. The
+        // next is due when the last one is as old as the cluster had been idle when it was written:
+        // after 1, 2, 4, 8 seconds of idleness, and so on.
         let is_due = time.abs_diff(self.written) >= self.written.saturating_sub(self.idle_since);
         let is_written = has_news || is_awaited || is_due;
         if is_written {
@@ -341,14 +370,16 @@ impl Archiver {
         }
     }
 
-    /// Repeats a write until it succeeds, or until room must be made. No later object is written
-    /// before this one.
+    /// Repeats a write until it succeeds, so that no later object is written before this one. It
+    /// fails if the current ledger has disappeared, or if the destination counts as full (`room`).
     async fn put(&self, name: String, chunks: Vec<Bytes>) -> Result<()> {
+        // A new history has no ledger yet whose presence could be checked.
         if self.ledger.id == Id::default() {
             return self.objects.brief().put(&name, chunks).await;
         }
 
-        // Only a write that fails while the ledger can be read counts as a refusal.
+        // Only a write that fails while the ledger can be read counts as a refusal. If reads fail
+        // too, the destination is down, and not full.
         let mut refusals = 0;
         loop {
             let written = match self.check_ledger().await {
@@ -371,12 +402,14 @@ impl Archiver {
         }
     }
 
-    /// `Invalid` if the destination lacks the current ledger, as after a mount. That destination may
-    /// hold the real history, which this one must not replace.
+    /// Returns `Invalid` if the destination lacks the current ledger. That happens if a file system
+    /// is mounted over the directory. The mounted one may hold the real history, which this
+    /// archiver must not overrule by writing there.
     async fn check_ledger(&self) -> Result<()> {
         let name = self.ledger.id.ledger();
         let mut read = self.objects.brief().read(&name, 0..1).await;
         if let Err(Error::Invalid(_)) = read {
+            // Confirm the damage with all retries.
             read = self.objects.read(&name, 0..1).await;
         }
         let Err(Error::Invalid(reason)) = read else { return read.map(drop) };
@@ -384,12 +417,15 @@ impl Archiver {
         if !self.objects.ledgers().await?.contains(&self.ledger.id) {
             return Err(Error::Invalid(reason));
         }
-        // The ledger is only unreadable, and the repair writes a new one.
+        // The ledger is listed, but cannot be read. The next poll finds this report of damage, and
+        // `repair` then writes a new ledger.
         lock(&self.member.damage).get_or_insert(Damage { reason, ..Damage::default() });
         Ok(())
     }
 
-    /// Ends the current chapter, and forgets what has expired at `cutoff`.
+    /// Ends the current chapter, and begins the next one. It writes the *contents* of the old
+    /// chapter, which say where its pieces are, and then a new ledger. With a `cutoff`, that ledger
+    /// lacks the history that has expired before this time.
     async fn turn_chapter(&mut self, cutoff: Option<u64>) -> Result<()> {
         let id = self.ledger.id;
         let segments = std::mem::take(&mut self.segments);
@@ -413,8 +449,9 @@ impl Archiver {
         Ok(())
     }
 
-    /// The time up to which all groups are archived. In a gap it is 0, and the members keep the time
-    /// that they know. A base in the future has its own alarm.
+    /// The time up to which all groups are archived. It is 0 if that time lies in a gap, and the
+    /// members then keep the time that they know. A base that is dated more than a second ahead
+    /// does not cause a 0, because `notice` raises an alarm for it.
     fn newest(&self) -> u64 {
         let is_in_gap = self.ledger.ends_before_base(self.member.clock() + millis(MAX_PAUSE));
         if is_in_gap { 0 } else { self.ledger.newest() }
@@ -449,6 +486,7 @@ impl Archiver {
         let written = self.written;
         let newest = self.newest();
         let restorable = Some(self.restorable);
+        // 0 shows the members that this archiver has not compared the clocks yet.
         let clock = if self.answers.is_empty() { 0 } else { clock };
         Notice { chapter, newest, written, cause, alarm, clock, latest, unfit_store, restorable }
     }

@@ -1,6 +1,10 @@
 //! Decides which member takes a base of which group.
 //!
-//! The archiver *orders* a base in a poll, and the member reports the result in a later answer.
+//! A *base* is a backup of one group, from which a restore replays the archived entries. The
+//! archiver *orders* it in a poll, and the member reports the result in a later answer. Each round
+//! calls `accept_bases` before it writes its segment, and `order_bases` after that.
+//!
+//! In the `Id` of a base, `number` is the id of the group, and `time` is the time of the order.
 //!
 //! A base comes from a replica that is not known to differ. A follower is preferred, because a
 //! snapshot may block its Store.
@@ -48,8 +52,10 @@ pub(super) struct Orders {
     /// By group.
     open: BTreeMap<u64, BaseOrder>,
     failures: BTreeMap<u64, Failure>,
-    /// The groups that are next, so that their replicas are asked for.
+    /// The groups that need a base, but could not get an order yet. The next poll asks all members
+    /// about their replicas of these groups, even if those have no new entries.
     pub(super) due: BTreeSet<u64>,
+    /// Limits the orders after the destination has been full.
     pub(super) budget: reserve::Budget,
 }
 
@@ -63,7 +69,8 @@ impl Orders {
         self.open.values().map(|order| order.id)
     }
 
-    /// Cancels the bases that may need this chapter. They are ordered again.
+    /// Cancels the orders that were given in this chapter or an earlier one, because the entries
+    /// that follow their bases may be in this damaged chapter. Those bases are ordered again.
     pub(super) fn cancel_through(&mut self, chapter: u64) {
         self.open.retain(|_, order| order.chapter > chapter);
     }
@@ -82,6 +89,7 @@ impl Orders {
     }
 
     fn is_paused(&self, group: u64, now: u64) -> bool {
+        // 250 ms after one failure, 500 ms after two, and so on. The 16 keeps the shift in range.
         let pause = |count: u32| (FIRST_PAUSE << (count - 1).min(16)).min(MAX_PAUSE);
         self.failures.get(&group).is_some_and(|f| now.abs_diff(f.time) < pause(f.count))
     }
@@ -114,7 +122,9 @@ impl Archiver {
                 segment.bases.push(Base { chapter, ..base.clone() });
             }
 
-            // Revoke the bases of a replica that has turned out to differ since it began them.
+            // Revoke the bases of a replica that has turned out to differ since it began them. A
+            // member changes its number in `differed` at each such finding, and a base has the
+            // number from its beginning.
             for (id, differed) in &answer.differed {
                 let span = ledger.groups.get(id).and_then(|group| group.spans.last());
                 let is_suspect =
@@ -142,10 +152,13 @@ impl Archiver {
             group.needs_base(now, keep) && is_free && self.leaders.contains_key(id)
         };
         let mut due: Vec<_> = self.ledger.groups.iter().filter(is_due).collect();
+        // `false` sorts first, so the groups without a base lead the list.
         due.sort_by_key(|(_, group)| group.has_base());
         let due: Vec<u64> = due.into_iter().take(2 * MAX_ORDERS).map(|(id, _)| *id).collect();
 
         self.orders.due.clear();
+        // After the destination has been full, the new bases must fit into the space of the
+        // reserve.
         let was_full = lock(&self.tenure.room).was_full();
         let limit = if was_full { reserve::limit(&self.ledger) } else { u64::MAX };
         for group in due {
@@ -169,9 +182,11 @@ impl Archiver {
     fn choose(&self, group: u64) -> Option<NodeId> {
         let is_fit = |offer: &Offer| offer.is_running && !offer.differs && offer.last.index > 0;
         let mut fit: Vec<_> = self.offers(group).filter(|(_, offer)| is_fit(offer)).collect();
+        // Followers come first, and among them the nodes with the fewest open orders.
         fit.sort_by_key(|(node, offer)| (offer.leads, self.orders.of(*node).len()));
 
         let failures = self.orders.failures.get(&group).map_or(0, |failure| failure.count);
+        // Returns None if no replica is fit.
         let turn = (failures as usize).checked_rem(fit.len())?;
         fit.get(turn).map(|(node, _)| *node)
     }

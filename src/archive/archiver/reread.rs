@@ -1,8 +1,11 @@
-//! Rereads the objects that a restore of the newest time needs, with the period and the rate at
-//! which a node verifies its own files (R59).
+//! Rereads the objects that a restore of the newest time needs, so that damage is found while the
+//! cluster can still take a new backup. It uses the period and the rate at which a node verifies
+//! its own files (R59). The archiver calls `reread` in each turn of its loop.
 //!
-//! A *pass* reads all of them once, and delays neither a round nor retention. So an object may
-//! expire during a pass, and a finding counts only if the ledger still has its object.
+//! A *pass* reads each such object once: the ledger, the newest base (backup) of each group, and
+//! the segments with the commands after those bases. It runs in a task of its own, and delays
+//! neither a round nor retention. So an object may expire during a pass, and a *finding* of damage
+//! counts only if the ledger still lists its object.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -25,7 +28,7 @@ const MIN_READ: u64 = 16 << 10;
 /// While the whole destination fails, a read is repeated after this time.
 const RETRY: Duration = Duration::from_secs(5);
 
-/// What is lost with an object.
+/// The part of the history to which an object belongs, and which its damage makes unusable.
 #[derive(Clone, Copy)]
 enum Unit {
     Ledger(Id),
@@ -42,7 +45,7 @@ struct Findings {
 
 #[derive(Default)]
 pub(super) struct Reread {
-    /// The lock only makes the archiver `Sync`.
+    /// The task of the current pass. The lock only makes the archiver `Sync`.
     running: Mutex<Option<Task<()>>>,
     findings: Arc<Mutex<Findings>>,
 }
@@ -56,6 +59,7 @@ impl Reread {
 impl Archiver {
     /// Repairs what the running pass has found so far, and begins one that is due.
     pub(super) async fn reread(&mut self) -> Result<()> {
+        // Polls the task once without waiting. None if no pass is running, or if it has not ended.
         let ended = lock(&self.reread.running).as_mut().and_then(FutureExt::now_or_never);
         if let Some(damage) = self.take_findings() {
             self.repair(damage).await?;
@@ -103,7 +107,7 @@ impl Archiver {
         let mut damage = Damage::default();
         for (unit, reason) in lock(&self.reread.findings).damaged.drain(..) {
             match unit {
-                // Every repair writes a new ledger.
+                // The reason alone is enough, because every repair writes a new ledger.
                 Unit::Ledger(id) if id == ledger.id => {}
                 Unit::Base(id) if has_base(id) => damage.bases.push(id),
                 Unit::Chapter(id) if has_chapter(id) => {
@@ -113,6 +117,7 @@ impl Archiver {
             }
             damage.reason = reason;
         }
+        // An empty reason means that no finding counts.
         Some(damage).filter(|damage| !damage.reason.is_empty())
     }
 }
@@ -138,11 +143,15 @@ impl Pass {
         self.read_segments(self.open, (0..self.segments).collect(), &self.contents.places).await;
 
         let bases = Vec::from_iter(self.bases.values());
+        // `Base::chapter` is the first chapter with commands after that base, or 0 if there are
+        // none yet. The chapters before the lowest such number are not needed.
         let first = bases.iter().map(|base| base.chapter).filter(|number| *number > 0).min();
         let skipped = self.chapters.partition_point(|c| c.id.number < first.unwrap_or(u64::MAX));
         let chapters = &self.chapters[skipped..];
         let count = bases.len() + chapters.len();
-        // Each leader begins elsewhere, because perhaps no node leads for a whole pass.
+        // The bases and then the chapters form one list, which is read as a ring. The start varies
+        // with the time of the open chapter. Otherwise, if no node led for a whole pass, the end of
+        // the list would never be read.
         let start = self.open.time as usize % count.max(1);
         for number in (start..count).chain(0..start) {
             match bases.get(number) {
@@ -152,6 +161,7 @@ impl Pass {
         }
     }
 
+    /// Returns None at the first damaged object, and skips the rest. So do the next two functions.
     async fn read_base(&self, base: &Base) -> Option<()> {
         for number in 0..base.parts.len() {
             let part = || self.objects.part(base, number).map_ok(|part| ((), part.len() as u64));
@@ -179,7 +189,9 @@ impl Pass {
         Some(())
     }
 
-    /// Reads one object, and pauses for its size. None if it is damaged.
+    /// Reads one object, and then pauses for as long as its size takes at `rate`. `read` returns a
+    /// value and that size. Damage is added to the findings, and gives None. After any other error
+    /// the read is repeated without a limit.
     async fn read<T, F>(&self, unit: Unit, read: impl Fn() -> F) -> Option<T>
     where
         F: Future<Output = Result<(T, u64)>>,

@@ -1,6 +1,9 @@
 //! Holds space in the destination for the bases that let a full one free itself (R59).
 //!
-//! The *reserve* consists of filler objects. They are deleted when such a base needs the space.
+//! The newest base (backup) of a group is never deleted, however old it is. It can expire only
+//! after a newer base was written, for which a full destination has no space. So the archive keeps
+//! a *reserve* of filler objects. A *sweep*, which is one run of `retention`, writes them with
+//! `fill`. They are deleted with `release` when such a base needs the space.
 
 use std::collections::BTreeMap;
 
@@ -21,19 +24,22 @@ const LEDGERS: u64 = 4;
 /// An object takes at least this many bytes of a file system.
 const BLOCK: u64 = 4096;
 
-/// Admits only as many bases as fit in the reserve. More would fill it before any is recorded. The
-/// next ones follow after a sweep has deleted what these replace.
+/// Admits only as many bases at a time as fit in the reserve. More bases would fill the destination
+/// before a segment could record any of them. The next ones follow after a sweep has deleted the
+/// old bases that the admitted ones replace.
 #[derive(Default)]
 pub(super) struct Budget {
     /// The expected size of each admitted base.
     admitted: BTreeMap<Id, u64>,
     /// The admitted bases that had ended when the running sweep was planned.
     swept: Vec<Id>,
+    /// Whether `admit` has refused a base since the last sweep.
     has_refused: bool,
 }
 
 impl Budget {
-    /// Whether this base may be ordered now. Only one that replaces an expired state counts.
+    /// Whether this base may be ordered now. Only a base that replaces an expired one counts
+    /// against `limit`. The first such base is admitted whatever its size.
     pub(super) fn admit(&mut self, ledger: &Ledger, base: Id, limit: u64) -> bool {
         let Some(size) = expired_size(ledger, base.number) else { return true };
         let total = self.admitted.values().copied().fold(size, u64::saturating_add);
@@ -62,7 +68,8 @@ impl Budget {
     }
 }
 
-/// The space of the newest base of a group, if its span has expired.
+/// The space that the newest base of a group takes, if its span has ended before the ledger's
+/// cutoff, so that only the lack of a newer base keeps it. Otherwise None.
 fn expired_size(ledger: &Ledger, group: u64) -> Option<u64> {
     let span = ledger.groups.get(&group)?.spans.iter().rfind(|span| !span.bases.is_empty())?;
     (span.until? < ledger.cutoff?).then_some(span.bases.last()?.size.max(BLOCK))
@@ -72,7 +79,8 @@ fn largest_base(ledger: &Ledger) -> u64 {
     ledger.bases().map(|base| base.size).max().unwrap_or(0)
 }
 
-/// The bytes of the reserve that bases may take. The rest is for what records them.
+/// The bytes of the reserve that bases may take. The rest is for the segments and ledgers that
+/// record them.
 pub(super) fn limit(ledger: &Ledger) -> u64 {
     largest_base(ledger).saturating_add(PART / 2).min(MAX_PARTS * PART / 2)
 }
@@ -81,6 +89,7 @@ pub(super) fn limit(ledger: &Ledger) -> u64 {
 pub(super) async fn fill(objects: &Objects, ledger: &Ledger) -> Result<()> {
     let wanted = largest_base(ledger).saturating_add(LEDGERS * ledger.encoded_len() as u64);
     let present = objects.list(RESERVE).await?;
+    // One more object rounds the division up, and another one is spare.
     for number in 0..(wanted / PART + 2).min(MAX_PARTS) {
         if present.contains(&number.to_string()) {
             continue;

@@ -1,6 +1,11 @@
 //! Deletes the objects that have expired, and notices those that are gone too early. One such
 //! run is a *sweep*. The *cutoff* is the time before which history has expired.
 //!
+//! The archiver takes three steps. `cutoff` decides that a sweep is due. The archiver then writes a
+//! ledger, the list of the whole history, without the expired parts. In its next turn, after it has
+//! confirmed that it still leads, `sweep` starts a task that deletes the objects which that ledger
+//! does not list.
+//!
 //! Invariants (R55):
 //! - An object is deleted only if its name is one of ours, in the folder of this cluster, and the
 //!   written ledger needs it for no kept time.
@@ -24,7 +29,7 @@ use crate::archive::point::millis;
 use crate::base::lock::lock;
 use crate::error::{Error, Result};
 
-/// The longest time between two sweeps. With a short history it is an eighth of that.
+/// The longest time between two sweeps. If an eighth of the kept time is shorter, that is used.
 const PERIOD: Duration = Duration::from_secs(15 * 60);
 /// While a member reads the archive, history is kept for this much longer.
 const READ_TIME: Duration = Duration::from_secs(24 * 3600);
@@ -35,14 +40,17 @@ const LISTED_CHAPTERS: usize = 8;
 
 #[derive(Default)]
 pub(super) struct Retention {
+    /// When the last sweep was scheduled.
     last: Option<Instant>,
+    /// How many sweeps this archiver has planned.
     sweeps: usize,
     /// The cutoff of the ledger that was just written.
     due: Option<u64>,
-    /// The lock only makes the archiver `Sync`.
+    /// The task of the current sweep. The lock only makes the archiver `Sync`.
     running: Mutex<Option<Task<Option<Damage>>>>,
     /// The members that were reading at their last answer.
     readers: BTreeSet<u64>,
+    /// Why the last sweep has failed, for the alarm.
     pub(super) failure: Option<String>,
 }
 
@@ -56,7 +64,8 @@ impl Archiver {
     pub(super) fn cutoff(&mut self) -> Option<u64> {
         let cutoff = self.agreed_cutoff()?;
 
-        // A base that hangs must not hold the reserve for ever.
+        // An order older than `PERIOD` no longer counts as open, so that a base that hangs does not
+        // hold its share of the reserve for ever.
         let since = self.member.clock().saturating_sub(millis(PERIOD));
         let open = Vec::from_iter(self.orders.ids().filter(|id| id.time >= since));
         let is_due = self.orders.budget.needs_sweep(&open)
@@ -71,9 +80,11 @@ impl Archiver {
         Some(cutoff)
     }
 
-    /// The time before which history has expired by the last answers, if those are of a quorum.
+    /// The time before which history has expired, by the slowest clock among the members' last
+    /// answers. None unless more than half of the members have answered.
     pub(super) fn agreed_cutoff(&mut self) -> Option<u64> {
         let readers = &mut self.retention.readers;
+        // A silent member that was reading may still be reading.
         readers.retain(|node| self.silent.contains_key(node));
         readers.extend(self.answers.iter().filter(|(_, a)| a.is_reading).map(|(node, _)| node));
         if self.answers.len() <= self.silent.len() {
@@ -99,10 +110,14 @@ impl Archiver {
         }
     }
 
-    /// Orders a base for each group whose newest state needs a damaged object.
+    /// Marks the bases as damaged that lack a part, or whose later commands may be in a damaged
+    /// chapter, and writes a ledger with those marks. `order_bases` then orders a new base for each
+    /// group whose newest one is marked.
     pub(super) async fn repair(&mut self, Damage { bases, chapter, reason }: Damage) -> Result<()> {
         let spans = self.ledger.groups.values_mut().flat_map(|group| &mut group.spans);
         for base in spans.flat_map(|span| &mut span.bases) {
+            // `chapter` is the last damaged chapter, and `base.chapter` the first one that the base
+            // needs. In both, 0 means none.
             base.is_damaged |= bases.contains(&base.id) || (1..=chapter).contains(&base.chapter);
         }
         self.orders.cancel_through(chapter);
@@ -118,6 +133,7 @@ impl Archiver {
             *lock(&self.retention.running) = Some(self.member.spawn(sweep.run().boxed())?);
         }
 
+        // Polls the task once without waiting.
         let ended = lock(&self.retention.running).as_mut().and_then(FutureExt::now_or_never);
         let Some(ended) = ended else { return Ok(()) };
         self.retention.running = Mutex::default();
@@ -128,7 +144,8 @@ impl Archiver {
             Ok(None) => {}
             Ok(Some(damage)) => self.repair(damage).await?,
             Err(error) => {
-                // The next attempt comes sooner, so that the alarm does not outlast its cause.
+                // The last sweep is backdated, so that the next one is due after a thirtieth of the
+                // period. The alarm then does not outlast its cause for long.
                 let period = self.sweep_period();
                 self.retention.last = Instant::now().checked_sub(period - period / 30);
                 self.retention.failure = Some(format!("retention has failed: {}", reason(error)));
@@ -155,6 +172,8 @@ impl Sweep {
             return Ok(damage);
         }
 
+        // The reserve is space for new bases (`reserve.rs`). It is freed if even the newest
+        // archived time has expired, and a group waits for a base.
         if !self.ledger.is_outdated(self.cutoff) {
             // The archive works without the reserve, and the next sweep tries again.
             drop(reserve::fill(&self.objects, &self.ledger).await);
@@ -172,7 +191,8 @@ impl Sweep {
             return Err(copies::taken_over(last.term));
         }
 
-        // Without this ledger, a restore needs what the older ones list.
+        // If this ledger is damaged, a restore falls back to an older one, and needs the objects
+        // that the older one lists. So nothing may be deleted.
         match objects.record::<Ledger>(&ledger.id.ledger()).await {
             Err(Error::Invalid(reason)) => return Ok(Some(Damage { reason, ..Damage::default() })),
             read => drop(read?),
@@ -185,6 +205,8 @@ impl Sweep {
             return Ok(missing);
         }
 
+        // Delete the parts of the bases that are neither in the ledger nor being taken. Such a base
+        // must also be older than the cutoff, or be an order that this term has given up.
         let open = ledger.id;
         let chapters = &ledger.chapters;
         let is_old = |id: Id| id.term <= open.term && id.time < self.cutoff;
@@ -195,6 +217,7 @@ impl Sweep {
         self.remove(BASES, parts, Id::of_numbered, |id| is_stray(id) && !bases.contains(&id))
             .await?;
 
+        // Delete the expired chapters. The contents of a chapter have the name of the next one.
         let kept: BTreeSet<Id> = chapters.iter().flat_map(|c| [c.id, c.next]).collect();
         let has_expired = |id| id < open && is_old(id) && !kept.contains(&id);
         self.remove(CONTENTS, contents, Id::parse, has_expired).await?;
@@ -207,6 +230,8 @@ impl Sweep {
             }
         }
 
+        // Delete the old ledgers. If there are too few, `oldest` is None, and no `Some` is below
+        // that.
         let oldest = ledgers.range(..=open).nth_back(KEPT_LEDGERS - 1).copied();
         self.remove(LEDGERS, objects.list(LEDGERS).await?, Id::parse, |id| Some(id) < oldest)
             .await?;
@@ -230,19 +255,24 @@ impl Sweep {
         Ok(is_all)
     }
 
-    /// Looks for the objects that the newest state of each group needs.
+    /// Checks that the objects which the newest state of each group needs are listed, and returns
+    /// the missing ones as damage. `parts` and `contents` are the sorted listings of those folders.
     async fn find_missing(&self, parts: &[String], contents: &[String]) -> Result<Option<Damage>> {
+        // A listing has only the last component of each path.
         let lacks = |names: &[String], path: &str| {
             names.binary_search_by(|name| Some(&**name).cmp(&path.rsplit('/').next())).is_err()
         };
         let live = self.ledger.groups.values().filter(|group| group.deleted.is_none());
         let newest: Vec<&Base> = live.filter_map(Group::base).collect();
+        // The first chapter with commands after one of these bases. A base has 0 if there are none.
         let first = newest.iter().map(|base| base.chapter).filter(|number| *number > 0).min();
 
         let mut broken_chapter = 0;
         let mut example = None;
         let is_needed = |chapter: &&Chapter| first.is_some_and(|first| chapter.id.number >= first);
         let needed = Vec::from_iter(self.ledger.chapters.iter().filter(is_needed));
+        // Sweeps take turns: of 20 needed chapters, the first lists the segments of chapters 0 to
+        // 7, the second 8 to 15, the third 16 to 19, and the fourth begins again.
         let turn = self.number % needed.len().div_ceil(LISTED_CHAPTERS).max(1);
         for (place, chapter) in needed.into_iter().enumerate() {
             let mut segment = None;

@@ -1,9 +1,13 @@
 //! Makes room in a destination that can be read, but refuses writes. Services have no common error
 //! for being full, so every lasting refusal counts.
 //!
-//! 1. The archiver begins again from what is written, and deletes what has expired there.
-//! 2. The newest state never expires, nor do the commands that lead to it. Once it is older than the
-//!    kept time, the history goes on after a gap. The new bases take the space of the reserve.
+//! `Archiver::put` gives up a write if `Room::is_due` says so. The next archiver then takes two
+//! steps:
+//! 1. In `make_room`, it begins again from the written ledger, and deletes what has expired there.
+//! 2. The newest archived state never expires, nor do the commands that lead to it, so the first
+//!    step may free nothing. Once that state is older than the kept time, `skip_outdated` lets the
+//!    history continue after a gap. The groups then get new bases (backups), which take the space
+//!    of the deleted filler objects (`reserve.rs`), and let the old states expire.
 //!
 //! Invariant (R59): neither a kept time nor the newest state of a group is deleted to make room.
 
@@ -18,6 +22,7 @@ use crate::error::Result;
 /// The destination counts as full after this many refusals of one write in a row.
 const REFUSALS: u32 = 8;
 
+/// Passes the finding of a full destination from one archiver to the next one of the same term.
 #[derive(Default)]
 pub(super) struct Room {
     is_needed: bool,
@@ -39,7 +44,8 @@ impl Room {
 }
 
 impl Archiver {
-    /// The first step, if it is needed. The ledger must be the written one. Returns the cutoff.
+    /// The first step, if it is needed. `self.ledger` must be as it is in the destination. Returns
+    /// the cutoff, the time before which history was deleted; None if no room was made.
     pub(super) async fn make_room(&mut self) -> Result<Option<u64>> {
         if !std::mem::take(&mut lock(&self.tenure.room).is_needed) {
             return Ok(None);
@@ -54,7 +60,8 @@ impl Archiver {
         self.root.read_index().await?;
         self.check_leading().await?;
         self.ledger.expire(cutoff);
-        // Damage stops this sweep. The next one finds it too, and needs space to record it.
+        // If this sweep finds damage, it deletes nothing. The next sweep finds the damage again,
+        // and needs the space of the reserve to record it.
         let damage = self.plan_sweep(cutoff).delete().await?;
         if damage.is_some() || self.ledger.is_outdated(cutoff) {
             reserve::release(&self.objects).await?;
@@ -62,7 +69,8 @@ impl Archiver {
         Ok(Some(cutoff))
     }
 
-    /// The second step, after a poll. The backlog is skipped, because it would take the space first.
+    /// The second step, after a poll. The entries that members still keep are not archived, because
+    /// they would fill the freed space before the bases do.
     pub(super) async fn skip_outdated(&mut self, cutoff: u64) -> Result<()> {
         let mut has_skipped = false;
         for id in Vec::from_iter(self.leaders.keys().copied()) {
@@ -70,6 +78,7 @@ impl Archiver {
             let offered = self.offers(id).filter(|(_, o)| !o.differs).map(|(_, o)| o.last).max();
             let Some(group) = self.ledger.groups.get_mut(&id) else { continue };
             let start = offered.unwrap_or_default().max(group.last());
+            // A group that has not changed since its newest base would gain nothing from a new one.
             if until < cutoff && (group.changed_since.is_some() || start > group.last()) {
                 group.begin_span(start, until);
                 has_skipped = true;

@@ -1,6 +1,9 @@
 //! Notes when groups are created and deleted, also while the archiver waits for the destination.
 //!
 //! The *roster* is the leader's list of the groups. It outlasts a failed archiver of the same term.
+//! `watch` runs beside the archiver, and updates it whenever the *revision* changes, a number that
+//! the program changes with its groups. The archiver calls `list_groups` before each poll, and the
+//! `accept_` functions while it builds a segment.
 //!
 //! Invariant (R59): the history of a group reaches its deletion only if a node that has led it has
 //! answered after the deletion, and all that was offered is archived. Otherwise it ends in a gap.
@@ -19,7 +22,8 @@ use crate::base::lock::lock;
 use crate::error::Result;
 use crate::mailbox::Mailbox;
 
-/// The pause after reading the groups, for each of them. It bounds the share of the processor.
+/// After it has read the list of groups, `watch` pauses for this long per group. That bounds its
+/// share of the processor.
 const PAUSE_PER_GROUP: Duration = Duration::from_micros(20);
 /// The most deleted groups that wait for a segment. Beyond it, their times are forgotten.
 const MAX_DELETED: usize = 100_000;
@@ -28,8 +32,10 @@ const MAX_DELETED: usize = 100_000;
 #[derive(Clone)]
 struct Life {
     name: String,
-    /// None if the group is older than the roster.
+    /// The last time at which the group is known not to have existed. None if it is older than the
+    /// roster.
     created: Option<u64>,
+    /// When the roster has first found the group missing.
     deleted: Option<u64>,
 }
 
@@ -43,9 +49,11 @@ pub(super) struct Roster {
 }
 
 impl Roster {
-    /// Returns the revision. Leadership must have been confirmed, so that the groups are current.
+    /// Brings the roster up to date with the program's groups, and returns their revision.
+    /// Leadership must have been confirmed, so that those groups are current.
     fn update(&mut self, member: &Member) -> Result<u64> {
         let now = member.clock();
+        // A new group was created after the old revision was last known to be current.
         let created = self.seen.replace(now);
         let revision = member.program.revision()?;
         if self.revision.replace(revision) == Some(revision) {
@@ -56,6 +64,7 @@ impl Roster {
         if self.groups.len() > names.len() + MAX_DELETED {
             self.groups.retain(|_, life| life.deleted.is_none());
         }
+        // The known groups are removed from `names`, so only the new ones remain.
         for (id, life) in &mut self.groups {
             if names.remove(id).is_none() {
                 life.deleted.get_or_insert(now);
@@ -67,7 +76,7 @@ impl Roster {
         Ok(revision)
     }
 
-    /// Forgets the deletions that this written ledger has.
+    /// Forgets the groups whose deletions this ledger records. The ledger must have been written.
     pub(super) fn forget(&mut self, ledger: &Ledger) {
         self.groups.retain(|id, _| ledger.groups.get(id).is_none_or(|g| g.deleted.is_none()));
     }
@@ -88,12 +97,13 @@ pub(super) async fn watch(
         sleep(PAUSE_PER_GROUP * count as u32).await;
         if member.program.revision()? == revision {
             member.program.changed(revision).await?;
+            // The old revision was current until a moment ago, so a new group gets this time.
             lock(roster).seen = Some(member.clock());
         }
     }
 }
 
-/// What the ledger lacks of the roster, as that was before the last poll.
+/// The creations and deletions that the roster had before the last poll, and that the ledger lacks.
 #[derive(Default)]
 pub(super) struct Changes {
     revision: Option<u64>,
@@ -105,7 +115,8 @@ pub(super) struct Changes {
 }
 
 impl Changes {
-    /// A new group cannot be restored until it has a base.
+    /// Whether a round should begin at once. A new group cannot be restored until a round has
+    /// recorded it, and it has got a base.
     pub(super) fn are_urgent(&self) -> bool {
         !self.created.is_empty()
     }
@@ -132,6 +143,7 @@ impl Archiver {
             }
         }
 
+        // These groups were deleted before the roster began, or it has forgotten their times.
         for (id, group) in &self.ledger.groups {
             if group.deleted.is_none() && !roster.groups.contains_key(id) {
                 self.changes.deleted.insert(*id, None);
@@ -161,6 +173,8 @@ impl Archiver {
     /// Adds the deleted groups whose last entries are collected to the segment and to the ledger.
     pub(super) fn accept_deleted(&mut self, segment: &mut Segment) {
         for (id, seen) in self.changes.deleted.clone() {
+            // The last entries of the group are known only if the roster has seen the deletion, and
+            // a leader of the group still answers. The deletion then waits for those entries.
             let is_known = seen.is_some() && self.leaders.contains_key(&id);
             if is_known && self.answers.keys().any(|node| self.want(*node, id).is_some()) {
                 continue;
@@ -168,7 +182,9 @@ impl Archiver {
 
             let Some(group) = self.ledger.groups.get(&id) else { continue };
             let is_whole = is_known && self.offers(id).all(|(_, o)| o.last <= group.last());
-            // The group is gone at the time of this segment, which a flush returns.
+            // `deleted` is the last time at which the group may have existed. It must be before the
+            // time of this segment, which `History::flush` returns as a time after the deletion.
+            // `alive` is the time up to which its history is complete.
             let deleted = seen.unwrap_or(u64::MAX).min(segment.time).saturating_sub(1);
             let alive = if is_whole { deleted } else { self.ledger.complete(id).min(deleted) };
             segment.deleted.insert(id, alive);

@@ -1,4 +1,8 @@
 //! A directory as the destination.
+//!
+//! Each object is a file, and its name is a path below the root. A write goes to a temporary file,
+//! which is synced and renamed. The directory is often a network mount, which can hang, so each
+//! request runs on a thread of its own.
 
 use std::io::{self, ErrorKind};
 use std::ops::Range;
@@ -20,7 +24,7 @@ use crate::storage::vfs::{OpenMode, RealVfs, Vfs, VfsFile, read_full};
 const MAX_THREADS: usize = 32;
 /// How long a request delays the end of the runtime. After that its thread is left behind.
 const MAX_HOLD: Duration = Duration::from_secs(2);
-/// An unfinished file has the name of its object, this, and a random number.
+/// A temporary file is named like its object, followed by this text and a random number.
 const PARTIAL: &str = ".partial-";
 
 /// The name of the object that this file is, or was to become.
@@ -59,6 +63,7 @@ impl Directory {
         path.extend(name.split('/'));
 
         let work = move || {
+            // The permit moves to the thread, so it stays taken even if the request has timed out.
             let _thread = thread;
             work(&*vfs, &path)
         };
@@ -80,8 +85,9 @@ async fn detached<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) 
         drop(done.send(work()));
     })?;
 
-    // The runtime waits for this blocking task. So a healthy write ends before the process does,
-    // and a paused clock does not time the write out.
+    // This blocking task ends when the thread drops `running`, or after `MAX_HOLD`. The runtime
+    // waits for it. So a healthy write ends before the process does, and the paused clock of a test
+    // does not advance to the timeout of the write.
     drop(tasks::blocking(move || ended.recv_timeout(MAX_HOLD)));
     result.await.map_err(io::Error::other)
 }

@@ -36,7 +36,8 @@ const BRIEF: Duration = Duration::from_secs(1);
 /// How many small requests one operation makes at a time.
 pub(super) const CONCURRENCY: usize = 8;
 
-/// Names have parts that `/` separates. Neither `Debug` nor an error may show credentials.
+/// A store of named objects. A name is a path whose parts `/` separates. Neither `Debug` nor an
+/// error may show credentials.
 ///
 /// A call is one attempt. The kind of its error decides whether [`Objects`] retries it.
 pub(crate) trait Destination: fmt::Debug + Send + Sync {
@@ -57,7 +58,8 @@ pub(crate) trait Destination: fmt::Debug + Send + Sync {
     }
 }
 
-/// The destination, and why it may not be the intended one. An error never repeats the URL.
+/// Opens the destination that `url` names. Also returns a warning if that may not be the place that
+/// the operator has meant. An error never repeats the URL, which may hold a password.
 pub(super) fn open(url: &str) -> Result<(Arc<dyn Destination>, Option<String>), String> {
     let (place, doubt) = place::parse(url)?;
     let destination: Arc<dyn Destination> = match place {
@@ -78,7 +80,9 @@ pub(super) fn open(url: &str) -> Result<(Arc<dyn Destination>, Option<String>), 
 #[derive(Clone, Debug)]
 pub(super) struct Objects {
     destination: Arc<dyn Destination>,
+    /// `cluster-ID/`, or empty for the whole destination.
     prefix: String,
+    /// For how long a failed request is retried.
     patience: Duration,
 }
 
@@ -126,6 +130,7 @@ impl Objects {
         retried(self.patience, put).await.map_err(failed("write", &path))
     }
 
+    /// Returns `Invalid` if the object is missing, and `NotReady` for any other failure.
     pub(super) async fn get(&self, name: &str, range: Range<u64>) -> Result<Bytes> {
         let path = self.path(name);
         let get = || self.destination.get(&path, range.clone());

@@ -21,10 +21,12 @@ pub(super) enum Place<'a> {
     Bucket(&'a str),
 }
 
-/// The place, and why it may not be the intended one.
+/// Returns the place that the text names, and a doubt if that may not be the intended one.
+/// `Archive::new` calls this through `destination::open`.
 pub(super) fn parse(text: &str) -> Result<(Place<'_>, Option<String>), &'static str> {
     if let Some(bucket) = strip_start(text, "s3://") {
-        // Only a request could show whether an archive is there, so it is not refused.
+        // `check_expanded` finds text that a shell should have expanded. Such a prefix is not
+        // refused, because an archive may already be there, and only a request could show that.
         let doubt = check_expanded(bucket).err();
         let doubt =
             doubt.map(|why| format!("the prefix of the archive is taken literally, but {why}"));
@@ -36,7 +38,8 @@ pub(super) fn parse(text: &str) -> Result<(Place<'_>, Option<String>), &'static 
         None => check_local(text).map(|()| text.to_owned()),
     });
 
-    // Release 0.4 took the text literally, and may have put an archive into that folder.
+    // Release 0.4 took the text literally, and may have put an archive into that folder. Only such
+    // an archive makes the literal path win over the meant one, or over a refusal.
     let literal = text.strip_prefix("file://").map_or(text, without_slash_before_drive);
     if meant.as_deref() == Ok(literal) || !holds_archive(literal) {
         return Ok((Place::Directory(meant?), None));
@@ -89,6 +92,7 @@ fn percent_decoded(text: &str) -> Option<String> {
     let mut parts = text.split('%');
     let mut bytes = parts.next()?.as_bytes().to_vec();
     for part in parts {
+        // `from_str_radix` would accept a leading `+`.
         let (digits, rest) = part.split_at_checked(2).filter(|_| !part.starts_with('+'))?;
         bytes.push(u8::from_str_radix(digits, 16).ok()?);
         bytes.extend(rest.bytes());

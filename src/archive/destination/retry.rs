@@ -47,7 +47,8 @@ pub(super) async fn retried<'a, T>(
             ended => return ended,
         };
 
-        // The jitter of `backon` would not follow the seed of a simulation.
+        // The pause is a random 50 to 100 percent of its full length. The crate `backon` is not
+        // used for this, because its jitter would not follow the seed of a simulation.
         let percent = 50 + (system::random()? % 51) as u32;
         let pause = (FIRST_PAUSE * 2u32.pow(retry)).min(MAX_PAUSE) * percent / 100;
         if began.elapsed() + pause > patience {
@@ -58,6 +59,7 @@ pub(super) async fn retried<'a, T>(
     attempt(request()).await
 }
 
+/// Runs one attempt within `TIMEOUT`. A panic of the client becomes an error that is not retried.
 async fn attempt<T>(request: BoxFuture<'_, io::Result<T>>) -> io::Result<T> {
     let Ok(ended) = timeout(TIMEOUT, AssertUnwindSafe(request).catch_unwind()).await else {
         return Err(io::Error::new(ErrorKind::TimedOut, format!("no answer within {TIMEOUT:?}")));

@@ -1,5 +1,9 @@
 //! Gives new files and folders the group permissions of the folder that the operator has prepared.
 //!
+//! Nodes may run under different user ids, and each must read what the others write. The operator
+//! gives the root of the archive to a Unix group for that. `directory.rs` calls this module in each
+//! write.
+//!
 //! It never grants anything to another group or to all users, and changes nothing that existed.
 //! Windows needs none of this, because access control lists are inherited.
 
@@ -12,8 +16,9 @@ use rustix::fs::{Mode, OFlags};
 
 use crate::storage::vfs::{RealVfs, Vfs};
 
-/// The bits that a folder inherits: those of the group, and set-group-ID.
+/// The bits that a folder inherits: read, write and search for the group, and set-group-ID.
 const OF_FOLDER: u32 = 0o2070;
+/// The bits that a file inherits: read and write for the group.
 const OF_FILE: u32 = 0o060;
 /// Sticky and writable by all, as `/tmp` is. Such a folder was not prepared for a group.
 const PUBLIC: u32 = 0o1002;
@@ -25,7 +30,8 @@ pub(super) fn create_folder(root: &Path, folder: &Path) -> io::Result<()> {
     match DirBuilder::new().mode(0o700).create(folder) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists && folder.is_dir() => {}
         Err(error) => return Err(error),
-        // Another thread may just have created the parent, and not yet have shared it.
+        // Inside the archive the root is the model, because another thread may just have created
+        // the parent, and not yet have shared it.
         Ok(()) => share(if parent.starts_with(root) { root } else { parent }, folder)?,
     }
     RealVfs.sync_dir(parent)
@@ -38,7 +44,7 @@ pub(super) fn share(model: &Path, path: &Path) -> io::Result<()> {
         return Ok(());
     }
 
-    // Another member of the group could have put a link in its place.
+    // Another user in the group could have put a symbolic link at `path`, so none is followed.
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let file = fs::File::from(rustix::fs::open(path, flags, Mode::empty())?);
     let own = file.metadata()?;

@@ -1,5 +1,19 @@
 //! Finds the base and the pieces that lead to a point.
 //!
+//! To rebuild a group at a *point*, which is a time or an index, a replay loads a *base* (a
+//! backup), and applies the *pieces* (runs of entries) that follow it. Together they are a *chain*.
+//! Both must be in one *span*, a part of the group's history without a gap or a restore. A *place*
+//! says where a piece is stored.
+//!
+//! Callers take three steps:
+//! 1. `Reading::chains` chooses a span and a base for each group, from the ledger alone.
+//! 2. `link` reads the lists of places, chapter by chapter, and adds the pieces to each chain.
+//! 3. `Chain::check_whole` checks that no piece is missing.
+//!
+//! Suppose the point is index 130, and the base has index 100. Pieces hold the commands 91 to 110,
+//! 111 to 140, and 141 to 160. The chain takes the first two. `Chain::entries` drops the entries up
+//! to 100, and the replay drops those above 130.
+//!
 //! Invariant (R55): a chain has every command between its base and its point. Otherwise the point
 //! is refused, with the reason.
 
@@ -22,12 +36,14 @@ use crate::base::lock::lock;
 use crate::error::{Error, Result};
 use crate::types::Index;
 
-/// What a spool has of a chain.
+/// Where the *spool*, the local file that a restore fills in `fetch.rs`, has its copies of the
+/// objects of a chain. It is empty if the chain reads from the destination.
 #[derive(Clone, Default)]
 pub(super) struct Copies {
     pub(super) spool: Option<Arc<Spool>>,
     /// One for each part of the base.
     pub(super) parts: Vec<Extent>,
+    /// The newest `Run`, which lists places of this chain and links to the run before it.
     pub(super) last_run: Extent,
     /// One for each place, after [`Chain::with_places`].
     pieces: Vec<Extent>,
@@ -55,9 +71,9 @@ pub(super) struct Chain<'a> {
     pub(super) copies: Copies,
     /// The newest version of the program that has written its base or a piece.
     pub(super) program_version: u32,
-    /// How many pieces beyond the point are still wanted.
+    /// How many pieces beyond the point are still wanted. Only a listing of commands sets this.
     pub(super) further: usize,
-    /// The last command in the base or in `places`.
+    /// The index of the base, or of the last command of the last piece that `advance` has accepted.
     reached: Index,
     /// Whether the base or a piece has reached the point.
     is_past_point: bool,
@@ -123,8 +139,11 @@ impl<'a> Chain<'a> {
         self.reached >= self.span.changed || (self.is_past_point && self.further == 0)
     }
 
-    /// Whether this is the next piece of the chain. It then counts as a part of it.
+    /// If this is the next piece of the chain, moves the end of the chain past it, and returns
+    /// true. The caller adds its place.
     pub(super) fn advance(&mut self, piece: &Piece) -> bool {
+        // `changed` is the index of the last command in a piece or a span, and `previous` that of
+        // the last command before the piece. So the next piece skips no command, and has a new one.
         let is_of_span = (self.span.start..self.span.last).contains(&piece.start);
         let is_next = is_of_span && piece.previous <= self.reached && piece.changed > self.reached;
         if self.is_whole() || !is_next {
@@ -134,11 +153,15 @@ impl<'a> Chain<'a> {
         self.further -= usize::from(self.is_past_point);
         self.reached = piece.changed;
         self.damage = None;
+        // The chain has reached an index if the entry after this piece is above it. It has passed a
+        // time only if the last command of the piece is later, because further ones may have the
+        // same time.
         self.is_past_point |= self.is_after(piece.changed.saturating_add(1), piece.last_time);
         true
     }
 
-    /// Fails if the base is revoked.
+    /// Fails if the base is *revoked*: its replica has since turned out to differ from the
+    /// majority.
     pub(super) fn check_base(&self) -> Result<()> {
         if !self.base.is_revoked {
             return Ok(());
@@ -161,6 +184,9 @@ impl<'a> Chain<'a> {
             return Err(Error::Invalid(self.damage.clone().unwrap_or(lack)));
         }
 
+        // A *setback* is an index after which the agreed time has fallen, with the new time. If a
+        // later one falls to the point or before it, the group has passed that time twice. The
+        // index 0 below is ignored, because the point is a time.
         let mut later = self.span.setbacks.range(reached..);
         let is_before_point =
             |time: u64| matches!(self.point, Point::Time(_)) && !self.is_after(0, time);
@@ -218,6 +244,7 @@ pub(super) async fn link_chapter(
         return Ok(current.ledger.id);
     };
 
+    // No chapter before `base.chapter` has commands that follow the base.
     let needs_chapter =
         |chain: &Chain<'_>| !chain.is_whole() && chain.base.chapter <= chapter.id.number;
     if !chains.iter().any(needs_chapter) {
@@ -242,6 +269,8 @@ fn add_places(chains: &mut [Chain<'_>], chapter: Id, contents: &Contents) {
         let Some(chain) = numbers.get(&piece.group).map(|number| &mut chains[*number]) else {
             continue;
         };
+        // A piece that lies wholly after the point shows that the chain is complete, but is not
+        // read.
         let is_needed = chain.further > 0
             || !chain.is_after(piece.start.index.saturating_add(1), piece.first_time);
         if chain.advance(piece) && is_needed {
@@ -253,6 +282,7 @@ fn add_places(chains: &mut [Chain<'_>], chapter: Id, contents: &Contents) {
 
 /// Whether the point is an undo, and a restore at or after its time has ended this span.
 fn is_undone(span: &Span, point: Point) -> bool {
+    // A span without a restore gives `None`, which is less than every `Some`.
     matches!(point, Point::Undo(time) if span.restore() >= Some(millis_of(time)))
 }
 
@@ -262,7 +292,9 @@ fn is_replaced(group: &Group, span: &Span) -> bool {
     since.any(|span| span.restore().is_some())
 }
 
-/// The chain to a point in these groups of one name, which are in the order of their creation.
+/// Chooses the span and the base for a point. `groups` have one name, which was deleted and created
+/// again, and are in the order of their creation. The newest span that has the point wins. In it,
+/// the newest fitting base is taken, but one in `damaged` only as a last resort.
 fn find<'a>(
     reading: &Reading,
     damaged: &BTreeSet<Id>,
@@ -276,13 +308,17 @@ fn find<'a>(
     };
 
     let undone = spans().map(|(.., span)| span).find(|span| is_undone(span, point));
-    // Neither the state before a gap nor that before a later restore is the replaced one.
+    // With `lost_undo`, the restore has happened in a gap, and the archive lacks the state that it
+    // replaced. The undo then fails: neither the end of this span nor the state before a later
+    // restore is that state.
     let undone = undone.filter(|span| span.lost_undo.is_none());
 
     let mut found = spans().rev().filter_map(|(id, group, span)| {
         let fits = |base: &&Base| match point {
             Point::Latest => {
-                // A lost cluster may have taken no base after its last gap.
+                // Normally only the open span counts. A lost cluster may have taken no base after
+                // its last gap, so an ended span of another cluster counts too, unless a restore
+                // has replaced its state.
                 let counts = span.until.is_none() || (is_foreign && !is_replaced(group, span));
                 groups.last().is_some_and(|(newest, _)| *newest == id) && counts
             }
@@ -290,6 +326,7 @@ fn find<'a>(
             Point::Undo(_) => undone.is_some_and(|undone| std::ptr::eq(undone, span)),
             Point::Index(index) => (base.mark.index..=span.last.index).contains(&index),
         };
+        // `max_by_key` returns the last of equal items, which is the newest base.
         let base = span.usable().filter(fits).max_by_key(|base| !damaged.contains(&base.id))?;
         Some(Chain::new(id, group, span, base, point))
     });
@@ -319,7 +356,8 @@ fn find<'a>(
 }
 
 impl Reading {
-    /// The selected groups, by name.
+    /// The groups that `History::group` selects, or else all, by name. A name has several groups,
+    /// each with its id, if it was deleted and created again. Fails if there is none.
     pub(super) fn selected(&self) -> Result<BTreeMap<&str, Vec<(u64, &Group)>>> {
         let wanted = self.options.group.as_ref();
         let mut all = BTreeMap::<_, Vec<_>>::new();
@@ -353,6 +391,7 @@ impl Reading {
     pub(super) fn chains(&self, point: Point) -> Result<(Vec<Chain<'_>>, BTreeSet<&str>)> {
         let Current { ledger, damage, .. } = &self.current;
         let selected = self.selected()?;
+        // A point that is no time counts as later than every time.
         let time = if let Point::Time(time) = point { millis_of(time) } else { u64::MAX };
 
         if time != u64::MAX && time > self.member.clock().max(ledger.time) {
@@ -363,6 +402,8 @@ impl Reading {
         }
 
         let is_after_archive = time > ledger.time && !matches!(point, Point::Index(_));
+        // The history ends early at a damaged object, and the point may lie beyond that end.
+        // `u64::MAX` reports every chapter as damaged, so that the archiver orders new bases.
         if let Some(damage) = damage.as_ref().filter(|_| is_after_archive) {
             self.report_damage(Damage {
                 bases: Vec::new(),
@@ -385,6 +426,7 @@ impl Reading {
             )));
         }
 
+        // A single Raft is the group with the empty name.
         let is_one_group = self.options.group.is_some() || selected.contains_key("");
         if !is_one_group && matches!(point, Point::Index(_)) {
             return Err(needs_group());
@@ -417,6 +459,7 @@ impl Reading {
     /// As [`Reading::chains`], for a call about one group.
     pub(super) fn chain(&self, point: Point) -> Result<Chain<'_>> {
         let chain = self.chains(point)?.0.pop();
+        // A single Raft has the id 0, and needs no name.
         chain.filter(|chain| chain.id == 0 || self.options.group.is_some()).ok_or_else(needs_group)
     }
 }

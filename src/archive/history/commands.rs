@@ -1,4 +1,10 @@
 //! Runs the commands of raftctl about the archive. raftctl polls each for its progress and result.
+//!
+//! A command may take hours, so it runs in a task of its own. The first request, `Begin`, returns
+//! the id of that task. Each later request is a *poll*, and gets one of three answers:
+//! - `PROGRESS` and a text, while the command runs;
+//! - `RESULT` and the next chunk of its output;
+//! - no bytes, after the last chunk.
 
 use std::fmt::Display;
 use std::pin::pin;
@@ -21,7 +27,8 @@ use crate::storage::snapshot::CHUNK;
 const POLL: Duration = Duration::from_secs(1);
 /// A command is cancelled if raftctl does not poll for this long, except a restore that has begun.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
-/// In place of a poll: raftctl was interrupted.
+/// What the task gets in place of a poll if raftctl was interrupted. It answers whether its restore
+/// goes on without raftctl.
 const LEAVE: &[u8] = b"leave";
 
 /// Begins a command and returns its id, or passes a poll on to a command that has begun.
@@ -52,6 +59,7 @@ pub(in crate::archive) async fn execute(member: &Member, command: OnArchive) -> 
                 return;
             }
 
+            // Wait for the result for up to `POLL`. A timeout leaves `output` at None.
             if output.is_none() {
                 output = match timeout(POLL, &mut running).await.ok().transpose() {
                     Ok(output) => output.map(Bytes::from),
@@ -70,14 +78,16 @@ pub(in crate::archive) async fn execute(member: &Member, command: OnArchive) -> 
                 }
                 Some(rest) => [RESULT, &rest.split_to(rest.len().min(CHUNK))].concat(),
             };
-            // An interrupted raftctl has dropped this poll, and still asks whether its restore goes on.
+            // A failed send does not end the task. An interrupted raftctl has dropped this poll,
+            // and still sends `LEAVE` to ask whether its restore goes on.
             drop(reply.send(Ok(answer.into())));
         }
     })?;
     Ok(json(&id).into())
 }
 
-/// Returns a text and its facts, as a JSON array.
+/// Runs one command. Returns a JSON array of two items: a text for people, and the same result as
+/// data.
 async fn run(history: &History, task: ArchiveTask, handover: Handover) -> Result<String> {
     fn one(value: impl Display + Serialize) -> String {
         json(&(value.to_string(), value))
@@ -86,6 +96,7 @@ async fn run(history: &History, task: ArchiveTask, handover: Handover) -> Result
         json(&(Vec::from_iter(values.iter().map(ToString::to_string)).join("\n"), values))
     }
 
+    // A new, empty cluster reminds the operator of an earlier cluster's history (`former.rs`).
     let former = history.mailbox.replica.alarm(Kind::FormerHistory);
     let note = former.filter(|_| matches!(history.source, Source::Own));
     let note = note.map(|note| format!("\nNote: {note}.")).unwrap_or_default();

@@ -1,5 +1,10 @@
 //! Reads and checks all that the chains of a restore need, and keeps it in a spool for the replays.
 //!
+//! A *chain* is the base (backup) of one group and the pieces (runs of entries) after it. One
+//! segment holds pieces of many groups, so replaying group by group would download it many times. A
+//! restore or a rehearsal therefore first calls `fetch`, which copies the bases, and then chapter
+//! by chapter the pieces, to the *spool*, a local file.
+//!
 //! Invariants:
 //! - It makes one request for each object, however many groups have a piece in it.
 //! - It holds the list of one chapter in memory, and a few objects.
@@ -22,12 +27,13 @@ use crate::error::{Error, Result};
 /// Why groups cannot be restored, by their names.
 pub(super) type Failed<'a> = BTreeMap<&'a str, String>;
 
-/// The pieces of one segment, each with the number of its chain.
+/// The pieces that are wanted from one segment, each with the position of its chain in the list of
+/// chains.
 type Wanted = Vec<(usize, Place)>;
 
 impl Reading {
-    /// Returns those of the chains that can be replayed, and the others. An older base takes the
-    /// place of a damaged one.
+    /// Returns the chains that can be replayed, and for each other group the reason why it cannot.
+    /// If a base is damaged, an older base takes its place.
     pub(super) async fn fetch<'a>(
         &self,
         mut chains: Vec<Chain<'a>>,
@@ -41,6 +47,7 @@ impl Reading {
         let Some(largest) = chains.iter().max_by_key(|chain| chain.base.size) else {
             return Ok((chains, failed));
         };
+        // The spool must leave enough disk space for the replay of the largest base.
         let space = largest.base.size.saturating_mul(SPACE_FACTOR);
         let scratch = Scratch::new(&self.member, &largest.group.name, space).await?;
         let reserve = self.member.root()?.replica.config.disk_reserve;
@@ -102,8 +109,8 @@ impl Reading {
             if number > 0 {
                 self.report(format_args!("checking a base: part {number} of {}", base.parts.len()));
             }
-            // Bases take at most half of the room, because each byte of a piece saves far more
-            // requests.
+            // Bases take at most half of the spool's room. A base that is left out costs one more
+            // request for each part of 4 MiB, but each small piece costs a request too.
             let part = self.part(base, number).await?;
             copies.extend(spool.append(vec![part], spool.room / 2).await?);
         }
@@ -139,6 +146,7 @@ impl Reading {
             let mut data = Vec::new();
             for ((number, _), piece) in wanted.iter().zip(pieces?) {
                 let piece = self.checked(piece, None, chapter.number);
+                // A damaged piece fails its group, and keeps its position in `data` with no bytes.
                 data.push(note(failed, &chains[*number], piece)?.unwrap_or_default());
             }
             let copies = spool.append(data, spool.room).await?;
@@ -150,6 +158,7 @@ impl Reading {
             }
         }
 
+        // The lists of places are written without a limit, because no other copy of them is kept.
         let frames = runs.values().map(format::frame).collect();
         let extents = spool.append(frames, u64::MAX).await?;
         for (number, extent) in runs.into_keys().zip(extents) {
@@ -168,6 +177,7 @@ impl Reading {
         let name = chapter.segment(segment);
         let start = wanted.iter().map(|(_, place)| place.offset).min().unwrap_or(0);
         let end = wanted.iter().map(|(_, place)| place.end()).max().unwrap_or(0);
+        // The load of the history may have kept the bytes of this segment.
         let known = self.current.data.get(&name).filter(|bytes| bytes.len() as u64 >= end);
         let read = match known {
             Some(bytes) => Ok(bytes.slice(start as usize..)),

@@ -1,8 +1,11 @@
 //! Notices that this cluster has begun empty beside the history of a former one, as after the loss
 //! of all disks (R60).
 //!
-//! Clusters may share a destination, so that is a note, and no degradation. Of the other clusters it
-//! only lists the ledgers.
+//! The operator then probably wants to restore the *former* cluster's history, and not the empty
+//! one of this cluster. But unrelated clusters may share a destination, so the finding is only a
+//! note in the health, and does not degrade it. `watch` runs on every node, and only lists the
+//! ledgers of the other clusters. The methods of `Reading` add the note to `raftctl history`, and
+//! refuse a restore that probably lacks `--foreign`.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -19,7 +22,8 @@ use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::status::alarm::Kind;
 
-/// A history that starts after this index has begun with a state.
+/// A history that starts above this log index is taken to have begun with existing data, and not
+/// empty.
 const NEW_LOG: u64 = 16;
 /// Clients and migrations write to an empty cluster, too. It counts as new for this long.
 const NEW_FOR: Duration = Duration::from_secs(24 * 3600);
@@ -30,13 +34,14 @@ const MAX_PAUSE: Duration = Duration::from_secs(60);
 pub(in crate::archive) async fn watch(member: &Member, root: &Mailbox) -> Infallible {
     let mut pause = root.replica.config.election_timeout();
     let mut own = Current::default();
-    // The chapter in which the other clusters were listed. After a late mount, a new one begins.
+    // The other clusters are listed again in each chapter of this cluster's archive. If the real
+    // destination is mounted late, the archiver begins a new chapter there.
     let mut listed_in = None;
     let mut clusters = Vec::new();
 
     loop {
         let chapter = Some(member.notice.borrow().chapter);
-        // A destination that fails has an alarm of its own.
+        // An error is ignored, because a destination that fails has an alarm of its own.
         if listed_in != chapter
             && let Ok(listed) = others(member).await
         {
@@ -49,6 +54,7 @@ pub(in crate::archive) async fn watch(member: &Member, root: &Mailbox) -> Infall
                 root.replica.set_alarm(Kind::FormerHistory, None);
             } else if let Ok(note) = check(member, &mut own, &clusters).await {
                 root.replica.set_alarm(Kind::FormerHistory, note.clone());
+                // No note applies. Free the loaded history, and stop checking.
                 if note.is_none() {
                     drop(own);
                     return std::future::pending().await;
@@ -67,7 +73,7 @@ pub(in crate::archive) async fn watch(member: &Member, root: &Mailbox) -> Infall
     }
 }
 
-/// The state of this node shows a restore before the archive does.
+/// Waits until this node has seen a restore. Its own state shows that sooner than the archive does.
 async fn await_restore(member: &Member, root: &Mailbox) {
     loop {
         let has_replaced = lock(&member.tails).has_replaced;
@@ -96,7 +102,8 @@ fn has_commands(ledger: &Ledger) -> bool {
     ledger.groups.values().flat_map(|group| &group.spans).any(|span| span.changed > 0)
 }
 
-/// When the cluster has begun, if that was with an empty state, and it is still new.
+/// The time at which this cluster has begun. None unless it began empty, has restored nothing
+/// (`undo` is 0), and is still new: it is young, or has archived no command.
 fn began_empty(member: &Member, own: &Ledger) -> Option<u64> {
     let is_new_log = |span: &Span| span.start.index <= NEW_LOG;
     let was_empty = |group: &Group| group.spans.first().is_none_or(is_new_log);
@@ -153,6 +160,8 @@ impl Reading {
     /// Refuses to restore a new cluster's own history, if the former one is probably meant.
     pub(super) async fn check_source(&self, point: Point) -> Result<()> {
         let own = &self.current.ledger;
+        // Restoring the own history would change nothing if it has no commands, or if the point is
+        // the latest state of a group that still exists.
         let is_pointless = !has_commands(own) || (point == Point::Latest && !self.undeletes());
         if !matches!(self.options.source, Source::Own) || !is_pointless {
             return Ok(());

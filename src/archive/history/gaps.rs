@@ -8,6 +8,7 @@ use crate::archive::format::{Group, Ledger};
 use crate::archive::point::{Point, time_at};
 use crate::error::Result;
 
+/// The data of `raftctl history`: which times can be restored, and which cannot.
 #[derive(Default, Serialize)]
 pub(super) struct Outline {
     pub(super) ranges: Vec<Range>,
@@ -32,7 +33,8 @@ impl History {
         self.run(|reading| async move { reading.gaps() }).await
     }
 
-    /// The ranges and the gaps, also as a text. In a new cluster, that has the former history too.
+    /// The ranges and the gaps, as a text and as data. In a new cluster, the text also shows the
+    /// history of an earlier cluster in the same destination (`former.rs`).
     pub(super) async fn outline(&self) -> Result<(String, Outline)> {
         self.run(|reading| async move {
             let Some(former) = reading.outline_former().await else { return reading.outline() };
@@ -53,6 +55,7 @@ impl Reading {
         let ranges = self.ranges()?;
         let gaps = self.gaps()?;
 
+        // The tuples sort the lines by group, and then by time.
         let mut lines = Vec::from_iter(gaps.iter().map(|g| (&g.group, g.from, g.to_string())));
         lines.extend(ranges.iter().map(|r| (&r.group, r.from, r.to_string())));
         lines.sort();

@@ -1,4 +1,10 @@
-//! Lists the times that can be restored, and the commands around one.
+//! Lists the times that can be restored, and the archived commands around a point.
+//! `History::ranges` and `History::commands` call this. An operator uses both to choose the point
+//! of a restore.
+//!
+//! A *span* is a part of a group's history without a gap or a restore. It becomes one `Range`,
+//! which begins at its first *base* (backup). Its commands are stored in *pieces*, which are runs
+//! of entries. A *chain* (`chain.rs`) finds the *places* of the pieces that follow a base.
 
 use std::collections::VecDeque;
 
@@ -21,8 +27,9 @@ const MAX_COMMANDS: usize = 10_000;
 const PREVIEW_BYTES: usize = 256;
 
 impl Ledger {
-    /// None if the span has no base.
+    /// The times and indices of a span that can be restored. None if the span has no usable base.
     pub(super) fn range(&self, id: u64, group: &Group, span: &Span) -> Option<Range> {
+        // `until` is set once the span has ended, and `undo` if a restore has ended it.
         let end = match span.until {
             Some(_) if span.undo.is_some() => RangeEnd::Restore,
             Some(_) => RangeEnd::Gap,
@@ -58,6 +65,15 @@ impl Reading {
             .collect())
     }
 
+    /// Returns up to `count` commands before the point and up to `count` after it, oldest first.
+    /// All come from one span.
+    ///
+    /// Suppose `count` is 10, the point is index 505, and the span has bases at 100, 400 and 500.
+    /// 1. A restore would begin at the base at 500. But a chain has only the pieces after its base,
+    ///    and five entries may not hold ten commands. So the listing uses the base at 400.
+    /// 2. It finds the places of the pieces from there to the point, and of up to ten further
+    ///    pieces.
+    /// 3. It reads forwards from the point, and then backwards, until each side has ten commands.
     pub(super) async fn commands(
         &self,
         point: Point,
@@ -67,7 +83,10 @@ impl Reading {
             return Err(Error::Invalid(format!("ask for at most {MAX_COMMANDS} commands")));
         }
 
-        // All commands follow a time before the history, such as "5m ago" in a new cluster.
+        // A time may lie before the whole history, as "5m ago" does in a new cluster. No span has
+        // such a time, so the span is looked up by `nearest`, the first restorable time. The
+        // commands are still compared with `point`, and so all count as after it. A range whose
+        // `from` is after its `to` has no restorable time.
         let first = self.ranges()?.iter().filter(|r| r.from <= r.to).map(|r| r.from).min();
         let nearest = match (point, first) {
             (Point::Time(time), Some(first)) => Point::Time(time.max(first)),
@@ -75,21 +94,29 @@ impl Reading {
         };
 
         let Chain { id, group, span, base, .. } = self.chain(nearest)?;
-        // The commands before the point may be older than its base.
+        // `base` is the newest base before the point, and the commands to list may be older than
+        // it. So begin at the newest base that is at least `2 * count` entries before `base`, or
+        // else at the first base of the span. The distance is an estimate, because an entry can
+        // hold many commands or none.
         let is_early = |index: u64| index.saturating_add(2 * count as u64) <= base.mark.index;
         let early = span.usable().rfind(|b| is_early(b.mark.index)).or(span.usable().next());
 
+        // Each listed piece has at least one command, so `count` pieces beyond the point are
+        // enough. `link` finds their places, and reads no commands yet.
         let mut chains = [Chain::new(id, group, span, early.unwrap_or(base), point)];
         chains[0].further = count;
         chain::link(self, &mut chains).await?;
         let [mut chain] = chains;
         chain.check_whole()?;
 
-        // First read the pieces from the point on, until `count` commands follow the point.
+        // Set the pieces aside that lie wholly before the point. `changed` and `last_time` are the
+        // index and the time of a piece's last command.
         let is_before = |(_, p): &(_, Place)| !chain.is_after(p.piece.changed, p.piece.last_time);
         let split = chain.places.partition_point(is_before);
         let earlier: Vec<_> = chain.places.drain(..split).collect();
 
+        // Read the remaining pieces until `count` commands follow the point. The first piece may
+        // also have commands before it. `after` counts those in `all` that follow it.
         let mut all = VecDeque::new();
         let mut pieces = chain.entries(self);
         let mut after = 0;
@@ -100,7 +127,8 @@ impl Reading {
             after = all.len() - all.partition_point(|command| !command.is_after);
         }
 
-        // Pieces have from one command to many thousands, so go back until there are enough.
+        // Then read the earlier pieces, newest first, until `count` commands precede the point. A
+        // piece has from one command to many thousands, so their number is not known in advance.
         for (chapter, place) in earlier.into_iter().rev() {
             if all.len() - after >= count {
                 break;
@@ -112,11 +140,15 @@ impl Reading {
             }
         }
 
+        // Whole pieces were read, so cut the excess at both ends.
         let before = all.len() - after;
         Ok(all.into_iter().take(before + count).skip(before.saturating_sub(count)).collect())
     }
 }
 
+/// The commands of one entry. `skipped` and `refused` list positions in the entry, where the first
+/// command has position 1. `ALL` stands for every position, and `command_at` removes a flag from a
+/// position. The entry of a timer has the data `NO_OP`, and gets no text.
 fn commands_of(
     chain: &Chain<'_>,
     Entry { mark, time, data, skipped, refused, .. }: &Entry,

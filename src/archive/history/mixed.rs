@@ -1,7 +1,11 @@
 //! The *mixed* times, at which a restore of many groups had replaced only some of them.
 //!
-//! Invariant (R60): the record of that restore is lost with its cluster, so another cluster restores
-//! all groups to such a time only by force.
+//! Such a restore replaces one group after another. Each segment records whether one was
+//! unfinished, and the ledger collects those times in `Ledger::mixed`. A restore or a rehearsal
+//! calls `check_unmixed` before it reads any state.
+//!
+//! Invariant (R60): another cluster restores all groups to a mixed time only by force. The record
+//! that would let it resume or undo the unfinished restore was lost with the old cluster.
 
 use std::fmt;
 
@@ -11,15 +15,20 @@ use crate::archive::point::{Point, millis_of};
 use crate::error::{Error, Result};
 
 impl Ledger {
-    /// The `Segment.restoring` of the last segment.
+    /// If the last segment has found a restore unfinished: the arguments of `raftctl restore` that
+    /// repeat it.
     pub(in crate::archive) fn restoring(&self) -> Option<&String> {
         self.mixed.last().filter(|times| times.before.is_none()).map(|times| &times.restoring)
     }
 
-    /// A group whose history ends during a restore that has finished, and lacks that restore.
+    /// Finds a group whose archived history ends at a mixed time, before the restore has reached
+    /// that group. Its latest archived state is then the one from before the restore, even if the
+    /// restore has finished. A group that was created after the restore began does not count.
     fn misses_restore(&self) -> Option<&Group> {
         self.lagging.iter().find_map(|(id, since)| {
             let group = self.groups.get(id).filter(|g| g.deleted.is_none() && g.has_base())?;
+            // The group is archived up to `since`, so the next millisecond is the first that it
+            // lacks.
             let times = self.mixed_at(Point::at(since.saturating_add(1)))?;
             let is_older = group.created < times.after;
             (is_older && undo::first_after(group, times.after).is_none()).then_some(group)
@@ -39,6 +48,8 @@ impl Ledger {
         }
     }
 
+    /// The range of mixed times that contains the point. Both bounds of a range are outside it.
+    /// `Latest` is only in a range that has not ended.
     fn mixed_at(&self, point: Point) -> Option<&MixedTimes> {
         let time = match point {
             Point::Latest => u64::MAX,

@@ -1,6 +1,12 @@
 //! The calls that read the archive: what it holds, past states, and restores.
 //!
-//! Each runs in the program's runtime, and keeps what it reads from expiring.
+//! `History` is the public handle, with the options of a call. Each call runs in the program's
+//! runtime, and opens a `Reading`: the list of the archived history, loaded once. While a `Reading`
+//! exists, retention keeps objects for a day longer. Most submodules add methods to `Reading`.
+//!
+//! A call reaches the archiver, which runs on the leader, only through its polls of this node. Each
+//! poll brings a *notice* with the state of the archive, and the answer reports waiting callers and
+//! damage. `archive/mod.rs` lists the other terms.
 
 mod chain;
 pub(super) mod commands;
@@ -42,7 +48,8 @@ use crate::mailbox::Mailbox;
 use reports::{ArchivedCommand, Range, Restored, Verified};
 use unfinished::{Handover, RestoreAction};
 
-/// The time until the archiver has learned of a caller, and has answered it.
+/// Is added to the timeout of a wait for the archiver. One poll shows the archiver that a caller
+/// waits, the next one brings the result, and polls can be a second apart.
 const POLLS: Duration = Duration::from_secs(2);
 
 impl Mailbox {
@@ -226,6 +233,10 @@ impl History {
 /// Waits until the archive has all that was acknowledged before the call. Returns a
 /// restorable time after those writes.
 async fn flush(member: &Member, limit: Duration) -> Result<SystemTime> {
+    // `reached` is the time up to which all groups are in written segments. It must pass the start
+    // of this call. It must also reach `latest`, the time of the newest archived command or base,
+    // which a fast clock may have put in the future. `latest` is read only once, from the first
+    // notice that passes the first test, so that further writes do not prolong the wait.
     let reached = |notice: &Notice| notice.written.min(notice.newest);
     let mut latest = None;
     let has_all = |notice: &Notice, began| {
@@ -249,10 +260,13 @@ async fn await_notice(
     limit: Duration,
     mut fits: impl FnMut(&Notice, u64) -> bool,
 ) -> Result<Notice> {
+    // The member reports `is_awaited` to the archiver for as long as this receiver exists.
     let mut notices = member.notice.subscribe();
     let known_clock = notices.borrow().clock;
     let mut began = None;
     let found = notices.wait_for(|notice| {
+        // Wait for a new poll, whose clock then stands for the start of this call. 0 means that the
+        // archiver has not compared the clocks yet.
         if notice.clock == 0 || notice.clock == known_clock {
             return false;
         }
@@ -274,6 +288,7 @@ struct Reading {
     member: Arc<Member>,
     cluster: String,
     objects: Objects,
+    /// The ledger of `cluster`, with all segments that existed when the call began.
     current: Current,
     /// The bases that lack an intact part. An older one takes the place of each, if there is one.
     damaged: Mutex<BTreeSet<Id>>,
@@ -304,6 +319,7 @@ impl Reading {
         Ok(Self { current, options, member, cluster, objects, damaged: Mutex::default(), _reader })
     }
 
+    /// Reads a part of a base. If it is damaged, later searches for a chain avoid that base.
     async fn part(&self, base: &Base, number: usize) -> Result<Bytes> {
         let part = self.objects.part(base, number).await;
         if matches!(part, Err(Error::Invalid(_))) {
@@ -316,7 +332,8 @@ impl Reading {
         self.checked(self.objects.entries(chapter, place).await, None, chapter.number)
     }
 
-    /// Passes on the result of a read from this base or chapter, and reports damage that it found.
+    /// Passes on the result of a read, and reports damage that it found. The read was from `base`,
+    /// or from the chapter with this number; 0 stands for no chapter.
     fn checked<T>(&self, read: Result<T>, base: Option<Id>, chapter: u64) -> Result<T> {
         if let Err(Error::Invalid(reason)) = &read {
             self.report_damage(Damage {
@@ -346,7 +363,8 @@ impl Reading {
         all.reason = reason;
     }
 
-    /// Repeats work that has failed at a damaged base, and has replaced nothing.
+    /// Repeats `work` for as long as each failure has found another damaged base, so that the next
+    /// attempt uses an older one. `work` must be safe to repeat.
     async fn with_fallback<T, F: Future<Output = Result<T>>>(
         &self,
         work: impl Fn() -> F,
@@ -360,12 +378,14 @@ impl Reading {
         }
     }
 
+    /// Sets the text that `History::progress` returns.
     fn report(&self, progress: impl fmt::Display) {
         *lock(&self.options.progress) = progress.to_string();
     }
 }
 
-/// The only cluster in the destination that `fits`.
+/// The id of the only cluster in the destination that `fits`. If there is none or several, the
+/// error lists the candidates.
 async fn choose(destination: &Objects, fits: &(dyn Fn(&str) -> bool + Sync)) -> Result<String> {
     let mut clusters = destination.clusters().await?;
     let problem = match clusters.iter().filter(|id| fits(id)).collect::<Vec<_>>()[..] {

@@ -1,4 +1,7 @@
 //! A past state that a program can read. It belongs to no replica, so it has neither timers nor tasks.
+//!
+//! `History::open_store` rebuilds the state in a Store of its own (`replay.rs`). `PastStore`
+//! queries that Store in bytes, and `Past` adds the types of the program.
 
 use std::fmt;
 use std::panic::AssertUnwindSafe;
@@ -62,6 +65,8 @@ impl History {
             };
             let state = Arc::new(reading.with_fallback(replay).await?);
 
+            // A typed handle needs a Mailbox, but must not reach the live node. It gets that of a
+            // replica which is stopped from the beginning.
             let host = Host::new(Config::default(), slog::Logger::root(slog::Discard, slog::o!()));
             let stopped = ReplicaHandle::new(host, |_| Ok(()));
             stopped.abort();
@@ -104,6 +109,7 @@ impl PastStore {
         let call = call
             .map(|answer| answer.map_err(|panic| Error::Invalid(panicked("query", &*panic)))?);
 
+        // The query of a Store that blocks runs on a blocking thread.
         let apart = async move {
             if blocks {
                 let run = || runtime::Handle::current().block_on(call);
@@ -157,6 +163,7 @@ impl<M: Queryable, C: Codec> Past<M, C> {
     /// # Errors
     /// Those of the query, or `Timeout`.
     pub async fn query(&self, query: M::Query) -> Result<M::Answer> {
+        // 0 asks for no minimum index. Only the answer is returned, without its index.
         Ok(self.handle.answer_from(0, query).await?.0)
     }
 }

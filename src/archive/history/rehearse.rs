@@ -1,4 +1,8 @@
 //! Takes the steps of a restore in spare Stores. It never touches a live state.
+//!
+//! For each group it replays the archived history in one Store, writes a backup of the result, and
+//! loads that backup into a second Store. Both must have the same digest. A *chain* is the base
+//! (backup) of one group and the archived entries after it.
 
 use std::fmt;
 
@@ -18,7 +22,7 @@ use crate::runtime::driver::data_dir::blocking;
 use crate::store::Store;
 use crate::types::Position;
 
-/// How many groups are rehearsed at a time. Each takes two of the node's past states.
+/// How many groups are rehearsed at a time. Each takes two of the node's 16 slots for past states.
 const CONCURRENCY: usize = 2;
 
 /// What [`History::rehearse`] has found.
@@ -74,6 +78,7 @@ impl Reading {
         let mut results =
             stream::iter(0..chains.len()).map(rehearse).buffered(CONCURRENCY).enumerate();
         while let Some((number, result)) = results.next().await {
+            // `note` moves the reason of an `Invalid` to `failed`, and passes any other error on.
             if let Some(is_compared) = note(&mut failed, &chains[number], result)? {
                 found.rebuilt += 1;
                 found.compared += u64::from(is_compared);
@@ -86,7 +91,8 @@ impl Reading {
         Ok(found)
     }
 
-    /// Returns whether the Store has a digest.
+    /// Rebuilds the state of one group, and checks its backup. Returns whether digests were
+    /// compared, which is false for a Store without a digest.
     async fn rehearse_group(&self, chain: &Chain<'_>) -> Result<bool> {
         let state = self.replay(chain).await?;
         if !state.store.restores_at_any_index() {
@@ -136,6 +142,7 @@ impl Reading {
     }
 }
 
+/// Computes the digest of the state, if its Store has one, and hands the state back.
 async fn digest(state: Replayed) -> Result<(Replayed, Option<u64>)> {
     let (state, view) = state.call(|store| async move { store.digest().await }.boxed()).await?;
     blocking(move || {

@@ -1,5 +1,10 @@
 //! Rebuilds a past state in a Store of its own.
 //!
+//! `Reading::replay` takes a *chain*: the base (backup) of one group, and the pieces (runs of
+//! entries) after it. It downloads the base to a scratch directory, restores a new Store from it,
+//! and applies the entries up to the chain's point. Restores, rehearsals and `History::open` all
+//! use it.
+//!
 //! Invariants (R55):
 //! - The Store gets each command as the live one did: with its time, token, key, skip and agreed
 //!   program version. No clock is read.
@@ -34,6 +39,7 @@ use crate::types::{Index, Membership, Position};
 /// A replay needs this many times the size of its base on disk: for a file, the Store and its WAL.
 pub(super) const SPACE_FACTOR: u64 = 3;
 
+/// The program's Store behind the wrapper that handles idempotency keys, as on a live node.
 type Wrapped = IdempotentStore<dyn Store>;
 
 /// A rebuilt past state.
@@ -49,7 +55,8 @@ pub(super) struct Replayed {
 }
 
 impl Replayed {
-    /// Calls the Store, on a thread of its own if it blocks.
+    /// Calls the Store, on a thread of its own if it blocks. The Store may move to that thread, so
+    /// this takes `self` and returns it with the result. After an error the state is gone.
     pub(super) async fn call<T: Send + 'static>(
         mut self,
         call: impl for<'a> FnOnce(&'a mut Wrapped) -> BoxFuture<'a, Result<T>> + Send + 'static,
@@ -169,6 +176,7 @@ impl Reading {
         });
         let (state, ()) = restored.await?;
 
+        // The Store has the state now, so the file of the backup only takes space.
         let vfs = state.scratch.vfs.clone();
         let path = state.scratch.files.path(meta.position);
         blocking(move || Ok(vfs.remove(&path).map_err(StorageError::io("remove", &path))?)).await?;
@@ -218,11 +226,14 @@ impl Reading {
 /// across a new `Checks::reply_format`: a history spans many releases, and any may change a rule.
 async fn apply(store: &mut Wrapped, group: u64, entries: Vec<Entry>, compares: bool) -> Result<()> {
     let is_plain = |entry: &Entry| entry.skipped.is_empty() && entry.refused.is_empty();
-    // An entry with skipped or refused commands forms a run of its own.
+    // An entry with skipped or refused commands forms a run of its own, because `mark` and `refuse`
+    // take the positions in a batch of one entry.
     for run in entries.chunk_by(|a, b| is_plain(a) && is_plain(b)) {
         let committed = Vec::from_iter(run.iter().map(committed));
         let mut done = 0;
         while let Some(first) = run.get(done) {
+            // A batch takes as many entries as its limits allow, and has one item in `counts` for
+            // each.
             let mut batch = Batch::new(&committed[done..], &BTreeSet::new(), 0, group)?;
             batch.mark(&first.skipped.iter().copied().collect(), false);
             batch.refuse(&first.refused.iter().copied().collect());
@@ -234,6 +245,8 @@ async fn apply(store: &mut Wrapped, group: u64, entries: Vec<Entry>, compares: b
             let applied = &run[done..done + batch.counts.len()];
             for Entry { mark: Mark { index, .. }, replies, .. } in applied {
                 let now = Entry::replies_at(*index, digest::of_last_batch(store));
+                // Replies are compared only if both the archive and this Store have a digest of
+                // them.
                 if compares && replies.zip(now).is_some_and(|(then, now)| then != now) {
                     return Err(Error::Invalid(format!(
                         "the commands at index {index} get other replies than they did, so `apply` has \

@@ -150,7 +150,8 @@ pub struct Restored {
     pub undo: Option<Point>,
     /// Whether the archive already has the restored states. A large one takes longer.
     pub is_archived: bool,
-    /// Whether it has followed an unfinished restore, so that its undo covers further groups.
+    /// Whether this restore has taken over from an unfinished one. Its undo point then also covers
+    /// the groups that the earlier one has replaced.
     #[serde(skip)]
     pub(super) is_sequel: bool,
     /// The groups that a resume or an undo has left, because they were restored already.
@@ -218,6 +219,7 @@ impl fmt::Display for Restored {
             )?;
         }
 
+        // The advice names a group only if the undo concerns exactly that one.
         let only = self.states.first().filter(|_| self.states.len() == 1 && !self.is_sequel);
         let group = only
             .and_then(|state| state.group.as_deref())

@@ -1,6 +1,17 @@
 //! Replaces the live state by a past one. The past state is rebuilt, written as an ordinary backup,
 //! and then restored like any other backup (R27).
 //!
+//! `unfinished.rs` calls `Reading::restore`, for a new restore, a resume or an undo. The steps are:
+//! 1. Find the *chain* of each group: a base (backup), and the archived entries up to the point.
+//! 2. Check the replicas and all objects. A restore of all groups also replays each chain on trial.
+//! 3. Wait until the archive has the live states, so that the restore can be undone.
+//! 4. *Take over* from the caller, which can then no longer cancel. A restore of all groups now
+//!    writes its *record* into the catalogue, through the `Journal`. The record shows how far it
+//!    has got, so that it can be resumed or undone after a crash. A restore of one state takes over
+//!    only when its backup is ready.
+//! 5. Rebuild each state, and replace the live one.
+//! 6. Wait until the archive has the new states, and find the point that undoes the restore.
+//!
 //! Invariant (R55, R60): before the first group is replaced, every object is checked, every state has
 //! been rebuilt, and every replica has answered.
 
@@ -55,10 +66,12 @@ pub(super) struct Job<'a> {
     pub(super) resumes: bool,
     /// Whether this job undoes the unfinished restore.
     pub(super) is_undo: bool,
-    /// The sorted names of the groups that it leaves, because they were restored alone since.
+    /// The sorted names of the groups that this job leaves as they are, because an operator has
+    /// restored each of them alone since the unfinished restore began.
     pub(super) kept: &'a [String],
-    /// Whether it leaves out the groups with an unfit replica. A resume does not inherit that,
-    /// because the node whose crash has stopped the restore may still be down.
+    /// Whether this job leaves out the groups with a replica that cannot take a backup now, instead
+    /// of failing. A resume does not inherit that from a forced restore, because the node whose
+    /// crash has stopped that restore may still be down.
     pub(super) skips_unfit: bool,
 }
 
@@ -79,6 +92,7 @@ type TakeOver<'a> = &'a (dyn Fn() -> Result<()> + Sync);
 struct Replacing<'a> {
     chains: &'a [Chain<'a>],
     take_over: TakeOver<'a>,
+    /// None for a restore of one state, or if a member runs a release without such records.
     record: Option<Box<dyn Recorded>>,
     own: tokio::sync::Mutex<OwnHistory>,
 }
@@ -102,7 +116,8 @@ impl Reading {
         chains.retain(|chain| !done.contains(chain.group.name.as_str()));
         left_out.retain(|name| !done.contains(name));
 
-        // One state is replaced by one log entry, and needs no record.
+        // From here on, `journal` is set only for a restore of all groups. One state is replaced by
+        // one log entry, and needs no record.
         let journal = self.member.program.journal(self.options.mailbox.timeout())?;
         let journal = journal.as_deref().filter(|_| self.options.group.is_none());
         left_out.extend(self.check_replicas(job, journal, &mut chains).await?);
@@ -117,9 +132,12 @@ impl Reading {
         }
 
         self.prepare_undo(&chains, &mut own).await?;
-        // The other checks may have taken hours.
+        // Check the replicas again, because the other checks may have taken hours.
         left_out.extend(self.check_replicas(job, journal, &mut chains).await?);
-        // A resume settles the claims to those groups that it restores.
+        // Before it replaces a group, a restore writes a *claim* to it into the record. A claim of
+        // the unfinished restore may still take effect. A resume inherits the claims to the groups
+        // that it restores. If this job drops any claim, `fence` first makes sure that none takes
+        // effect later (R60).
         let drops_claims = !job.resumes || !left_out.is_empty();
         if let Some((journal, former)) = journal.zip(job.follows).filter(|_| drops_claims) {
             self.options.fence(journal, former.id).await?;
@@ -132,6 +150,7 @@ impl Reading {
         if let Some(journal) = journal.filter(|_| job.resumes || !chains.is_empty()) {
             take_over()?;
             let plan = self.plan(job, &before);
+            // 0 means that no unfinished restore is replaced.
             let follows = job.follows.map_or(0, |record| record.id);
             record = journal.begin(plan, chains.len(), follows, job.resumes).await?;
         }
@@ -213,8 +232,8 @@ impl Reading {
         }
     }
 
-    /// Replays every chain, and returns the reason of each failure by group. It keeps no state,
-    /// because not all of them may fit on this node.
+    /// Replays every chain on trial, and returns the reason of each failure by group. It drops each
+    /// state at once, because the states of all groups may not fit on this node together.
     async fn try_replays<'a>(&self, chains: &[Chain<'a>]) -> Result<BTreeMap<&'a str, String>> {
         let count = chains.len();
         let replay = |number: usize| self.replay(&chains[number]).map(|state| state.map(drop));
@@ -242,6 +261,8 @@ impl Reading {
         }
         let (mut states, failure) = split(chains, outcomes);
 
+        // If certainly nothing was replaced, and there is no record to resume, the error is
+        // returned as it is. Any other failure becomes `Unknown` below.
         let cause = match failure {
             Some((_, error))
                 if all.record.is_none() && states.is_empty() && !error.outcome_unknown() =>
@@ -269,7 +290,7 @@ impl Reading {
         // After an unfinished restore, the undo must also cover the groups which that one replaced.
         let undo_after = job.follows.and_then(|record| record.plan.undo_after);
         let whole = undo_after.and_then(|after| undo::point_after(&own.ledger, after, job.kept));
-        // An undo is not undone by its own point.
+        // If this job is itself the undo to that point, the point would only repeat it.
         let undo = whole.filter(|point| *point != job.point).or(undo);
 
         if let Some(cause) = cause {
@@ -287,6 +308,8 @@ impl Reading {
         Ok(Restored { states, left_out: Vec::new(), undo, is_archived, is_sequel, kept })
     }
 
+    /// Restores the groups concurrently, and returns their outcomes in the order of the chains.
+    /// `turns` limits how many are being rebuilt, and `MAX_REPLACING` how many are in progress.
     async fn restore_all(&self, all: &Replacing<'_>) -> Vec<Outcome> {
         let has_failed = &AtomicBool::new(false);
         let turns = &Semaphore::new(CONCURRENCY);
@@ -298,6 +321,8 @@ impl Reading {
                 self.restore_group(all, number, turn).boxed().await
             };
 
+            // The caller of a single restore gets the first error. Among many groups, an attempt
+            // that has replaced nothing is repeated, so that one election does not stop them all.
             let restored = match all.chains.len() {
                 1 if all.record.is_none() => attempt().await,
                 _ => with_retries(&self.options.mailbox.replica.config, attempt).await,
@@ -320,6 +345,7 @@ impl Reading {
         backup: Incoming,
     ) -> Result<bool> {
         {
+            // The lock is held during the check, so no other group passes this point meanwhile.
             let OwnHistory { current: own, checked } = &mut *all.own.lock().await;
             if checked.elapsed() > UNDO_CHECK && !self.options.is_forced {
                 self.prepare_undo(std::slice::from_ref(chain), own).await?;
@@ -350,11 +376,14 @@ impl Reading {
 
         let mut state = self.replay(chain).await?;
         self.report(format_args!("writing a backup of {title}"));
+        // The backup is written in the protocol version of the live cluster, if that is newer.
         state.membership.protocol = state.membership.protocol.max(root.replica.view().protocol());
         let index = state.index;
         let time = time_at(state.time);
 
-        // Later tokens must exceed all that this name has had, and not only those up to the point.
+        // A fencing token begins with its term, and the restore continues above the term of the
+        // backup (R61). For the history of another cluster, that is the highest term that any group
+        // of this name has had, also after the point.
         let named = self.current.ledger.groups.values().filter(|group| group.name == *name);
         let is_foreign = self.cluster != self.member.cluster()?;
         let terms = named.filter(|_| is_foreign).map(|group| group.last().term);
@@ -389,6 +418,8 @@ impl Reading {
         });
 
         let mut chunks: Body = Box::new(chunks);
+        // A small backup moves to memory, which frees its directory and its turn. A large one keeps
+        // both until this function returns.
         if meta.size <= SMALL_BACKUP {
             let all = blocking(move || Ok(chunks.collect::<Result<Vec<_>, _>>()?)).await?;
             chunks = Box::new(all.into_iter().map(Ok));
@@ -405,7 +436,8 @@ impl Reading {
     }
 }
 
-/// The restored states, and the worst failure with the title of its group.
+/// The restored states, and one failure with the title of its group. A failure with an unknown
+/// outcome is preferred, because it may have replaced a state.
 fn split(
     chains: &[Chain<'_>],
     outcomes: Vec<Outcome>,

@@ -1,5 +1,8 @@
 //! The directory and the Store in which a past state is rebuilt.
 //!
+//! A node has a fixed number of *slots*, each with a folder `replay-N` in its data directory. A
+//! `Scratch` occupies one slot. A replay, a rehearsal and the spool of a restore each create one.
+//!
 //! Invariant: a slot is free again only after its Store has been dropped, and its data deleted.
 
 use std::path::PathBuf;
@@ -19,7 +22,7 @@ use crate::runtime::driver::data_dir::blocking;
 use crate::storage::snapshot::dir::SnapshotDir;
 use crate::storage::vfs::{Vfs, remove_all};
 
-/// In the data directory, the folder of a slot is this and its number.
+/// The folder of a slot in the data directory is named by this prefix and the slot's number.
 const PREFIX: &str = "replay-";
 /// The folder of the Store in it.
 const STORE: &str = "store";
@@ -37,6 +40,8 @@ impl Slot {
     fn take(member: &Arc<Member>, fits: impl Fn(usize) -> bool) -> Result<Option<Self>> {
         let root = member.root()?;
         let vfs = member.started.get().ok_or(Error::NoLeader)?.vfs.clone();
+        // The path of any snapshot file shows where the data directory is: the folder of a slot
+        // lies beside the folder of the snapshots.
         let snapshot =
             root.replica.snapshots.get().ok_or(Error::NoLeader)?.path(Default::default());
 
@@ -46,7 +51,7 @@ impl Slot {
             if let Some(number) = taken {
                 slots[number] = true;
             }
-            // The receivers wait only for a slot that becomes free.
+            // Notify no receiver. They wait only for a slot that becomes free.
             false
         });
 
@@ -89,11 +94,13 @@ pub(super) struct Scratch {
     pub(super) site: Site,
     pub(super) files: SnapshotDir,
     pub(super) vfs: Arc<dyn Vfs>,
+    /// None only in `drop`, which moves the slot to the task that deletes the data.
     slot: Option<Slot>,
 }
 
 impl Scratch {
-    /// Fails unless the disk has `space` free bytes beyond its reserve.
+    /// Waits for a free slot, and empties it for the group with this name. Fails if no slot is
+    /// freed within the timeout, or if the disk lacks `space` free bytes beyond its reserve.
     pub(super) async fn new(member: &Arc<Member>, name: &str, space: u64) -> Result<Arc<Self>> {
         let root = member.root()?;
         let mut freed = member.slots.subscribe();
@@ -142,7 +149,8 @@ impl Drop for Scratch {
         let Ok(root) = member.root() else { return };
         let Some(Started { runtime, .. }) = member.started.get() else { return };
 
-        // Once the node has stopped, the directory may belong to its next run, which cleans up.
+        // `Member::spawn` cancels the deletion when the node stops. The directory may then belong
+        // to the node's next run, which removes the leftovers itself.
         let delete = member.spawn(Box::pin(async move {
             let deleted = slot.member.program.delete(&site).await;
             slot.remove_files().await.and(deleted)

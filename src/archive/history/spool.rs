@@ -1,8 +1,12 @@
 //! The *spool* is a local file with what a restore has read, so that no object is requested twice.
 //!
-//! It has the list of the pieces of each chain, which would not fit in memory for all groups, and
-//! copies of pieces and bases as far as the disk has room. It is never synced, and no later call
-//! reads it.
+//! `fetch.rs` fills it, and the replays read it. A *chain* is the base (backup) of one group and
+//! the pieces (runs of entries) after it. The file holds two things:
+//! - Copies of bases and pieces, as far as the disk has room. A replay requests the others again.
+//! - The list of the pieces of each chain, which would not fit in memory for all groups. It is a
+//!   series of `Run`s, one for each chapter, each of which points to the one before.
+//!
+//! The file is never synced, and no later call reads it.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
@@ -17,13 +21,13 @@ use crate::error::{Error, Result, StorageError};
 use crate::runtime::driver::data_dir::blocking;
 use crate::storage::vfs::{OpenMode, VfsFile, read_full};
 
-/// Copies take at most one in this many spare bytes, because the restored states need the disk too.
-/// What does not fit is requested again for its replay.
+/// Copies take at most the spare disk space divided by this, because the restored states need the
+/// disk too.
 const SHARE: u64 = 4;
 /// The room for copies if the free space is unknown, as for files in memory.
 const DEFAULT_ROOM: u64 = 256 << 20;
 
-/// A range of bytes in the file. The default stands for none.
+/// A range of bytes in the file. A size of 0 means that there is no copy, or no earlier run.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(super) struct Extent {
     #[prost(uint64, tag = "1")]
@@ -71,7 +75,8 @@ impl Spool {
         .await
     }
 
-    /// Returns an extent for each item. They are empty if the file would grow beyond `limit`.
+    /// Appends the items, and returns the extent of each. If the file would grow beyond `limit`,
+    /// nothing is written, and all extents are empty.
     pub(super) async fn append(
         self: &Arc<Self>,
         items: Vec<Bytes>,

@@ -1,5 +1,15 @@
 //! Checks that a restore can be undone, and finds the point that undoes it.
 //!
+//! A restore ends the current *span* of a group, a part of its history without a gap. The end of
+//! that span is the replaced state. The ledger gives each restore an *undo time*, which is higher
+//! than all earlier ones:
+//! - `Span::undo` has it if the archive has the replaced state.
+//! - `Span::lost_undo` has it if the restore has happened in a gap, so that this state is lost.
+//! - `Span::restore` returns whichever is set, and `Ledger::undo` is the highest so far.
+//!
+//! `Point::Undo(t)` stands, in each group, for the state that the first restore from `t` on has
+//! replaced. `restore.rs` and `unfinished.rs` call this module.
+//!
 //! Invariant (R55): unless it is forced, a restore replaces only states that the archive has.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,6 +54,8 @@ impl Reading {
             self.reload(own).await?;
             if let Some(damage) = own.damage.clone() {
                 let cause = format!("{damage}. The cluster now takes a new base");
+                // `u64::MAX` reports every chapter as damaged, so that the archiver orders new
+                // bases.
                 self.tell_archiver(Damage { bases: Vec::new(), chapter: u64::MAX, reason: damage });
                 break cause;
             }
@@ -60,8 +72,10 @@ impl Reading {
     }
 }
 
-/// Gives each state the last index before its restore. Returns the point of the first restore of
-/// any chain, because one whose outcome is unknown may have been restored too.
+/// Compares the ledgers from `before` and `after` a restore. Gives each state the last index before
+/// its replacement, and returns the point that undoes the whole restore. That point covers all
+/// `chains`, and not only `states`, because a group whose outcome is unknown may have been restored
+/// too.
 pub(super) fn find(
     before: &Ledger,
     after: &Ledger,
@@ -70,6 +84,8 @@ pub(super) fn find(
 ) -> Option<Point> {
     let mut replaced = BTreeMap::new();
     for (id, group) in &after.groups {
+        // Only a span that reaches the end of the earlier ledger can have been ended by this
+        // restore.
         let known = before.groups.get(id).map(Group::last).unwrap_or_default();
         let span = group.spans.iter().rfind(|span| span.restore().is_some() && span.last >= known);
         if let Some(span) = span.filter(|span| span.usable().next().is_some()) {
@@ -84,26 +100,30 @@ pub(super) fn find(
     first_point(chains.iter().filter_map(|chain| replaced.get(&chain.group.label()).copied()))
 }
 
-/// The span before the first restore of a group that follows the one with this `Span.undo`.
+/// The first span of a group that a restore with an undo time above `after` has ended. A span
+/// without a restore gives `None`, which is less than every `Some`.
 pub(super) fn first_after(group: &Group, after: u64) -> Option<&Span> {
     group.spans.iter().find(|span| span.restore() > Some(after))
 }
 
-/// The point that undoes all restores after the one with this `Span.undo`, in the groups that are not
-/// among these sorted names.
+/// The point that undoes all restores with an undo time above `after`. It ignores the groups in
+/// `kept`, which must be sorted.
 pub(super) fn point_after(ledger: &Ledger, after: u64, kept: &[String]) -> Option<Point> {
     let groups = ledger.groups.values().filter(|group| kept.binary_search(&group.name).is_err());
     first_point(groups.filter_map(|group| first_after(group, after)))
 }
 
-/// The point that undoes the restores after these spans. It includes those in a gap, so that the undo
-/// names their groups. None if there are no others.
+/// The point that undoes the restores at the ends of these spans: their earliest undo time. The
+/// restores in a gap count too, so that the undo reports their groups as left out. None if all
+/// restores were in gaps.
 fn first_point<'a>(mut spans: impl Iterator<Item = &'a Span> + Clone) -> Option<Point> {
     let first = spans.clone().filter_map(Span::restore).min()?;
     spans.any(|span| span.undo.is_some()).then(|| Point::Undo(time_at(first)))
 }
 
-/// The groups that a restore has replaced, and whose former states the archive lacks.
+/// The groups that the unfinished restore in `record` has replaced, and whose former states the
+/// archive lacks. `after` is the highest undo time from before that restore. A group is lost if its
+/// restore lies in a gap, or if the record calls it done and the archive shows no restore.
 pub(super) fn lost(ledger: &Ledger, record: &Unfinished, after: u64) -> Vec<String> {
     let is_lost = |group: &&Group| match first_after(group, after) {
         Some(span) => span.lost_undo.is_some(),

@@ -1,5 +1,13 @@
 //! Hands a restore over from its caller to the node, and resumes or undoes one that has stopped.
 //!
+//! A restore runs in a task of its own, which its caller *attends*: it waits for the result. If the
+//! caller leaves early, the `Handover` decides whether the task is cancelled.
+//!
+//! A restore of many groups replaces one group after another, and can stop halfway. The catalogue
+//! keeps a *record* of it, which this module reaches through the `Journal`. A *resume* restores the
+//! remaining groups. An *undo* gives the replaced groups their former states. Both become a `Job`
+//! for `restore.rs`.
+//!
 //! Invariant (R60): the caller can cancel a restore only until it has passed its checks.
 
 use std::sync::{Arc, OnceLock};
@@ -22,8 +30,8 @@ const BEHIND_A_GAP: &str = "Restore each with --group to the last time before it
     `raftctl history` shows, and repeat the undo. Writes in the gap are lost. To undo only the \
     others, use --force, or History::force";
 
-/// Whether a restore goes on without its caller. The first call of [`Handover::take`] or
-/// [`Handover::leave`] decides that.
+/// Whether a restore goes on without its caller. The first call of [`Handover::take`] (true) or
+/// [`Handover::leave`] (false) decides that for good.
 #[derive(Clone, Default)]
 pub(super) struct Handover(Arc<OnceLock<bool>>);
 
@@ -120,7 +128,8 @@ impl History {
         member.spawn(async move { journal.abandon().await }.boxed())?.await
     }
 
-    /// The `Ledger.undo` of all restores so far. None without an archive that is current.
+    /// The undo time of the last restore (`Ledger::undo`), so that later restores can be told from
+    /// earlier ones. None if there is no archive, or if it does not catch up in time.
     #[cfg_attr(not(feature = "groups"), expect(dead_code, reason = "only groups have a record"))]
     pub(crate) async fn last_undo(&self) -> Option<u64> {
         let member = self.member().await.ok()?;
@@ -150,6 +159,8 @@ impl History {
         let work = self.clone().carry_out(member.clone(), order, handover.clone());
         let task = member.spawn(work.boxed())?;
 
+        // The task is awaited inside `attended`. If this future is dropped, `Attended::drop` finds
+        // it there.
         let mut attended = Attended { member, handover, task: None };
         let ended = attended.task.insert(task).await;
         attended.task = None;
@@ -162,6 +173,8 @@ impl History {
         })
     }
 
+    /// Works out the point and the source of a restore or a resume, and runs it. An undo goes to
+    /// `undo_record`.
     async fn carry_out(
         mut self,
         member: Arc<Member>,
@@ -178,6 +191,8 @@ impl History {
                 return Err(Error::NotReady { reason: record.text.clone() });
             }
             (RestoreAction::Restore(point), _) => point,
+            // An empty cluster id marks a restore from backup files, which the archive cannot
+            // resume.
             (RestoreAction::Resume, Some(record)) if record.plan.cluster.is_empty() => {
                 return Err(Error::Invalid(record.text.clone()));
             }
@@ -224,7 +239,8 @@ impl History {
         let journal = member.program.journal(limit)?.ok_or_else(none_is_unfinished)?;
         journal.halt(record.id).await?;
         self.fence(&*journal, record.id).await?;
-        // The groups that it had begun may have been its last ones.
+        // Read the record again. The groups that were in progress at the halt may have been the
+        // last ones, and the restore is then no longer unfinished.
         let follows = journal.unfinished().await?.filter(|halted| halted.id == record.id);
 
         if let Err(error) = flush(&member, limit).await
@@ -248,6 +264,8 @@ impl History {
         }
 
         let Some(point) = undo::point_after(&reading.current.ledger, after, kept) else {
+            // The archive has no replaced state. Unless some were lost, the restore had replaced
+            // nothing, and only its record must be cleared.
             if !lost.is_empty() {
                 let reason = "the archive has no former state, so nothing was undone. Retry later, \
                     or use `raftctl restore --resume` or `--abandon`";

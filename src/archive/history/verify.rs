@@ -1,4 +1,9 @@
 //! Reads every object that the history of a cluster needs, and checks checksums and continuity.
+//!
+//! `History::verify` and `Archive::verify` call `run`. It reads all bases (backups), and then all
+//! segments, chapter by chapter. To check continuity, it begins a `Chain` at the first base of each
+//! *span*, a part of a group's history without a gap. It offers every piece of entries to those
+//! chains, and each must then have reached the end of its span.
 
 use std::collections::BTreeMap;
 
@@ -43,7 +48,8 @@ impl Archive {
 }
 
 impl Verified {
-    /// Notes damage, and returns any other error.
+    /// Adds an `Invalid`, which means damage, to the problems, and returns None for it. Passes any
+    /// other error on.
     fn note<T>(&mut self, result: Result<T>) -> Result<Option<T>> {
         let Err(Error::Invalid(problem)) = result else { return result.map(Some) };
         if self.problems.len() < MAX_PROBLEMS {
@@ -82,6 +88,8 @@ pub(super) async fn run(
 
     let mut chains = all_chains(ledger, &mut found)?;
     let bases = check_bases(objects, ledger, &mut found, progress).await?;
+    // The number of the last damaged chapter: 0 for none, and `u64::MAX` for all. The last turn of
+    // the loop reads the open chapter, which the ledger does not list.
     let mut damaged_chapter = if current.damage.is_some() { u64::MAX } else { 0 };
     for done in 0..=ledger.chapters.len() {
         let (id, count, contents) = match ledger.chapters.get(done) {
@@ -123,7 +131,9 @@ pub(super) async fn run(
     Ok((found, Damage { bases, chapter: damaged_chapter, reason }))
 }
 
-/// Whether the history has no base, although one of its last chapter should be recorded by now.
+/// Whether the segments of the open chapter seem to be lost. The sign is that the history records
+/// no base at all, while the destination has parts of a base that was ordered in this chapter. The
+/// group of that base must be unknown, or have waited for longer than `BASE_TIME`.
 async fn has_lost_segments(objects: &Objects, current: &Current) -> Result<bool> {
     if current.ledger.bases().next().is_some() {
         return Ok(false);
@@ -142,7 +152,8 @@ async fn has_lost_segments(objects: &Objects, current: &Current) -> Result<bool>
     Ok(has_none && names.iter().filter_map(|name| Id::of_numbered(name)).any(is_lost))
 }
 
-/// A chain through each span, by group.
+/// Begins a chain at the first base of each span, by group. Also adds the gaps to the report, and
+/// the groups that have waited too long for a base.
 fn all_chains<'a>(
     ledger: &'a Ledger,
     found: &mut Verified,
@@ -162,6 +173,7 @@ fn all_chains<'a>(
 
         found.all_gaps.extend(gaps::of_group(ledger, *id, group));
         for span in &group.spans {
+            // A span that has ended without a restore has ended at lost commands.
             found.gaps += u64::from(span.until.is_some() && span.undo.is_none());
             let chain =
                 span.usable().next().map(|base| Chain::new(*id, group, span, base, Point::Latest));

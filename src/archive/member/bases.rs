@@ -1,4 +1,9 @@
 //! Takes a backup of a replica, and writes it to the destination in parts.
+//!
+//! Such a backup is a *base*. Each poll of the archiver lists the bases that this node is to take,
+//! its *orders*, and `Member::poll` passes them to `follow_orders`. An order is an `Id` whose
+//! `number` is the id of the group. A result is reported in every answer, until the archiver
+//! withdraws the order.
 
 use std::sync::Arc;
 
@@ -31,6 +36,7 @@ impl Member {
     pub(super) fn follow_orders(self: &Arc<Self>, wanted: &[Id]) -> Result<Vec<Taken>> {
         let mut orders = lock(&self.orders);
         let mut ended = Vec::new();
+        // Dropping a running task cancels it.
         orders.retain(|id, _| wanted.contains(id));
 
         for &id in wanted {
@@ -57,7 +63,8 @@ impl Member {
         Ok(ended)
     }
 
-    /// Fails unless this node has the same destination as the archiver.
+    /// Fails unless this node has the same destination as the archiver. It looks for the archiver's
+    /// current ledger there, once in each chapter.
     pub(super) async fn check_shared(&self) -> Result<()> {
         let chapter = self.notice.borrow().chapter;
         if *lock(&self.shared_in) != chapter {
@@ -69,7 +76,8 @@ impl Member {
                 }
                 other => other,
             })?;
-            // A restore through this node begins with a list.
+            // Also check that this node may list objects, because a restore through it begins with
+            // that.
             self.objects()?.brief().ledgers().await?;
             *lock(&self.shared_in) = chapter;
         }
@@ -83,12 +91,15 @@ impl Member {
 
         let replica = lock(&self.tails).all.get(&id.number).and_then(|tail| tail.replica.upgrade());
         let mailbox = Mailbox::new(replica.ok_or(Error::ShuttingDown)?);
+        // If this number changes later, the replica has turned out to differ, and the archiver
+        // revokes the base.
         let differed = lock(&self.differed).get(&id.number).copied().unwrap_or(0);
         let reader = mailbox.open_base().await?;
         let Position { index, term } = reader.meta().position;
         let size = reader.file_len();
 
-        // The agreed time may be ahead of this clock.
+        // No command in the base may be later than this time. The agreed time of the last command
+        // may be ahead of this node's clock.
         let agreed = lock(&self.tails).all.get(&id.number).map_or(0, |tail| tail.time);
         let time = self.clock().max(agreed).max(id.time);
 
@@ -112,6 +123,7 @@ impl Member {
             parts.push(crc32);
         }
 
+        // The replica may have turned out to differ from the majority during the upload.
         mailbox.replica.check_sound()?;
         let mark = Mark { term, index };
         let status = mailbox.replica.status.borrow();

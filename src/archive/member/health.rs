@@ -1,5 +1,8 @@
 //! Reports the state of the archive in the health and the metrics of a node.
 //!
+//! `monitor` runs on every node. It reads the *notice*, the state of the archive that the archiver
+//! sends with each poll. Times are milliseconds since 1970.
+//!
 //! Invariants:
 //! - The alarm follows from the time up to which all commands are archived. So an archiver that
 //!   hangs, or does not run at all, raises it too.
@@ -61,7 +64,8 @@ impl Member {
 
             let mut newest = 0;
             loop {
-                // A new archiver begins at the last segment, which is old if the cluster is idle.
+                // Keep the highest time so far. A new archiver first reports the time of the last
+                // segment, which is old if the cluster is idle.
                 newest = self.notice.borrow().newest.max(newest).min(self.clock());
                 self.publish_restorable(root);
                 let problem = self.problem(root, newest, began.elapsed());
@@ -94,6 +98,8 @@ impl Member {
     /// The alarm of the archiver, or why the archive is too far behind.
     fn problem(&self, root: &ReplicaHandle, newest: u64, uptime: Duration) -> Option<String> {
         let notice = self.notice.borrow().clone();
+        // A node that has just started may have no notice yet, so only its uptime counts as a
+        // delay.
         let behind = self.clock().saturating_sub(newest).min(millis(uptime));
         if behind <= millis(self.patience(root)) {
             return Some(notice.alarm).filter(|alarm| !alarm.is_empty());

@@ -1,6 +1,13 @@
 //! The part of the archive on every node: it answers the archiver, and takes the bases that it orders.
 //!
-//! It wakes no group unless a base is ordered.
+//! The archiver runs on the leader, and sends two kinds of request, which `Member::answer` handles:
+//! - A *poll* brings the *notice*, which is the state of the archive, and the orders for bases
+//!   (backups). It also says which entries are archived, and may be dropped. The answer has an
+//!   *offer* for each changed group: its last applied entry.
+//! - A *fetch* has a *want* for each of some groups: the entry after which it needs more. The
+//!   answer has those entries, from the *tails* in which this node keeps them.
+//!
+//! Answering wakes no sleeping group, unless a base of it is ordered.
 
 mod bases;
 mod health;
@@ -66,7 +73,8 @@ pub(super) struct Member {
     pub(super) skew: AtomicI64,
     /// The random number that marks the ledgers of this process, once this node has led.
     pub(super) writer: OnceLock<u64>,
-    /// Each reader of the archive holds a clone.
+    /// Each running call that reads the archive holds a clone, so the reference count shows whether
+    /// there is one.
     pub(super) readers: Arc<()>,
     /// Whether a past state occupies each slot.
     pub(super) slots: watch::Sender<[bool; MAX_PAST_STATES]>,
@@ -74,6 +82,7 @@ pub(super) struct Member {
     pub(super) commands: Transfers,
     /// The bases that the archiver has ordered from this node.
     orders: Mutex<BTreeMap<Id, bases::Taking>>,
+    /// Limits how many bases this node takes at a time.
     base_turns: Semaphore,
     /// The last chapter whose ledger this node has found in its destination.
     shared_in: Mutex<Id>,
@@ -176,6 +185,7 @@ impl Member {
 
     fn poll(self: &Arc<Self>, poll: Poll) -> Result<Answer> {
         let Poll { notice, archived, asked, orders, skew, recorded } = poll;
+        // Only the archiver of the current term may let this node drop entries.
         if notice.chapter.term != self.root()?.replica.status.borrow().term {
             return Err(Error::NoLeader);
         }
@@ -183,6 +193,7 @@ impl Member {
         if let Some(skew) = skew {
             self.skew.store(skew, Relaxed);
         }
+        // Stop reporting damage once the archiver has recorded exactly that report.
         lock(&self.damage).take_if(|damage| Some(&*damage) == recorded.as_ref());
         let differed = lock(&self.differed).clone();
         self.notice.send_replace(notice);
@@ -221,6 +232,8 @@ impl Member {
                 Fetched { piece: piece.map(|p| Piece { size, crc32, ..p }), data: data.into() };
 
             bytes += fetched.encoded_len();
+            // The first piece is sent whatever its size, so that a large entry cannot block its
+            // group.
             if bytes > limit && !all.is_empty() {
                 break;
             }

@@ -1,5 +1,10 @@
 //! The entries that the replicas of a node have applied, until they are archived.
 //!
+//! The applier adds each entry through `service.rs`. The archiver learns of new entries from
+//! `Tail::offer`, and gets them from `Tail::piece`. Once it has written them, `Tails::release`
+//! drops them. A *mark* is the term and the index of an entry. An entry with empty data has no
+//! commands.
+//!
 //! Invariants (R55):
 //! - A tail outlives its replica, so a move or a deletion loses nothing.
 //! - All tails together stay within their limit. Beyond it, the oldest entries are dropped.
@@ -13,13 +18,14 @@ use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::status::Role;
 use crate::types::Index;
 
-/// The last quarter of the limit is for the groups that hold less than this part of it. So a busy
-/// group causes no gap in a quiet one.
+/// Once all tails together exceed three quarters of the limit, a tail may keep only the limit
+/// divided by this: 1 MiB of 64 MiB. So the last quarter is for quiet groups, and a busy group
+/// causes no gap in them.
 const SMALL_SHARE: usize = 64;
 
 struct Kept {
     entry: Entry,
-    /// When the entry has restored a backup; otherwise 0.
+    /// If this entry has replaced the state by a backup: the time of that. Otherwise 0.
     replaced_at: u64,
 }
 
@@ -35,6 +41,7 @@ pub(super) struct Tail {
     pub(super) replica: Weak<ReplicaHandle>,
     /// The agreed time of the last command.
     pub(super) time: u64,
+    /// Is only passed on in each piece, for the releases before 0.6 that read it.
     program_id: u64,
     /// An earlier run may have applied the entries up to this index.
     replayed: Index,
@@ -62,8 +69,9 @@ impl Tail {
         Offer { leads, differs, is_running: status.role != Role::Stopped, ..offer }
     }
 
-    /// The next consecutive entries, up to about `limit` bytes. None if they would follow a gap
-    /// that is not accepted.
+    /// The next consecutive entries after `want.after`, up to about `limit` bytes, as a *piece* and
+    /// those of its entries that have commands. None if there is nothing new, or if the entries
+    /// would follow a gap that is not accepted.
     pub(super) fn piece(
         &self,
         want: Want,
@@ -72,6 +80,8 @@ impl Tail {
     ) -> Option<(Piece, Vec<Entry>)> {
         let first = self.kept.partition_point(|kept| kept.entry.mark <= want.after);
         let next = self.kept.get(first).map(|kept| kept.entry.mark);
+        // A piece starts at the index before its first entry. If no entry is kept, as after a
+        // snapshot, the piece is empty, and only moves the history to `self.last`.
         let start = next.map_or(self.last, |next| Mark { index: next.index - 1, ..next });
         if self.last <= want.after || !(accepts_gap || start.index == want.after.index) {
             return None;
@@ -84,6 +94,7 @@ impl Tail {
         let last = start;
         let mut piece =
             Piece { group, start, last, program_id, program_version, ..Piece::default() };
+        // After a gap, the archiver must learn whether a restore lies in it.
         if start.index != want.after.index {
             piece.restored_at = self.replica.upgrade().map_or(0, |r| lock(&r.replicas).restored_at);
         }
@@ -92,6 +103,8 @@ impl Tail {
         let mut bytes = 0;
         for kept @ Kept { entry, replaced_at } in self.kept.range(first..) {
             bytes += kept.size();
+            // A piece ends before a missing entry, before an entry whose time has fallen, and after
+            // a restore. The size limit does not apply to its first entry.
             let is_setback = !entry.data.is_empty() && entry.time < piece.last_time;
             let is_full = (bytes > limit && piece.last != start) || piece.replaced_at > 0;
             if entry.mark.index != piece.last.index + 1 || is_setback || is_full {
@@ -103,7 +116,7 @@ impl Tail {
             if !entry.data.is_empty() {
                 piece.changed = entry.mark.index;
                 piece.last_time = entry.time;
-                // The status may lag, and the replica may have ended.
+                // The version from the status may be out of date, or 0 if the replica has ended.
                 piece.program_version = piece.program_version.max(entry.program);
                 entries.push(entry.clone());
             }
@@ -125,7 +138,7 @@ pub(in crate::archive) struct Tails {
     pub(in crate::archive) has_replaced: bool,
     /// The last entry that group 0 has applied, even if it is a catalogue and has no tail.
     pub(in crate::archive) applied: Mark,
-    /// The first entry of the same term that it has applied in this run.
+    /// The first entry in the term of `applied` that group 0 has applied in this run.
     pub(in crate::archive) term_start: Mark,
     pub(super) bytes: usize,
     limit: usize,
@@ -153,8 +166,9 @@ impl Tails {
         }
     }
 
-    /// Names a running Store that would refuse a restore. Some show that only with their first
-    /// command, so call it before entries are released.
+    /// Names a running Store that would refuse a restore. Some Stores show that only after their
+    /// first command, so this checks the groups in `pending`. Call it before `release` removes
+    /// groups from there.
     pub(super) fn unfit_store(&mut self) -> Option<String> {
         let unfit = |group: &u64| {
             let replica = self.all.get(group)?.replica.upgrade()?;
@@ -164,6 +178,7 @@ impl Tails {
         };
         self.unfit.extend(self.pending.iter().filter(|group| unfit(group).is_some()));
 
+        // Return the first group that is still unfit, and forget the ones before it.
         let replica = loop {
             match unfit(self.unfit.first()?) {
                 Some(replica) => break replica,
@@ -213,6 +228,7 @@ impl Tails {
         tail.bytes += kept.size();
         tail.kept.push_back(kept);
 
+        // Only the tail that has grown loses entries, oldest first. That may include the new one.
         while all > limit || (all > limit / 4 * 3 && tail.bytes > limit / SMALL_SHARE) {
             all -= tail.pop();
         }
@@ -228,17 +244,19 @@ impl Tails {
     pub(in crate::archive) fn replace(&mut self, group: u64, index: Index, now: u64) {
         self.has_replaced = true;
         let Some(tail) = self.all.get(&group) else { return };
-        // Such an entry is never the first of its term.
+        // Such an entry is never the first of its term, so it has the term of the entry before it.
         let mark = Mark { index, ..tail.last };
         if index > tail.replayed && index == tail.last.index + 1 {
             self.keep(group, Kept { entry: Entry { mark, ..Entry::default() }, replaced_at: now });
         } else {
-            // The time of the restore is unknown, so it counts as a gap.
+            // The entry may be replayed after a restart, so that `now` is not the time of the
+            // restore, or it does not follow the tail. It is not kept, and so counts as a gap.
             self.install(group, mark);
         }
     }
 
-    /// Drops what is archived.
+    /// Drops the entries up to the archived mark of each group, and the tails that have neither a
+    /// replica nor pending entries.
     pub(super) fn release(&mut self, archived: &BTreeMap<u64, Mark>) {
         for (group, mark) in archived {
             let Some(tail) = self.all.get_mut(group) else { continue };

@@ -4,11 +4,12 @@
 pub(super) const DAY: u64 = 86_400_000;
 
 fn month_lengths(year: u64) -> [u64; 12] {
+    // Every fourth year is a leap year, but of the full centuries only every fourth one.
     let is_leap = year.is_multiple_of(if year.is_multiple_of(100) { 400 } else { 4 });
     [31, 28 + u64::from(is_leap), 31, 30, 31, 30, 31, 31, 30, 31, 30, 31]
 }
 
-/// The year, the number and the days of each month since 1970.
+/// Each month since 1970: its year, its number from 1 to 12, and its length in days.
 pub(super) fn months() -> impl Iterator<Item = (u64, u64, u64)> {
     (1970..=9999)
         .flat_map(|year| (1..).zip(month_lengths(year)).map(move |(m, days)| (year, m, days)))

@@ -1,4 +1,7 @@
 //! A point in the history, and its text.
+//!
+//! Inside the archive, a time is a `u64` of milliseconds since 1970. The functions here convert
+//! from and to it, and clamp it to the years 1970 to 9999.
 
 mod calendar;
 mod text;
@@ -54,7 +57,8 @@ impl Point {
         Self::Time(time_at(millis))
     }
 
-    /// Its text for a refusal. That explains an index which looks like a Unix time.
+    /// The text of this point for an error message. If an index looks like a Unix time, the text
+    /// says how to write that time.
     pub(super) fn explained(self) -> String {
         let plain = self.to_string();
         if matches!(self, Self::Index(_)) && text::time(&plain).is_ok() {
@@ -98,6 +102,7 @@ impl FromStr for Point {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self, Error> {
+        // Pasted text may have quotes, brackets, several spaces, or a typographic minus sign.
         let words = text.trim().trim_matches(['"', '\'', '[', ']']).split_whitespace();
         let plain = Vec::from_iter(words).join(" ").to_lowercase().replace('−', "-");
         parse(&plain).map_err(|why| Error::Invalid(format!("{text:?} {why}")))

@@ -5,6 +5,7 @@
 
 use super::calendar::{DAY, days_until};
 
+/// The names of each unit of an age, and its length in seconds.
 const UNITS: [(&[&str], f64); 6] = [
     (&["ms", "msec", "msecs", "millisecond", "milliseconds"], 0.001),
     (&["s", "sec", "secs", "second", "seconds"], 1.0),
@@ -57,6 +58,10 @@ pub(super) fn age(text: &str) -> Option<u64> {
 }
 
 /// Parses a Unix time, or a date with a time of day and a zone.
+///
+/// The text is split around the time of day. `sun jan 31 14:05:00 utc 2027` has the `date` `sun jan
+/// 31`, the `clock` `14:05:00`, and the `rest` `utc 2027`. A plain number in the rest is the year,
+/// and the other words are the zone.
 pub(super) fn time(text: &str) -> Result<u64, Unclear> {
     if let Some(time) = unix_time(text) {
         return Ok(time);
@@ -68,6 +73,7 @@ pub(super) fn time(text: &str) -> Result<u64, Unclear> {
     let (date, rest) = text.split_at(head.trim_end_matches(|c: char| c.is_ascii_digit()).len());
     let (clock, rest) = split_before(rest, |c| !c.is_ascii_digit() && !":.,".contains(c));
 
+    // Make the offset a word of its own, as in `gmt+0100`.
     let rest = rest.replace('+', " +").replace('-', " -");
     // JavaScript and mail add the name of the zone in parentheses.
     let rest = match rest.split_once(" (") {
@@ -97,7 +103,8 @@ fn unix_time(text: &str) -> Option<u64> {
     }
 }
 
-/// Rewrites `20270131t140500z` of ISO 8601, and `31/jan/2027:14:05:00` of access logs.
+/// Rewrites `20270131t140500z` of ISO 8601, and `31/jan/2027:14:05:00` of access logs, so that the
+/// first colon follows the hour. None for a text of any other form.
 fn with_separators(text: &str) -> Option<String> {
     let is_year = |word: &str| word.len() == 4 && number(word).is_some();
     if let Some((date, rest)) = text.split_once(':')
@@ -140,6 +147,7 @@ fn days(mut words: Vec<&str>) -> Result<u64, Unclear> {
     let named = |word: &str| position(MONTHS, word).map(|month| month + 1);
     let (year, month, day) = match words[..] {
         [month, day, year] if named(month).is_some() => (year, named(month), day),
+        // A number above 31 cannot be a day. A word that is no number gives `None`, which is less.
         [year, month, day] if number(year) > Some(31) => {
             (year, named(month).or(number(month)), day)
         }
@@ -184,10 +192,11 @@ fn numeric_offset(text: &str) -> Option<i64> {
     Some(if text.starts_with('-') { -offset } else { offset })
 }
 
-/// Parses seconds, which may have a fraction.
+/// Parses seconds, which may have a fraction, into milliseconds.
 fn seconds(text: &str) -> Option<u64> {
     let (whole, fraction) = text.split_once(['.', ',']).unwrap_or((text, ""));
     let fraction = Some(fraction).filter(|digits| digits.bytes().all(|b| b.is_ascii_digit()))?;
+    // The format pads or cuts the fraction to three digits: `.5` is 500 ms, and `.1239` is 123 ms.
     number(whole)?.checked_mul(1000)?.checked_add(number(&format!("{fraction:0<3.3}"))?)
 }
 

@@ -1,4 +1,5 @@
-//! What the refusals and the lists of an S3 service mean.
+//! Interprets the XML answers of an S3 service, for the HTTP client in `http.rs`. It classifies
+//! refusals, and cleans the lists of objects.
 
 use std::io::ErrorKind;
 
@@ -12,6 +13,8 @@ const MAX_EXPLANATION: usize = 400;
 #[error("the service answers {status}{explanation}")]
 pub(super) struct Refusal {
     pub(super) status: StatusCode,
+    /// Decides what the archive does: `Other` is retried, `NotFound` is a missing object, and every
+    /// other kind fails the request at once.
     pub(super) kind: ErrorKind,
     explanation: String,
 }
@@ -32,7 +35,8 @@ impl Refusal {
             _ => ErrorKind::InvalidInput,
         };
 
-        // The other elements repeat the request, with its token.
+        // Only the code and the message are shown. The other elements of the XML repeat the
+        // request, with its session token.
         let mut message = element(xml, "Message").unwrap_or_default().to_owned();
         for credential in credentials.iter().filter(|credential| !credential.is_empty()) {
             message = message.replace(credential, "***");
@@ -51,8 +55,9 @@ fn element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
     xml.split_once(&format!("<{name}>"))?.1.split('<').next()
 }
 
-/// Removes from a page of a list what an archive cannot have written. object_store fails a whole
-/// list for one key like `a//b`, and lists the marker of a folder as an object in it.
+/// Removes the keys that an archive cannot have written from one page of a list. object_store would
+/// fail the whole list for one key like `a//b`, and would list the marker of a folder as an object
+/// in that folder.
 pub(super) fn without_foreign_keys(xml: &str) -> String {
     let xml = retain(xml, "Contents", |entry| element(entry, "Key").is_none_or(has_plain_name));
     retain(&xml, "CommonPrefixes", |entry| {
@@ -71,6 +76,7 @@ fn has_plain_name(key: &str) -> bool {
 fn retain(xml: &str, name: &str, passes: fn(&str) -> bool) -> String {
     let start = format!("<{name}>");
     let end = format!("</{name}>");
+    // Each part is some other text, followed by at most one whole element.
     let kept = xml.split_inclusive(&end).map(|part| match part.split_once(&start) {
         Some((before, content)) if !passes(content) => before,
         _ => part,

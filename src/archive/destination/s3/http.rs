@@ -22,7 +22,8 @@ pub(super) fn is_true(value: Option<String>) -> bool {
     value.is_some_and(|value| ["true", "1", "yes", "y", "on"].contains(&&*value.to_lowercase()))
 }
 
-/// object_store's own connector needs a process-wide provider of rustls.
+/// Builds the HTTP client with this TLS configuration. The connector of object_store is not used,
+/// because it needs a process-wide crypto provider of rustls.
 #[derive(Debug)]
 pub(super) struct Connector(ClientConfig);
 
@@ -42,6 +43,7 @@ impl Connector {
             }),
         };
 
+        // An `http://` endpoint must also work on a machine without CA certificates.
         let tls = match trusting {
             Err(_) if !needs_tls => tls.with_root_certificates(RootCertStore::empty()),
             trusting => trusting?,
@@ -69,7 +71,9 @@ impl HttpConnector for Connector {
     }
 }
 
-/// Reads the answers of the bucket before object_store, whose errors keep the status private.
+/// Wraps the HTTP client, and reads the answers of the bucket before object_store does. It turns a
+/// refusal into a `Refusal`, because the errors of object_store keep the status private. It also
+/// removes foreign keys from lists.
 #[derive(Debug)]
 struct Filter(HttpClient);
 
@@ -83,7 +87,8 @@ impl HttpService for Filter {
         let response = answer.map_err(|error| HttpError::new(HttpErrorKind::Timeout, error))??;
 
         let status = response.status();
-        // A request for credentials is not signed, and its provider handles a refusal.
+        // object_store also uses this client to obtain credentials. Such a request is not signed,
+        // so `credentials` is empty, and its refusal is left to object_store.
         let needs_body = if status.is_success() { is_list } else { !credentials.is_empty() };
         if !needs_body {
             return Ok(response);

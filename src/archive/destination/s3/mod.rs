@@ -1,4 +1,7 @@
 //! A bucket of S3, or of a compatible service, as the destination.
+//!
+//! It uses the crate object_store, which takes its settings from the variables `AWS_*`. The retries
+//! of that crate are off, because `retry.rs` repeats the requests of every destination.
 
 mod answers;
 mod http;
@@ -20,13 +23,15 @@ use self::answers::Refusal;
 use self::http::{Connector, is_true};
 use super::Destination;
 
-/// The end of a range that a server still parses.
+/// Callers read a whole object with a range up to `u64::MAX`. The end is lowered to this number,
+/// which a server can still parse.
 const MAX_OFFSET: u64 = 1 << 40;
 
 pub(super) struct Bucket {
     client: AmazonS3,
     /// Adds a checksum header to a put. Object Lock requires that, and some services refuse it.
     checksumming: AmazonS3,
+    /// Set once a put has succeeded only through `checksumming`.
     needs_checksum: AtomicBool,
     prefix: Path,
 }
@@ -80,7 +85,8 @@ impl Bucket {
     }
 }
 
-/// object_store panics at a malformed endpoint, and prints a password in one with each error.
+/// Refuses an endpoint that is malformed or holds credentials. object_store would panic at the
+/// former, and print the password with each error.
 fn check_endpoint(builder: &AmazonS3Builder) -> Result<(), String> {
     let allows_http = is_true(builder.get_config_value(&Key::Client(ClientConfigKey::AllowHttp)));
     let is_allowed =
@@ -137,8 +143,9 @@ impl Destination for Bucket {
                 Err(error) => error,
             };
 
-            // S3 refuses a range that begins after the end of a truncated object. Other services send
-            // an answer that object_store rejects.
+            // A range that begins after the end of a truncated object must return no bytes. S3
+            // refuses such a range. Other services send an answer that object_store rejects, so
+            // unless the network has failed, the size of the object decides.
             let is_past_end = match cause::<Refusal>(&error) {
                 Some(refusal) => refusal.status == StatusCode::RANGE_NOT_SATISFIABLE,
                 None if cause::<HttpError>(&error).is_some() => false,
@@ -180,8 +187,8 @@ fn failure(error: object_store::Error) -> io::Error {
     io::Error::new(kind, describe(&error))
 }
 
-/// Leaves out the queries of URLs, and all of a server's XML but its code. Both may hold keys or
-/// tokens.
+/// The text of an error and of its root cause. It leaves out the queries of URLs, and all of a
+/// server's XML but its code, because both may hold keys or tokens.
 fn describe(error: &(dyn Error + 'static)) -> String {
     let mut text = error.to_string();
     let cause =
