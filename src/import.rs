@@ -1,5 +1,9 @@
 //! Writes contents that no cluster holds yet into a backup.
 //!
+//! A program with existing data uses this to give a new cluster its first state: it writes the
+//! backup, and restores it like any other. `import` does so for a Store. `NewBackup` writes the
+//! file, also for the imports and conversions of databases.
+//!
 //! It never changes its source. Invariants:
 //! - A backup gets its name only when it is complete, checked and synced.
 //! - It replaces no file.
@@ -105,7 +109,8 @@ pub(crate) struct NewBackup {
 }
 
 impl NewBackup {
-    /// Begins the backup of a state without a history.
+    /// Begins the backup of a state without a history. A backup must name a position and a cluster,
+    /// so it gets index 1 of term 1, and a random cluster without members.
     pub(crate) fn begin(path: &Path) -> Result<Self, BoxError> {
         check_absent(path)?;
         let membership = Membership {
@@ -143,6 +148,7 @@ impl NewBackup {
         written?;
 
         let body = file.read_back()?.into_body();
+        // `written` returns the length and the checksum of the body.
         let snapshot = Snapshot::new(self.position.index, file.written().0, body);
         let temp = file.seal(&self.label)?;
         check(&mut snapshot.beside(temp))?;

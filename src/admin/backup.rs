@@ -1,4 +1,8 @@
 //! Snapshots and backups of a running node.
+//!
+//! A *backup* is a snapshot file together with a *label*, which names its group and has the agreed
+//! time and the program version. Users call `backup`. raftctl, the archive and a resync read the
+//! file themselves, through the `open_` functions.
 
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -88,12 +92,14 @@ impl Mailbox {
         }
     }
 
-    /// The label with the agreed time and the program version of the snapshot at `index`.
+    /// The label with the agreed time and the program version of the snapshot at `index`. The node
+    /// keeps both with its sessions, and `ResyncStep::Sessions` returns those as of that index.
     async fn dated_label(&self, index: Index) -> BackupLabel {
         let known = self.ask(|reply| Event::Resync(ResyncStep::Sessions { index, reply })).await;
         let (time, program) = match known {
             Ok(known) if !known.is_blank() => (known.time(), known.program()),
-            // The log may have been compacted meanwhile, which must not cost the backup.
+            // The log may have been compacted beyond `index` meanwhile. The backup must not fail
+            // for that, so its time is 0, which means unknown.
             _ => (0, self.replica.status.borrow().program_version),
         };
         BackupLabel { time, program, ..self.label() }
@@ -131,6 +137,7 @@ impl Mailbox {
             let label = self.dated_label(index).await;
             let reader = reader.into_inner().unwrap_or_else(PoisonError::into_inner);
 
+            // The replica may have turned out to differ while the snapshot was taken.
             self.replica.check_sound()?;
             Ok(reader.with_label(label))
         })
@@ -142,6 +149,7 @@ impl Mailbox {
         let own = self.replica.status.borrow().id;
         let mut retry = Retry::on_any_executor(self.replica.config.heartbeat).within(self.timeout);
         while let Some(difference) = self.difference().filter(|d| d.is_in_minority(own)) {
+            // `check_sound` fails once the difference counts as established (R49).
             if self.replica.check_sound().is_err() || !retry.wait().await {
                 let reason = format!("{difference}: take the backup on a node of the quorum");
                 return Err(Error::NotReady { reason });
@@ -150,7 +158,9 @@ impl Mailbox {
         Ok(())
     }
 
-    /// As [`Mailbox::open_backup`], for everything that the Store has been given so far.
+    /// A verified snapshot of everything that the Store has been given so far. Unlike
+    /// [`Mailbox::open_backup`], it needs no leader, and does not check that this replica agrees
+    /// with the majority.
     pub(crate) async fn open_newest_snapshot(&self, purpose: Purpose) -> Result<SnapshotReader> {
         let patient = self.with_timeout(LONGEST_TIMEOUT);
         let mut attempts = 1;
@@ -162,7 +172,8 @@ impl Mailbox {
                 end => return Ok(end?.with_label(self.label())),
             }
 
-            // NB: the node ignores this event if it has a newer snapshot by now.
+            // Report the unreadable file, so that the next attempt gets a new snapshot. The node
+            // ignores this event if it has a newer snapshot by now.
             self.replica.inbox.complete(Event::Snapshot(SnapshotEvent::Unreadable { position }));
         }
     }

@@ -58,7 +58,8 @@ fn interrupted() -> Result<Bytes> {
     Err(Error::Invalid("the transfer of the backup was interrupted".to_owned()))
 }
 
-/// Runs work on a thread of its own. A panic becomes an IO error of the operation `op`.
+/// Runs work on a thread of its own. The outer error means that the thread could not run it. The
+/// inner result is that of `work`, in which a panic becomes an IO error of the operation `op`.
 pub(crate) async fn on_thread<T: Send + 'static>(
     op: &'static str,
     work: impl FnOnce() -> Result<T, StorageError> + Send + 'static,

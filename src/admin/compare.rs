@@ -45,6 +45,8 @@ impl Mailbox {
         }
     }
 
+    /// One attempt: runs the comparison here if this node leads, and otherwise asks the leader.
+    /// Without a known leader it also goes to this node's own event loop.
     fn compare_on_leader(&self, timeout: Duration) -> Call<'_, Comparison> {
         Box::pin(async move {
             let leader = self.replica.leader().filter(|_| !self.replica.leads());
@@ -57,11 +59,13 @@ impl Mailbox {
 
             let request = Question::Compare(timeout).encode();
             let answer = match self.replica.send(&leader, request, timeout).await {
-                // A comparison changes nothing, so a lost request is repeated.
+                // A comparison changes nothing, so a lost request is safe to repeat. `NotLeader`
+                // makes the caller do that.
                 Err(Error::Unknown { .. }) => return Err(Error::NotLeader { leader: None }),
                 answer => answer?,
             };
 
+            // A leader of an earlier release refuses the unknown request as invalid.
             let report = match answer {
                 Answer::Refused(refused) if refused.code == i32::from(Code::Invalid) => None,
                 Answer::Refused(refused) => return Err(outcomes::error(&refused, 0, 0)),

@@ -1,7 +1,9 @@
 //! Answers whether a node may stop (R62). In a single Raft, the leader decides.
 //!
-//! It asks each voter first, because its own view is up to an election timeout old, and an operator
-//! asks right after stopping another node.
+//! The leader first asks each voter for its *fitness*: whether a quorum can count on it. The
+//! leader's own view is up to an election timeout old, and an operator asks right after stopping
+//! another node. `judge` then checks that the fit voters are still a quorum without the node. With
+//! many groups, the question goes to the code of the groups instead.
 
 use std::sync::Weak;
 use std::time::Duration;
@@ -25,10 +27,11 @@ use crate::types::{NodeId, Term};
 const FIT: &[u8] = b"fit";
 const DOUBTFUL: &[u8] = b"doubtful";
 const HANGING: &[u8] = b"hanging";
-/// It has caught up but is not ready, as when the cluster lacks disk space.
+/// The voter has caught up but is not ready, as when the cluster lacks disk space.
 const UNREADY: &[u8] = b"unready";
 
-/// For how many election timeouts a node waits for the leader, which waits one for the voters.
+/// For how many election timeouts a node waits for the leader's answer. The leader itself waits for
+/// up to one election timeout for the voters.
 const LEADER_TIMEOUTS: u32 = 3;
 
 impl Mailbox {
@@ -80,6 +83,7 @@ impl Mailbox {
     pub(super) fn own_fitness(&self, term: Term) -> Bytes {
         let status = self.replica.status.borrow().clone();
         let Replicas { is_catching_up, replay_hold, .. } = *lock(&self.replica.replicas);
+        // `replay_hold` is set while the check of a replay keeps this node from being ready (R57).
         let is_current = status.term == term && !is_catching_up && replay_hold.is_none();
 
         Bytes::from_static(match status.store {
@@ -118,6 +122,7 @@ impl Mailbox {
             return self.check_as_leader(node, stop).await;
         }
 
+        // `true` tells the receiver to answer as the leader, and not to pass the question on.
         let command = Command::MayStop(node, stop == Stop::Restart, true);
         let limit = replica.config.election_timeout() * LEADER_TIMEOUTS;
         match self.inquire(&leader, command, limit).await {
@@ -155,7 +160,8 @@ impl Mailbox {
         };
 
         let fitness = match answer.as_ref().map(Option::as_deref) {
-            // A node of an earlier release runs, and the view of the leader decides the rest.
+            // None comes from an earlier release, which lacks the command. That shows that the node
+            // runs, and the leader's own view decides the rest.
             Ok(Some(FIT) | None) => Fitness::Fit,
             Ok(Some(HANGING)) => Fitness::Hanging,
             // `judge` checks that disk space is the cause.
@@ -193,6 +199,8 @@ fn judge(
     node: NodeId,
     stop: Stop,
 ) -> Result<()> {
+    // The state of an upgraded member differs. The members with the old program must then keep
+    // running (R33).
     if let Some(found) = known.faulty_upgrade.as_ref().filter(|f| f.old_nodes.contains(&node)) {
         return refuse(found.to_string());
     }
@@ -206,6 +214,8 @@ fn judge(
         ));
     }
 
+    // `lacks_space` means that every quorum needs a voter whose disk is full. Only then does a
+    // voter that is not ready count as `Full`, and not as `Doubtful`.
     let is_full = |m: &MemberStatus| m.disk_short || (m.id == status.id && status.disk_short);
     let space = |m: &MemberStatus| if is_full(m) { Fitness::Full } else { Fitness::Fit };
     let lacks_space = quorum_of(status, &[], space).lacks_space();

@@ -1,5 +1,8 @@
 //! The data that `raftctl` and the status page show: the status of this node and of its leader, and
 //! the problems that other members report.
+//!
+//! The node that is asked builds the overview. It requests the *view* of the leader, and that of
+//! each other follower that has a problem. A view is what one node knows, as JSON.
 
 use std::time::Duration;
 
@@ -57,7 +60,8 @@ impl Mailbox {
         Verbatim(json(&View { status, health, weights, history, replicas }).into())
     }
 
-    /// This node's view if it is the leader.
+    /// This node's view if it is the leader. With many groups, it first waits briefly for a survey
+    /// of the groups.
     pub(super) async fn view_as_leader(&self) -> Option<Verbatim> {
         if let Some(groups) = self.replica.operations().filter(|_| self.replica.leads()) {
             clock::timeout(GROUPS_TIMEOUT / 2, groups.survey()).await;
@@ -71,7 +75,8 @@ impl Mailbox {
         (!is_well).then(|| self.own_view(false))
     }
 
-    /// The [`Overview`] as JSON.
+    /// The [`Overview`] as JSON. `words` are the replacements that the status page applies to its
+    /// texts.
     pub(crate) fn overview<'a>(&'a self, words: &'a [(String, String)]) -> BoxFuture<'a, String> {
         Box::pin(async move {
             let view = self.replica.view();
@@ -108,7 +113,8 @@ impl Mailbox {
     }
 }
 
-/// Serializes a value as JSON of any length.
+/// Serializes a value as JSON of any length. `serde_json_core` writes only into a fixed buffer, so
+/// the buffer grows until the value fits.
 pub(crate) fn json(value: &impl Serialize) -> String {
     let mut buffer = vec![0; 4096];
     loop {

@@ -1,7 +1,10 @@
 //! Reuses the buffers of short typed replies. A batch holds hundreds of them at once, which is more
 //! than the allocator caches for a thread.
 //!
-//! Invariant: a thread keeps no more buffers than it has lacked, so none without a typed state.
+//! A typed state makes its replies with `copy`, and `recycle` takes a buffer back after its use.
+//!
+//! Invariant: a thread keeps no more buffers than the number of times that `copy` has found its
+//! pool empty. So a thread without a typed state keeps none.
 
 use std::cell::RefCell;
 
@@ -31,6 +34,7 @@ pub(crate) fn copy(bytes: &[u8]) -> Vec<u8> {
         buffers.pop()
     };
 
+    // A buffer is reused if the bytes are short, the thread is not ending, and its pool has one.
     match (bytes.len() <= MAX_BYTES).then(|| POOL.try_with(take)) {
         Some(Ok(Some(mut buffer))) => {
             bytes.clone_into(&mut buffer);

@@ -43,7 +43,9 @@ fn swaps(len: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<(usize, 
 
     let mut sources: Vec<usize> = (0..len).collect();
     sources.sort_by(|a, b| compare(*a, *b));
-    // Follows each cycle of the permutation once. A position that is done is its own source.
+    // `sources[at]` is the position of the item that belongs at `at`. This follows each cycle of
+    // that permutation once, and marks a finished position as its own source. The items c, a, b
+    // have the sources 1, 2, 0, and need the swaps (0, 1) and (1, 2).
     for start in 0..len {
         let mut at = start;
         loop {

@@ -1,6 +1,9 @@
 //! The bug zoo: deliberate defects for mutation testing, which prove that the checks catch them.
 //! Each is one line in the code that it breaks.
 //!
+//! Each line of the table below has the variant of `Bug`, its name, the rule that it breaks, the
+//! `Layer` of checks that must catch it, and what is wrong.
+//!
 //! Only a build with `--cfg raftline_zoo` has them; no feature enables them. In any other build
 //! [`has`] is a constant false, and the defects are compiled out. In a zoo build the environment
 //! variable `RAFTLINE_BUG` chooses one by its name, once per process; without it there is none.

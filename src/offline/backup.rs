@@ -137,6 +137,8 @@ pub(super) fn restore<R: Read>(
         None => ClusterId::random().map_err(random)?,
     };
 
+    // The new cluster begins above the backup, and above what an interrupted call has left in this
+    // log. The same holds for the term below.
     let known = backup.position.index.max(found.compacted.index);
     let index = numbering::index_above(known, crate::base::system::wall_clock());
     let position = Position { index, term: backup.position.term };
@@ -161,7 +163,8 @@ pub(super) fn restore<R: Read>(
     Ok(Restored { backup, dir: dir.to_path_buf(), cluster, node_id })
 }
 
-/// Begins the log of a cluster that has this state.
+/// Begins the log of a cluster whose state is the snapshot at `position`. The snapshot is recorded
+/// as `installing`, so that the first start restores it into the Store.
 fn write_log(
     wal: &mut Wal,
     position: Position,
@@ -170,8 +173,9 @@ fn write_log(
     label: &BackupLabel,
 ) -> Result<()> {
     let mut known = Sessions::default();
-    // Only a converted backup passes on its agreed time and its program version. Any other restore
-    // is also the way back from a bad release or a wrong clock.
+    // Only a backup that was converted for a database passes on its agreed time and its program
+    // version. Any other restore resets both, because it is also the way back from a bad release or
+    // a wrong clock.
     if label.is_converted {
         let BackupLabel { time, program, .. } = *label;
         known.record_notes(&pb::Notes { time, program, ..pb::Notes::default() });

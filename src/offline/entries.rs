@@ -114,6 +114,7 @@ impl LogEntry {
     fn decode(entry: &Entry, commit: Index) -> Self {
         let envelope =
             (entry.kind == EntryKind::Normal).then(|| envelope::read(&entry.data, NEWEST));
+        // An entry that is not normal is a configuration change of Raft. A time of 0 means none.
         let (kind, millis, commands) = match envelope {
             None | Some(Ok(Envelope::Membership(_))) => ("membership", 0, Vec::new()),
             Some(Ok(Envelope::Decision(_))) => ("decision", 0, Vec::new()),

@@ -1,7 +1,11 @@
 //! Reads the replicas in the data directory of a node with many groups, one at a time.
 //!
-//! A replica in a shared database has snapshot records without any file. Only its kind distinguishes
-//! that from a lost directory, so each start lists the other kinds in the file [`KINDS`].
+//! `offline::inspect` and raftctl call this. All replicas share one log, which has an `About`
+//! record with the kind and the name of each.
+//!
+//! A replica in a shared database has snapshot records, but no snapshot files. A replica that has
+//! lost its snapshot directory looks the same, and only the kind of the group tells them apart. So
+//! each start of the node lists the kinds that do have files in the file [`KINDS`].
 
 use std::io::ErrorKind;
 use std::ops::RangeBounds;
@@ -213,6 +217,8 @@ impl Directory<'_> {
             let has_file = snapshots.positions().is_ok_and(|all| all.contains(&position));
             !self.kinds.contains(&about.kind) && !installing && !has_file
         };
+        // `file` is a small snapshot that is stored in the log itself. `inspect_snapshots` below
+        // checks the snapshots that are real files.
         match (recovered.snapshot, file) {
             (Some(_), Some(file)) => {
                 let meta = BackupReader::new(&file[..], self.dir)?.verify()?;

@@ -21,6 +21,7 @@ use crate::storage::snapshot::dir::{SnapshotDir, recovery_point};
 use crate::storage::vfs::Vfs;
 use crate::types::{Entry, EntryKind, Identity, Index, Membership, Position};
 
+/// The remedy for a damaged snapshot that the node does not need for its start.
 const SPARE_REMEDY: &str = "Nothing has to be done: at its next start the node uses the intact \
                             files, and takes a new snapshot";
 const LOG_REMEDY: &str = "Restore the whole data directory from a single copy, or remove this node \
@@ -47,6 +48,7 @@ pub(super) fn inspect_locked(
         Err(e) => report.damage.push(e),
     }
 
+    // The snapshots are checked against the log only if no damage was found so far.
     let log = examined.as_ref().map(|log| &log.recovered).filter(|_| report.damage.is_empty());
     report.has_log = log.is_some();
     let snapshots = SnapshotDir::peek(vfs.clone(), dir.join(SnapshotDir::NAME));
@@ -87,6 +89,8 @@ pub(super) fn require_dir(vfs: &dyn Vfs, dir: &Path) -> Result<()> {
 /// Adds the log to the report, and returns it if it is intact.
 fn inspect_log(vfs: &dyn Vfs, report: &mut Report, lost: Option<Identity>) -> Option<Examined> {
     let dir = report.dir.clone();
+    // `salvaged` is what each file of the log holds on its own, which works in a damaged log too.
+    // `examined` is the whole log as a start would load it.
     let salvaged = examine::files(vfs, &dir).unwrap_or_else(|e| {
         report.damage.push(e);
         Salvaged::default()
@@ -128,12 +132,16 @@ pub(super) fn inspect_membership(report: &mut Report, record: Option<Bytes>) {
     let dir = report.dir.clone();
     let own = report.identity.and_then(|identity| identity.cluster).map_or(0, |(_, id)| id);
     let extension = soundness::extension(record.as_deref().unwrap_or_default());
-    // The verdict may lack the replica's own report, or still hold one that has ended (R57).
+    // The record also says whether this replica differs. The *verdict* is the result of the
+    // leader's last comparison. `changed_replay` is the replica's own report that a replay has
+    // changed its replies. Both are read, because the verdict may lack that report, or still hold
+    // one that has ended (R57).
     report.changed_replay = extension.changed_replay.map(|replay| replay.given_by);
     report.differs =
         report.changed_replay.is_some() || extension.verdict.is_some_and(|v| v.outvotes(own));
 
-    // An empty record means that the node withdrew from a bootstrap.
+    // An empty record means that the node withdrew from a bootstrap. Index 0 marks a bootstrap to
+    // which it has agreed, and that it has not seen complete.
     match record.filter(|r| !r.is_empty()).map(Membership::decode) {
         None => {}
         Some(Ok(agreed)) if agreed.index == 0 => report.agreed = Some(agreed),

@@ -1,8 +1,9 @@
 //! Repairs a data directory whose identity file is lost. The operator supplies the node id, and the
 //! rest is taken from the log.
 //!
-//! The membership in the log records to which cluster the node belongs, and the random id of its
-//! data directory. That id is needed to read the log, so a wrong node id is detected.
+//! The membership in the log records to which cluster the node belongs, and the *incarnation* of
+//! each member, the random id of its data directory. The checksums of the log depend on that id, so
+//! a wrong node id is detected. `recover_as` and `plan_recovery_as` call this module.
 
 use std::path::Path;
 

@@ -30,8 +30,8 @@ const INDEX_STEP: Index = 1 << 40;
 /// clock in seconds, so the wait puts a later restore above this cluster's first few terms.
 pub(crate) const PAUSE: Duration = Duration::from_secs(2);
 
-/// A few quick elections put a term ahead of a correct clock. One that needs longer than this to
-/// catch up counts as wrong, and is not awaited.
+/// A few quick elections put a term ahead of a correct clock, and a restore then waits for the
+/// clock. A clock that would need longer than this to catch up counts as wrong, and is not awaited.
 const MAX_WAIT: Duration = Duration::from_secs(8);
 
 /// Waits for [`PAUSE`]. Each public call that has used [`next_term`] must do so before it returns.
@@ -53,8 +53,9 @@ pub(crate) async fn await_clock_above(term: Term) {
     }
 }
 
-/// As [`term_above`], but it first waits for a clock that is only just behind. A step would put the
-/// term days ahead of it, and so above that of the next restore (R61).
+/// As [`term_above`], but it first waits for a clock that is only just behind `known`. Without the
+/// wait, `TERM_STEP` would put the term days ahead of the clock, and so above the term of the next
+/// restore (R61).
 pub(super) fn next_term(known: Term) -> Term {
     system::sleep(time_to_pass(known, wall_clock()));
     term_above(known, wall_clock())
@@ -83,7 +84,9 @@ pub(crate) fn is_raised(term: Term) -> bool {
     term >= TERM_STEP
 }
 
-/// A number above `known`: `ticks`, the time `now` in the unit of that number, if that is possible.
+/// A number above `known`. `ticks` is the time `now` in the unit of that number: seconds for a
+/// term, and microseconds for an index. It is the result if the clock is trusted and ahead of
+/// `known`.
 fn above(known: u64, now: Duration, ticks: u64, step: u64) -> u64 {
     if PLAUSIBLE.contains(&now.as_secs()) && ticks > known {
         return ticks;

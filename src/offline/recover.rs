@@ -103,6 +103,7 @@ pub(super) fn plan(
     // With `force`, the user asserts that the Store holds the state that the snapshots lack.
     report.starts |= options.force && report.has_log;
     let (identity, cluster, membership) = usable(&report).map_err(|reason| refuse(dir, reason))?;
+    // Some if an interrupted recovery has written its batch, but not the identity.
     let found = unfinished(identity, Some(membership)).map_err(|reason| refuse(dir, reason))?;
 
     let members = membership.members.iter().map(|m| m.node_id);
@@ -123,6 +124,7 @@ pub(super) fn plan(
     let mut reports = vec![report];
     for other in &options.others {
         super::require_one_group(&**vfs, other)?;
+        // `others` may name this directory again, which then needs the same rebuilt identity.
         reports.push(inspect::inspect(vfs, other, lost.filter(|_| other == dir))?);
     }
     let survey = Survey::of(reports);
@@ -162,6 +164,7 @@ fn check_losses(survey: &Survey, force: bool) -> Result<(), String> {
         return Err(conflict.clone());
     }
     let best = survey.best.and_then(|best| survey.reports.get(best)).ok_or(REMOVED)?;
+    // The newest membership of all directories must still have this node.
     if let Some((_, raft_id)) = survey.reports.first().and_then(Report::place) {
         survey.membership.as_ref().and_then(|m| m.by_raft(raft_id)).ok_or(REMOVED)?;
     }
@@ -252,6 +255,8 @@ fn write_new_cluster(
     };
     wal.use_protocol(membership.protocol);
 
+    // The membership record also holds the sessions as of the start of the log, and what is known
+    // about the soundness of this replica. The new record takes both from the old one.
     let begin = log.compacted.index;
     let sessions = sessions::recorded(log.membership.clone().unwrap_or_default(), begin)
         .map_err(|reason| refuse(dir, reason))?;

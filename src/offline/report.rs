@@ -1,4 +1,7 @@
 //! A report on the contents of a data directory, as values and as text.
+//!
+//! `inspect.rs` fills a `Report`, and `survey.rs` and `recover.rs` decide from it. `unfinished`
+//! recognises an interrupted recovery, for them and for the start of a node.
 
 use std::fmt;
 use std::path::PathBuf;

@@ -67,15 +67,18 @@ impl Quorum {
 }
 
 impl Report {
-    /// The raft id of the directory, if it is intact and belongs to one of these members.
+    /// The raft id of the directory, if a node would start from it, and it is the directory that
+    /// this membership records for that id.
     fn member(&self, m: &Membership) -> Option<RaftId> {
         let known =
             m.by_raft(self.place()?.1).filter(|_| self.starts && self.membership.is_some())?;
         (known.incarnation == self.identity?.incarnation).then_some(known.raft_id)
     }
 
-    /// The sort key for choosing a directory: soundness, last term, last index, commit index and
-    /// membership index. Greater is better.
+    /// The sort key for choosing a directory. Greater is better, and the fields count in their
+    /// order. The first tuple decides what a recovery loses: whether the state is not known to
+    /// differ, the last term, and the last index. The commit index and the index of the membership
+    /// only break ties.
     fn rank(&self) -> ((bool, u64, u64), u64, u64) {
         let last = self.log.last;
         let commit = self.log.hard_state.commit;
@@ -100,7 +103,7 @@ impl Survey {
 
         let usable =
             survey.reports.iter().enumerate().filter(|(_, report)| report.member(&m).is_some());
-        // If several are equally advanced, this is the first of them.
+        // `max_by_key` returns the last of equal items, so `rev` makes it the first directory.
         survey.best = usable.rev().max_by_key(|(_, report)| report.rank()).map(|(i, _)| i);
         survey
     }

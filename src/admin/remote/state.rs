@@ -47,8 +47,8 @@ pub(crate) async fn execute(
     })
 }
 
-/// `limit` is for the whole resync. The deadline of `mailbox` limits only how long a member may be
-/// unreachable.
+/// Resyncs the node `id`, and returns the result as JSON. `limit` is for the whole resync. The
+/// deadline of `mailbox` limits only how long a member may be unreachable.
 async fn resync(
     mailbox: &Mailbox,
     id: NodeId,

@@ -1,5 +1,9 @@
 //! Moves a backup between `raftctl` and this node, one chunk per request, without a temporary file.
 //!
+//! Each *transfer* is a task with a random id, which `Transfers::begin` returns to raftctl. Every
+//! later request names that id, and `Transfers::exchange` passes it to the task. The long commands
+//! of the archive use `Transfers` in the same way.
+//!
 //! Invariants:
 //! - The number of uploads and downloads is limited. A further one cancels the oldest.
 //! - A transfer without a request for [`IDLE_TIMEOUT`] is cancelled, so that it holds no file.
@@ -111,8 +115,9 @@ pub(crate) async fn download(
     }
 }
 
-/// Passes a backup that `raftctl` uploads to `restore`, one chunk per request. Replies to each
-/// request with 0 until `restore` has returned its number, which is not 0.
+/// Passes a backup that `raftctl` uploads to `restore`, one chunk per request. The reply 0 asks for
+/// the next chunk. The last reply is the result of `restore`, such as the index of its entry, which
+/// is never 0.
 pub(crate) async fn upload<F: Future<Output = Result<u64>> + Send>(
     restore: impl FnOnce(Box<dyn Read + Send>) -> F,
     mut requests: mpsc::Receiver<Request>,

@@ -24,7 +24,7 @@ use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::driver::replica_handle::link::Link;
 use crate::types::{Index, Member, Membership, SnapshotMeta};
 
-/// Returns true once the caller no longer waits.
+/// A function that returns true once the caller of the restore no longer waits.
 type GivenUp<'a> = &'a (dyn Fn() -> bool + Sync);
 
 /// How many election timeouts the leader gets, beyond `Config::request_timeout`, to commit a
@@ -93,8 +93,9 @@ impl Restore {
             // A member that misses the cancellation removes its part of the file later.
             join_all(self.membership.members.iter().map(|m| self.ask(m, Step::Cancel(true)))).await;
 
-            // A backup file left by an earlier attempt may be what fills the disk, so delete it
-            // too.
+            // Members delete a complete file only when the membership ends. That is also needed
+            // after a lack of space, because the file of an earlier attempt may be what fills the
+            // disk.
             if has_sent_file || self.lacks_space.load(Ordering::Relaxed) {
                 self.drop_files().await;
             }
@@ -115,6 +116,7 @@ impl Restore {
     /// Every restore entry counts as a change of the membership, and a backup is valid only for the
     /// membership that it was sent to (R27).
     async fn end_membership(&self) -> Result<()> {
+        // The number 0 names no file. `Membership` means that this membership has ended already.
         match self.ask_leader(0, &|| false).await {
             Ok(_) | Err(Error::Membership(_)) => Ok(()),
             Err(error) => Err(error),
@@ -154,6 +156,7 @@ impl Restore {
             let mut retry = Retry::every(config.heartbeat);
             loop {
                 let Err(error) = self.ask(member, step.clone()).await else { return Ok(()) };
+                // For how long this kind of error is retried. Zero means not at all.
                 let limit = match error {
                     Error::Unreachable { .. } => timeout,
                     // A lost response has already used up one timeout, so allow a second for the
@@ -219,7 +222,8 @@ impl Restore {
         )
     }
 
-    /// Runs one step on one member, once. This node serves its own steps without the transport.
+    /// Runs one step on one member, once. Returns the index of the entry for `Step::Commit`, and
+    /// otherwise 0. This node serves its own steps without the transport.
     async fn ask(&self, member: &Member, step: Step) -> Result<Index> {
         let begins = matches!(step, Step::Begin(_));
         let to = member.raft_id;

@@ -1,4 +1,6 @@
-//! Reads and writes the files of a resync, away from the node's runtime.
+//! Reads and writes the snapshot files of a resync on blocking threads, so that the disk does not
+//! stall the node's runtime. The source reads its snapshot with `chunks`. The target writes the
+//! backup of its old state, and the downloaded snapshot, through `Partial`.
 //!
 //! Invariant: each write is short, and none begins after the node has begun to stop.
 

@@ -1,8 +1,10 @@
 //! Replaces the state of one replica by that of another member, while the cluster runs (R34).
 //!
-//! The member that is called only starts the resync and waits for it. The *target*, whose state is
-//! replaced, does the work ([`target`]). It downloads a snapshot from the *source* ([`source`]).
-//! [`Service`] answers the requests between them, and `node::integrity::resync` makes the decisions.
+//! The member that is called, the *coordinator*, only starts the resync and polls for its end. The
+//! *target*, whose state is replaced, does the work ([`target`]). It downloads a snapshot from the
+//! *source* ([`source`]). [`Service`] answers the requests between them, and
+//! `node::integrity::resync` makes the decisions. `ResyncRequest` in `proto/internal.proto`
+//! describes each step.
 
 mod files;
 mod source;
@@ -139,6 +141,7 @@ async fn coordinate(
         return target::run(mailbox.clone(), source).await;
     }
 
+    // 0 lets the target choose a source in the majority.
     let start = Step::Start(source.unwrap_or(0));
     let mut response = match wire::ask(mailbox, node, number, start).await {
         Err(Error::Unreachable { reason, .. }) => {
@@ -220,6 +223,8 @@ impl Service {
                 let step = |reply| Event::Resync(ResyncStep::Confirm { ticket: number, reply });
                 mailbox.ask(step).await.map(|()| Response::default())
             }
+            // The first `Open` starts the snapshot. The target repeats it until the response has
+            // the header.
             Step::Open(open) if offer().is_none() => self.open(mailbox, number, open).await,
             Step::Open(_) => Session::poll(offer(), None).await.unwrap_or_else(offer_gone),
             Step::Read(offset) => {

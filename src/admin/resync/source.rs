@@ -1,7 +1,11 @@
 //! The part of a resync that runs on the source: takes a snapshot, and serves it in chunks.
 //!
-//! The file stays open, so a newer snapshot may replace it meanwhile. The target has the log above
-//! the snapshot itself, so nothing is pinned here.
+//! The *target* is the member whose state is replaced. It polls this task: first without an offset,
+//! until it gets the header of the snapshot, and then with the offset of each chunk. An empty chunk
+//! ends the download.
+//!
+//! The file stays open, so a newer snapshot may replace it meanwhile. The target has its own log
+//! above the snapshot, so this node need not keep any entries for it.
 
 use bytes::Bytes;
 use futures::StreamExt;
@@ -63,7 +67,8 @@ async fn prepare(mailbox: &Mailbox, open: Open) -> Result<(SnapshotReader, Respo
     super::await_applied(mailbox, open.index).await?;
     let reader = mailbox.open_newest_snapshot(Purpose::Resync).await?;
 
-    // The target may not know of the latest comparison yet.
+    // Unless the operator has named this source, it must be in the majority. The target has checked
+    // that, but may not know of the latest comparison yet.
     let own = mailbox.watch().borrow().id;
     let difference = lock(&mailbox.replica.replicas).difference.clone();
     if let Some(difference) = difference.filter(|d| !open.is_named && !d.majority.contains(&own)) {
@@ -73,6 +78,7 @@ async fn prepare(mailbox: &Mailbox, open: Open) -> Result<(SnapshotReader, Respo
 
     let meta = reader.meta();
     let index = meta.position.index;
+    // The target also needs the sessions as of the snapshot, to drop the retries that follow it.
     let known = mailbox.ask(|reply| Event::Resync(ResyncStep::Sessions { index, reply })).await?;
     let data = sessions::record(&meta.membership, [(index, &known)]);
     let header = Response { header: Some(meta.to_pb()), data, ..Response::default() };

@@ -1,5 +1,16 @@
 //! The part of a resync that runs on the node whose state is replaced.
 //!
+//! That node is the *target*, and the member whose state it takes is the *source*. One attempt has
+//! these steps (R34):
+//! 1. The target gives up leadership, if it has it.
+//! 2. It copies its old state to a backup file.
+//! 3. It *pauses* its Store, which then gets no further job. A random *ticket* identifies that
+//!    pause and the download.
+//! 4. It lets the leader's log advance beyond the paused Store, and downloads a snapshot that
+//!    covers this index. So the applied index never goes back.
+//! 5. It checks the snapshot, and hands it to the node, which decides whether the Store restores
+//!    it.
+//!
 //! Invariants:
 //! - A source has answered before the node gives up leadership, and again before the pause.
 //! - The backup of the old state is durable before the Store is paused.
@@ -100,7 +111,8 @@ async fn replace(
 }
 
 impl Target {
-    /// Returns the index and the source of the snapshot, once its installation is irrevocable.
+    /// Repeats the attempt until one succeeds, or up to `MAX_ATTEMPTS` times. Returns the index and
+    /// the source of the snapshot, once its installation can no longer be cancelled.
     async fn retry(&mut self) -> Result<(Index, NodeId)> {
         let mut attempts = 0;
         loop {
@@ -138,13 +150,16 @@ impl Target {
 
     /// Makes this node a follower whose Store has applied everything that it has proposed.
     async fn step_down(&self, attempts: usize) -> Result<()> {
-        // A refusal should not move leadership. A leader without a known difference has no source
-        // yet: that will be its successor, which must be up to take over.
+        // Check first that a source answers, so that a resync which must fail does not move
+        // leadership. A leader without a known difference has no source yet. Its source will be its
+        // successor, which must be running to take over.
         if !self.sources()?.is_empty() {
             self.running_source(attempts).await?;
         }
 
-        // This node may lag so far that it first needs the snapshot of a leader that differs.
+        // Tell the named source and this node of the operator's choice. This node may lag so far
+        // that it first needs a snapshot from the leader, and a leader that differs sends one only
+        // if it is named (R49).
         if let Some(source) = self.named {
             let replica = &self.mailbox.replica;
             let target = self.id;
@@ -156,8 +171,9 @@ impl Target {
         files::require_space(&self.mailbox.replica, 0).await?;
         self.mailbox.resign().await?;
 
-        // A former leader must answer its proposers before its Store is paused. The new entry also
-        // makes the backup a new snapshot, not an old file of the same index.
+        // Let the leader's log advance, and apply it up to there. A former leader must answer its
+        // proposers before its Store is paused. The new entry also makes the backup a new snapshot,
+        // and not an old file of the same index.
         let commit = self.mailbox.status().await?.commit;
         await_applied(&self.mailbox, self.advance(commit).await?).await
     }
@@ -183,7 +199,9 @@ impl Target {
         let pause = |reply| Event::Resync(ResyncStep::Pause { ticket, outcome, reply });
         let paused = self.mailbox.ask(pause).await?;
 
-        // The transfer ends only with an error. After a download, the node reports the outcome.
+        // `transfer` ends only with an error. After a successful download it waits for ever, and
+        // the node reports through `decided` whether it installs the snapshot. The node can also
+        // end the pause earlier, which cancels the download.
         let mut index = 0;
         let transfer = async {
             let above = self.unless_cancelled(self.advance(paused)).await?;
@@ -260,7 +278,8 @@ impl Target {
     async fn copy_state(&self) -> Result<Partial> {
         let replica = &self.mailbox.replica;
         let reader = self.mailbox.open_newest_snapshot(Purpose::Resync).await?;
-        // The backup, the snapshot of the source, and the copy that a database restores it into.
+        // Three files of about this size are needed: the backup, the snapshot of the source, and
+        // the copy that a database restores it into.
         files::require_space(replica, reader.file_len().saturating_mul(3)).await?;
 
         let mut file = Partial::create(replica, reader.meta().clone()).await?;
@@ -307,6 +326,7 @@ impl Target {
         let index = meta.position.index;
         let size = meta.size;
         let sessions = Box::new(sessions::recorded(record, index).map_err(not_ready)?);
+        // The file, and the copy that a database restores it into.
         files::require_space(replica, size.saturating_mul(2)).await?;
 
         info!(replica.logger, "receiving the snapshot of a resync"; "from" => source,
@@ -348,6 +368,8 @@ impl Target {
             let read_failure = snapshot.failure().map(String::from);
             Ok((checked, read_failure))
         };
+        // An error of reading the file comes first, because it says nothing about the program, and
+        // another attempt may succeed.
         match on_thread("check", read).await?? {
             (_, Some(reason)) => Err(Error::NotReady { reason }),
             (Err(why), None) => Err(Error::Invalid(format!(

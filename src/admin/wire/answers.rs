@@ -1,4 +1,5 @@
-//! The answers of a node that are more than a number and no public type. They travel as JSON.
+//! The answers of a node to raftctl and the status page, as far as they are neither a plain number
+//! nor a public type of the crate. They travel as JSON.
 
 use std::collections::BTreeMap;
 
@@ -111,6 +112,7 @@ pub struct Absent {
     pub why: String,
 }
 
+/// Reads a reason as None if this release does not know it.
 #[cfg(feature = "cli")]
 fn if_known<'de, D: serde::Deserializer<'de>>(json: D) -> Result<Option<LeftOut>, D::Error> {
     use serde::{Deserialize, de::value::StringDeserializer};

@@ -71,6 +71,7 @@ pub(crate) fn for_group(logger: &Logger, group: String) -> Logger {
     Logger::root(Routine(logger.new(o!("group" => group))), o!())
 }
 
+/// Lowers the lines of the level info to debug.
 #[cfg(feature = "groups")]
 struct Routine(Logger);
 
@@ -92,6 +93,7 @@ pub(crate) fn for_engine(logger: &Logger) -> Logger {
     Logger::root(Quieter(logger.clone()), o!())
 }
 
+/// Drops the lines below the level warning.
 #[derive(Debug)]
 struct Quieter(Logger);
 

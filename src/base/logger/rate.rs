@@ -21,6 +21,8 @@ impl<const LINES: u64> Throttle<LINES> {
         let now = Instant::now();
         if self.start.is_none_or(|start| now.duration_since(start) >= PERIOD) {
             self.start = Some(now);
+            // A new period begins with this line. The lines of the old one beyond `LINES` were
+            // suppressed.
             return Some(std::mem::replace(&mut self.count, 1).saturating_sub(LINES));
         }
         self.count += 1;

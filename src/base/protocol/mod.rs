@@ -35,8 +35,8 @@ pub(crate) const LINK_PROBES: u32 = 4;
 pub(crate) const TURNS_AND_REPLAYS: u32 = 5;
 
 /// The first protocol version in which a member whose replies had changed in a replay can be a
-/// witness again, once its report is settled. A *witness* is a member whose state does not result
-/// from the replay that another member reports (R57).
+/// witness again, once its own report of that change has ended. A *witness* is a member whose state
+/// does not result from the replay that another member reports (R57).
 pub(crate) const SETTLED_REPLAYS: u32 = 6;
 
 /// The first protocol version in which typed commands are compared, and snapshots hold their digests.
@@ -88,8 +88,9 @@ pub(crate) const NIL_IN_SOME: u32 = 5;
 /// `Raft` has the tokens of a group (R61).
 pub(crate) const TOKEN_FLOOR: u32 = 5;
 
-/// Whether a single `Raft` in this term may have taken over the state of a group. Only a restore or a
-/// recovery reaches such a term. Tokens depend on this range, so it must never change.
+/// Whether a single `Raft` in this term may have taken over the state of a group. That holds for
+/// the terms from 2^20 to below 2^32, which only a restore or a recovery reaches (R61). Fencing
+/// tokens depend on this range, so it must never change.
 pub(crate) fn may_follow_a_group(term: u64) -> bool {
     (1 << 20..1 << 32).contains(&term)
 }
@@ -124,9 +125,9 @@ const RELEASES: [Release; NEWEST as usize] = [
     Release(0x0007_0000),
 ];
 
-/// A release number: one byte each for major and minor, then two for the patch. 0: unknown. Data in
-/// a new protocol version records the first release that reads it, so that an older release can
-/// name that one in its error.
+/// A release number: one byte each for major and minor, then two for the patch. So `0x0003_0001` is
+/// 0.3.1, and 0 means unknown. Data in a new protocol version records the first release that reads
+/// it, so that an older release can name that release in its error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Release(pub(crate) u32);
 
@@ -150,8 +151,8 @@ impl Release {
         known.copied().unwrap_or(Self(0))
     }
 
-    /// The release of a node that reports this one, and speaks versions up to `spoken`. Release
-    /// 0.4.0 reports 0.3.0, and only its protocol version tells them apart.
+    /// The real release of a node that reports `self`, and speaks protocol versions up to `spoken`.
+    /// Release 0.4.0 wrongly reports 0.3.0, and only its protocol version tells them apart.
     pub(crate) fn corrected(self, spoken: Option<u32>) -> Self {
         if self == Self::of(3) && spoken == Some(4) { Self::of(4) } else { self }
     }

@@ -9,13 +9,14 @@ thread_local! {
     static NEEDED: Cell<u32> = const { Cell::new(0) };
 }
 
-/// Notes that the bytes which are being decoded need this version.
+/// Records that the bytes which are being decoded on this thread need at least this version.
 #[cfg(feature = "typed")]
 pub(crate) fn note(version: u32) {
     NEEDED.set(NEEDED.get().max(version));
 }
 
-/// Runs `check`, and returns the version that it has noted, or 0 for any.
+/// Runs `check`, and returns the highest version that was passed to `note` meanwhile. 0 means that
+/// any version will do.
 #[inline]
 pub(crate) fn by<E>(check: impl FnOnce() -> Result<(), E>) -> Result<u32, E> {
     NEEDED.set(0);

@@ -2,6 +2,10 @@
 //!
 //! A task polls all that it waits for, whichever of them woke it. For a timer, a socket or a
 //! channel, that costs a hundred instructions or more, and a busy task pays it for every message.
+//!
+//! A `Gate` stands in front of one such future, and polls it with a waker of its own. The gate
+//! *closes* when the future is pending, and *opens* when that waker is woken. While it is closed, a
+//! poll returns `Pending` without touching the future.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -27,6 +31,7 @@ pub(crate) struct Gate {
     task: Waker,
 }
 
+/// The state behind the gate's waker: whether the gate is open, and the task to wake.
 #[derive(Debug)]
 struct Latch {
     is_open: AtomicBool,
@@ -72,6 +77,7 @@ impl Gate {
             self.set_task(context.waker());
         }
         let is_open = &self.shared.is_open;
+        // The load spares a closed gate the more expensive swap.
         is_open.load(Ordering::Acquire) && is_open.swap(false, Ordering::AcqRel)
     }
 

@@ -1,6 +1,10 @@
 //! A small executor that runs the event loop and its helper tasks as one future. Also starts
 //! threads.
 //!
+//! A `TaskSet` has one *main future*, such as the event loop, and any number of *tasks*. To tokio,
+//! the whole set is one task. In each *round*, the set takes over the newly spawned tasks, polls
+//! the woken ones, and then polls the main future if that was woken.
+//!
 //! In any runtime, the tasks run on one thread at a time, wake each other without a system call,
 //! and end together. Invariants:
 //! - The main future is polled after the woken tasks, as far as tokio's cooperative budget and
@@ -196,7 +200,9 @@ pub(crate) async fn give_way() {
 pub(crate) struct Spawner(Arc<State>);
 
 struct State {
+    /// The flags `POLLING`, `SPAWNED`, `OTHERS` and `MAIN`. 0 means that the set is idle.
     due: AtomicU8,
+    /// Wakes the tokio task that runs the set.
     runtime: AtomicWaker,
     /// Tasks that the set has not taken yet. None: the set has ended.
     spawned: Mutex<Option<Vec<Task>>>,
@@ -333,6 +339,7 @@ impl TaskSet {
                 }
             }
 
+            // Work is left, so yield to the runtime, and ask to be polled again.
             context.waker().wake_by_ref();
             Poll::Pending
         };

@@ -1,12 +1,16 @@
 //! Runs a runtime on one of two threads, so that a job which may block usually needs no other thread.
 //!
-//! The active thread leaves the runtime for a job, which saves two context switches. If the job
-//! lasts, the standby thread takes the runtime over.
+//! The server for clients uses this: a *job* is a query that may block. The *active* thread runs
+//! the tasks of the runtime. For a job it *parks* the runtime, and runs the job itself, which saves
+//! the two context switches of a blocking pool. If the job lasts, the *standby* thread takes the
+//! parked runtime, and the two threads have swapped roles.
 //!
 //! Invariants:
 //! - Only one thread at a time runs tasks.
-//! - A job stops the tasks for at most two [`CHECK`]s, and after a long one the next jobs do not.
-//! - Nor does it delay the jobs behind it for longer: they go to the blocking pool.
+//! - A job stops the tasks for at most two [`CHECK`]s. After a long job, the next ones go to the
+//!   blocking pool for a while, and do not stop the tasks at all.
+//! - A long job delays the jobs behind it for no longer than that: they go to the blocking pool
+//!   too.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -27,8 +31,9 @@ use crate::base::lock::lock;
 const CHECK: Duration = Duration::from_millis(2);
 /// A job of this duration delays the tasks no more than a request does.
 const SHORT: Duration = Duration::from_micros(100);
-/// After a longer one, jobs go to the blocking pool for this many times the excess that the
-/// credit does not cover.
+/// After a job that exceeds `SHORT` and the credit, jobs go to the blocking pool for this many
+/// times the excess. Without credit, a job of 1.1 ms exceeds `SHORT` by 1 ms, and causes a pause of
+/// 20 ms.
 const PAUSE_FACTOR: u32 = 20;
 /// The longest such pause.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
@@ -49,14 +54,15 @@ struct Relay {
 struct State {
     /// The runtime and its main future, while no thread runs them.
     parked: Option<(Runtime, BoxFuture<'static, ()>)>,
-    /// The jobs that wait for the active thread. The turns of the queries bound their number.
+    /// The jobs that wait for the active thread. The limit on concurrent queries bounds their
+    /// number.
     queue: VecDeque<Job>,
     /// Makes the active thread look at `queue`.
     waker: Option<Waker>,
     /// From when on a job is accepted. None while one is running.
     accepts_from: Option<Instant>,
-    /// What recent jobs have left of [`SHORT`], up to one [`CHECK`]. So a short job whose thread
-    /// was preempted causes no pause.
+    /// The time by which recent jobs have stayed below [`SHORT`], summed up to at most one
+    /// [`CHECK`]. A job may use it up, so a short job whose thread was preempted causes no pause.
     credit: Duration,
     /// Counts the jobs that have begun, so that the standby thread notices one that lasts.
     jobs: u64,
@@ -90,6 +96,8 @@ pub(crate) fn start(name: &'static str, main: BoxFuture<'static, ()>) -> io::Res
     let mut state = lock(&relay.state);
     state.has_ended = runtime.is_err();
     state.accepts_from = Some(Instant::now());
+    // A thread in `stand_by` has seen 0. The change keeps it from going to sleep, so it finds the
+    // parked runtime.
     state.jobs = 1;
     relay.changed.notify_all();
     // As a task, `main` is not polled again after each job.
@@ -174,7 +182,9 @@ impl Relay {
         }
     }
 
-    /// Returns once a job has lasted a whole check, or the runtime has ended.
+    /// Returns once a job has lasted a whole check, or the runtime has ended. That job shows as a
+    /// runtime that is still parked, with an unchanged count of jobs. If no job has begun during a
+    /// check, the thread sleeps until the next one.
     fn stand_by<'a>(&self, mut state: MutexGuard<'a, State>) -> MutexGuard<'a, State> {
         loop {
             let seen = state.jobs;

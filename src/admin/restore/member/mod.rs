@@ -1,5 +1,10 @@
 //! The part of a restore that runs on every member: serves the coordinator's steps (R27).
 //!
+//! The *coordinator* is the node on which the restore was called. It sends every member the steps
+//! `Begin`, `Piece` for each chunk, and `Finish`, or else `Cancel`. The member collects the file in
+//! `replica.staging`. After `Finish`, its Store checks the file, which is the *trial*. At last the
+//! coordinator sends `Commit` to the leader, which appends the entry that restores the file.
+//!
 //! Invariant: the leader appends no entry for a backup that has not passed its check.
 
 use std::sync::Arc;
@@ -84,6 +89,8 @@ pub(crate) async fn serve(replica: &Arc<ReplicaHandle>, request: pb::Restore) ->
         if held.phase() >= Phase::Stopping {
             return Err(Error::Membership("that node is shutting down".to_owned()));
         }
+        // `make_way` removes the partial file of an abandoned restore. It returns whether this
+        // backup needs a new file, so a repeated `Begin` does not check the space again.
         if let Step::Begin(header) = &step
             && state.make_way(backup, takeover(&held.config))?
         {
@@ -107,6 +114,7 @@ pub(crate) async fn serve(replica: &Arc<ReplicaHandle>, request: pb::Restore) ->
         });
     }
 
+    // Only `Finish` waits for the trial. Every other step is done.
     let Some(Finished { trial, .. }) = finished.filter(|_| finishes) else { return Ok(0) };
 
     // The trial is the Store's check of the backup. Wait for it for only half the request timeout,
@@ -135,6 +143,7 @@ fn check_space(replica: &ReplicaHandle, dir: &SnapshotDir, size: u64) -> Result<
 /// Appends the log entry that restores this backup, if this node is the leader.
 async fn commit(replica: &Arc<ReplicaHandle>, backup: BackupId) -> Result<Index> {
     let timeout = replica.config.request_timeout;
+    // An entry without a file only ends the membership, and needs no check.
     if backup.names_a_file() {
         let held = replica.clone();
         let finished = blocking(move || Ok(held.staging.lock().finished.clone())).await?;

@@ -70,7 +70,8 @@ pub(super) async fn ask(
             Err(error) => return Err(error),
         };
 
-        // A lost response has used up the deadline, and is retried once in any case.
+        // Waiting for a lost response may have used up the whole deadline. So the first loss is
+        // retried whatever the deadline says.
         let is_first_loss = !may_have_arrived;
         may_have_arrived = true;
         if !is_first_loss && !retry.wait().await {
@@ -80,6 +81,8 @@ pub(super) async fn ask(
 }
 
 /// Sends a step to a member once.
+///
+/// `number` identifies the resync or the download. It is 0 for a step that belongs to neither.
 pub(super) async fn send(
     replica: &ReplicaHandle,
     node: NodeId,
@@ -221,7 +224,8 @@ impl Polls {
         }
     }
 
-    /// Answers all further polls with this result.
+    /// Answers all further polls with this result, because a response may get lost. An `Error`
+    /// cannot be cloned, so the result is kept in its encoded form.
     pub(super) async fn finish(mut self, result: Result<Response>) {
         let answer = encode_result(result);
         while let Some((_, reply)) = self.next().await {
