@@ -1,4 +1,8 @@
 //! Reads the answers of a node. Most of their types are those of the library.
+//!
+//! A node answers in JSON, and may run an older or a newer release than raftctl. So the types here
+//! accept missing and unknown fields. They stand in for the public types of the library that cannot
+//! be deserialized, or that lack a field which raftctl needs.
 
 use raftline::admin_wire::{self as wire, Summary};
 use raftline::{Level, NodeId};
@@ -6,7 +10,10 @@ use serde::Deserialize;
 use serde::de::{DeserializeOwned, Deserializer, Error, IgnoredAny};
 use serde_json::{Map, Value};
 
+/// The status and the health that one node reports. `IgnoredAny` skips the samples for the charts
+/// of the status page.
 pub(crate) type View = wire::View<Health, IgnoredAny>;
+/// The views of a node, of its leader, and of the other members that have a problem.
 pub(crate) type Overview = wire::Overview<View, Summary>;
 
 /// An answer, and its JSON object for `--json`, which also has the fields of later releases.
@@ -24,7 +31,8 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for Reply<T> {
     }
 }
 
-/// The health of any release. The public `Problem` has no code.
+/// The health that a node of any release reports. The public `Health` is not used, because its
+/// problems lack the `code`.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Health {
@@ -40,6 +48,7 @@ pub(crate) struct Problem {
     pub(crate) node: NodeId,
     pub(crate) what: String,
     pub(crate) remedy: String,
+    /// The kind of the problem, such as `snapshot-withheld`. None from an older release.
     code: Option<String>,
 }
 
@@ -52,6 +61,7 @@ impl Problem {
         self.code.as_deref() == Some("restore-unfinished")
     }
 
+    /// Whether the problem sums up the unhealthy groups of a node, as `groups-degraded` does.
     pub(crate) fn is_of_groups(&self) -> bool {
         // Release 0.3.0 has the code only at the start of the text.
         let code = self.code.as_deref().or_else(|| self.what.strip_prefix('['));
@@ -59,12 +69,16 @@ impl Problem {
     }
 }
 
-/// The public `Plan` cannot be read, because the reasons of its steps are static strings.
+/// The moves of replicas between nodes, as `raftctl plan` shows them. The public `Plan` cannot be
+/// deserialized, because the reasons of its steps are static strings.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Plan {
+    /// The moves that are in progress.
     pub(crate) moving: Vec<Step>,
+    /// The moves that would come next.
     pub(crate) steps: Vec<Step>,
+    /// What the planner waits for, in words.
     pub(crate) waiting: Vec<String>,
 }
 

@@ -1,5 +1,8 @@
 //! The offline commands, for backups and for the data directories of stopped nodes.
 //! `examples/admin` compiles this file too, so it must import no other file of raftctl.
+//!
+//! The work is done by `raftline::offline`. This file defines the flags, and turns each result into
+//! an `Output`. The functions `of_report`, `of_group` and `of_backup` build the JSON for `--json`.
 
 use std::fmt::Display;
 use std::io::{self, IsTerminal};
@@ -81,6 +84,7 @@ pub(crate) enum Command {
     },
 }
 
+/// Parses a value of `--set`, such as `2=10.1.0.2:5001`.
 fn assignment(text: &str) -> Result<(NodeId, String), String> {
     let (id, addr) = text.split_once('=').ok_or("expected ID=HOST:PORT")?;
     let id = id.parse().map_err(|_| format!("{id:?} is not a node id"))?;
@@ -99,7 +103,8 @@ fn output(is_ok: bool, text: impl ToString, facts: Value) -> Result<Output> {
     Ok(Output { code: if is_ok { 0 } else { NEEDS_ATTENTION }, text: text.to_string(), facts })
 }
 
-/// The output of a command that has written to a data directory.
+/// The output of a command that has written to a data directory. If root ran the command in the
+/// directory of another user, the text says how to give the new files to that user.
 fn written(dir: &Path, text: impl Display, facts: Value) -> Result<Output> {
     let Some(owner) = locked_out_owner(dir) else { return output(true, text, facts) };
     // `chown -R` does not follow a symbolic link.
@@ -120,12 +125,14 @@ fn locked_out_owner(dir: &Path) -> Option<u32> {
     // Folders do not count, because `lost+found` always belongs to root.
     let owners: Vec<_> = entries.filter(|entry| entry.is_file()).map(|file| file.uid()).collect();
     let own = dir.metadata().ok()?.uid();
-    // The mount point of a volume may belong to root, although the node runs as another user.
+    // The mount point of a volume may belong to root (uid 0), although the node runs as another
+    // user. So the node's user is the first owner other than root, of the directory or else of a
+    // file.
     let user = [own].into_iter().chain(owners.iter().copied()).find(|owner| *owner != 0)?;
     owners.contains(&0).then_some(user)
 }
 
-/// New files inherit the permissions of their directory.
+/// Always None: on this system, new files inherit the permissions of their directory.
 #[cfg(not(unix))]
 fn locked_out_owner(_: &Path) -> Option<u32> {
     None
@@ -160,6 +167,8 @@ pub(crate) fn run(command: Command) -> Result<Output> {
             written(&dir, &done, json!({ "done": true, "cluster": done.cluster.to_string() }))
         }
         Command::Verify { backup, .. } => {
+            // raftctl passes only a single backup to this arm. `main.rs` handles the other forms of
+            // `verify`, which use the remaining flags.
             let backup = backup.unwrap_or_default();
             let backup = match is_standard(&backup) {
                 true => offline::inspect_backup_from(stdin()?)?,
@@ -180,8 +189,10 @@ pub(crate) fn run(command: Command) -> Result<Output> {
     }
 }
 
+/// The output of `inspect`. The exit code is 0 only if the directory is sound.
 pub(crate) fn inspected(report: Report) -> Result<Output> {
     let mut facts = of_report(&report);
+    // Only the log of a node with many groups has a count of replicas.
     if report.log.replicas.is_some() {
         facts["groups"] = report.groups.iter().map(of_group).collect();
     }

@@ -2,6 +2,10 @@
 //!
 //! Invariant: only a regular file is ever replaced, and only by a backup that is durable and
 //! verified.
+//!
+//! A backup travels in *chunks*, one for each request. The first request opens a download or an
+//! upload on the node, and returns its id. Each further request names that id, and an empty chunk
+//! marks the end. `running.rs` and the files in `groups` call this module.
 
 use std::fs::{self, File};
 use std::io::{self, IsTerminal, Read, Write};
@@ -33,6 +37,7 @@ pub(crate) enum Destination {
     /// A named pipe or a device, which is written in place.
     Stream {
         path: PathBuf,
+        /// True for a block device, whose contents the backup overwrites.
         holds_data: bool,
     },
     /// A regular file, after following symbolic links.
@@ -43,6 +48,7 @@ pub(crate) enum Destination {
 }
 
 impl Destination {
+    /// Finds out what kind of destination the path is. Creates and changes nothing.
     pub(crate) fn of(path: &Path) -> Result<Self, BoxError> {
         if takes_stdout(path) {
             return Self::stdout();
@@ -154,12 +160,16 @@ async fn replace(download: Download, path: &Path) -> Result<Backup, BoxError> {
 /// on another node.
 pub(crate) struct Download {
     node: Connection,
+    /// The request for the next chunk.
     next: Command,
+    /// The chunk that has arrived.
     first: Bytes,
 }
 
 impl Download {
+    /// Starts a backup of the node's own Raft, and fetches the first chunk.
     pub(crate) async fn begin(node: &Connection) -> Result<Self, BoxError> {
+        // False: a stale backup is not accepted, so the node needs a quorum.
         let id = node.act(Action::State(OnState::Backup(false))).await?;
         Self::by(node.to(node.id()), Command::Piece(id)).await
     }
@@ -195,7 +205,7 @@ impl Download {
     }
 }
 
-/// A blocking reader of the chunks of a download.
+/// A blocking reader of the chunks of a download. Its input ends when the sender is dropped.
 struct Chunks {
     received: mpsc::Receiver<Bytes>,
     chunk: Bytes,
@@ -239,6 +249,7 @@ pub(crate) async fn upload(
     command: impl Fn(Bytes) -> Command,
     backup: impl Read,
 ) -> Result<u64, BoxError> {
+    // `drop` discards the lines of progress.
     match send_body(node, &command, backup, drop).await? {
         0 => node.ask(&command(Bytes::new())).await,
         number => Ok(number),
@@ -253,12 +264,15 @@ pub(crate) async fn upload_one(
     backup: impl Read,
 ) -> Result<u64, BoxError> {
     let advice = how_to_check(node, group).await;
-    // A read of a pipe may block, so Ctrl-C keeps its default until all is sent.
+    // A read of a pipe may block this thread, and a handler of Ctrl-C could not run then. So Ctrl-C
+    // ends the process as usual until the body is sent. Nothing has been replaced by then.
     let number = send_body(node, &command, backup, progress()).await?;
     if number > 0 {
         return Ok(number);
     }
 
+    // The empty chunk makes the node carry out the restore. If the outcome is unknown, the error
+    // gets the advice on how to check it. The `?` returns any other error unchanged.
     let cause = match unless_interrupted(node.ask::<u64>(&command(Bytes::new()))).await {
         None => GOES_ON.to_owned(),
         Some(Ok(number)) => return Ok(number),
@@ -267,7 +281,8 @@ pub(crate) async fn upload_one(
     Err(Unknown(format!("{cause}. {advice}")).into())
 }
 
-/// Sends all but the empty last chunk. Returns 0, unless the node needs no more.
+/// Sends all chunks but the empty last one. Returns 0 if the node still waits for that chunk. If
+/// the node gives its final answer earlier, which is never 0, this stops and returns that answer.
 async fn send_body(
     node: &Connection,
     command: &impl Fn(Bytes) -> Command,

@@ -6,6 +6,14 @@
 //! - All requests go to the cluster of the first node that answers.
 //! - One reachable address is enough: that node relays the requests for those that raftctl cannot
 //!   reach, as through a tunnel.
+//!
+//! `Target` holds the flags that say which nodes to contact, and with which credentials.
+//! `Target::connect` chooses one of these nodes, the *connected node*, and returns a `Connection`.
+//! Every command for a running cluster sends its requests through such a connection.
+//!
+//! Some requests are for a particular other node, such as one that has a replica of a group.
+//! `Connection::to` returns a connection with that node as its *receiver*. raftctl contacts the
+//! receiver directly if it can. Otherwise it asks the connected node to *relay* each request.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -28,7 +36,7 @@ use super::answers::{Overview, Reply};
 const QUICK: Duration = Duration::from_secs(5);
 /// The default of `--timeout`, in seconds.
 const TIMEOUT: u32 = 30;
-/// The same for commands that read or copy the whole state.
+/// The default of `--timeout` for commands that read or copy the whole state, in seconds.
 pub(crate) const SLOW_TIMEOUT: u32 = 3600;
 /// The timeout of a chunk. It may wait until a node has written a snapshot, or until all members
 /// have restored one.
@@ -76,12 +84,14 @@ pub(crate) struct Unknown(pub(crate) String);
 #[error("{0}")]
 pub(crate) struct Usage(pub(crate) String);
 
-/// Another node of the cluster than the connected one.
+/// A node of the cluster other than the connected node.
 struct Peer {
     id: NodeId,
     addr: String,
+    /// The cluster id that the node must report, to prove that `addr` leads to it.
     cluster: String,
-    /// Whether its requests go through the connected node. A probe before the first request decides.
+    /// Whether requests for this node are relayed. `Connection::needs_relay` decides that once,
+    /// before the first request.
     is_relayed: OnceCell<bool>,
 }
 
@@ -90,18 +100,23 @@ struct Peer {
 pub(crate) struct Connection {
     transport: Arc<GrpcTransport>,
     addr: String,
+    /// The other nodes of a cluster with many groups. Empty for a single Raft, and in a connection
+    /// that was derived from another one.
     peers: BTreeMap<NodeId, Arc<Peer>>,
-    /// The node that gets the requests, unless it is the connected one.
+    /// The node that gets the requests. None: the connected node gets them.
     receiver: Option<Arc<Peer>>,
+    /// The value of `--timeout`, in seconds. None: each command has its default.
     pub(crate) timeout: Option<u32>,
-    /// What the node reported when it was chosen, and the same as JSON.
+    /// What the node reported when it was chosen. It is never refreshed. In a derived connection it
+    /// has only default values, so `id` returns 0 there.
     pub(crate) overview: Overview,
+    /// The overview as JSON, for `--json`.
     pub(crate) facts: Value,
 }
 
 impl Target {
-    /// Connects to the first available node that reaches its leader, or else to the best node that
-    /// answers.
+    /// Tries the addresses of `--at` in order, and connects to the first node whose fitness is
+    /// `Serves`. If there is none, it connects to the fittest node that has answered.
     pub(crate) async fn connect(&self) -> Result<Connection, BoxError> {
         let tls = self.tls()?;
         let hint = hint(tls.as_ref());
@@ -116,7 +131,8 @@ impl Target {
         let mut best: Option<Connection> = None;
         let mut failures = Vec::new();
         for addr in self.addresses(&transport)? {
-            // A slow resolver must not use up the time of the first request.
+            // `places` resolves the host name. That is done first, so that a slow resolver does not
+            // use up the timeout of the first request.
             transport.places(&addr).await;
             let mut node = Connection {
                 transport: transport.clone(),
@@ -140,8 +156,11 @@ impl Target {
         best.ok_or_else(|| format!("{}. {hint}", failures.join("; ")).into())
     }
 
-    /// Runs `work` on `first`. If it fails, and `repeat` allows it, reconnects and retries on an
-    /// untried node of the same cluster that has a leader.
+    /// Runs `work` on the connection `first`, and after a failure on another node.
+    ///
+    /// An unknown outcome ends the attempts unless `repeat` is `Always`. After any other failure,
+    /// this connects again, and continues if that yields a node of the same cluster that has a
+    /// leader and has not been tried. Otherwise it returns the error of the last attempt.
     pub(crate) async fn insist<T>(
         &self,
         first: &Connection,
@@ -166,6 +185,8 @@ impl Target {
                     && next.fitness() > Fitness::NoLeader
                     && node.may_move_to(next)
             };
+            // If no such node is found, the caller gets the error of `work`, and not that of
+            // `connect`.
             other = Some(self.connect().await.ok().filter(is_fit).ok_or(error)?);
         }
     }
@@ -235,17 +256,22 @@ pub(crate) enum Repeat {
     Always,
 }
 
-/// How well a node can serve requests, worst first.
+/// How well a node can serve requests. The variants are compared by their order, from worst to
+/// best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Fitness {
+    /// No leader has answered the node.
     NoLeader,
+    /// It has a leader, but its own health is `Level::Unavailable`.
     Unavailable,
     /// Its state differs from that of the majority.
     Differs,
+    /// None of the above applies.
     Serves,
 }
 
 impl Connection {
+    /// Asks the node for its overview, and takes the addresses of the other nodes from it.
     async fn fetch_overview(&mut self) -> Result<(), BoxError> {
         let reply: Reply<Overview> = self.ask(&Command::Overview).await?;
         self.overview = reply.answer;
@@ -292,20 +318,28 @@ impl Connection {
         self.overview.groups.iter().flat_map(|groups| &groups.nodes)
     }
 
-    /// A connection to this node or to another of [`Connection::nodes`], without an overview.
+    /// A connection whose requests go to the node `id`, and which has no overview.
+    ///
+    /// If `id` is not among `peers`, the requests go where those of `self` go. That is how the id
+    /// of the connected node is handled. It also happens for an unknown id, which causes no error
+    /// here.
     pub(crate) fn to(&self, id: NodeId) -> Self {
         self.with_receiver(self.peers.get(&id).or(self.receiver.as_ref()).cloned())
     }
 
-    /// A connection to the leader or, if this node leads, to a voter that follows it.
+    /// A connection to a voter other than the connected node, for a request that removes the
+    /// connected node. None if no leader is known, or there is no other voter.
     pub(crate) fn to_other_voter(&self) -> Option<Self> {
         let leader = &self.overview.leader.as_ref()?.status;
         let others = leader.members.iter().filter(|m| m.voter && m.id != self.id());
+        // The leader is preferred, then a voter that the leader reaches, then one that acknowledges
+        // entries. For the last two, `Some(true)` ranks above `Some(false)`, and None ranks lowest.
         let rank = |m: &&MemberStatus| (m.id == leader.id, m.reachable, m.acknowledges);
         let other = others.max_by_key(rank)?;
         Some(self.with_receiver(Some(self.peer(other.id, &other.addr))))
     }
 
+    /// Derives a connection through the same connected node, without its overview and its peers.
     fn with_receiver(&self, receiver: Option<Arc<Peer>>) -> Self {
         Self {
             transport: self.transport.clone(),
@@ -318,12 +352,16 @@ impl Connection {
         }
     }
 
+    /// Whether this node should replace `other`, the best node that `Target::connect` has found so
+    /// far. The higher fitness wins. At equal fitness, a node with a cluster wins over one without.
+    /// A node of another cluster than that of `other` never wins.
     fn is_better_than(&self, other: &Self) -> bool {
         let rank = |node: &Self| (node.fitness(), !node.cluster().is_empty());
         rank(self) > rank(other) && other.may_move_to(self)
     }
 
-    /// Whether a request for this node may go to the other, which must be in the same cluster.
+    /// Whether a request that was meant for this node may go to `other` instead. Both must be in
+    /// the same cluster, unless this node has no cluster yet.
     fn may_move_to(&self, other: &Self) -> bool {
         self.cluster().is_empty() || self.cluster() == other.cluster()
     }
@@ -342,7 +380,11 @@ impl Connection {
         self.ask(&Command::Groups(seconds, ask)).await
     }
 
-    /// Sends an action, with `--timeout` or its default.
+    /// Sends an action for the node's own Raft, which with many groups is the catalogue. The node
+    /// may take as long as `--timeout`, or its default.
+    ///
+    /// A comparison or a resync is refused here, without a request, if the overview shows that the
+    /// node cannot carry it out.
     pub(crate) async fn act<T: DeserializeOwned>(&self, action: Action) -> Result<T, BoxError> {
         let is_slow = matches!(action, Action::State(OnState::Compare | OnState::Resync(..)));
         let refuse = |why| Err(format!("{} {why}. Nothing was changed", self.addr).into());
@@ -357,6 +399,8 @@ impl Connection {
             return refuse("reaches no leader: see `raftctl status`");
         }
 
+        // With many groups, the comparison of the catalogue has a command of its own. An older
+        // raftctl would take the answer to the general command for that of all groups.
         if action == Action::State(OnState::Compare) && self.has_groups() {
             match self.on_groups(OnGroups::CompareCatalogue).await {
                 // Release 0.3.0 has only the general command.
@@ -376,13 +420,15 @@ impl Connection {
 
     /// Sends a command, and returns the bytes of its answer.
     pub(crate) async fn send(&self, command: &Command) -> Result<Bytes, BoxError> {
+        // How long raftctl waits. If the command gives the node a timeout, raftctl waits `QUICK`
+        // longer, so that the node's own answer or error arrives first.
         let limit = match *command {
             _ if command.moves_chunk() => CHUNK_TIMEOUT,
             Command::Within(seconds, _) => Duration::from_secs(seconds.into()) + QUICK,
             Command::MayStop(..) => {
                 Duration::from_secs(self.timeout.unwrap_or(TIMEOUT).into()) + QUICK
             }
-            // Some of these make several calls.
+            // For some commands about groups, the node makes several calls with this timeout.
             Command::Groups(seconds, _) => Duration::from_secs(seconds.into()) * 2 + QUICK,
             _ => QUICK,
         };
@@ -392,6 +438,8 @@ impl Connection {
             return self.call(&peer.addr, command, limit).await;
         }
 
+        // The connected node waits `limit` for the receiver, so raftctl again waits a little
+        // longer.
         let seconds = u32::try_from(limit.as_secs()).unwrap_or(u32::MAX);
         let relay = Command::Relay(peer.id, seconds, command.encode());
         match self.call(&self.addr, &relay, limit + QUICK).await {
@@ -408,6 +456,7 @@ impl Connection {
     /// Whether raftctl fails to reach `peer` at its address. An answer alone is not enough: outside
     /// of the cluster's network, that address may belong to another node.
     async fn needs_relay(&self, peer: &Peer) -> bool {
+        // A failed call gives an empty answer, which is no valid overview.
         let answer = self.call(&peer.addr, &Command::Overview, QUICK).await.unwrap_or_default();
         let status = serde_json::from_slice::<Overview>(&answer).map(|found| found.node.status);
         !status.is_ok_and(|status| status.id == peer.id && status.cluster_id == peer.cluster)
@@ -426,6 +475,9 @@ impl Connection {
             answer => answer?.kind,
         };
 
+        // A node wraps its answer like the reply to one proposal, and its error in a refusal with
+        // one of these two codes. Any other response comes from a release that does not know
+        // raftctl.
         match answer {
             Some(response::Kind::Proposed(mut answer)) => {
                 if let Some(outcome::Kind::Reply(reply)) =

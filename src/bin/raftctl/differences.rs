@@ -1,4 +1,9 @@
 //! Describes the differences between replicas, and how to repair them.
+//!
+//! The functions build the output of `compare`, and the parts of `status` and `backup` that are
+//! about differences. A comparison sorts the members into sets with equal states. If one set is a
+//! quorum, the remedy is a *resync* of each other member, which replaces its state by that of the
+//! quorum.
 
 use raftline::admin_wire::{Absent, Compared, quoted};
 use raftline::{Difference, Index, LeftOut, NodeId};
@@ -13,8 +18,9 @@ const PARTIAL: &str = "the order within some values of the state cannot be judge
     that order too, implement StateMachine::feed_digest \
     (docs/comparing.md#what-counts-as-a-difference)";
 
-/// Adds the verdict and the remedy to the node's answer to `compare`. `voters` are the new and the
-/// old ones, which differ during a joint change. `name` is the value for `--group`.
+/// Adds the verdict and the remedies to the node's answer to `compare`. `voters` holds the new
+/// voters and the old voters, which differ only during joint consensus. `name` is the value that
+/// the suggested commands pass to `--group`.
 pub(crate) fn compared(
     reply: Reply<Compared>,
     voters: &[Vec<NodeId>; 2],
@@ -24,8 +30,10 @@ pub(crate) fn compared(
     let Compared { index, groups, left_out, is_partial, majority } = reply.answer;
     let mut facts = reply.facts;
 
-    // A member that has copied its state from another one is no second opinion. Only the leader
-    // knows which members are such copies, so its `majority` takes precedence over a count.
+    // Find the set that is a quorum. A member that has copied its state from another member does
+    // not confirm that state independently. Only the leader knows which members are such copies, so
+    // its `majority` decides. If it has named none, a set needs most of the new voters and most of
+    // the old voters.
     let quorum = groups.iter().find(|group| match &majority {
         Some(majority) => group.iter().any(|id| majority.contains(id)),
         None => {
@@ -88,7 +96,8 @@ pub(crate) fn result(code: u8) -> &'static str {
     }
 }
 
-/// How to repair the members that differ from a quorum. None: no quorum agrees.
+/// The advice for repairing `minority`, the members that differ from a quorum. `minority` is None
+/// if no quorum agrees.
 fn remedy(minority: Option<&[NodeId]>, name: Option<&str>) -> String {
     let flag = name.map(|name| format!(" --group {}", quoted(&plain(name)))).unwrap_or_default();
     let Some(minority) = minority else {
@@ -130,7 +139,9 @@ fn include(Absent { id, reason, .. }: &Absent) -> String {
     format!("node {id}: {advice}")
 }
 
-/// The result of a backup, which needs attention if this many of its states are disputed.
+/// The output of a backup. `disputed` counts the states in it whose replicas differ while no quorum
+/// agrees: 0 or 1, or more for a backup of all groups. Any such state adds a warning, and changes
+/// the exit code.
 pub(crate) fn of_backup(mut text: String, mut facts: Value, disputed: usize) -> Output {
     if disputed > 0 {
         facts["disputed"] = disputed.into();
@@ -140,7 +151,8 @@ pub(crate) fn of_backup(mut text: String, mut facts: Value, disputed: usize) -> 
     Output { code: if disputed > 0 { NEEDS_ATTENTION } else { 0 }, text, facts }
 }
 
-/// The line of `status` about the last comparison.
+/// The line of `status` about the last comparison. `compared_at` is its log index, or 0 if there
+/// was none.
 pub(crate) fn last(compared_at: Index, is_partial: bool) -> String {
     match (compared_at, is_partial) {
         (0, _) => {

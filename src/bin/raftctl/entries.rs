@@ -19,6 +19,8 @@ pub(crate) struct Args {
     to: Option<Index>,
 }
 
+/// Prints each entry as it is read, and returns the exit code. Fails if `--from` or `--to` was
+/// given, and the log has no entry in that range.
 pub(crate) fn run(
     args: Args,
     group: Option<&str>,
@@ -57,7 +59,7 @@ pub(crate) fn run(
         };
     }
     match printed.and_then(|()| out.flush()) {
-        // A reader such as `head` has seen enough.
+        // A broken pipe is no failure: a reader such as `head` has closed it on purpose.
         Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(error.into()),
         Ok(()) | Err(_) => Ok(0),
     }

@@ -1,4 +1,8 @@
 //! Formats the facts about many groups as text.
+//!
+//! These are the tables of `raftctl groups`, `status --group` and `plan`, and the table of nodes at
+//! the end of `status`. A row is a JSON array, and `text::table` prints a null in it as a dash. The
+//! *catalogue* is the Raft group that lists all other groups.
 
 use std::collections::BTreeMap;
 
@@ -35,6 +39,7 @@ pub(crate) fn summary(Summary { nodes, groups, unhealthy, moving, .. }: &Summary
     format!("\n\n{nodes}\n{groups} groups, {unhealthy} unhealthy, {moving} moving.{advice}")
 }
 
+/// The cell with the nodes of a group's replicas, such as `1,2(differs),3(joining) pinned`.
 fn replicas(group: &GroupStatus) -> String {
     let replica = |r: &ReplicaStatus| match r.state {
         ReplicaState::Voter if r.differs => format!("{}(differs)", r.node),
@@ -90,6 +95,7 @@ pub(crate) fn group(group: &GroupStatus) -> String {
         let role = if group.leader == Some(r.node) { json!("leader") } else { json!(r.state) };
         let role = if r.differs { json!(format!("{}, DIFFERS", text(role))) } else { role };
         let preferred = (group.preferred == r.node).then_some("yes");
+        // A replica that does not run reports 0 as its last index. Its indices are shown as dashes.
         let index = |index| (r.last_index > 0).then_some(index);
         json!([r.node, role, preferred, index(r.applied), index(r.last_index)])
     };

@@ -2,6 +2,9 @@
 //!
 //! A node does the work, as a *task*. raftctl begins the task, and then polls it for progress and
 //! for the result. Only [`verify_at`] reads an archive without a node.
+//!
+//! The *archive* holds continuous backups, from which a past state can be rebuilt. A *point* is a
+//! time or a log index in it. One archive can hold the histories of several clusters.
 
 use std::path::Path;
 use std::time::Duration;
@@ -33,7 +36,8 @@ pub(crate) struct Source {
 }
 
 impl Source {
-    /// What follows a point in a sentence.
+    /// The words that name the chosen history in the question for confirmation. Empty for the
+    /// cluster's own history.
     fn describe(&self) -> String {
         let other = " in the history of the OTHER cluster in the archive (see `raftctl history`)";
         match &self.cluster {
@@ -56,7 +60,7 @@ pub(crate) struct Args {
     source: Source,
 }
 
-/// What a command is about.
+/// The history and the group that a task works on, and the flags that relax its checks.
 #[derive(Clone)]
 pub(crate) struct Scope<'a> {
     pub(crate) source: Source,
@@ -65,6 +69,7 @@ pub(crate) struct Scope<'a> {
     pub(crate) accept_changed_replies: bool,
 }
 
+/// Carries out `history`.
 pub(crate) async fn show(
     args: Args,
     target: &Target,
@@ -77,7 +82,8 @@ pub(crate) async fn show(
     let scope = Scope { source: args.source, group, force: false, accept_changed_replies: false };
     let node = target.connect().await?;
 
-    // Release 0.4 refuses an outline, and has only the ranges.
+    // Without --around, ask for an outline, which has the restorable ranges and the gaps. Release
+    // 0.4 refuses that task, and is then asked for the ranges alone.
     let Output { code, text, facts } = if args.around.is_none()
         && let Ok(id) = begin(&node, scope.clone(), ArchiveTask::Outline).await
     {
@@ -97,6 +103,8 @@ pub(crate) async fn show(
     Ok(Output { code, text, facts })
 }
 
+/// Carries out `restore` with `--to`, `--resume` or `--undo`, as `task` says. If raftctl does not
+/// see the end of a task that may have begun, the error is `Unknown`.
 pub(crate) async fn restore(
     target: &Target,
     scope: Scope<'_>,
@@ -107,6 +115,7 @@ pub(crate) async fn restore(
     let all = if node.has_groups() { "ALL groups" } else { "the state" };
     let what = scope.group.map_or(all.to_owned(), plain);
     let cluster = plain(node.cluster());
+    // Do not ask the operator to confirm a resume or an undo that has nothing to do.
     if !yes && !matches!(task, ArchiveTask::Restore(_)) {
         check_unfinished(&node).await?;
     }
@@ -146,12 +155,16 @@ pub(crate) async fn restore(
         Some(Err(error)) if id != 0 && is_lost_contact(&error) => {
             return Err(unknown(&format!("raftctl has lost contact: {error}"), &advice));
         }
-        // A node that answers has reported the outcome itself.
+        // `Trouble` serves only as a ping. If the node still answers, the error is taken to be its
+        // own report of the outcome.
         Some(Err(error)) if node.send(&Command::Trouble).await.is_ok() => return Err(error),
         Some(Err(error)) => return Err(unknown(&error.to_string(), &advice)),
-        // A task starts with its first poll.
+        // Ctrl-C came before raftctl had the id. A task starts only with its first poll, so nothing
+        // has happened.
         None if id == 0 => return Err(CANCELLED.into()),
         None => {
+            // Ctrl-C came later. `Leave` cancels the task, and answers true if it is too late for
+            // that.
             return Err(match node.ask(&Command::Archive(OnArchive::Leave(id))).await {
                 Ok(true) => Unknown(format!("{GOES_ON}. {advice}")).into(),
                 Ok(false) => CANCELLED.into(),
@@ -160,6 +173,7 @@ pub(crate) async fn restore(
         }
     };
 
+    // `left_out` lists the groups that the restore has skipped.
     let code = if output.facts["left_out"] == json!([]) { 0 } else { NEEDS_ATTENTION };
     Ok(Output { code, ..output })
 }
@@ -193,6 +207,7 @@ pub(crate) async fn verify(
     let point = point.map_err(|error| Usage(format!("--rehearse: {error}")))?;
     let task = point.map_or(ArchiveTask::Verify, |to| ArchiveTask::Rehearse(to.to_string()));
     let output = run(&target.connect().await?, scope, task).await?;
+    // The exit code is 1 unless the list of problems is empty.
     Ok(Output { code: (output.facts["problems"] != json!([])).into(), ..output })
 }
 
@@ -206,7 +221,9 @@ pub(crate) fn is_archive(place: &Path) -> bool {
 
 /// Verifies an archive without a node.
 pub(crate) async fn verify_at(place: &Path) -> Result<Output, BoxError> {
+    // The second argument is how much history to keep, which does not matter to a verification.
     let all = Archive::new(place.to_string_lossy(), Duration::MAX)?.verify(progress()).await?;
+    // The exit code is 1 if the history of any cluster has a problem.
     let code = all.iter().any(|cluster| !cluster.problems.is_empty()).into();
     let text = Vec::from_iter(all.iter().map(ToString::to_string)).join("\n");
     Ok(Output { code, text, facts: json!({ "clusters": all }) })
@@ -227,6 +244,7 @@ async fn begin(node: &Connection, scope: Scope<'_>, task: ArchiveTask) -> Result
     }
 
     let source = cluster.unwrap_or_else(|| if foreign { "other" } else { "own" }.to_owned());
+    // An empty name stands for no `--group`.
     let group = group.unwrap_or_default().into();
     let begin = OnArchive::Begin(source, force, accept_changed_replies, task, group);
     match node.ask(&Command::Archive(begin)).await {

@@ -1,4 +1,7 @@
 //! Lists the groups of a cluster, runs work on each of them, and chooses the replica to ask.
+//!
+//! The commands for a cluster with many groups use these functions. A *holder* is a replica that
+//! runs, and so can answer a request about the state of its group.
 
 use futures::{StreamExt, stream};
 use raftline::admin_wire::{GroupStatus, OnGroups, Page, ReplicaState, ReplicaStatus, Selection};
@@ -17,10 +20,13 @@ pub(crate) const CONCURRENT: usize = 16;
 /// that of the connected node if it votes and the group has a leader, then the leader, then the
 /// most advanced one.
 pub(crate) fn holders<'a>(node: &Connection, group: &'a GroupStatus) -> Vec<&'a ReplicaStatus> {
+    // A replica that does not run reports 0 as its last index.
     let mut all: Vec<_> = group.replicas.iter().filter(|r| r.last_index > 0).collect();
     all.sort_by_key(|r| {
         let is_near = r.node == node.id() && r.state == ReplicaState::Voter;
         let leads = Some(r.node) == group.leader;
+        // The fields are compared from left to right, and true sorts after false. So the best
+        // replica comes last, until the list is reversed.
         (!r.differs, is_near && group.leader.is_some(), leads, r.applied, r.last_index)
     });
     all.into_iter().rev().collect()
@@ -32,7 +38,9 @@ pub(crate) fn holder(node: &Connection, group: &GroupStatus) -> Result<NodeId, B
     Ok(holders(node, group).first().ok_or(none)?.node)
 }
 
-/// At most `limit` groups of a selection, the same as JSON, and how many more it has.
+/// Fetches at most `limit` groups of a selection, page by page, beginning after the group named
+/// `after`. An empty `after` begins with the first group. Returns the groups, the same groups as
+/// JSON, and the number of further groups in the selection.
 pub(crate) async fn pages(
     node: &Connection,
     which: Selection,
@@ -73,7 +81,8 @@ pub(crate) async fn each<'a, T>(
     let is_deleted = async |id| node.on_groups(OnGroups::IsDeleted(id)).await.unwrap_or(false);
     let one = async |group: &'a GroupStatus| {
         let mut result = work(group).await;
-        // Since it was listed, the group may have moved, elected a leader, or been deleted.
+        // Since it was listed, the group may have moved, elected a leader, or been deleted. So
+        // after a failure, fetch its status again, and repeat the work once.
         if result.is_err() {
             match node.on_groups::<GroupStatus>(OnGroups::Group(group.name.as_str().into())).await {
                 Ok(now) if now.is_deleting => return None,

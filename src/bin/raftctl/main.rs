@@ -219,6 +219,9 @@ async fn run(cli: Cli, out: &mut impl Write) -> Result<u8, BoxError> {
             let node = target.connect().await?;
             report(groups::run(command, &node, group).await, json, out)
         }
+        // The order of the `AtRest` arms matters. `verify` checks the archive of the running
+        // cluster if it has no path, and else an archive, the directory of a backup of all groups,
+        // or one backup file, depending on what the path is.
         Command::AtRest(at_rest::Command::Inspect { dir }) => {
             let found = match group {
                 Some(group) => offline::inspect_group(dir, group),
@@ -285,6 +288,7 @@ async fn restore(
         return report(groups::restore::abandon(target, yes).await, json, out);
     }
 
+    // Without a backup, the source is the archive. clap has then required --to, --resume or --undo.
     let Some(backup) = args.backup else {
         let task = match args.to {
             Some(to) => ArchiveTask::Restore(to.to_string()),

@@ -1,4 +1,7 @@
 //! Shows the progress of a long command, and notices when the operator interrupts it.
+//!
+//! Restores and the commands about the archive use it. The texts here tell the operator what has
+//! become of a restore whose end raftctl has not seen.
 
 use std::future::pending;
 use std::io::{self, Write};
@@ -20,7 +23,8 @@ pub(crate) const GOES_ON: &str = "interrupted, but THE RESTORE GOES ON in the cl
 pub(crate) const FOLLOW: &str = "`raftctl status` shows how far it is, and how to undo it, until all \
     groups are done";
 
-/// How to learn whether the restore of one state, which is about to begin, has taken effect.
+/// The advice on how to find out whether the restore of one state has taken effect. Call it before
+/// the restore begins: it quotes the index of the previous restore, or 0, for comparison.
 pub(crate) async fn how_to_check(node: &Connection, group: Option<&str>) -> String {
     let mut last = restored_at(&node.overview);
     let mut option = String::new();
@@ -59,6 +63,7 @@ pub(crate) fn progress() -> impl Fn(String) + Sync {
 /// process.
 pub(crate) async fn unless_interrupted<T>(work: impl Future<Output = T>) -> Option<T> {
     let interrupted = async {
+        // If the handler cannot be installed, the work must not count as interrupted.
         if tokio::signal::ctrl_c().await.is_err() {
             pending::<()>().await;
         }

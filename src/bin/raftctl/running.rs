@@ -18,7 +18,7 @@ use super::output::{done, failure, report, unconfirmed};
 use super::text::plain;
 use super::{differences, groups, state, tables};
 
-/// Returns the exit code.
+/// Connects to a node, carries out the command, and prints its output. Returns the exit code.
 pub(crate) async fn run(
     command: Command,
     target: &Target,
@@ -56,6 +56,7 @@ pub(crate) async fn run(
             let download = begun.map_err(|e| format!("no backup was written: {e}"))?;
             let backup = destination.write(download).await?;
 
+            // The state is disputed if the replicas differ, and no quorum of them agrees.
             let known = node.overview.node.replicas.as_ref().and_then(|r| r.difference.as_ref());
             let is_disputed = known.is_some_and(|difference| difference.majority.is_empty());
             differences::of_backup(backup.to_string(), of_backup(&backup), is_disputed.into())
@@ -74,13 +75,15 @@ pub(crate) async fn run(
     Ok(print(output)?)
 }
 
+/// Sends a change of the members or of the leader. It is tried on another node only if it certainly
+/// had no effect.
 async fn change_members(
     target: &Target,
     node: &Connection,
     action: Action,
 ) -> Result<Value, BoxError> {
     let act = async |node: &Connection| node.act::<Value>(action.clone()).await;
-    // A node that removes itself stops before it can answer.
+    // A node that removes itself stops before it can answer, so ask another voter first.
     if matches!(action, Action::Remove(id) | Action::Replace(id, _) if id == node.id())
         && let Some(other) = node.to_other_voter()
     {
@@ -100,6 +103,7 @@ fn status(Connection { overview, facts, .. }: &Connection) -> Output {
 
 /// Refuses to remove a non-member. The cluster would accept that, and hide a mistyped id.
 fn check_member(command: &Command, node: &Connection) -> Result<(), BoxError> {
+    // The leader's `weights` has a key for every member. Without a leader, nothing is refused here.
     if let Command::Change(Change::Remove { id, .. }) = command
         && node.overview.leader.iter().any(|leader| !leader.weights.contains_key(&id.to_string()))
     {
@@ -139,7 +143,7 @@ fn loss(
         Command::Change(
             Change::Remove { id, yes: false, .. } | Change::Replace { old: id, yes: false, .. },
         ) => Some(format!("remove node {id} from cluster {cluster} permanently")),
-        // The backup of all groups is a new directory.
+        // The backup of all groups overwrites nothing: it refuses a directory that is not empty.
         Command::Backup { file, .. } if node.has_groups() && file.is_dir() => None,
         Command::Restore { replace, yes, .. } if node.has_groups() => {
             let which = group.map_or("its groups".into(), plain);
@@ -167,7 +171,8 @@ fn loss(
     })
 }
 
-/// Asks for the status every second, and prints it whenever its digest has changed.
+/// Asks for the status every second, and prints it whenever one of the fields in `tables::digest`
+/// has changed. All failures to connect have the digest null, so an outage is printed once.
 async fn watch(
     target: &Target,
     mut print: impl FnMut(Output) -> io::Result<u8>,

@@ -2,6 +2,9 @@
 //!
 //! Invariant: with many groups and without `--group`, the exit code is 0 only if the command has
 //! succeeded for the catalogue and for every group.
+//!
+//! These are `compare`, `resync`, `snapshot` and `reset-time`. `run` selects the Raft groups,
+//! `execute` carries the command out for one of them, and `everywhere` sums up the results of all.
 
 use raftline::admin_wire::{Action, GroupStatus, NOT_UNDERSTOOD, OnGroups, OnState};
 use raftline::admin_wire::{ReplicaState, Selection};
@@ -129,7 +132,9 @@ async fn send<T: DeserializeOwned>(
     }
 
     let mut answer = send_to(listing::holder(node, group)?, command.clone(), node, group).await;
-    // A resync involves the same replicas, whichever is asked.
+    // After a failure that had no effect, try the other replicas that have not diverged. The first
+    // error is reported, unless a later outcome is unknown. A resync is not tried again, because it
+    // involves the same replicas whichever node is asked.
     let tries_others = !matches!(command, OnState::Resync(..));
     for other in listing::holders(node, group).iter().skip(1).filter(|r| tries_others && !r.differs)
     {
@@ -160,7 +165,8 @@ async fn send_to<T: DeserializeOwned>(
     }
 }
 
-/// The new and the old voters.
+/// The new and the old voters, which differ only during joint consensus. The status of a group does
+/// not tell them apart, so both lists then hold all replicas that are not joining.
 fn voters(node: &Connection, group: Option<&GroupStatus>) -> [Vec<NodeId>; 2] {
     let members = tables::view(&node.overview).status.members.iter();
     [VotingRole::Incoming, VotingRole::Outgoing].map(|side| {
@@ -175,8 +181,9 @@ fn voters(node: &Connection, group: Option<&GroupStatus>) -> [Vec<NodeId>; 2] {
     })
 }
 
-/// Executes a command for every group, and sums up the results with that for the catalogue. The
-/// JSON has the fields of the latter, as in release 0.3.0.
+/// Executes a command for every group, and sums up the results together with `catalogue`, the
+/// result for the catalogue. The JSON keeps the fields of that result at its top level, as in
+/// release 0.3.0.
 async fn everywhere(
     command: Command,
     node: &Connection,
@@ -184,6 +191,8 @@ async fn everywhere(
 ) -> Result<Output, BoxError> {
     let mut catalogue = catalogue.unwrap_or_else(failure);
     let mut facts = catalogue.facts.clone();
+    // Unless the node's catalogue is current, the list below may lack groups, so the command must
+    // not report success.
     if let Err(e) = node.on_groups::<Value>(OnGroups::CatchUp).await
         && catalogue.code == 0
     {
@@ -201,7 +210,8 @@ async fn everywhere(
     let mut problems = all;
     problems.retain(|(_, output)| output.code != 0);
     problems.sort_by_key(|(name, _)| *name);
-    // The first of these codes that occurs becomes the exit code.
+    // The exit code is the first of these that any group has: a difference, a failure (1), or an
+    // unknown outcome.
     let occurs = |code: &u8| problems.iter().any(|(_, output)| output.code == *code);
     let code = [NEEDS_ATTENTION, 1, UNKNOWN].into_iter().find(occurs).unwrap_or(0);
     let succeeded = covered - problems.len();
@@ -220,7 +230,8 @@ async fn everywhere(
     }
 
     for (name, output) in &mut problems {
-        // Only a difference is shown in full. Of the others, the result and the last remedy.
+        // Only a difference is shown in full. Any other output is cut to its first and its last
+        // line, which are the result and the last remedy.
         let mut lines = output.text.lines();
         let brief = Vec::from_iter(lines.next().into_iter().chain(lines.next_back())).join(" ");
         let shown = if output.code == NEEDS_ATTENTION { &output.text } else { &brief };

@@ -1,4 +1,7 @@
 //! Formats the overview of a node as text, for `status`, `members` and `watch`.
+//!
+//! A *view* is the status and the health that one node reports. The *overview* of the connected
+//! node holds its own view, that of its leader, and those of the other members that have a problem.
 
 use raftline::{Level, MemberStatus, Status};
 use serde_json::{Value, json};
@@ -24,7 +27,8 @@ pub(crate) fn is_healthy(overview: &Overview) -> bool {
     views(overview).all(|view| view.health.level == Level::Healthy)
 }
 
-/// The fields that `watch` compares. It omits counters that change all the time.
+/// The fields that `watch` compares to notice a change. It omits counters that change all the time.
+/// This is no hash, and is unrelated to the digest of a Store.
 pub(crate) fn digest(overview: &Overview) -> Value {
     let of = |view @ View { status, health, replicas, .. }: &View| {
         let member = |m: &MemberStatus| {
@@ -37,20 +41,25 @@ pub(crate) fn digest(overview: &Overview) -> Value {
     views(overview).map(of).collect()
 }
 
+/// The log index at which a backup has last replaced the state; 0 if none is known.
 pub(crate) fn restored_at(overview: &Overview) -> u64 {
     view(overview).replicas.as_ref().map_or(0, |replicas| replicas.restored_at)
 }
 
+/// The text of `raftctl status`: the health that each view reports, and then the members.
 pub(crate) fn status(overview: &Overview) -> String {
     let Status { cluster_id, term, commit, program_version: program, .. } = &view(overview).status;
     let cluster = text(cluster_id);
     let mut lines =
         vec![format!("cluster {cluster}, term {term}, commit {commit}, program version {program}")];
 
-    // Each replica reports the problem of its group, so only one node's report is shown for a level.
+    // Every node with a replica of an unhealthy group reports that group. To avoid repetition,
+    // `levels` holds the health levels at which such a report was shown. A further node at one of
+    // these levels that has no other problem is only named, in `others`.
     let mut levels: Vec<Level> = Vec::new();
     let mut others = Vec::new();
-    // All members report a difference between replicas, and in the same words.
+    // Each problem is shown once. For example, all members report a difference between replicas in
+    // the same words.
     let mut shown = std::collections::BTreeSet::new();
     for View { status, health: Health { level, summary, problems, .. }, .. } in views(overview) {
         if levels.contains(level) && problems.iter().all(Problem::is_of_groups) {
@@ -95,10 +104,12 @@ pub(crate) fn status(overview: &Overview) -> String {
     format!("{}\n\n{}", lines.join("\n"), members(overview))
 }
 
-/// The known difference, or else the last comparison. None for a release that does not compare.
+/// The lines about the known difference, or else about the last comparison. None for a release that
+/// does not compare, and for a difference while the leader withholds a snapshot.
 fn comparison(overview: &Overview) -> Option<String> {
     if let Some(known) = views(overview).find_map(|v| v.replicas.as_ref()?.difference.as_ref()) {
-        // The usual resync has no source then, and the problems have the remedy.
+        // While the leader withholds a snapshot, the resync that these lines advise has no source.
+        // The problems that are printed above them have the right remedy.
         let is_starved = view(overview).health.problems.iter().any(Problem::is_withheld_snapshot);
         return (!is_starved).then(|| format!("\n{}", differences::known(known)));
     }
@@ -130,6 +141,7 @@ pub(crate) fn member_facts(overview: &Overview, facts: &Value) -> Value {
     view.status.members.iter().enumerate().map(with_source).collect()
 }
 
+/// The table of the members and, with many groups, that of the nodes.
 pub(crate) fn members(overview: &Overview) -> String {
     let view = view(overview);
     let id = view.status.id;

@@ -36,6 +36,8 @@ pub(crate) fn table(head: &[&str], rows: impl Iterator<Item = Value>) -> String 
     let rows: Vec<Vec<String>> = [json!(head)].into_iter().chain(rows).map(cells).collect();
 
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
+    // A column is as wide as its longest cell, up to 300 characters, plus a gap of two. A longer
+    // cell is not cut.
     let widths: Vec<_> = (0..head.len()).map(|at| width(at).unwrap_or(0).min(300) + 2).collect();
 
     let line = |row: &Vec<String>| {

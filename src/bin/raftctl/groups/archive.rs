@@ -4,6 +4,16 @@
 //! The first line of the index has the number of groups, and each further line, a *row*, describes
 //! one group in JSON. The index is written last, so a directory without it is incomplete. No name
 //! of a group is ever part of a path.
+//!
+//! Despite its name, this file has nothing to do with the continuous archive, whose commands are in
+//! `history.rs`. `groups::instead` calls it for `backup`, and `restore.rs` reads the index through
+//! it.
+//!
+//! A row has `group`, and then either `error` or these fields:
+//! - `file`, `index`, `size`: the name of the backup file, its log index, and its size.
+//! - `confirmed`: the group had a leader, so the backup holds every acknowledged write.
+//! - `disputed`: the backup may hold the state of a replica that has diverged.
+//! - `unapplied`: by how many entries the longest log of the group exceeds the backup.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -56,7 +66,9 @@ const UNAPPLIED: &str = "The logs of these replicas end with entries that are no
     and may be acknowledged writes. If the lost nodes will never run again, repeat the backup with \
     --whole-logs.";
 
-/// How many entries a replica has beyond a backup that may not be whole.
+/// By how many entries the longest log of a group without a leader exceeds its backup. Those
+/// entries may be acknowledged writes. It is 0 if the group had a leader, or if the whole log was
+/// applied for the backup.
 fn unapplied(group: &GroupStatus, backup: &Backup, source: Source) -> u64 {
     let is_whole = group.leader.is_some() || source == Source::WholeLog;
     if is_whole {
@@ -66,12 +78,16 @@ fn unapplied(group: &GroupStatus, backup: &Backup, source: Source) -> u64 {
     last.unwrap_or(0).saturating_sub(backup.position.index)
 }
 
-/// Whether no replica that runs is known to have the state of a majority.
+/// Whether the backup may hold a wrong state: no quorum of the replicas agrees, or every replica
+/// that runs differs from the quorum. A replica runs if its `last_index` is above 0.
 fn is_doubtful(group: &GroupStatus) -> bool {
     group.is_disputed || group.replicas.iter().filter(|r| r.last_index > 0).all(|r| r.differs)
 }
 
-/// If the group has a leader, a quorum confirms that the backup holds every acknowledged write.
+/// Downloads the backup of one group from its best replica, and writes it to `destination`.
+///
+/// If the group has a leader, a quorum confirms that the backup holds every acknowledged write. So
+/// any replica that has not diverged can then stand in for the best one.
 async fn back_up(
     node: &Connection,
     group: &GroupStatus,
@@ -91,6 +107,7 @@ async fn back_up(
         (Some(_), _) => (holder(node, group)?, holders(node, group)),
     };
 
+    // Try the other replicas until a download begins. If none does, report the first error.
     let mut begun = begin_download(node.to(best), group).await;
     for other in others.iter().filter(|replica| replica.node != best && !replica.differs) {
         if let Err(first) = begun {
@@ -100,9 +117,12 @@ async fn back_up(
     destination.write(begun?).await
 }
 
+/// Asks the node for a backup of its replica, and waits for the first chunk. For a group without a
+/// leader, it accepts a stale backup, which needs no quorum.
 async fn begin_download(node: Connection, group: &GroupStatus) -> Result<Download, BoxError> {
     let id = node.on_groups(OnGroups::Backup(group.id, group.leader.is_none())).await?;
     let limit = Duration::from_secs(node.timeout.unwrap_or(SLOW_TIMEOUT).into());
+    // The node ignores the timeout of a request for a chunk, so the 1 is a placeholder.
     let next = Command::Groups(1, OnGroups::Piece(id));
     let begun = tokio::time::timeout(limit, Download::by(node, next)).await;
     begun.map_err(|_| "its Store has taken no snapshot within --timeout")?
@@ -131,6 +151,8 @@ pub(super) async fn back_up_one(
     Ok(Output { code: code.max(output.code), ..output })
 }
 
+/// Backs up every group into `dir`, and then writes the index. A group that fails gets a row with
+/// its error, and does not stop the others.
 pub(super) async fn back_up_all(
     node: &Connection,
     dir: &Path,
@@ -183,7 +205,8 @@ pub(super) async fn back_up_all(
     Ok(output)
 }
 
-/// Says which groups of a backup may lack writes. Returns whether `--whole-logs` would add some.
+/// Adds to `output` which groups of a backup may lack writes. Returns whether a backup with
+/// `--whole-logs` would hold more entries.
 pub(super) fn add_doubts(rows: &[Value], output: &mut Output) -> bool {
     let unconfirmed = rows.iter().filter(|row| row["confirmed"] == false).count();
     output.facts["unconfirmed"] = unconfirmed.into();
@@ -203,9 +226,12 @@ pub(super) fn add_doubts(rows: &[Value], output: &mut Output) -> bool {
     !short.is_empty()
 }
 
-/// Without a quorum, the catalogue of the node may lack the newest groups, so the logs are asked too.
+/// Lists the groups to back up. Normally the node first brings its catalogue up to date. With
+/// `survivors` there may be no quorum for that, and the catalogue may lack the newest groups. So
+/// the groups that only the logs of the nodes know are added.
 async fn all_groups(node: &Connection, survivors: bool) -> Result<Vec<GroupStatus>, BoxError> {
-    // Before the list, so that a group which the catalogue gets in between is in one of the two.
+    // Ask the logs before the catalogue. A group that the catalogue learns of between the two
+    // requests is then in at least one of the answers.
     let newer = match survivors {
         true => node.on_groups(OnGroups::Newer).await,
         false => node.on_groups::<Value>(OnGroups::CatchUp).await.map(|_| Vec::new()),
@@ -215,11 +241,14 @@ async fn all_groups(node: &Connection, survivors: bool) -> Result<Vec<GroupStatu
 
     groups.extend(listed(node, Selection::All).await?);
     groups.sort_by_key(|group: &GroupStatus| group.id);
-    // Of two groups with one name, the later one is the newer.
+    // If a group was deleted and created again, its name may occur twice. The map keeps the last
+    // group with each name, which has the higher id and is the newer one.
     let by_name: BTreeMap<_, _> = groups.into_iter().map(|g| (g.name.clone(), g)).collect();
     Ok(by_name.into_values().collect())
 }
 
+/// Writes the index under a temporary name and renames it, so that it is complete or absent. The
+/// parent of `dir` is synced too, because `dir` may be new.
 fn write_index(dir: &Path, rows: &[Value]) -> std::io::Result<()> {
     let partial = dir.join(format!("{INDEX}.partial"));
     let mut file = system::create_private(&partial)?;
@@ -251,6 +280,8 @@ pub(super) fn report(rows: &[Value], verb: &str) -> Output {
 
 /// Verifies the index of a backup of all groups, and every file that it names.
 pub(crate) fn verify_all(dir: &Path) -> Result<Output, BoxError> {
+    // The folder of one cluster in an archive has a folder `ledgers`, and is easily given by
+    // mistake.
     if !dir.join(INDEX).exists() && dir.join("ledgers").is_dir() {
         let folder = std::path::absolute(dir)?;
         let parent = plain(&folder.parent().unwrap_or(dir).display().to_string());

@@ -2,6 +2,10 @@
 //!
 //! The *catalogue* is the Raft group that lists all other groups and their replicas. The *planner*
 //! runs on its leader, and decides which replicas move.
+//!
+//! `main.rs` calls `run` for the commands that are defined here. For the ordinary commands,
+//! `running.rs` calls `check` and then `instead`. To *drain* a node is to move all replicas off it.
+//! A *pinned* group was placed by hand, and the planner does not balance it.
 
 pub(crate) mod archive;
 mod placement;
@@ -110,6 +114,8 @@ fn usage<T>(text: &str) -> Result<T, BoxError> {
     Err(Usage(text.to_owned()).into())
 }
 
+/// Carries out a command. `group` is the value of `--group`. Only `retry` and `may-stop` also work
+/// on a single Raft.
 pub(crate) async fn run(
     command: Command,
     node: &Connection,
@@ -188,6 +194,7 @@ const RESYNC_ONE: &str = "each group has its own quorum and its own differences:
 
 /// Whether the catalogue has no leader, and elects none within a few seconds, or within `--timeout`.
 async fn lacks_quorum(node: &Connection) -> bool {
+    // The default wait for an election, in seconds. `CatchUp` succeeds only if there is a leader.
     const ELECTION: u32 = 10;
     let catch_up = wire::Command::Groups(node.timeout.unwrap_or(ELECTION), OnGroups::CatchUp);
     node.overview.leader.is_none() && node.send(&catch_up).await.is_err()
@@ -283,7 +290,8 @@ pub(crate) async fn instead(
     }))
 }
 
-/// The name of this group, or else those of the unhealthy groups for which `wanted` holds.
+/// The names of the groups to act on: `group` if it is given, and otherwise the unhealthy groups
+/// for which `wanted` is true.
 async fn chosen(
     node: &Connection,
     group: Option<&str>,
@@ -296,13 +304,16 @@ async fn chosen(
     Ok(unhealthy.into_iter().filter(wanted).map(|group| group.name).collect())
 }
 
+/// Restarts the failed replicas of one group, or of all. `skip` lists the log entries whose failing
+/// commands are to be skipped.
 async fn retry(node: &Connection, group: Option<&str>, skip: &[Index]) -> Result<Output, BoxError> {
     if group.is_none() && !skip.is_empty() {
         return usage("an index belongs to one group: name it with --group KIND/NAME");
     }
 
     let has = |group: &GroupStatus, state| group.replicas.iter().any(|r| r.state == state);
-    // A group that is unhealthy although all its replicas run may have failed to migrate.
+    // Besides the groups with a failed replica, retry the unhealthy groups without a silent
+    // replica: their problem may be a failed migration.
     let has_failed =
         |g: &GroupStatus| has(g, ReplicaState::Failed) || !has(g, ReplicaState::Silent);
     let mut restarted = 0;
@@ -320,7 +331,9 @@ async fn retry(node: &Connection, group: Option<&str>, skip: &[Index]) -> Result
     Ok(Output { code: 0, text, facts: json!({ "restarted": restarted }) })
 }
 
-/// What speaks against recovering a group from the replica on this node.
+/// A warning to append to the line about a group, if a recovery from the replica on the node
+/// `survivor` may keep a wrong state, or loses the longer log of a diverged replica. Otherwise
+/// empty.
 fn doubt_about(group: &GroupStatus, survivor: NodeId) -> String {
     let Some(own) = group.replicas.iter().find(|r| r.node == survivor) else {
         return String::new();
@@ -344,8 +357,10 @@ async fn recover(node: &Connection, group: Option<&str>, yes: bool) -> Result<Ou
     let mut refused = Vec::new();
     for name in chosen(node, group, |group| group.leader.is_none()).await? {
         let command = if yes { OnGroups::Recover } else { OnGroups::Survivor };
+        // `doubt_about` needs the replicas as they were before the recovery.
         let before = node.on_groups::<GroupStatus>(OnGroups::Group(name.as_str().into())).await;
         match node.on_groups::<Option<NodeId>>(command(name.as_str().into())).await {
+            // The node has named no survivor, so there is nothing to recover in this group.
             Ok(None) => {}
             Ok(Some(survivor)) => {
                 let doubt = doubt_about(&before?, survivor);

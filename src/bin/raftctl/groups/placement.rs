@@ -1,4 +1,8 @@
 //! The commands that show and change where the replicas are.
+//!
+//! `groups::run` calls them. The *planner* runs on the leader of the catalogue, the group that
+//! lists all other groups, and decides which replicas move. To *drain* a node is to move all
+//! replicas off it.
 
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
@@ -16,8 +20,9 @@ use super::super::output::{done, unconfirmed};
 use super::super::text::plain;
 use super::change;
 
-/// Asks the planner's node. Another one may not know which nodes have recently been full or failed.
-/// Returns the plan, and a caveat to print if another node had to answer.
+/// Fetches the plan from the leader of the catalogue, because another node may not know which nodes
+/// have recently been full or have failed. If the leader does not answer, it asks the connected
+/// node. Returns the plan, and a caveat to print in that case; otherwise the caveat is empty.
 async fn ask_planner(node: &Connection) -> Result<(Reply<Plan>, &'static str), BoxError> {
     if let Some(leader) = &node.overview.leader
         && let Ok(plan) = node.to(leader.status.id).on_groups(OnGroups::Plan).await
@@ -33,15 +38,19 @@ pub(super) async fn plan(node: &Connection) -> Result<Output, BoxError> {
     Ok(Output { code: 0, text: group_tables::plan(&plan) + doubt, facts })
 }
 
+/// Asks whether writes would continue without the node `id`. With `restart`, the node will come
+/// back with its data.
 pub(super) async fn may_stop(
     node: &Connection,
     id: NodeId,
     restart: bool,
 ) -> Result<Output, BoxError> {
-    // Release 0.4 knows only the first form.
+    // Release 0.4 knows only `OnGroups::MayStop`, so that command is used wherever it is enough.
     let objection: Option<String> = if node.has_groups() && !restart {
         node.on_groups(OnGroups::MayStop(id)).await?
     } else {
+        // False: the receiver need not lead, and may pass the question on. An empty answer means
+        // yes.
         let reason = node.send(&Command::MayStop(id, restart, false)).await?;
         (!reason.is_empty()).then(|| String::from_utf8_lossy(&reason).into_owned())
     };
@@ -60,7 +69,8 @@ pub(super) async fn set_replicas(
     count: u32,
     yes: bool,
 ) -> Result<Output, BoxError> {
-    // Scripts from before `--yes` must keep working.
+    // Ask only on a terminal. Elsewhere `unconfirmed` would refuse, and break the scripts that were
+    // written before this command had `--yes`.
     if !yes && io::stdin().is_terminal() {
         let prefix = format!("{kind}/");
         let (groups, ..) = pages(node, Selection::All, &prefix, usize::MAX).await?;
@@ -86,6 +96,8 @@ pub(super) async fn move_replica(
     yes: bool,
 ) -> Result<Output, BoxError> {
     let status: GroupStatus = node.on_groups(OnGroups::Group(group.into())).await?;
+    // A move deletes the replica on `from`. If the replicas differ, that may be the only correct
+    // one.
     let may_be_right = |r: &ReplicaStatus| r.node == from && (r.differs || status.is_disputed);
     let loss = format!(
         "delete the state of node {from}, which differs from others and may be the right one \
@@ -100,7 +112,9 @@ pub(super) async fn move_replica(
     change(node, OnGroups::Move(from, to, group.into()), text).await
 }
 
-/// Waits until the node has no replicas. It gives up early if the planner can do nothing for it.
+/// Starts the drain of a node, and waits until it has no replicas. The wait ends early at the
+/// timeout, or if the planner has no move at all in progress or planned. The drain then continues
+/// in the cluster.
 pub(super) async fn drain(node: &Connection, id: NodeId) -> Result<Output, BoxError> {
     const POLL: Duration = Duration::from_millis(250);
     /// After this long without progress, raftctl asks whether the planner still has steps to take.

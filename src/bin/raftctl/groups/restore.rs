@@ -2,6 +2,20 @@
 //!
 //! Invariant (R60): the nodes have received and checked every file before the first group changes.
 //! After that they need raftctl no more.
+//!
+//! One group is restored by a single upload. The restore of all groups has these steps:
+//!
+//! 1. raftctl gets an id for the restore from the cluster.
+//! 2. It *stages* the file of each group: it uploads the file to one of the nodes, which checks and
+//!    keeps it. Meanwhile raftctl asks the nodes to *hold* their files, which would otherwise
+//!    expire.
+//! 3. Each of these nodes confirms that it still has all its files.
+//! 4. raftctl *begins* the restore: the catalogue records it, and the nodes restore their files.
+//! 5. raftctl polls that record, only to show the progress and the result.
+//!
+//! Until step 4, Ctrl-C cancels the restore. A cluster with a release before 0.5 cannot record a
+//! restore, so there each upload restores its group at once. A *row* is the line about one group in
+//! the index of the backup, which `archive.rs` describes.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -31,23 +45,29 @@ use super::usage;
 
 const UNCHANGED: &str = "A group that this backup has created before is LEFT AS IT IS, with all later \
     writes. To set it back, add --replace.";
-/// The time between two questions for the progress.
+/// The time between two polls of the progress.
 const POLL: Duration = Duration::from_millis(100);
 /// raftctl gives up watching after this long without an answer.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// The time between two requests that keep the uploaded files on the nodes.
 const HOLD: Duration = Duration::from_secs(10);
-/// A node that takes longer to delete them does so later by itself.
+/// How long raftctl waits for the nodes to discard the uploaded files. A node that misses the
+/// request deletes them later by itself.
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The flags of `restore BACKUP`.
 #[derive(Clone, Copy)]
 pub(super) struct Mode {
-    /// Without it, a group that this backup has created is left, and any other is refused.
+    /// Whether existing groups are overwritten. If false, a group that this backup has created
+    /// earlier is left unchanged, and any other existing group is refused.
     pub(super) replace: bool,
+    /// Accept the backup of another cluster, or of another group.
     pub(super) foreign: bool,
+    /// If all replicas of a group have failed, delete them once a Store has restored the backup.
     pub(super) drop_failed: bool,
+    /// Continue an unfinished restore, and skip the groups that it has done.
     pub(super) resume: bool,
+    /// Restore the other groups, even if some fail their checks.
     pub(super) force: bool,
 }
 
@@ -55,11 +75,14 @@ async fn ask<T: DeserializeOwned>(node: &Connection, command: OnRestore) -> Resu
     node.on_groups(OnGroups::Restoring(command)).await
 }
 
+/// Returns a function that wraps a chunk in a request for this upload. The node ignores the timeout
+/// of such a request, so the 1 is a placeholder.
 fn chunks_of(upload: u64) -> impl Fn(bytes::Bytes) -> Command {
     move |chunk| Command::Groups(1, OnGroups::Upload(upload, chunk))
 }
 
-/// The id of a group, if it exists.
+/// The id of a group, once the node's catalogue is current. None if the group does not exist, and
+/// also if the request for it fails.
 async fn id_of(node: &Connection, group: &str) -> Result<Option<u64>, BoxError> {
     node.on_groups::<Value>(OnGroups::CatchUp).await?;
     Ok(node.on_groups::<GroupStatus>(OnGroups::Group(group.into())).await.ok().map(|g| g.id))
@@ -97,6 +120,7 @@ pub(super) async fn restore_one(
     Ok(Output { code: 0, text, facts })
 }
 
+/// Carries out `restore --abandon`: ends the unfinished restore, and leaves the groups as they are.
 pub(crate) async fn abandon(target: &Target, yes: bool) -> Result<Output, BoxError> {
     let node = target.connect().await?;
     let loss = "give the unfinished restore up, and leave only some groups restored";
@@ -107,7 +131,8 @@ pub(crate) async fn abandon(target: &Target, yes: bool) -> Result<Output, BoxErr
     Ok(done("The restore is given up. The groups stay as they are."))
 }
 
-/// The nodes that can take a replica, and that raftctl reaches; at least the connected one.
+/// The nodes to upload the files to: those that can take a replica, and that answer raftctl. If
+/// there is none, the connected node.
 async fn receivers(node: &Connection) -> Vec<NodeId> {
     let fit = node.nodes().filter(|n| n.is_heard && !n.is_draining && !n.is_full);
     let probe = async |id: NodeId| {
@@ -143,14 +168,18 @@ pub(super) async fn restore_all(
 /// The restore of all groups of a backup.
 struct Restore<'a> {
     node: &'a Connection,
-    /// The node that reads a backup gets a replica, so these take turns.
+    /// The nodes that receive the files. A new group gets a replica on the node that has read its
+    /// backup, so the files are dealt out to these nodes in turn.
     nodes: Vec<NodeId>,
     dir: &'a Path,
+    /// The rows of the index.
     rows: Vec<Value>,
     mode: Mode,
-    /// None if a member runs a release before 0.5, so that each upload restores its group.
+    /// The id of this restore. None if a member runs a release before 0.5, so that each upload
+    /// restores its group.
     id: Option<u64>,
-    /// One for each upload that has ended.
+    /// A JSON object for each upload that has ended. It has `group`, and then `error`, or
+    /// `skipped`, or both `existed` and `node`, the receiver of the file.
     results: RefCell<Vec<Value>>,
     /// Set before the request that begins the restore is sent, because its answer may be lost.
     has_begun: Cell<bool>,
@@ -162,6 +191,7 @@ impl Restore<'_> {
         if self.mode.resume {
             return usage("a cluster records restores only once all its nodes run release 0.5");
         }
+        // `open` verifies the file. So no state is replaced if any file is damaged.
         if self.mode.replace && !self.mode.force {
             for file in self.rows.iter().filter_map(|row| file_of(self.dir, row).ok()) {
                 backups::open(&file).map_err(|error| format!("{error}. Nothing was changed"))?;
@@ -213,11 +243,14 @@ impl Restore<'_> {
         drop(timeout(limit, join_all(self.nodes.iter().map(send))).await);
     }
 
+    /// Steps 2 to 5 of the module doc.
     async fn run(&self, id: u64) -> Result<Output, BoxError> {
-        // A checksum of the index recognises the backup also at another path.
+        // `source` identifies this backup in the record of the restore. It is a checksum of the
+        // index, so that the backup is also recognised at another path.
         let add = |sum: u64, byte: u8| sum.wrapping_mul(257).wrapping_add(byte.into());
         let checksum = json!(self.rows).to_string().bytes().fold(0, add);
-        // A resume without --replace would take the groups that are left for done.
+        // The flag is part of `source`, so a resume must repeat it. Without --replace, a resume
+        // would leave the remaining groups unchanged because they exist, and count them as done.
         let source = format!("{checksum:x}-{}", self.mode.replace);
         let follows = self.predecessor(&source).await?;
 
@@ -234,7 +267,8 @@ impl Restore<'_> {
         if counts.is_empty() && !self.mode.resume {
             return Ok(self.summary());
         }
-        // A record without groups would count as finished, and could no longer be undone.
+        // This is a resume, and no remaining group has passed its checks. It must not begin: a
+        // record without groups would count as finished, and the restore could no longer be undone.
         if counts.is_empty() && self.has_failures() {
             let mut output = report(&self.results.borrow(), "ready");
             output.text += "\nNo remaining group can be restored, so nothing was changed. To leave \
@@ -260,7 +294,9 @@ impl Restore<'_> {
         Ok(self.summary())
     }
 
-    /// The id of the unfinished restore that this one repeats or resumes, or 0.
+    /// The id of the unfinished restore that this one repeats or resumes, or 0 if every restore has
+    /// finished. Fails if the unfinished one is still running or has another `source`, and if there
+    /// is nothing to resume.
     async fn predecessor(&self, source: &str) -> Result<u64, BoxError> {
         let last: LastRestore = ask(self.node, OnRestore::Last).await?;
         match last.left {
@@ -276,7 +312,7 @@ impl Restore<'_> {
         }
     }
 
-    /// What the command that resumes this restore must repeat.
+    /// The path and the flags that a later `restore --resume` must repeat, as text for a shell.
     fn arguments(&self) -> Result<String, BoxError> {
         let Mode { replace, foreign, drop_failed, force, .. } = self.mode;
         let flags = [
@@ -290,6 +326,7 @@ impl Restore<'_> {
         Ok(arguments)
     }
 
+    /// Uploads the file of each row, several at a time, and adds each outcome to `results`.
     async fn upload_all(&self) {
         let progress = progress();
         let upload = async |(row, node): (&Value, &NodeId)| {
@@ -305,6 +342,8 @@ impl Restore<'_> {
         turns.map(upload).buffer_unordered(CONCURRENT).collect().await
     }
 
+    /// Uploads the file of one group, and returns its entry for `results`. The receiver stages the
+    /// file if the restore has an id, and otherwise restores it at once.
     async fn upload(&self, row: &Value, receiver: NodeId) -> Result<Value, BoxError> {
         let node = &self.node.to(receiver);
         let group = row["group"].as_str().unwrap_or_default();
@@ -323,7 +362,8 @@ impl Restore<'_> {
         Ok(json!({ "existed": existed, "node": receiver }))
     }
 
-    /// Whether a group that has a backup has failed its checks.
+    /// Whether a group that has a backup file has failed its upload or its checks. A row without a
+    /// file, whose backup had failed, always gives an error too, so those errors are not counted.
     fn has_failures(&self) -> bool {
         let results = self.results.borrow();
         let failed = results.iter().filter(|result| !result["error"].is_null()).count();
@@ -374,6 +414,7 @@ impl Restore<'_> {
         }
     }
 
+    /// The final output, from `results`.
     fn summary(&self) -> Output {
         let results = self.results.borrow();
         let count = |fact: &str| results.iter().filter(|result| result[fact] == true).count();
