@@ -1,4 +1,7 @@
 //! The settings of the checks that run in the background.
+//!
+//! There are two checks. A *comparison* hashes the whole state on each replica, to find replicas
+//! that have diverged. A *scrub* reads this node's files again, to find damage on the disk.
 
 use std::time::Duration;
 
@@ -116,6 +119,7 @@ impl Checks {
     }
 }
 
+/// Raises a configured rate to `MIN_RATE`. 0 means no limit, and stays.
 fn effective(rate: u64) -> u64 {
     if rate == 0 { 0 } else { rate.max(MIN_RATE) }
 }

@@ -321,6 +321,10 @@ impl Config {
 
     /// `max_size_per_msg`, within the limits of the transport.
     fn append_size(&self) -> u64 {
+        // A message needs room for the batch of entries, for one more entry of the largest size,
+        // and for the envelope (see `needed_message_size`). If `max_size_per_msg` sets no limit,
+        // the batch gets what `grpc_message_size` leaves. For example, 50 MiB with entries of up to
+        // 8 MiB leave 42 MiB less 64 KiB. A `grpc_message_size` of 0 sets no limit either.
         let beside_entries = self.max_entry_size.saturating_add(ENVELOPE);
         match (self.max_size_per_msg, self.grpc_message_size) {
             (size @ ..=MAX_APPEND, _) => size,
@@ -329,6 +333,8 @@ impl Config {
         }
     }
 
+    /// The smallest `grpc_message_size` that holds a full batch of entries, one more entry of the
+    /// largest size, and the other fields of a message.
     fn needed_message_size(&self) -> u64 {
         self.append_size().saturating_add(self.max_entry_size).saturating_add(ENVELOPE)
     }

@@ -3,6 +3,9 @@
 //! Invariants:
 //! - only [`Secret::expose`] returns a secret as text, and no error quotes its input (R67);
 //! - a text is refused unless everything outside its comments is an intact secret.
+//!
+//! As text, a secret is one word: a prefix, for a client its name and an underscore, the bytes of
+//! its keys in hexadecimal, and eight hexadecimal digits with the CRC-32 of all that comes before.
 
 use std::fmt;
 use std::fs::File;
@@ -50,6 +53,7 @@ pub struct Secret(pub(crate) Vec<Credential>);
 /// A single secret. Not `Debug`: it holds a key.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) enum Credential {
+    /// The random key from which every node derives the same TLS keys.
     Cluster([u8; 32]),
     Client {
         name: String,
@@ -77,6 +81,7 @@ impl Secret {
     pub fn read(path: impl AsRef<Path>) -> Result<Self> {
         let path = path.as_ref();
         let mut bytes = Vec::new();
+        // The extra byte lets `parse` notice a file that is too large.
         let limit = MAX_FILE as u64 + 1;
         let read = match File::open(path).and_then(|f| f.take(limit).read_to_end(&mut bytes)) {
             Ok(_) => Self::parse(&bytes),
@@ -213,8 +218,9 @@ fn take_hex<const N: usize>(digits: &mut &str) -> Option<[u8; N]> {
 
 /// The text with plain line breaks, and with a space before each secret.
 fn normalized(bytes: &[u8]) -> String {
-    // A secret is ASCII. So this removes byte order marks and decodes UTF-16, also if a shell has
-    // appended it to UTF-8.
+    // A secret is ASCII, so all zero bytes and all bytes above 0x7f can be dropped. That removes
+    // byte order marks, and turns UTF-16 into ASCII, even if a shell has appended UTF-16 to a file
+    // in UTF-8.
     let ascii = bytes.iter().filter(|byte| matches!(byte, 1..=0x7f));
     let mut text: String = ascii.map(|byte| char::from(*byte)).collect();
     text = text.replace("\r\n", "\n").replace('\r', "\n");

@@ -176,6 +176,7 @@ impl<'de> Deserialize<'de> for NodeKey {
     }
 }
 
+/// Deserializes `Tls::names`, whose keys may be numbers or text.
 fn names<'de, D: Deserializer<'de>>(d: D) -> Result<BTreeMap<NodeId, String>, D::Error> {
     let names = BTreeMap::<NodeKey, String>::deserialize(d)?;
     Ok(names.into_iter().map(|(NodeKey(id), name)| (id, name)).collect())

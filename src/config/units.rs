@@ -1,4 +1,7 @@
 //! Durations and sizes as people write them in configuration files.
+//!
+//! `duration`, `maybe_duration` and `size` are for `#[serde(deserialize_with)]` on the fields of
+//! the settings. Each accepts a plain number, or a text with a unit.
 
 use std::fmt;
 use std::time::Duration;
@@ -29,6 +32,7 @@ fn parse(text: &str, units: &[(&str, f64)]) -> Option<f64> {
     Some(number.parse::<f64>().ok()? * factor)
 }
 
+/// A value as it was written, before its unit is interpreted.
 pub(super) enum NumberOrText {
     Number(u64),
     Text(String),
@@ -41,6 +45,7 @@ impl NumberOrText {
     }
 }
 
+/// The visitor that reads a `NumberOrText`. It holds the description of the valid values.
 struct Expected<'a>(&'a str);
 
 impl Visitor<'_> for Expected<'_> {

@@ -31,6 +31,8 @@ impl Config {
             return Err(Error::Config { field, reason: reason.to_owned() });
         }
         let needed = self.needed_message_size();
+        // Here and in `bad_size`, a range from 1 exempts the value 0, which means automatic or
+        // unlimited.
         if (1..needed).contains(&self.grpc_message_size) {
             let reason = format!(
                 "must be 0 (automatic) or at least {needed} for these entry and message sizes"

@@ -1,4 +1,21 @@
-//! The feed of applied commands, and the check that its start is a valid index.
+//! Streams the commands that this node has applied to a subscriber, from a position that the
+//! subscriber names.
+//!
+//! The *feed* (`store::feed`) is a buffer of the recent changes. A *record* is one of them: a
+//! command, or a *wake*, which is the run of a timer of the state machine. A `Cursor` is a position
+//! between two records. A subscriber gets every record after its position, or else `Missed`. This
+//! file adds two things that the buffer cannot decide alone:
+//!
+//! - A position may lie beyond the cluster's log, because it comes from another cluster. If a
+//!   subscriber asks for the changes after index 900 while the log ends at 50, it would silently
+//!   skip the entries 51 to 900. So a position that this node has not reached is checked with a
+//!   *barrier*, a linearizable read without a query.
+//! - The buffer may begin after the position, for example after a restart or a snapshot. If the
+//!   position is 100 and the buffer begins after 103, the entries 101 to 103 are a *gap*. If the
+//!   node knows that none of them has a command, nothing was missed, and the stream continues.
+//!
+//! Programs call `Mailbox::changes`. The typed handles and the service for clients call `records`,
+//! and the subscribers of a group call `poll_changes`.
 
 use std::future::ready;
 
@@ -56,7 +73,8 @@ impl Mailbox {
         self.replica.feed.enable();
     }
 
-    /// The commands and wakes after a position, as bytes.
+    /// The commands and wakes after a position, as bytes. The only item is `Missed` if the position
+    /// belongs to another group, or if the barrier shows that the cluster has not reached it.
     pub(crate) fn records(
         &self,
         after: Cursor,
@@ -73,12 +91,16 @@ impl Mailbox {
         let is_reached = after <= commit || self.replica.feed.has_reached(after);
         let barrier = (!is_reached).then(|| self.post_barrier());
 
-        // The first change is returned without waiting for the barrier.
+        // Wait for the first change and for the barrier at the same time. A change that arrives
+        // first is returned at once, and the barrier is then dropped.
         let checked = async move {
             #[cfg(feature = "groups")]
             if is_foreign {
                 return stream::iter([Err(Missed { through: commit })]).left_stream();
             }
+            // This gives the index of the barrier if that is below `after`. It gives None if there
+            // is no barrier, if the barrier has reached `after`, or if it has failed. `select!`
+            // then disables this branch, and waits only for the first change.
             let unreached =
                 async { mailbox.reached(barrier?).await.filter(|index| *index < after) };
             let first = tokio::select! {
@@ -93,12 +115,14 @@ impl Mailbox {
         Box::pin(stream::once(checked).flatten())
     }
 
-    /// Reads the feed. A snapshot or a restart leaves a gap in it, which is no loss if the entries
-    /// in the gap have no commands.
+    /// Streams the records of the feed after a position. If the feed reports a gap whose entries
+    /// have no commands, the stream continues after the gap. Any other `Missed` is passed on.
     fn follow(
         &self,
         after: Cursor,
     ) -> impl Stream<Item = Result<Record, Missed>> + Send + Unpin + use<> {
+        // The stream only holds the watcher. While a watcher exists, the replica asks its leader to
+        // announce each commit at once (R64).
         let watcher = self.replica.inbox.watcher();
         let state = (self.clone(), watcher, self.replica.feed.records(after), after);
         Box::pin(stream::unfold(state, |(mailbox, watcher, mut records, mut after)| async move {
@@ -117,10 +141,13 @@ impl Mailbox {
         }))
     }
 
-    /// Waits for the next changes, for an election timeout at most. It wakes no sleeping group.
+    /// Returns the next changes as one batch, with the position from which the next poll continues.
+    /// If no change comes within an election timeout, the batch is empty. The call wakes no
+    /// sleeping group.
     ///
     /// # Errors
-    /// `NoLeader` if there are none, and this replica may not learn of any.
+    /// `NoLeader` if no change has come and this replica knows no leader, because it may then be
+    /// cut off from new changes. `Missed`; `ShuttingDown`.
     #[cfg(feature = "groups")]
     pub(crate) async fn poll_changes(
         &self,
@@ -140,10 +167,13 @@ impl Mailbox {
             return Ok(batch::Batch { changes: Vec::new(), position });
         };
 
+        // The first `?` is for the end of the stream, and the second one for `Missed`.
         let first = first.ok_or(Error::ShuttingDown)??;
         let mut position = first.position;
         let mut bytes = first.size();
         let mut changes = vec![first.into()];
+        // Add the records that are ready without waiting. A record that exceeds the limit, or an
+        // error, is left to the next poll, which starts again at `position`.
         while let Some(Some(Ok(record))) = records.next().now_or_never() {
             bytes += record.size();
             if bytes > batch::BATCH_BYTES {
@@ -155,12 +185,18 @@ impl Mailbox {
         Ok(batch::Batch { changes, position: position.to_string() })
     }
 
-    /// Moves a position over the entries without changes. A new member has none from before its
-    /// snapshot, and could not serve an older position. That a stream of [`Mailbox::records`] is
-    /// pending does not show that there are none: the stream may be examining a gap.
+    /// Advances the position of an idle subscriber to the applied index, if no change lies between
+    /// the two. Otherwise it returns the position unchanged.
+    ///
+    /// This keeps the position usable on other members: a new member has no records from before its
+    /// snapshot, and could not serve an older position.
+    ///
+    /// The feed is asked directly. A pending stream of `Mailbox::records` does not prove that there
+    /// is no change, because the stream may be waiting for `is_empty_gap`.
     #[cfg(any(feature = "client", feature = "groups"))]
     pub(crate) async fn skip_idle_entries(&self, position: Cursor) -> Cursor {
-        // Read before the feed, which then holds every change up to this index.
+        // Read the applied index first. The feed, which is read later, then holds every change up
+        // to that index.
         let applied = self.replica.status.borrow().applied;
         let mut after = position;
         while applied > position.index() {
@@ -175,8 +211,11 @@ impl Mailbox {
         position
     }
 
-    /// Whether the entries after `after`, up to `through`, have no commands. False also if the node
-    /// does not answer: the subscriber then begins again, which is safe.
+    /// Asks the node whether it is certain that the entries after `after`, up to `through`, have no
+    /// commands. An entry that the position lies within counts as part of the gap.
+    ///
+    /// The result is also false if the node does not answer. The subscriber then gets `Missed` and
+    /// starts over, which is safe.
     async fn is_empty_gap(&self, after: Cursor, through: Index) -> bool {
         let ask = |reply| {
             Event::Feed(FeedEvent::HasNoCommands { after: after.whole_entries(), through, reply })
@@ -184,12 +223,15 @@ impl Mailbox {
         after.index() < through && matches!(self.ask(ask).await, Ok(true))
     }
 
+    /// Posts a linearizable read without a query. Its answer is an index that the cluster has
+    /// reached.
     fn post_barrier(&self) -> Result<Waiter<Applied>> {
         self.post_read(None, Freshness::Linearizable)
     }
 
-    /// Waits for the read barrier, with retries, and returns its index. No index that the cluster
-    /// returned to a caller before the barrier is higher. None if the node has stopped.
+    /// Waits for the barrier, and returns its index. Every index that the cluster has given to a
+    /// caller before the barrier is at most that index. After a retryable error, a new barrier is
+    /// posted. None after any other error, as when the node has stopped.
     async fn reached(&self, mut barrier: Result<Waiter<Applied>>) -> Option<Index> {
         let mut retry = Retry::on_any_executor(self.replica.config.heartbeat);
         loop {

@@ -25,11 +25,14 @@ impl Mailbox {
         let leads = |s: &Status| (s.role == Role::Leader).then_some(s.term);
         loop {
             let begins = watch.wait_for(|s| leads(s).is_some() || s.role == Role::Stopped);
+            // There is no term if the node has stopped.
             let Some(term) = begins.await.ok().and_then(|s| leads(&s)) else { return };
 
             // The term also shows a leadership that was lost and regained between two polls.
             let ends = async { drop(watch.wait_for(|s| leads(s) != Some(term)).await) };
             let work = task(term);
+            // A task that has finished must not end the `select!`, or the loop would start it again
+            // in the same term.
             let work = async {
                 work.await;
                 std::future::pending().await

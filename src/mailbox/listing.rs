@@ -32,6 +32,8 @@ impl Mailbox {
             let view = self.replica.view();
             let mut members = view.membership.as_ref().map_or_else(Vec::new, |m| m.members.clone());
             for member in &mut members {
+                // The membership of a hosted group has no addresses, so take that of the member's
+                // node.
                 self.replica.locate(member.node_id, &mut member.addr);
             }
             Ok(members)
@@ -67,6 +69,8 @@ impl Members<'_> {
         let members = self.list.await?;
         let status = self.mailbox.status().await?;
         let with_versions = |member: Member| {
+            // Match by incarnation, the random id of a data directory, because two members can have
+            // the same node id.
             let incarnation = member.incarnation.to_string();
             let reported = status.members.iter().find(|m| m.incarnation == incarnation);
             (member, Versions { used: status.protocol, allowed: reported.and_then(|m| m.protocol) })

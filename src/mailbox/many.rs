@@ -1,4 +1,11 @@
 //! Proposes many commands in order.
+//!
+//! A long list would exceed the node's limits on pending requests, so it is sent in *parts*. The
+//! next part is sent only when every command of the previous one has its outcome, which keeps the
+//! order. With the default limits, a part has at most 16,384 commands and 16 MiB.
+//!
+//! `InOrder` cuts the parts and collects the outcomes. `Mailbox::propose_many` uses it, and so does
+//! the router of groups.
 
 use std::time::Duration;
 
@@ -14,8 +21,9 @@ use crate::types::deadline::Deadline;
 
 /// An upper bound for the bytes of a command besides its data, in a request and in the response.
 const COMMAND_OVERHEAD: u64 = 64;
-/// A part takes at most one in this many of the requests and bytes that a node admits, so that other
-/// callers find room there and on the leader. Each further part costs a round trip.
+/// The node's limits on pending requests and bytes are divided by this number to give the limits of
+/// a part. So other callers still find room on this node and on the leader. A higher number would
+/// cost more round trips, one for each part.
 const PARTS_PER_LIMIT: u64 = 4;
 
 impl Mailbox {
@@ -34,6 +42,7 @@ impl Mailbox {
         let commands: Vec<Bytes> = messages.into_iter().map(Into::into).collect();
         let mut call = InOrder::new(&commands, self.timeout, &self.replica.host);
         let admit = |data: &Bytes| self.check(data).and_then(|()| self.admit(data));
+        // `u64::MAX`: this caller adds no limit of its own to the bytes of a part.
         while let Some(Part { proposals, waiters }) = call.next_part(u64::MAX, &admit) {
             self.replica.inbox.request(Event::ProposeAll(proposals));
             for waiter in waiters {
@@ -46,8 +55,8 @@ impl Mailbox {
     }
 }
 
-/// A call with ordered commands, on a node with or without a replica. They are sent in parts, each
-/// after the outcomes of the one before.
+/// The progress of one call that proposes a list of commands. It sends nothing itself, so it also
+/// works on a node that has no replica of the group.
 pub(crate) struct InOrder<'a> {
     commands: &'a [Bytes],
     began: Time,
@@ -71,6 +80,7 @@ pub(crate) struct Part {
     pub(crate) waiters: Vec<Result<Waiter<Applied>>>,
 }
 
+/// The two ends of the channel for a command's outcome, or why the command is refused.
 type Admitted = Result<(Reply<Applied>, Waiter<Applied>)>;
 
 impl<'a> InOrder<'a> {
@@ -94,8 +104,12 @@ impl<'a> InOrder<'a> {
         self.timeout.saturating_sub(self.began.elapsed())
     }
 
-    /// As many of the next commands as the limits admit, and at least one. None if every command
-    /// has its outcome.
+    /// Builds the next part: as many of the remaining commands as the limits allow, and at least
+    /// one. `max_bytes` is a further limit of the caller, and `admit` reserves room for one
+    /// command.
+    ///
+    /// Returns None once every command has its outcome. If no more may be sent, it first gives each
+    /// remaining command an error.
     ///
     /// The caller must [`record`](Self::record) an outcome for each waiter of a part, in order,
     /// before it asks for the next part.
@@ -106,7 +120,8 @@ impl<'a> InOrder<'a> {
     ) -> Option<Part> {
         let rest = self.commands.get(self.outcomes.len()..).filter(|rest| !rest.is_empty())?;
 
-        // A later part might get through, and the list would have a hole (R69).
+        // The Store was too busy for a command. A later part might be accepted, and the applied
+        // commands would then have a hole in their middle. So the rest is refused too (R69).
         if self.is_shed {
             self.outcomes.extend(rest.iter().map(|_| Err(Error::shed())));
             return None;

@@ -92,7 +92,8 @@ pub(crate) type Call<'a, T> = Pin<Box<dyn Future<Output = Result<T>> + Send + Sy
 pub struct Mailbox {
     pub(crate) replica: Arc<ReplicaHandle>,
     pub(crate) timeout: Duration,
-    /// Counts the requests of clients outside the cluster. None for the program's own handles.
+    /// Counts the pending requests of clients outside the cluster, which may use only a share of
+    /// the node's limits (see `share.rs`). None for the program's own handles.
     share: Option<Admission>,
 }
 
@@ -178,8 +179,12 @@ impl Mailbox {
         self.propose_since(key.as_ref(), 0, message.into()).await
     }
 
-    /// As [`Mailbox::propose_once`]. Unless `since` is 0, the command is rejected if its key is
-    /// unknown and the key horizon is above that index (R39).
+    /// As [`Mailbox::propose_once`], with protection against a key that the cluster has forgotten.
+    ///
+    /// `since` is a log index from before the caller's first attempt, or 0 for no protection. The
+    /// *key horizon* is the highest index at which a forgotten key of a client was applied. If the
+    /// key is unknown and the horizon is above `since`, an earlier attempt may have been applied,
+    /// so the command is rejected (R39).
     pub(crate) async fn propose_since(
         &self,
         key: &[u8],
@@ -201,11 +206,13 @@ impl Mailbox {
         // The envelope holds a copy, so the original need not stay in memory during the wait.
         drop(message);
 
+        // This fails if neither the library nor the Store can remember the replies.
         self.replica.key_tracking.check()?;
         let protocol = if since > 0 { KEY_HORIZON } else { V2 };
         // Every member must understand the key, or the replicas would diverge on a retry.
         let left = self.await_versions(protocol, self.program_for_keys()).await?;
 
+        // True: the data begins with a key.
         let (event, waiter) = self.proposal(data, true, left)?;
         // Only the commands of clients have a `since`. Clients send batches, so deferring the
         // wake-up lets the event loop take a whole batch in one turn.
@@ -323,6 +330,7 @@ impl Mailbox {
                 None => s.leader_id != 0,
             };
             let status = watch.wait_for(|s| s.role == Role::Stopped || is_new(s)).await.ok();
+            // The `?` ends the stream once the node has stopped.
             let change = change_of(&*status.filter(|s| s.role != Role::Stopped)?);
             Some((change.clone(), (watch, Some(change))))
         }))
@@ -413,7 +421,7 @@ impl Mailbox {
         Ok(())
     }
 
-    /// The deadline of each call.
+    /// The time that each call may take.
     pub(crate) fn timeout(&self) -> Duration {
         self.timeout
     }
@@ -433,10 +441,13 @@ impl Mailbox {
         self.check_with(self.replica.check, data)
     }
 
-    /// As [`Mailbox::check`], with this function. Also refuses typed bytes from a newer cluster,
-    /// which would stop a member that cannot read them.
+    /// As [`Mailbox::check`], with `check` in place of the Store's function. It also refuses a
+    /// typed command whose encoding needs a newer protocol version than the cluster uses, because a
+    /// member that cannot read the command would stop.
     #[inline]
     pub(crate) fn check_with(&self, check: Check, data: &[u8]) -> Result<()> {
+        // The protocol version that `check` has found the encoding to need; 0 if any version will
+        // do.
         let needed = needed::by(|| check(data)).map_err(Error::into_invalid)?;
         if needed > 0
             && let used = self.replica.status.borrow().protocol
@@ -457,6 +468,8 @@ impl Mailbox {
         Ok(waiter)
     }
 
+    /// Admits a command, and builds its event without posting it. `keyed` says whether the data is
+    /// an envelope with an idempotency key.
     #[inline]
     fn proposal(
         &self,
@@ -505,7 +518,8 @@ impl Mailbox {
         let read = async { self.post_read(query, freshness)?.wait(self.timeout).await }.await;
         self.replica.metrics().read_ended(read.as_ref().err());
 
-        // A local read proves nothing about the quorum, and a missing leader is not its problem.
+        // A read that is not linearizable contacts no other node. So its result does not count for
+        // the health, and a missing leader does not explain its timeout.
         if !needs_leader {
             return read;
         }
@@ -513,13 +527,15 @@ impl Mailbox {
         self.explain(read)
     }
 
+    /// Admits a read and posts it to the inbox, without waiting for the answer.
     fn post_read(&self, query: Option<Vec<u8>>, freshness: Freshness) -> Result<Waiter<Applied>> {
         let share = self.admit_to_share(query.as_ref().map_or(0, Vec::len))?;
         Ok(self.replica.read(query, freshness, self.timeout)?.holding(share))
     }
 
-    /// Records the result of a linearizable read for health. A timeout counts only if the deadline
-    /// was not unusually short.
+    /// Records the result of a linearizable read, from which the health learns whether calls
+    /// through this node fail. A timeout counts only if a leader is known, and the caller has
+    /// waited for at least `failure_period`: a short deadline may expire on a healthy node.
     fn note_read(&self, read: &Result<Applied>) {
         match read {
             Ok(_) => self.replica.calls.succeeded(Path::Read),
@@ -556,7 +572,8 @@ impl Mailbox {
         self.located(self.replica.ask(self.timeout, |reply| event(reply.holding(share))).await)
     }
 
-    /// Gives the leader in an error the address of its node.
+    /// Fills in the leader's address in a `NotLeader` error of a hosted group, whose membership has
+    /// no addresses.
     fn located<T>(&self, mut result: Result<T>) -> Result<T> {
         if let Err(Error::NotLeader { leader: Some(leader) }) = &mut result {
             self.replica.locate(leader.id, &mut leader.addr);

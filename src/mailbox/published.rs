@@ -1,8 +1,10 @@
 //! The values that a node publishes about itself. They are lines of its metadata in the membership,
 //! which every release replicates and stores.
 //!
-//! The program only declares them. One task compares them with the membership, and changes that
-//! until they match. So calls cannot overtake each other, and the values return after a lost disk.
+//! `Mailbox::publish` only stores the wanted values in the host. One task, `keep_published`,
+//! compares them with the membership, and proposes changes until the two match. So two calls of
+//! `publish` cannot take effect in the wrong order, and the values are published again after a lost
+//! disk.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -77,7 +79,9 @@ impl Mailbox {
         values
     }
 
-    /// Keeps the published values in the membership. Without any, it sets no timer.
+    /// The task that copies the published values into the membership. It runs as long as the node,
+    /// and compares the two after each `publish` and at least once per election timeout. Until the
+    /// first value is published, it sets no timer.
     pub(crate) async fn keep_published(self) -> Infallible {
         let config = &self.replica.config;
         let mut published = self.replica.host.published.subscribe();
@@ -113,11 +117,14 @@ impl Mailbox {
             return Err(Error::NoLeader);
         }
 
-        // The other lines are written back, so they must be current.
+        // The change replaces the whole metadata, including the lines that were not published here.
+        // So read the current membership first.
         self.read_index().await?;
         let own = self.own_member()?;
         if self.replica.view().protocol() >= KEEPS_WEIGHT {
-            // Leave the weight to the leader, because an operator may be changing it.
+            // The leader weight is a line of the metadata too, and an operator may be changing it.
+            // An empty value drops that line from this change, so the leader keeps the current
+            // weight.
             values.insert(weight_name().to_owned(), String::new());
         }
 
@@ -129,8 +136,8 @@ impl Mailbox {
         self.update_member(own.node_id, None, Some(merged)).await
     }
 
-    /// The member of this data directory. Fails for one that is being replaced, because its change
-    /// would go to the new one.
+    /// This node's entry in the membership. Fails if the node is not a member, or if its node id
+    /// now stands for a newer data directory, whose metadata a change would then overwrite.
     fn own_member(&self) -> Result<Member> {
         let view = self.replica.view();
         let find = || {
@@ -141,10 +148,12 @@ impl Mailbox {
     }
 }
 
+/// The name of the line of the metadata that holds the leader weight.
 fn weight_name() -> &'static str {
     Member::WEIGHT.trim_end_matches('=')
 }
 
+/// Sets one value, unless it is malformed or exceeds the limits.
 fn insert(values: &mut Values, name: &str, value: &str) -> Result<(), String> {
     if !(1..=MAX_NAME_BYTES).contains(&name.len()) || !metadata::is_name(name) {
         return Err(format!("a name has 1 to {MAX_NAME_BYTES} bytes of letters, digits and -_./"));

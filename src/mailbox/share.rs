@@ -2,6 +2,11 @@
 //!
 //! Invariant: a request counts against the share for as long as it counts against the limits of the
 //! node, even if its caller has given up.
+//!
+//! *Admission* is the node's limit on the number and the bytes of its pending requests. Clients get
+//! only a *share* of it, so that they cannot crowd out the program's own calls. For example, with a
+//! limit of 65,536 requests and three members, the clients of each member may have 65,536 / 2 / 3 =
+//! 10,922 pending requests.
 
 use super::Mailbox;
 use crate::call::reply::admission::Permit;
@@ -11,6 +16,8 @@ impl Mailbox {
     /// The same handle, whose requests and those of its clones stay within [`Mailbox::share_of`].
     #[cfg(feature = "client")]
     pub(crate) fn for_clients(&self) -> Self {
+        // The two zeros are unused limits. `admit_to_share` passes the real ones with each request,
+        // because they depend on the number of members.
         Self { share: Some(crate::call::reply::admission::Admission::new(0, 0)), ..self.clone() }
     }
 

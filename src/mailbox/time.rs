@@ -1,4 +1,8 @@
 //! Sets the agreed time back.
+//!
+//! The *agreed time* is the timestamp that the leader puts into the log, so that all replicas see
+//! the same time. Normally it never goes back, so it stays ahead after wrong clocks are corrected.
+//! Only the leader can reset it, and a follower forwards the call.
 
 use super::Mailbox;
 use crate::base::pb::response::Kind as Answer;
@@ -20,6 +24,7 @@ impl Mailbox {
     /// `NotReady` if a member runs an earlier release; `Membership` if the clocks of no quorum
     /// agree. After any other error, call it again.
     pub async fn reset_time(&self) -> Result<()> {
+        // Every member must support the protocol version `VITALS`. Any program version (0) will do.
         let left = self.await_versions(VITALS, 0).await?;
 
         // Read linearizably first, so that the leader is known and has applied the timestamps of
@@ -32,6 +37,7 @@ impl Mailbox {
         let leader = self.replica.leader().ok_or(Error::NoLeader)?;
         match self.replica.send(&leader, Question::ResetTime.encode(), left).await? {
             Answer::Done(_) => Ok(()),
+            // The zeros are the size of the request and its limit, which only `TooLarge` reports.
             Answer::Refused(refused) => self.located(Err(outcomes::error(&refused, 0, 0))),
             _ => Err(Error::unknown("the leader sent an unexpected response")),
         }

@@ -9,6 +9,22 @@
 //! - Contents that a snapshot will replace are durable as a backup before the node can receive or
 //!   restore one, unless they equal the initial contents of the cluster.
 //! - A durable Store gets the first command only on top of the initial contents.
+//!
+//! For example, three nodes bootstrap a cluster. Node 1 has an existing database, node 2 an empty
+//! one, and node 3 a smaller database with other rows. The contents of node 1 become the initial
+//! contents, and its snapshot replaces the other two databases. Node 3 first writes its database to
+//! a backup, which its health then names. Node 2 has nothing to keep.
+//!
+//! `unstarted.rs` directs the steps:
+//!
+//! 1. It *measures* the contents: `fingerprint::measure` gives their size and hashes, a `Contents`.
+//! 2. Once the directory belongs to a cluster, `Arrival::new` finds out what will happen to them.
+//! 3. `Arrival::settle` backs them up or checks them, and records the initial contents.
+//! 4. `report` raises an alarm while such a backup exists.
+//!
+//! A node's *standing* is what it tells its peers about its own and the initial contents. A Store
+//! is *durable* if it keeps its state across restarts, which it shows by returning Some from
+//! `Store::applied`.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -39,8 +55,8 @@ use crate::store::stream::Missing;
 use crate::store::{Store, digest};
 use crate::types::Position;
 
-/// If the initial contents are unknown, health reports only a backup of more bytes than this, because
-/// the snapshot of an empty database may have several pages.
+/// If there are no contents to compare with, a backup counts as *larger*, which degrades the
+/// health, only above this many bytes. The snapshot of an empty database may have several pages.
 const MAX_EMPTY: u64 = 64 << 10;
 /// How often a node checks whether the backups that it reports still exist.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
@@ -48,11 +64,13 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 /// What the data directory does with the contents of the Store.
 #[derive(Clone, Copy, Debug)]
 enum Fate {
-    /// They become the initial contents of a new cluster.
+    /// They become the initial contents of a new cluster. `is_alone`: it has no other member.
     Initial { is_alone: bool },
     /// The first snapshot of the leader replaces them. A member has reported this standing.
     Joins(Standing),
-    /// This snapshot replaces them. It `is_initial` at the first start after a restore.
+    /// The snapshot at `position` in this directory replaces them. `is_initial` is true at the
+    /// first start after an offline restore or recovery, when that snapshot holds the initial
+    /// contents.
     Restores { position: Position, is_initial: bool },
     /// The log is applied on top of them.
     Replays,
@@ -89,8 +107,13 @@ impl Arrival {
         }
     }
 
-    /// Checks the contents of the Store or keeps a copy, and records the initial contents.
-    /// `recorded` is what the data directory knows about those so far.
+    /// Backs up the contents of the Store if a snapshot will replace them, or checks them if the
+    /// log will be applied on top of them. Then records the initial contents, on disk and in the
+    /// standing.
+    ///
+    /// `measured` is the result of the first measurement, or None if that has failed or the Store
+    /// has applied entries. `recorded` is what the data directory knows about the initial contents
+    /// so far.
     ///
     /// # Errors
     /// `DataDir` if the contents do not fit the log, or cannot be kept; `Storage`. The Store is
@@ -107,10 +130,13 @@ impl Arrival {
             measured => measured,
         };
 
+        // `founding` is the record of the initial contents to write, or None to leave it as it is.
         let mut is_kept = false;
         let founding = match self.fate {
             Fate::Initial { .. } => Some(Founding { initial: recorded.initial.or(own) }),
             Fate::Joins(Standing { initial, own: supplied, .. }) => {
+                // `supplied` are the contents that the member's program gives its Store at every
+                // start.
                 is_kept = self.keep(store, own, [initial, supplied]).await?;
                 Some(Founding { initial })
             }
@@ -121,7 +147,8 @@ impl Arrival {
                 let snapshots = self.snapshots.clone();
                 let read = move || fingerprint::of_file(&snapshots, position);
                 let restored = blocking(read).await?.contents(program);
-                // A state in memory is restored at every start, and its program supplies it again.
+                // Only a durable Store needs a backup. A state in memory is replaced by the
+                // snapshot at every start, and its program supplies the same contents again.
                 let at_stake = own.filter(|_| is_durable);
                 self.keep(store, at_stake, [recorded.initial, Some(restored)]).await?;
                 let initial = recorded.initial.or(Some(restored));
@@ -130,7 +157,8 @@ impl Arrival {
             Fate::Restores { .. } | Fate::Replays => None,
         };
 
-        // `kept_state` resets a state in memory once the log has entries.
+        // A state in memory needs no check before a replay, because `kept_state` has reset it to
+        // its initial state. In a new cluster, it is checked only if there are other members.
         let needs_check = match self.fate {
             Fate::Initial { is_alone } => is_durable || !is_alone,
             Fate::Replays => is_durable,
@@ -146,15 +174,20 @@ impl Arrival {
         }
         replica.update_view(|view| {
             view.standing.initial = founding.unwrap_or(recorded).initial;
+            // From now on, the node reports its own contents only if its program supplies them at
+            // every start, and they have not been set aside as different from the cluster's.
             view.standing.own = own.filter(|_| !is_durable && !is_kept);
             view.standing.is_settled = true;
         });
         Ok(())
     }
 
-    /// Measures a Store for which the first measurement has given no contents. A Store may need
-    /// `belongs_to` before it can be read. One in memory may also stay unread, because its program
-    /// supplies the contents.
+    /// Measures a Store for which the first measurement has given no contents. That may work now,
+    /// because some Stores can be read only after `Store::belongs_to`, which has been called since.
+    ///
+    /// A failure stops the start only if a snapshot is going to replace a durable Store, whose data
+    /// would be lost. It is ignored for a state in memory, whose program supplies the contents, and
+    /// for a Store that implements no snapshots (`Missing`).
     async fn measure_again<S: Store>(&self, store: &S) -> Result<Option<Contents>> {
         let is_at_stake = store.applied().is_some()
             && matches!(self.fate, Fate::Joins(_) | Fate::Restores { .. });
@@ -178,8 +211,11 @@ impl Arrival {
     ) -> Result<()> {
         let Some((own, initial)) = own.zip(initial) else { return Ok(()) };
 
+        // Unequal hashes alone prove no difference, so `differs` needs more evidence. Between two
+        // programs only the sizes are compared, and loosely, because the format may have changed.
         let differs = if own.program == initial.program {
-            // Without a digest, the snapshots of one state may differ in order.
+            // Without a digest, two snapshots of one state may differ in order, so only another
+            // size counts. For a Store without a digest, the field `digest` repeats the hash.
             let has_digest = own.digest != own.hash;
             own.size != initial.size || has_digest
         } else {
@@ -189,7 +225,9 @@ impl Arrival {
             return Ok(());
         }
 
-        // The cluster may have begun empty, before its program implemented `holds_no_data`.
+        // A Store that `holds_no_data` gets the size 0 without a snapshot. The cluster may have
+        // begun just as empty, but before its program had that method, and so have recorded the
+        // size of a real snapshot. Measure in that way too before refusing.
         if own.size == 0 {
             let measured = fingerprint::of_state(store, own.program).await;
             if measured.is_ok_and(|measured| measured.equals(&initial)) {
@@ -211,8 +249,10 @@ impl Arrival {
         Err(Error::DataDir { dir: self.dir.clone(), reason })
     }
 
-    /// Writes the contents to a backup, unless they equal one of the `usual` ones, which the
-    /// cluster has too. Returns whether they differ.
+    /// Writes the contents to a backup, unless they are empty, or equal one of the `usual`
+    /// contents, which the cluster has too. Returns true if they are neither. A volatile node
+    /// writes no backup: it warns, or fails if its Store is durable and holds more than the usual
+    /// contents.
     async fn keep<S: Store>(
         &self,
         store: &S,
@@ -228,8 +268,10 @@ impl Arrival {
             return Ok(false);
         }
 
-        // A few more bytes in a database may be the only copy of a row. A state in memory comes
-        // from its program, which may put a host name into it.
+        // Decide whether the contents are larger than all usual ones, which makes the alarm more
+        // severe. A database of the same program is compared exactly, because a few more bytes may
+        // be the only copy of a row. Other contents get a margin: a state in memory comes from its
+        // program, which may put a host name into it.
         let is_exact = |u: &Contents| store.applied().is_some() && u.program == contents.program;
         let margin = |u: &Contents| if is_exact(u) { 0 } else { Contents::MARGIN };
         let limit = usual.iter().flatten().map(|u| u.size.saturating_add(margin(u))).max();
@@ -278,6 +320,8 @@ fn fate_in_log(boot: &Boot, is_alone: bool) -> Fate {
     let held = boot.store_applied.unwrap_or(0);
     match &boot.snapshot {
         Some((record, _)) if record.is_needed(held, boot.compacted) => {
+            // Only an offline restore or recovery raises the term this high. It leaves a snapshot
+            // that is still to be installed, no entries, and a single member.
             let is_restored = record.installing && numbering::is_raised(boot.hard_state.term);
             let is_initial = is_restored && is_unused && is_alone;
             Fate::Restores { position: record.position, is_initial }

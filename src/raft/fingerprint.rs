@@ -1,4 +1,10 @@
 //! Sizes and hashes of states, to compare them at a start without holding them in memory.
+//!
+//! `contents.rs` uses them to compare what the Stores of different nodes begin with, and
+//! `kept_state.rs` to compare a Store with its own first start. The *hash* covers the bytes of a
+//! snapshot. The *digest* comes from `Store::digest`, and is equal for equal states even if their
+//! snapshots differ in order. `program` identifies the program, because only the digests of one
+//! program are comparable.
 
 use std::io::{self, Write};
 use std::panic::AssertUnwindSafe;
@@ -27,17 +33,22 @@ pub(super) struct Fingerprint {
 }
 
 impl Fingerprint {
-    /// The contents of a Store without a digest.
+    /// Converts this into `Contents`. The hash stands in for the digest, as for a Store that has
+    /// none.
     pub(super) fn contents(self, program: u64) -> Contents {
         Contents { size: self.size, hash: self.hash, digest: self.hash, program }
     }
 }
 
-/// Measures the contents of a Store. None if it has applied entries, so that the log accounts for it.
+/// Measures the contents of a Store: the state that it holds before it has applied an entry. None
+/// if it has applied entries, because its state then comes from the log. `version` is
+/// `Config::program_version`.
 ///
 /// # Errors
 /// The Store has failed to take a snapshot.
 pub(super) async fn measure<S: Store>(store: &S, version: u32) -> Result<Option<Contents>> {
+    // This is false for None, a Store in memory, and for `Some(0)`, a durable Store without
+    // entries.
     if store.applied() > Some(0) {
         return Ok(None);
     }
@@ -54,7 +65,8 @@ pub(super) async fn of_state<S: Store>(store: &S, program: u64) -> Result<Conten
     let fingerprint = of_capture(capture(store).await?).await?;
     let mut contents = fingerprint.contents(program);
     let view = AssertUnwindSafe(async { store.digest().await }).catch_unwind().await;
-    // The first comparison reports a digest that fails.
+    // If the digest fails, the hash stands in for it. The first comparison of replicas reports that
+    // failure.
     if let Ok(Ok(Some(view))) = view {
         let digest = blocking(move || view.compute().map_err(Error::fatal)).await;
         contents.digest = digest.unwrap_or(contents.hash);
@@ -68,6 +80,7 @@ pub(super) async fn capture<S: Store>(store: &S) -> Result<Capture> {
     captured.unwrap_or_else(|panic| Err(Error::fatal(panicked("capture", &*panic))))
 }
 
+/// Hashes the snapshot that a capture writes, on a thread that may block.
 pub(super) async fn of_capture(capture: Capture) -> Result<Fingerprint> {
     blocking(move || {
         let mut hashing = Hashing::default();
@@ -93,6 +106,8 @@ pub(super) fn of_file(snapshots: &SnapshotDir, position: Position) -> Result<Fin
 struct Hashing {
     hasher: Sha256,
     size: u64,
+    /// Whether the snapshot is not blank: it is longer than `MAX_BLANK`, or has a byte other than
+    /// 0.
     has_data: bool,
 }
 

@@ -8,6 +8,9 @@
 //!
 //! The log does not refer to that file. The first compaction deletes it, because a regular snapshot
 //! exists by then.
+//!
+//! `start::prepare` calls `prepare` before the Store gets any entry. The *bootstrap index* is the
+//! position at which the log of a new cluster begins.
 
 use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
@@ -39,12 +42,14 @@ const MISSING_REMEDY: &str = "Restart the node when the Store can take snapshots
 #[derive(Debug)]
 pub(crate) struct Start {
     dir: PathBuf,
+    /// The random id by which a durable Store knows its data directory.
     directory: Incarnation,
     /// The log begins at the bootstrap index, and there is no snapshot.
     is_first: bool,
     /// Whether the data directory holds enough to rebuild the whole state in an empty Store.
     fills_a_store: bool,
-    /// The initial membership, if nothing was ever applied.
+    /// The membership, if the log has no entries yet. The Store then still has its initial state,
+    /// which is saved with this membership. None at later starts.
     new_membership: Option<Membership>,
     snapshots: SnapshotDir,
     logger: Logger,
@@ -69,8 +74,8 @@ impl Start {
     }
 }
 
-/// Checks that the Store belongs to this directory. If it reports no applied index, resets it to
-/// its initial state.
+/// Checks that the Store belongs to this directory. If the Store reports no applied index, and the
+/// directory has no regular snapshot yet, this also saves or restores the Store's initial state.
 ///
 /// # Errors
 /// `DataDir` when the Store belongs to another directory; `StoreFailed` when the Store
@@ -115,6 +120,8 @@ async fn reset_to_initial_state<S: Store>(store: &mut S, start: Start) -> Result
         return Ok(());
     }
 
+    // This is a later start. `first` is the fingerprint of the saved initial state, and `now` that
+    // of the Store. If either is unavailable, the log is replayed without a reset.
     let read = move || {
         if !snapshots.positions()?.contains(&BOOTSTRAP) {
             return Ok(None);
@@ -134,8 +141,8 @@ async fn reset_to_initial_state<S: Store>(store: &mut S, start: Start) -> Result
     }
 
     if let Err(error) = restore(store, reader).await {
-        // The failed restore left the Store unchanged. Assume that this is a newer version of the
-        // program, whose Store is in its own initial state.
+        // If the failed restore has left the Store unchanged, assume that this is a newer version
+        // of the program, whose Store is in its own initial state.
         if fingerprint_of(store).await? == Some(now) {
             warn!(logger, "the Store cannot restore the snapshot of its initial state, perhaps \
                 because its format has changed, so the log is replayed without resetting it. If the \
@@ -145,7 +152,9 @@ async fn reset_to_initial_state<S: Store>(store: &mut S, start: Start) -> Result
         return Err(error);
     }
 
-    // Warn only if snapshots are deterministic. Otherwise the difference proves nothing.
+    // The Store now has its initial state. If its fingerprint still differs from `first`, its
+    // snapshots are not deterministic. The earlier difference then proves nothing, and gets no
+    // warning.
     if fingerprint_of(store).await? == Some(first) {
         warn!(
             logger,
@@ -158,8 +167,8 @@ async fn reset_to_initial_state<S: Store>(store: &mut S, start: Start) -> Result
     Ok(())
 }
 
-/// Captures a snapshot of the Store. None if that fails; the failure is reported later, when a
-/// regular snapshot is due.
+/// Captures a snapshot of the Store. It is an error only if the Store implements no snapshots. Any
+/// other failure gives None, and is reported later, when a regular snapshot is due.
 async fn capture<S: Store>(store: &S) -> Result<Option<Capture>> {
     match fingerprint::capture(store).await {
         Ok(capture) => Ok(Some(capture)),

@@ -10,6 +10,10 @@
 //!
 //! The log of a member is opened and locked at once, so that it is read only once: a second read
 //! would hold it in memory twice. It does not change the directory before its first write either.
+//!
+//! `opening.rs` creates a `LateLog`, which wraps the real log, `Wal`. The *identity* is the file
+//! that names the node, the directory and, once it has one, its cluster. The *incarnation* is the
+//! random id of the directory in that file.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -43,6 +47,7 @@ pub(super) struct LateLog {
     /// If the directory was empty: its log, kept open only to hold the lock, so that no other
     /// process joins a cluster with the same directory.
     empty: Option<Wal>,
+    /// The log, once it is open for writing.
     wal: Option<Wal>,
     /// The protocol version that the log is to use once it is opened.
     protocol: u32,
@@ -83,7 +88,8 @@ impl LateLog {
         Ok(wal)
     }
 
-    /// Reads a directory that is not empty.
+    /// Reads a directory that is not empty. The log of a member is opened, and stays open. Any
+    /// other directory is only locked and examined.
     fn read(&mut self) -> Result<Recovered, StorageError> {
         let is_member = |identity: Identity| identity.cluster.is_some();
         if Wal::peek(&*self.vfs, &self.dir).is_ok_and(|i| i.is_some_and(is_member)) {
@@ -113,6 +119,7 @@ impl LateLog {
             wal.load()?;
             self.wal = Some(wal);
         }
+        // The log is open by now, so this error never occurs.
         self.wal.as_mut().ok_or(StorageError::Poisoned)
     }
 }
@@ -131,10 +138,10 @@ impl LogStorage for LateLog {
                 Wal::open(self.vfs.clone(), &self.dir, self.options)?;
             }
             _ => {
-                // Fail now if the directory is not writable, not after waiting for the other
-                // initial members. Otherwise a cluster would also keep admitting a node that cannot
-                // start. This leaves only the directory behind, as a mount point. If it cannot be
-                // created, opening the log reports why.
+                // The directory is empty or missing. If it is not writable, fail now, and not after
+                // waiting for the other initial members. Otherwise a cluster would also keep
+                // admitting a node that cannot start. This check leaves only the empty directory
+                // behind. If that cannot be created, opening the log reports why.
                 let _ = self.vfs.create_dir_all(&self.dir);
                 let wal = Wal::open(self.vfs.clone(), &self.dir, self.options)?;
                 wal.require_space()?;
@@ -154,6 +161,8 @@ impl LogStorage for LateLog {
     }
 
     fn identify(&mut self, identity: &Identity) -> Result<(), StorageError> {
+        // An identity without a cluster is only remembered. `append` writes it before the first
+        // batch.
         if self.wal.is_none() && identity.cluster.is_none() {
             self.identity = Some(*identity);
             return Ok(());
@@ -212,6 +221,7 @@ impl LogStorage for LateLog {
     }
 
     fn close(&mut self) -> Result<(), StorageError> {
+        // Closing writes to the log, and a start that has written nothing must leave it as it was.
         if self.wal.as_ref().is_some_and(Wal::is_unchanged) {
             return Ok(());
         }
@@ -219,7 +229,9 @@ impl LogStorage for LateLog {
     }
 }
 
-/// Adds the remedy to an error. It depends on whether other members have this node's data.
+/// Adds the remedy to an error about a damaged or foreign directory. The remedy depends on whether
+/// other members have this node's data, so this reads the membership from whatever is still intact:
+/// the log, or else a snapshot.
 fn advise(vfs: &Arc<dyn Vfs>, dir: &Path, node_id: NodeId, error: StorageError) -> StorageError {
     let identity = examine::identity(&**vfs, dir).ok().flatten();
     let salvaged = examine::files(&**vfs, dir).ok().and_then(|found| found.membership);
@@ -229,6 +241,8 @@ fn advise(vfs: &Arc<dyn Vfs>, dir: &Path, node_id: NodeId, error: StorageError) 
 
     let id = identity.map_or(node_id, |identity| identity.node_id);
     let member = membership.as_ref().and_then(|m| m.by_node(id));
+    // If this node is not found among the members, the membership is passed as unknown, and the
+    // raft id 0 is a placeholder.
     let remedy = recovery_point::remedy(
         membership.as_ref().filter(|_| member.is_some()),
         member.map_or(0, |member| member.raft_id),

@@ -4,6 +4,9 @@
 //! It opens and checks the directory, and connects the parts; the driver then runs them. Nothing
 //! here runs before `find_leader_info`, `start`, `lead` or `join` is polled, except that the
 //! listener is bound by [`Raft::new`], so that a busy port is known at once.
+//!
+//! `Raft` is a thin generic wrapper. `unstarted.rs` holds its state, and lists the steps of a
+//! start.
 
 mod contents;
 mod fingerprint;
@@ -412,5 +415,6 @@ pub(crate) async fn beside<T>(
 
     // The node's future carries out the shutdown, so both futures must be polled.
     let (stopped, ended) = tokio::join!(mailbox.shutdown(), node);
+    // The first error wins: that of the node, then that of the shutdown, then that of the program.
     ended.and(stopped).and(result)
 }

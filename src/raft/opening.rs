@@ -1,4 +1,8 @@
 //! Determines the directory and the addresses of a node, and opens its log.
+//!
+//! `unstarted.rs` calls these functions while it builds and starts a node. The *file layer* (`Vfs`)
+//! is the real file system, or a stand-in in memory. To *rejoin* is to enter the cluster again as a
+//! new member after a removal, which deletes the old log (`Config::rejoin`).
 
 use std::io;
 use std::net::SocketAddr;
@@ -43,8 +47,9 @@ pub(super) fn listed(transport: &dyn Transport, peers: Vec<String>) -> Vec<Strin
     peers.map(|addr| canonical(transport, addr)).collect()
 }
 
-/// The address at which peers reach this node. In order of preference: `advertise_addr`, the
-/// argument of `join`, this node's name in `given`, the listening address.
+/// The address at which peers reach this node. In order of preference: `advertise_addr`; `told`,
+/// the argument of `join`; this node's host name in `given`, the list of peers; and `listen`, the
+/// listening address.
 pub(super) async fn own_addr(
     transport: &dyn Transport,
     config: &Config,
@@ -80,6 +85,7 @@ async fn own_name(listen: &str, given: &[String]) -> Option<String> {
     let is_name = |addr: &&String| addr.ends_with(&port) && addr.parse::<SocketAddr>().is_err();
     let names = given.iter().filter(is_name).cloned();
 
+    // Addresses of the other IP version are ignored, since a name such as `localhost` has both.
     let is_here = |at: &SocketAddr| *at == listen || at.is_ipv4() != listen.is_ipv4();
     let leads_here = |name: String| async move {
         // No timeout: a slow resolver must not change the address of this node.
@@ -105,8 +111,9 @@ pub(super) fn may_be_member(config: &Config, vfs: &dyn Vfs) -> bool {
     })
 }
 
-/// Whether the data directory `matches`. The name of the default directory ends in the node id,
-/// which is not known before the start, so that of any node counts.
+/// Whether `matches` is true for the data directory. The name of the default directory ends in the
+/// node id, which is not known before the start. So without `Config::data_dir`, the default
+/// directory of any node counts, and so does a working directory that cannot be listed.
 fn any_data_dir(config: &Config, matches: &dyn Fn(&Path) -> bool) -> bool {
     let is_default =
         |name: &str| name.strip_prefix(DEFAULT_DIR).is_some_and(|id| id.parse::<NodeId>().is_ok());
@@ -131,8 +138,9 @@ pub(super) struct Given {
     pub(super) others: bool,
 }
 
-/// Opens log and snapshots as configured. Everything is checked before anything is
-/// written.
+/// Opens the log and the snapshots as configured, and checks them against each other and against
+/// the Store. Everything is checked before anything is written. `log` is None for the default log.
+/// It blocks.
 pub(super) fn open(
     host: &Host,
     log: Option<Box<dyn LogStorage>>,
@@ -142,7 +150,8 @@ pub(super) fn open(
 ) -> Result<Opened> {
     let default = || PathBuf::from(format!("{DEFAULT_DIR}{}", given.id));
     let mut dir = host.config.data_dir.clone().unwrap_or_else(default);
-    // The program may change its working directory later. Other file layers have none.
+    // Make the path absolute, because the program may change its working directory later. That
+    // applies only to the real file system: other file layers have no working directory.
     if log.is_none() && host.config.durability == Durability::Fsync && !dir.has_root() {
         dir = std::path::absolute(&dir).unwrap_or(dir);
     }
@@ -170,10 +179,12 @@ fn open_in(
         (Some(log), _) => log,
         (None, Durability::Volatile) => Box::new(MemoryLog::new()),
         (None, Durability::Fsync) => {
+            // If a rejoin has begun, complete it: delete the old log, and install the new identity.
             rejoin::finish(&*vfs, &dir, &dir.join(SnapshotDir::NAME), id)?;
             let options =
                 WalOptions { segment_size: config.log_segment_size, ..WalOptions::default() };
             let log = LateLog::new(vfs.clone(), &dir, options, id);
+            // The mark is 0 for a single Raft, and another value for a node with many groups.
             #[cfg(feature = "groups")]
             let log = if host.mark() != 0 { log.for_groups() } else { log };
             Box::new(log)
@@ -184,8 +195,10 @@ fn open_in(
 
     let mut opened = Opened::read(Storage { log, snapshots, dir: dir.clone() }, id)?;
     opened.lifetime = lifetime.cloned();
+    // After a rejoin, a durable Store still knows the directory by its first random id.
     opened.first = rejoin::first(&*vfs, &dir)?;
-    // A record without a log is left from an earlier life of the directory.
+    // The record of the cluster's initial contents counts only beside a membership. Otherwise it is
+    // left over from an earlier use of the directory.
     if opened.membership()?.is_some() {
         opened.founding = Founding::read(&*vfs, &dir)?;
     }
@@ -204,27 +217,35 @@ fn open_in(
     }
     offline::check_addresses(&*vfs, &dir)?;
 
+    // Notes record the entries at which the Store has failed, or that were skipped. In a directory
+    // without a cluster, they refer to a log that is gone.
     if opened.identity.cluster.is_none() {
         Notes::new(vfs.clone(), dir.clone()).clear()?;
     }
 
     // All initial members have agreed to the record of an interrupted bootstrap, so it takes effect
-    // regardless of this node. The bootstrap is completed before any peer is answered.
+    // regardless of this node. The bootstrap is completed before any peer is answered. In every
+    // other case, `count` stores the identity with the boot counter of this start.
     match opened.interrupted_bootstrap()?.filter(|record| record.members.len() > 1) {
         Some(record) => opened.bootstrap(&record)?,
         None => opened.count()?,
     }
 
+    // These are the addresses that an operator has set with `raftctl addresses`, and that still
+    // apply.
     let moved = offline::live_addresses(&*vfs, &dir, membership.as_ref())?;
     host.override_addresses(membership.as_ref(), moved);
     Ok(opened)
 }
 
-/// The [`Reopen`] of a node with the default log.
+/// Builds the function with which a removed node rejoins: it deletes the log, gives the directory
+/// the identity `new`, and opens it again. It works only with the default log.
 pub(super) fn reopen(replica: Arc<ReplicaHandle>, vfs: Arc<dyn Vfs>, given: Given) -> Reopen {
     Box::new(move |opened, new| {
         let dir = opened.storage.dir.clone();
-        // A node without a cluster has not stored its boot counter.
+        // `rejoin::begin` needs the identity as it is on disk. A node without a cluster has not
+        // stored the boot counter of this start, so for such a node that is the identity which was
+        // read.
         let unchanged = opened.recovered.identity.filter(|_| opened.identity.cluster.is_none());
         let old = unchanged.unwrap_or(opened.identity);
         let lifetime = opened.lifetime.clone();

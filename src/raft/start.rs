@@ -1,5 +1,9 @@
 //! The steps of a start that are the same for every replica, from an opened directory to its
 //! driver.
+//!
+//! `opening.rs` and `unstarted.rs` call them for the node's own Raft, and `groups::life` for the
+//! replica of a hosted group. The order is `check`, `read`, `prepare`. In each, `applied` is the
+//! result of `Store::applied`: None for a Store in memory.
 
 use std::sync::Arc;
 
@@ -22,7 +26,10 @@ use crate::types::Index;
 
 /// Checks the log against the snapshots and the Store. It blocks.
 pub(crate) fn check(opened: &mut Opened, applied: Option<Index>, scope: &Scope) -> Result<()> {
-    // Release 0.5 restored its undo copy at each start, and a kill may have left the Store empty.
+    // An *undo copy* is a file with the state of a database, which release 0.5 restored at each
+    // start. A kill during that restore may have left the Store empty. This release does not use
+    // the file, so if the check fails for an empty database, the error says how to get the state
+    // back.
     if applied == Some(0)
         && opened.recovered.compacted.index > BOOTSTRAP.index
         && let Ok(Some(copy)) = opened.storage.snapshots.undo_copy()
@@ -44,7 +51,8 @@ pub(crate) fn check(opened: &mut Opened, applied: Option<Index>, scope: &Scope) 
     Ok(())
 }
 
-/// Reads what the node and its apply task begin with. It blocks.
+/// Reads what the node and its apply task begin with: the `Boot` for the node, the `Storage` for
+/// the driver, and the `Origin` for the apply task. It blocks.
 pub(crate) fn read(
     opened: Opened,
     applied: Option<Index>,
@@ -68,8 +76,12 @@ pub(crate) fn read(
     Ok((boot, storage, origin))
 }
 
-/// Prepares the Store. `kept` is None if the Store cannot keep anything across a restart. If this
-/// future is dropped, `held` is dropped only after the Store.
+/// Gives the Store the idempotency keys of skipped commands, and then runs `kept_state::prepare`,
+/// which checks that it belongs to the directory. `kept` is None if the Store cannot keep anything
+/// across a restart, and needs no check.
+///
+/// `held` is any value that must outlive the Store: if this future is dropped, `held` is dropped
+/// only after the Store.
 pub(crate) async fn prepare(
     replica: &ReplicaHandle,
     mut store: IdempotentStore<dyn Store>,
@@ -80,6 +92,8 @@ pub(crate) async fn prepare(
     store.skipped_keys = origin.notes.skipped_keys(&origin.found);
     let Some(kept) = kept else { return Ok(store) };
 
+    // `lend` runs the calls on a thread of their own if the Store blocks. `reentry::scope` makes a
+    // call from the Store to its own Mailbox fail instead of hang.
     let inbox = replica.inbox.clone();
     let prepared =
         lend(store, held, |store| reentry::scope(inbox, kept_state::prepare(store, kept)).boxed());

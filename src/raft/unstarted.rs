@@ -2,6 +2,21 @@
 //!
 //! Nothing here depends on the type of the Store, and the futures leave this file boxed. So the
 //! compiler builds them once with the library, and not with each build of a program.
+//!
+//! `start`, `lead` and `join` all lead to `run_to_end`, which has these steps:
+//!
+//! 1. Determine this node's address, and open the data directory (`open_directory`).
+//! 2. Begin to answer peers, and measure the *contents*, which are what the Store holds before it
+//!    has applied an entry (`measure`). The peers compare them at a bootstrap.
+//! 3. Resume, join or bootstrap a cluster (`enter`).
+//! 4. Check the Store against the directory, and back up contents that a snapshot will replace
+//!    (`make_ready`).
+//! 5. Run the driver until the node ends.
+//!
+//! Before step 5 there is no apply task, so the Store is called through `lend`, which uses a thread
+//! of its own if the Store blocks. `reentry::scope` makes a call from the Store to its own Mailbox
+//! fail instead of hang. The *view* is what the node currently knows about itself and its cluster,
+//! and from which it answers its peers.
 
 use std::any::TypeId;
 use std::net::SocketAddr;
@@ -57,6 +72,7 @@ const DISK_FULL: &str =
 pub(super) struct Program {
     store: Box<dyn Store>,
     store_type: TypeId,
+    /// `Store::check`, which validates a command before it is proposed.
     check: fn(&[u8]) -> Result<()>,
     check_snapshot: SnapshotCheck,
     logger: Logger,
@@ -88,6 +104,7 @@ pub(super) struct Unstarted {
     pub(super) listen: Option<String>,
     /// Whether peers may know this node's address from an earlier run.
     pub(super) is_known: bool,
+    /// Whether the node listens itself, and needs no server or transport of the program.
     #[cfg(feature = "service")]
     pub(super) own_listener: bool,
     /// None: the default log.
@@ -102,8 +119,9 @@ pub(super) struct Unstarted {
 struct Asked {
     /// `lead` and `join` use these addresses, too.
     peers: Vec<String>,
-    /// The last call has found no cluster. So a `lead` is the program's conclusion from that, and
-    /// joins a cluster that has appeared since.
+    /// Whether the last call has found no cluster, or only a node that is about to bootstrap one. A
+    /// later `lead` is then taken to follow from that result, so it joins a cluster that has
+    /// appeared since, instead of failing.
     found_none: bool,
 }
 
@@ -209,11 +227,13 @@ impl Unstarted {
             let cx = Context { caller: driver.serve("raftline")?, replica: driver.replica.clone() };
             let found = clock::with_timers(join::find_leader(&cx, &peers)).await;
 
-            // A *claim* comes from a node that is only about to bootstrap a cluster, and that waits
-            // for this node's next call. The claimant is returned as the leader:
-            // - if the program repeats the call, or this node may be a member;
-            // - if this node may hold data and the claimant is meant to lead, because the program
-            //   may insist on a leader.
+            // A *claim* is the answer of a node that is only about to bootstrap a cluster, and that
+            // waits for this node's next call. The claimant is returned as the leader:
+            // - if the previous call has found no cluster either, so the program is repeating it;
+            // - if this node may be a member already, which is assumed with a log of the program;
+            // - if this node may hold data and the claimant lists no peer, as a node does that is
+            //   meant to lead. The program may insist on a leader then.
+            //
             // Otherwise the result is None. The program then calls `lead`, which can take over if
             // the claimant ends, while `join` cannot.
             let takes_claim = |leader: &join::Found| {
@@ -270,6 +290,7 @@ impl Unstarted {
     async fn run_to_end(self, id: NodeId, addr: Option<String>, mut mode: StartMode) -> Result<()> {
         let Self { store, driver, listen, is_known, log, vfs, asked, .. } = self;
         let replica = driver.replica.clone();
+        // If this future is dropped, the guard stops the node.
         let _abort = AbortOnDrop(replica.clone());
         if replica.phase() >= Phase::Stopping {
             return Ok(());
@@ -279,6 +300,8 @@ impl Unstarted {
 
         let transport = &*driver.transport;
         mode.given = mode.given.into_iter().map(|addr| canonical(transport, addr)).collect();
+        // `mode.given` are the addresses of this call, `known` are those of `find_leader_info` and
+        // `Config::peers`, and `seeds` are all of them.
         let peers = listed(transport, replica.config.peers.clone());
         let known = [lock(&asked).peers.clone(), peers].concat();
         let seeds = [&mode.given[..], &known].concat();
@@ -323,6 +346,8 @@ impl Unstarted {
             () = replica.reached(Phase::Stopping) => Ok(None),
             entered = entering => entered,
         };
+        // The start has failed, or a shutdown has come first (`Ok(None)`). Stop the driver, and
+        // then return the error or Ok.
         let Ok(Some(start)) = entered else {
             return driver.cancel().map(|()| entered.map(drop)).await;
         };
@@ -331,6 +356,7 @@ impl Unstarted {
         let addr = replica.view().addr.clone();
         info!(replica.logger, "starts"; "node" => id, "addr" => &addr,
             "cluster" => cluster.map(|(c, _)| c.to_string()), "boot" => boot);
+        // Discovery runs beside the driver. The result is that of the driver.
         let node =
             async { tokio::join!(biased; driver.run(start), discovery::run(&replica, &addr)).0 };
         tokio::select! {
@@ -341,8 +367,9 @@ impl Unstarted {
     }
 }
 
-/// Waits while the disk has no space for the default log (R58). A log of the program cannot be
-/// opened again.
+/// Opens the data directory. While the disk has no space for the default log, it waits and tries
+/// again (R58). A log that the program has supplied gets no second attempt, because the first one
+/// consumes it.
 async fn open_directory(
     driver: &Driver,
     log: Option<SyncLog>,
@@ -394,7 +421,8 @@ async fn measure(driver: &Driver, store: IdempotentStore<dyn Store>) -> Result<M
     let is_durable = store.applied().is_some();
     let own = match &measured {
         Ok(measured) => *measured,
-        // A database that cannot be read yet equals no other, so no two serve it unchecked.
+        // This database cannot be read yet. It gets a random hash, which equals that of no other
+        // node. So two such nodes never take their unknown contents for the same state.
         Err(error) if is_durable && !Missing::is_in(error) => {
             let hash = random_number()?;
             Some(Contents {
@@ -407,7 +435,8 @@ async fn measure(driver: &Driver, store: IdempotentStore<dyn Store>) -> Result<M
         Err(_) => None,
     };
 
-    // A failure is reported when data depends on a snapshot: in `contents`, or when one is due.
+    // A failed measurement becomes None here. It is reported later, when data depends on a
+    // snapshot: by `Arrival::settle`, or when a regular snapshot is due.
     let measured = measured.unwrap_or_default();
     driver.replica.update_view(|view| {
         view.standing.own = own;

@@ -26,6 +26,7 @@ use crate::types::NodeId;
 
 #[cfg(feature = "typed")]
 type WithHandle<S, M> = Result<(Raft<S>, Handle<M>), BoxError>;
+/// Calls `start` of the `Raft` or the `Groups`, with the node id and the peers.
 type Start = dyn FnOnce(NodeId, Vec<String>) -> BoxFuture<'static, Result<()>> + Send;
 
 /// What [`Service::run`] starts: a [`Raft`] or a `Groups` converts into it.
@@ -34,6 +35,7 @@ type Start = dyn FnOnce(NodeId, Vec<String>) -> BoxFuture<'static, Result<()>> +
 /// archive of [`Service::settings`].
 pub struct Node {
     pub(super) mailbox: Mailbox,
+    /// False for a node that is mounted in the program's server, or has a transport of the program.
     pub(super) has_own_listener: bool,
     pub(super) start: Box<Start>,
 }

@@ -2,6 +2,10 @@
 //!
 //! Neither outlives the other: a server without its node could only fail, and a node without its
 //! server would look healthy to a supervisor.
+//!
+//! `Service::run_with` documents the order of the stop, and `supervise` carries it out. There are
+//! up to two HTTP ports: the *API* at `http_addr` has the program's routes, and *ops* at `ops_addr`
+//! has those for probes and monitors. A request is *cut* if it is still open when its time is up.
 
 use std::future::{pending, ready};
 use std::sync::Arc;
@@ -40,11 +44,13 @@ struct Server {
     task: Task,
     /// When this is dropped, the server accepts no further request.
     accepting: oneshot::Sender<()>,
-    /// None for a server of `run_with`.
+    /// The open requests, for the log at the stop. None for a server of `run_with`, whose requests
+    /// the library cannot see.
     requests: Option<Arc<Requests>>,
 }
 
 impl Server {
+    /// `serve` gets a future that resolves when `accepting` is dropped.
     fn new(serve: impl FnOnce(BoxFuture<'static, ()>) -> Task) -> Self {
         let (accepting, stop) = oneshot::channel();
         Self { task: serve(stop.map(drop).boxed()), accepting, requests: None }
@@ -113,7 +119,7 @@ impl Service {
     async fn run_beside(self, node: Node, server: Server) -> Ended {
         let Self { settings, logger, signal } = self;
         node.check(&settings)?;
-        // Only now is it certain which logger the program uses.
+        // These warnings wait until now, because the program may have replaced the logger.
         for doubt in settings.doubts() {
             warn!(logger, "a setting was probably mistyped"; "reason" => doubt);
         }
@@ -163,6 +169,7 @@ async fn bind(addr: &str) -> Result<TcpListener, String> {
     TcpListener::bind(addr).await.map_err(|e| format!("cannot listen for HTTP on {addr}: {e}"))
 }
 
+/// Binds `http_addr`, and builds the server for the program's routes.
 async fn api_server(settings: &Settings, logger: &Logger, api: Router) -> Result<Server, BoxError> {
     let addr = settings.http_addr.as_ref().ok_or_else(|| SettingsError::missing("http_addr"))?;
     let tcp = bind(addr).await?;
@@ -174,6 +181,8 @@ async fn api_server(settings: &Settings, logger: &Logger, api: Router) -> Result
             raise the hard limit of open files"; "limit" => limits.connections);
     }
 
+    // The stop has two stages. At `stop`, the port accepts no more connections. At `finish`, a
+    // little later, axum closes each connection once its open requests have ended.
     let (accepting, stop) = oneshot::channel::<()>();
     let stop = stop.map(drop).boxed().shared();
     let requests = Arc::new(Requests::default());
@@ -195,6 +204,7 @@ async fn api_server(settings: &Settings, logger: &Logger, api: Router) -> Result
     Ok(Server { task: task(serving), accepting, requests: Some(requests) })
 }
 
+/// Binds `ops_addr`, and builds the server for probes, metrics and the status page.
 async fn ops_server(
     addr: &str,
     settings: &Settings,
@@ -232,13 +242,16 @@ async fn supervise(
     }
 
     drop(server.accepting);
+    // Logs the requests that are still open. For a server of `run_with`, it is only known whether
+    // the server has finished.
     let log_cut = |has_finished: bool| match &server.requests {
         Some(requests) => requests.log_as_cut(logger),
         None if has_finished => {}
         None => warn!(logger, "the stop cuts the open requests of the server; see drain_timeout"),
     };
 
-    // Open requests may finish while the node still works. None if the node has ended first.
+    // Open requests may finish while the node still works. `drained` says whether the server has
+    // finished in time, and is None if the node has ended first.
     let drained = tokio::select! {
         biased;
         () = &mut running => None,
@@ -259,7 +272,8 @@ async fn supervise(
         log_cut(has_finished);
     }
 
-    // The error of the node takes precedence over that of the server.
+    // `collect` returns the first error, so that of the node takes precedence. A server that has
+    // not finished has no output.
     running.take_output().into_iter().chain(serving.take_output()).collect()
 }
 

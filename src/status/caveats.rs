@@ -3,6 +3,9 @@
 //!
 //! `Status` has no fields for them, so `Status::health` reads them back from the text, like the
 //! alarms.
+//!
+//! The driver knows the caveats, and passes them to `Status::describe_with`. A *spare* voter is one
+//! that may fail without the loss of the quorum.
 
 use super::HealthReport;
 
@@ -14,7 +17,9 @@ const MAY_FAIL: &str = "voters that may fail: ";
 pub(crate) enum Uncompared {
     /// The replies are not comparable, and only the first comparison shows whether the state is.
     SoFar,
+    /// The Store gives no digest of its state.
     NoDigest,
+    /// `Checks::compare_every` is None.
     TurnedOff,
 }
 

@@ -1,4 +1,10 @@
 //! The results of comparing replicas.
+//!
+//! The public types describe one comparison, and a difference that is known to exist. The private
+//! `Replicas` is what the node reports to its driver about these matters, for the health, the
+//! readiness, the metrics and `raftctl`. A *digest* is a hash of a state or of replies. A *replay*
+//! is a Store applying entries again after a restart. A *resync* replaces the state of one member
+//! by that of another.
 
 use std::fmt;
 
@@ -168,7 +174,8 @@ fn nodes(ids: &[NodeId]) -> String {
 pub(crate) enum ReplayHold {
     /// The replies of the replay are still being checked.
     Checking,
-    /// The replay has changed a reply, and a quorum can witness against that.
+    /// The replay has given another reply than before the restart, and a quorum of the members
+    /// still has a state that does not result from the change.
     Opposed,
 }
 
@@ -191,6 +198,7 @@ pub(crate) struct Replicas {
     pub(crate) difference: Option<Difference>,
     /// Whether nothing but a changed replay shows that difference, so the states may be equal.
     pub(crate) is_only_in_replay: bool,
+    /// Why the replay keeps this node from being ready. None if it does not.
     pub(crate) replay_hold: Option<ReplayHold>,
     /// Only a leader knows of a faulty upgrade.
     pub(crate) faulty_upgrade: Option<FaultyUpgrade>,
@@ -201,6 +209,7 @@ pub(crate) struct Replicas {
     pub(crate) compared_millis: u64,
     /// Whether that comparison has left out a member, or a part of the state.
     pub(crate) is_partial: bool,
+    /// Why a replica that differs would go unnoticed. None if it would be noticed.
     pub(crate) uncompared: Option<Uncompared>,
     /// On a leader: the links between the other voters that are not known to work, by node ids.
     pub(crate) unproven_links: Vec<Link>,
@@ -224,12 +233,14 @@ pub(crate) struct Replicas {
 }
 
 impl Replicas {
-    /// The difference for the metrics. Their alert is critical, so a reworded reply must not raise it.
+    /// The difference that the metrics report. It is None if only a changed replay shows it: the
+    /// alert on that metric is critical, and a reply that was merely reworded must not raise it.
     pub(crate) fn alerting_difference(&self) -> Option<&Difference> {
         self.difference.as_ref().filter(|_| !self.is_only_in_replay)
     }
 
-    /// How many voters of this leader may fail, if only links count that are known to work (R62).
+    /// How many voters may fail if each of the `unproven_links` is taken to be broken (R62).
+    /// `status` must be that of a leader.
     pub(crate) fn spare(&self, status: &Status) -> usize {
         let differs = |id| self.difference.iter().any(|known| known.is_in_minority(id));
         let fitness = |member: &MemberStatus| {
@@ -250,7 +261,9 @@ impl Replicas {
         if let Some((_, release)) = self.releases.iter().find(|(id, _)| *id == member.id) {
             return Some(release.corrected(member.protocol).number());
         }
-        // `Config::max_protocol` can hold release 0.2 at version 1, but only 0.1 reports no index.
+        // The member has reported no release, so infer it from its protocol version. Version 1 may
+        // also be release 0.2, held back by `Config::max_protocol`. Only release 0.1 reports no
+        // applied index.
         match (member.protocol?, member.applied) {
             (1, None) => Some("0.1".to_owned()),
             (1 | 2, _) => Some("0.2".to_owned()),

@@ -1,4 +1,8 @@
 //! What a node knows about itself and its cluster, for people and programs.
+//!
+//! `Status` holds the facts, and `health` computes a level, problems and remedies from them. The
+//! released `Status` can get no new fields. So problems that no field shows (`alarm`) and remarks
+//! on the summary (`caveats`) are written into its text `health`, and parsed back from there.
 
 pub(crate) mod alarm;
 mod caveats;
@@ -314,7 +318,7 @@ impl Status {
         self.describe_with(alarms, Caveats::default());
     }
 
-    /// As [`Status::describe`], with what only the driver knows.
+    /// As [`Status::describe`], and adds the caveats, which only the driver knows.
     pub(crate) fn describe_with(&mut self, alarms: &[Alarm], caveats: Caveats) {
         let health = caveats.apply(self.health_for(Audience::Program, alarms));
         self.health = Health::from(health).to_string();

@@ -1,22 +1,28 @@
 //! How many voters may fail, and whether one of them may stop (R62).
 //!
-//! Health and `may_stop` ask here, for a single Raft, for the catalogue and for each group. A quorum
-//! counts only voters that have caught up and all reach each other. One voter that reaches the
-//! others is not enough: they refuse their votes if its log is shorter.
+//! The health and `may_stop` use this module, for a single Raft, for the catalogue and for each
+//! group. A quorum counts only voters that have caught up and all reach each other. It is not
+//! enough that one voter reaches the others, because they refuse it their votes if its log is
+//! shorter.
+//!
+//! For example, five fit voters need a majority of three, so two are *spare*. If the links 0-1 and
+//! 0-2 are broken, node 0 is *cut off*: it does not count, and only one voter is spare. A *half* is
+//! a set of voters that needs a majority of its own. There is one, or two during joint consensus.
 
 use crate::base::zoo::{self, Bug};
 
 /// Two nodes that do not reach each other, in at least one direction.
 pub(crate) type Link = (u64, u64);
 
-/// What a voter contributes to a quorum, from best to worst.
+/// What a voter contributes to a quorum. The variants are compared by their order, from best to
+/// worst, so a smaller value is a fitter voter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Fitness {
-    /// It is sound, has caught up, and has disk space.
+    /// Its state has not diverged, it has caught up, and it has disk space.
     Fit,
     /// It would be fit, but for a lack of disk space.
     Full,
-    /// It may help to commit now, but no promise can rest on it.
+    /// It may help to commit now, but cannot be relied on, for example because it lags or differs.
     Doubtful,
     /// Its Store hangs, but its log may still acknowledge entries for another leader.
     Hanging,
@@ -49,15 +55,16 @@ pub(crate) struct Quorum<'a> {
 }
 
 impl Quorum<'_> {
-    /// How many voters, any of them, may fail.
+    /// How many voters, any of them, may fail. It is 0 also if the fit voters are no majority even
+    /// now.
     pub(crate) fn spare(&self) -> usize {
         let spare =
             self.halves.iter().map(|half| self.surplus(half, None, Fitness::Fit).unwrap_or(0));
         spare.min().unwrap_or(0)
     }
 
-    /// Whether writes go on without this node. A restart takes nothing from a group that is already
-    /// down, and may bring its fix.
+    /// Whether this node may stop. It may if a quorum is left without it. A restart is also allowed
+    /// if the group is already down, because it then ends no writes, and may bring the fix.
     pub(crate) fn allows(&self, node: u64, stop: Stop) -> bool {
         self.survives(node, stop)
             || (stop == Stop::Restart && self.halves.iter().all(|half| self.may_fix(half, node)))
@@ -79,16 +86,20 @@ impl Quorum<'_> {
         })
     }
 
-    /// Whether most voters are down or hang, and a restart of this node ends no writes. One working
-    /// voter can still commit with the logs of those that hang.
+    /// Whether this half is so broken that a restart of `node` does no further harm. A voter
+    /// *works* if it neither hangs nor is down, and *runs* unless it is down.
     fn may_fix(&self, half: &[Voter], node: u64) -> bool {
         let works = |voter: &Voter| voter.fitness < Fitness::Hanging;
         let working = half.iter().filter(|voter| works(voter)).count();
         let running = half.iter().filter(|voter| voter.fitness != Fitness::Down).count();
+        // No write succeeds even now.
         if working == 0 || running < majority(half) {
             return true;
         }
 
+        // One working voter can still commit with the logs of those that hang. So allow the restart
+        // only if most voters do not work, `node` is one of those, and the others that run are
+        // still a quorum.
         working < majority(half)
             && !half.iter().any(|voter| voter.node == node && works(voter))
             && self.surplus(half, Some(node), Fitness::Hanging).is_some()
@@ -112,8 +123,9 @@ fn majority(half: &[Voter]) -> usize {
     half.len() / 2 + 1
 }
 
-/// Nodes without which all others reach each other. Those with the most broken links go first. With
-/// many such links a smaller set may exist, which errs on the safe side.
+/// The nodes to leave out so that all others reach each other. The search is greedy: it always
+/// takes the node with the most remaining broken links. With many broken links a smaller set may
+/// exist, so the result errs on the safe side.
 pub(crate) fn cut_off(broken: &[Link]) -> Vec<u64> {
     let mut left = if zoo::has(Bug::BrokenLinkCounts) { Vec::new() } else { broken.to_vec() };
     let mut nodes = Vec::new();

@@ -1,4 +1,6 @@
 //! The actions that a remedy can name, as calls of the library or as commands of `raftctl`.
+//!
+//! The health uses it to word the same advice for a program and for an operator.
 
 use crate::types::NodeId;
 
@@ -22,8 +24,9 @@ pub(super) enum Action {
 }
 
 impl Audience {
-    /// What to do if `leader` differs, and so sends `node` no snapshot: the safest first. `flags`
-    /// follow a command.
+    /// The remedy for a `node` that gets no snapshot because the state of `leader` differs from
+    /// that of the quorum. It names the safest action first. `flags` is appended to the `raftctl`
+    /// command, for example to name a group.
     pub(crate) fn instead_of_snapshot(self, node: NodeId, leader: NodeId, flags: &str) -> String {
         let resync = match self {
             Self::Program => format!("Mailbox::resync_from({node}, {leader})"),

@@ -119,7 +119,8 @@ impl Mailbox {
     /// `Membership` when `new` is not a member, or when a majority of the voters would not be
     /// reachable.
     pub async fn replace(&self, old: NodeId, new: NodeId) -> Result<()> {
-        // A replacement that will be refused must not move any replica.
+        // With many groups, `vacated` moves all replicas off `old`. Skip that if the replacement is
+        // going to be refused anyway.
         let is_member = self.replica.view().membership.iter().any(|m| m.by_node(new).is_some());
         let rest = if is_member && old != new { self.vacated(old).await? } else { self.clone() };
         rest.change(Change::Replace { old, new }).await
@@ -144,6 +145,8 @@ impl Mailbox {
     /// `Membership` if it is not a member, or its metadata is not lines of `name=value`.
     pub async fn set_leader_weight(&self, node_id: NodeId, weight: u32) -> Result<()> {
         let members = self.members().await?;
+        // `merged` is the member's whole metadata with the new weight. If two data directories have
+        // this node id, the last one is the newer.
         let merged = match members.iter().rfind(|m| m.node_id == node_id) {
             Some(member) => metadata::with_weight(member, weight).map_err(Error::Membership)?,
             None => format!("{}{weight}\n", Member::WEIGHT).into(),
@@ -199,7 +202,8 @@ impl Mailbox {
         clock::with_timers(leave::leave(&self.replica, limit.min(self.timeout))).await
     }
 
-    /// Moves the replicas of many groups off a node. Returns a handle with the rest of the timeout.
+    /// On the Mailbox of a node with many groups, moves all replicas off the node `node_id`. On any
+    /// other Mailbox it does nothing. Returns a handle whose timeout is the time that is left.
     async fn vacated(&self, node_id: NodeId) -> Result<Self> {
         let Some(groups) = self.replica.operations() else { return Ok(self.clone()) };
         let began = clock::Time::now();
@@ -223,6 +227,8 @@ impl Mailbox {
         let mut retry = Retry::on_any_executor(pause).within(self.timeout);
         let mut timeout = self.timeout;
 
+        // `on_answer` returns a result once the call is decided. `request` returns None once the
+        // change must not be sent again, and then only the membership can show the outcome.
         while let Some(change) = call.request().cloned() {
             let event = |reply| Event::Change { change, reply };
             let answer = self.explain(self.replica.ask(timeout, event).await);
@@ -252,8 +258,10 @@ impl Mailbox {
             }
         }
 
-        // A removed node keeps running until a quorum knows of its removal, so every membership
-        // change that it has applied by then is in effect.
+        // This node is stopping, and can no longer read linearizably. If it stops because it was
+        // removed, its own copy of the membership is enough: a removed node keeps running until a
+        // quorum knows of its removal, so every membership change that it has applied by then is in
+        // effect.
         let view = self.replica.view();
         view.membership.as_ref().zip(view.cluster()).is_some_and(|(m, (_, me))| {
             self.replica.host.was_removed() && m.was_removed(me) && call.is_in_effect(m)

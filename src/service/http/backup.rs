@@ -2,6 +2,9 @@
 //!
 //! A download has a `Content-Length`, so a client detects a truncated one, also through a proxy. An
 //! upload goes straight to the data directories of the members, and needs no temporary file.
+//!
+//! The Mailbox writes and reads a backup through blocking `Write` and `Read`. `Download` and
+//! `Upload` connect those to the async body through a channel.
 
 use std::collections::HashMap;
 use std::io::{self, Read, Write};
@@ -38,8 +41,9 @@ async fn backup(State(mailbox): State<Mailbox>) -> Result<Response> {
     let (chunks, mut received) = mpsc::channel(WAITING);
     let (begun, mut begin) = mpsc::channel(2);
 
-    // A send to `begun` fails if the client has gone, or if the status was sent. In that case the
-    // body stays shorter than its length, which the client reports as an error.
+    // `begun` carries the length of the backup, or the error, to this handler, which reads only the
+    // first message. An error after the length cannot change the HTTP status. The body then stays
+    // shorter than its `Content-Length`, which the client reports as an error.
     tokio::spawn(async move {
         let open = |length| {
             let _ = begun.try_send(Ok(length));

@@ -1,4 +1,7 @@
 //! The log on standard error, and the form of its lines.
+//!
+//! This is the diagnostic log of a `Service`, not the Raft log. All lines go through one `Queue`
+//! for the process, so that a blocked standard error does not block the node.
 
 mod queue;
 
@@ -18,6 +21,8 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 static STDERR: LazyLock<io::Result<Queue>> = LazyLock::new(|| Queue::start(io::stderr()));
 
+/// A logger that adds the node id to each line, and drops the lines that are less severe than
+/// `level`.
 pub(super) fn to_stderr(node: NodeId, level: Level) -> Result<Logger, String> {
     let queue = STDERR.as_ref().map_err(|e| format!("cannot start the thread of the log: {e}"))?;
     Ok(logger(queue.clone(), node, level))
@@ -64,6 +69,7 @@ impl KV for NodeField {
     }
 }
 
+/// Looks through the fields of a line for `node` with this node's id. It writes nothing.
 struct NodeSearch {
     node: NodeId,
     is_found: bool,

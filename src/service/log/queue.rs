@@ -19,12 +19,14 @@ const MAX_LINES: usize = 8192;
 #[derive(Clone, Default)]
 pub(super) struct Queue {
     state: Arc<Mutex<State>>,
+    /// Signals the thread that a line was queued, and the callers that all lines are written.
     changed: Arc<Condvar>,
 }
 
 #[derive(Default)]
 struct State {
     lines: VecDeque<Vec<u8>>,
+    /// How many lines were dropped, and not yet reported in a warning.
     dropped: u64,
     /// A line is queued or being written.
     is_busy: bool,
@@ -47,6 +49,7 @@ impl Queue {
         Ok(queue)
     }
 
+    /// Queues a line, and waits up to `LINE_TIMEOUT` until the queue is written.
     pub(super) fn push(&self, line: &[u8]) {
         let mut state = lock(&self.state);
         if state.lines.len() == MAX_LINES {
@@ -59,7 +62,7 @@ impl Queue {
         self.wait(state, LINE_TIMEOUT);
     }
 
-    /// Waits until all lines are written.
+    /// Waits until all lines are written, for `timeout` at most.
     pub(super) fn drain(&self, timeout: Duration) {
         self.wait(lock(&self.state), timeout);
     }
@@ -91,6 +94,7 @@ impl Queue {
                 return line;
             }
 
+            // This clears `is_busy`, which releases the waiting callers, and `failed_wait`.
             *state = State::default();
             self.changed.notify_all();
             state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);

@@ -1,4 +1,8 @@
 //! The share of the file descriptors that each port gets, and its timeouts.
+//!
+//! The HTTP ports must leave file descriptors for the node's log, peers and databases. With a limit
+//! of 1,024 open files, the API at `http_addr` gets 512 connections by default and never more than
+//! 768, and the port at `ops_addr` gets 64.
 
 use std::num::NonZeroUsize;
 use std::time::Duration;
@@ -12,15 +16,18 @@ const MAX_OPS_CONNECTIONS: usize = 256;
 
 #[derive(Clone, Copy, Debug)]
 pub(in crate::service) struct Limits {
+    /// How many connections the port serves at a time.
     pub(in crate::service) connections: usize,
+    /// The time for a TLS handshake and the headers of a request.
     pub(super) header_timeout: Duration,
-    /// A connection makes room only after this time without a request. Otherwise the clients of a
-    /// burst would displace each other before their requests arrive.
+    /// A connection is closed to make room for a new one only after this time without a request.
+    /// Otherwise the clients of a burst would displace each other before their requests arrive.
     pub(super) min_idle: Duration,
 }
 
 impl Limits {
-    /// `open_files` is the limit of the process. The databases of groups may take a third of it.
+    /// The limits of the port at `http_addr`. `open_files` is the limit of the process. By default
+    /// the API takes only half of it, because the databases of groups may take a third.
     pub(in crate::service) fn api(settings: &Settings, open_files: usize) -> Self {
         let wanted = settings.http_max_connections.map_or(open_files / 2, NonZeroUsize::get);
         Self {
@@ -30,6 +37,7 @@ impl Limits {
         }
     }
 
+    /// The limits of the port at `ops_addr`.
     pub(in crate::service) fn ops(settings: &Settings, open_files: usize) -> Self {
         Self {
             connections: (open_files / 16).clamp(1, MAX_OPS_CONNECTIONS),
@@ -40,9 +48,9 @@ impl Limits {
     }
 }
 
-/// Makes room for an explicit `http_max_connections`, because a container may offer no way to set
-/// the soft limit. The default never raises it: more connections need more memory, and child
-/// processes inherit the limit.
+/// Raises the soft limit of open files if `http_max_connections` is set, because a container may
+/// offer no way to set that limit. Without the setting it is never raised: more connections need
+/// more memory, and child processes inherit the limit.
 #[cfg(unix)]
 pub(in crate::service) fn raise_open_files(settings: &Settings) {
     use rustix::process::{Resource, getrlimit, setrlimit};
@@ -55,7 +63,9 @@ pub(in crate::service) fn raise_open_files(settings: &Settings) {
     }
 }
 
-/// The limit of which the API takes half, as it does by default. None unless that is higher.
+/// The new soft limit: twice `http_max_connections`, so that the API takes half as it does by
+/// default, but at most the hard limit. None if the setting is absent, or if the soft limit is
+/// already that high. In an `Rlimit`, None means unlimited.
 #[cfg(unix)]
 pub(super) fn raised_soft_limit(
     settings: &Settings,

@@ -5,6 +5,10 @@
 //! - No limit closes a connection that has an open request, however slow that is.
 //! - An idle connection is closed only to make room, because a proxy may be about to reuse it.
 //!   That rules out hyper's timeout for headers, which also runs between requests.
+//!
+//! `service::run` calls `serve` for the program's API and for the port of the probes. `port`
+//! accepts connections up to the limit, `socket` closes those that are overdue or must make room,
+//! `requests` tracks the open requests, and `https` adds TLS.
 
 mod https;
 mod limits;
@@ -53,6 +57,7 @@ impl Connected<IncomingStream<'_, Port>> for Peer {
 
 impl Connected<IncomingStream<'_, HttpsListener>> for Peer {
     fn connect_info(stream: IncomingStream<'_, HttpsListener>) -> Self {
+        // `get_ref` returns the socket and the TLS session.
         stream.io().get_ref().0.peer.clone()
     }
 }

@@ -28,6 +28,7 @@ const EVICTION_RETRY: Duration = Duration::from_millis(100);
 pub(in crate::service) struct Port {
     /// None once `close` has resolved.
     tcp: Option<TcpListener>,
+    /// Resolves when the port is to accept no more connections.
     close: BoxFuture<'static, ()>,
     /// Accepted connections that have no slot yet: at most one, until the port closes.
     waiting: VecDeque<(TcpStream, SocketAddr)>,
@@ -73,8 +74,10 @@ impl Port {
         }
     }
 
-    /// Closing resets the connections in the backlog, whose clients have already sent requests that
-    /// they cannot safely repeat. So this accepts them first, until that would block.
+    /// Closes the listener. That resets the connections in the kernel's backlog, whose clients have
+    /// already sent requests that they cannot safely repeat. So this first accepts as many of them
+    /// as there are free slots. The listener does not block: an empty backlog ends the loop with
+    /// the error `WouldBlock`, which the caller ignores.
     fn close_after_backlog(&mut self) -> io::Result<()> {
         let Some(tcp) = self.tcp.take() else { return Ok(()) };
         let tcp = tcp.into_std()?;
@@ -99,6 +102,8 @@ impl Port {
                 "addr" => addr, "limit" => self.limits.connections);
         }
 
+        // Make room in two ways: responses now ask their clients to close, and one idle connection
+        // is closed.
         self.requests.is_crowded.store(true, Ordering::Relaxed);
         self.evict.notify_one();
         timeout(EVICTION_RETRY, self.slots.clone().acquire_owned()).await.ok()?.ok()
@@ -109,7 +114,7 @@ impl Listener for Port {
     type Io = Socket;
     type Addr = SocketAddr;
 
-    /// Cancel safe.
+    /// Cancel safe: an accepted connection stays in `waiting` until it has a slot.
     async fn accept(&mut self) -> (Socket, SocketAddr) {
         loop {
             self.await_client().await;

@@ -1,4 +1,9 @@
 //! The open requests of a port. A request is open from its headers until its response is written.
+//!
+//! The middleware `track` records each request, for two purposes. A socket must not be closed while
+//! it has an open request. And when the service stops, the log names the requests that are *cut*,
+//! which means that they were still open. A *stream* is a response without a known end, such as
+//! server-sent events or a WebSocket.
 
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -41,11 +46,13 @@ pub(in crate::service) struct Peer {
     pub(super) requests: Arc<Requests>,
 }
 
+/// The open requests of all connections of one port.
 #[derive(Default)]
 pub(in crate::service) struct Requests {
     open: Mutex<Slab<Entry>>,
     /// A new connection waits for a slot.
     pub(super) is_crowded: AtomicBool,
+    /// The process has got the signal to stop.
     pub(in crate::service) is_stopping: AtomicBool,
 }
 
@@ -100,7 +107,8 @@ pub(super) async fn track(
     let code = response.status();
     if code == StatusCode::SWITCHING_PROTOCOLS || (is_connect && code.is_success()) {
         open.mark_as_stream();
-        // An upgraded request stays open as long as its connection.
+        // An upgraded request stays open as long as its connection: this task owns `open` until the
+        // connection has closed.
         tokio::spawn(async move { open.peer.activity.closed().await });
         return response;
     }
@@ -118,6 +126,7 @@ pub(super) async fn track(
 /// Counts a request as open until it is dropped.
 struct Open {
     peer: Peer,
+    /// The place of the request in `Requests::open`.
     key: usize,
 }
 
@@ -149,8 +158,9 @@ impl Drop for Open {
     }
 }
 
-/// A body or a chunk of it, which keeps its request open. hyper drops a body as soon as it has the
-/// last chunk, but a chunk only when it has written it.
+/// A response body, or a chunk of it, that keeps its request open until it is dropped. Wrapping
+/// only the body would not be enough: hyper drops a body as soon as it has taken the last chunk,
+/// but drops a chunk only when it has written it.
 struct Unsent<T> {
     part: T,
     open: Arc<Open>,

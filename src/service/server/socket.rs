@@ -2,6 +2,10 @@
 //!
 //! The socket lies below TLS and HTTP, so its timeout covers a handshake. It also keeps its *slot*,
 //! one of the connections that the port allows, through an upgrade to a WebSocket.
+//!
+//! The socket does not close itself. Its reads report the end of the input, upon which the HTTP
+//! server closes the connection. `Port` creates the sockets, and the middleware in `requests.rs`
+//! tells each one through its `Activity` whether a request is open.
 
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
@@ -29,7 +33,8 @@ pub(in crate::service) struct Socket {
     /// Resolves when the connection is to be closed. It is None from then on, and every read
     /// reports the end of the input.
     expiry: Option<BoxFuture<'static, ()>>,
-    /// While this is set, TLS may still hold the end of a response.
+    /// Whether the last write was pending. TLS may then still hold the end of a response, so the
+    /// connection does not expire meanwhile.
     is_write_blocked: bool,
     _slot: OwnedSemaphorePermit,
 }
@@ -60,6 +65,10 @@ impl Socket {
 }
 
 /// Resolves when the connection is to be closed.
+///
+/// That happens if the headers of a request are overdue, or if the connection has been idle for
+/// `min_idle` and the port signals through `evict` that it needs the slot. Each change of the
+/// activity restarts both timers.
 async fn expire(mut activity: watch::Receiver<Activity>, limits: Limits, evict: Arc<Notify>) {
     loop {
         let now = *activity.borrow_and_update();
@@ -100,6 +109,8 @@ impl AsyncRead for Socket {
                 begins
             });
         } else if !this.is_write_blocked {
+            // No input is waiting. Once the connection has expired, a read of no bytes reports its
+            // end.
             ready!(expiry.as_mut().poll(cx));
             this.expiry = None;
             return Poll::Ready(Ok(()));

@@ -2,6 +2,9 @@
 //! warning when the node starts.
 //!
 //! No such setting is refused, because a running deployment may depend on how it is read.
+//!
+//! For example, `request_timeout = 5` is read as 5 milliseconds, although 5 seconds were probably
+//! meant.
 
 use std::path::Path;
 
@@ -13,7 +16,9 @@ struct Suspects {
     keys: &'static [&'static str],
     /// Smaller numbers get a warning, except for 0, which is the same in every unit.
     below: f64,
+    /// The unit in which a plain number is read.
     read_as: &'static str,
+    /// The unit that the warning suggests.
     example: &'static str,
 }
 
@@ -71,7 +76,8 @@ pub(super) fn of_units(sources: &Sources) -> Vec<String> {
     doubts
 }
 
-/// Says where the data is, if the path has quotes or a variable.
+/// A warning if the path has quotes or a variable, which only a shell would have resolved. It names
+/// the directory that is really used.
 pub(super) fn of_data_dir(dir: &Path) -> Option<String> {
     let why = check_expanded(&dir.to_string_lossy()).err()?;
     let used = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());

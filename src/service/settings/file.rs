@@ -33,13 +33,15 @@ pub(super) fn read(path: &Path) -> Result<Table, String> {
     Ok(table)
 }
 
+/// Decodes UTF-8, or UTF-16 in either byte order. None for anything else.
 fn decode(bytes: &[u8]) -> Option<String> {
     let utf16 = |unit: fn([u8; 2]) -> u16| {
         let (units, rest) = bytes.as_chunks();
         let units: Vec<u16> = units.iter().copied().map(unit).collect();
         String::from_utf16(&units).ok().filter(|_| rest.is_empty())
     };
-    // Both formats begin with an ASCII character, so a zero shows the byte order without a mark.
+    // TOML and JSON begin with an ASCII character, which has one zero byte in UTF-16. So without a
+    // byte order mark, the position of that zero shows the byte order.
     let text = match bytes {
         [0xff, 0xfe, ..] | [_, 0, ..] => utf16(u16::from_le_bytes),
         [0xfe, 0xff, ..] | [0, ..] => utf16(u16::from_be_bytes),

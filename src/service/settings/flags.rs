@@ -156,20 +156,27 @@ impl Flags {
 
         let mut sources = self.sources(std::env::vars_os().collect())?;
         sources.ensure_table("app");
+        // Take `app` out first, because `resolve` refuses unknown keys. An error in the node's
+        // settings is reported before one in `app`.
         let program = sources.take(|key| key == "app");
         let program = sources.parse::<Program<T>>(program, &[]);
         Ok((self.resolve(sources)?, program?.app))
     }
 
+    /// Turns the merged sources into settings, and applies `--peer`.
     pub(super) fn resolve(&self, sources: Sources) -> Result<Settings, SettingsError> {
         let mut settings = Settings::from_sources(sources)?;
         if !self.peer.is_empty() {
-            // `Config::peers` stays, or an empty node might create a second cluster beside theirs.
+            // `--peer` replaces only the list for `Raft::start`. `Config::peers` keeps the peers of
+            // the file or the environment, or an empty node might create a second cluster beside
+            // theirs.
             settings.peers.clone_from(&self.peer);
         }
         Ok(settings)
     }
 
+    /// Merges the file, the environment `variables` and these flags. A later source overrides an
+    /// earlier one.
     pub(super) fn sources(
         &self,
         variables: Vec<(OsString, OsString)>,
@@ -210,6 +217,9 @@ impl Flags {
             }
         }
 
+        // Each of these flags sets a boolean key to a fixed value. `--id` and `--id-from-host-name`
+        // exclude each other, so each also clears the other's setting from the file or the
+        // environment.
         for (flag, is_given, key, value) in [
             ("--id", self.id.is_some(), "id_from_host_name", false),
             ("--id-from-host-name", self.id_from_host_name, "id_from_host_name", true),

@@ -2,6 +2,10 @@
 //!
 //! No setting is ignored: a wrong or unknown one is an error that names it and its source. No error
 //! shows a secret.
+//!
+//! `flags` collects the sources, and `sources` merges them into a `tree` without types.
+//! `Settings::from_sources` gives that tree its types, replaces the placeholders, and validates the
+//! result. `doubts` finds values that are valid, but probably mistyped.
 
 mod doubts;
 mod file;
@@ -97,7 +101,8 @@ pub struct Settings {
     /// The least level that is logged: `error`, `warn`, `info` or `debug`. Default: `info`.
     /// slog leaves `debug` out of a release build, unless it has `release_max_level_debug`.
     pub log_level: Level,
-    /// The numbers that probably lack their unit, which only the sources show.
+    /// Warnings about numbers that probably lack their unit. They are kept here, because a parsed
+    /// value no longer shows whether it was written with a unit.
     unit_doubts: Vec<String>,
 }
 
@@ -156,10 +161,12 @@ struct Written {
     log_level: Option<String>,
 }
 
+/// A duration that may be written with a unit, such as `"30s"`.
 #[derive(Deserialize)]
 struct Period(#[serde(deserialize_with = "units::duration")] Duration);
 
 impl Written {
+    /// The names of the fields. Every other key of the top level belongs to `Config`.
     const KEYS: [&'static str; 15] = [
         "id",
         "id_from_host_name",
@@ -276,8 +283,9 @@ impl Settings {
         self.unit_doubts.iter().cloned().chain(data_dir)
     }
 
-    /// These mistakes would also fail later, when the source of a value is no longer known. The
-    /// node checks `peers` and `advertise_addr`, because a member resumes despite a malformed one.
+    /// Finds mistakes now that would otherwise fail later, when the error could no longer name the
+    /// file, variable or flag of the value. `peers` and `advertise_addr` are left to the node,
+    /// because a member can resume although one of them is malformed.
     fn validate(&self) -> Result<(), Error> {
         #[cfg(feature = "archive")]
         self.open_archive()?;
@@ -291,6 +299,7 @@ impl Settings {
             return Err(Error::Config { field: "http_header_timeout", reason });
         }
 
+        // Addresses with the port 0 may be equal, because each gets a free port.
         let mut taken = vec![&self.raft_addr];
         for (field, addr) in [("http_addr", &self.http_addr), ("ops_addr", &self.ops_addr)] {
             let Some(addr) = addr else { continue };
@@ -339,7 +348,8 @@ fn has_port(addr: &str) -> bool {
     !host.is_empty() && !host.contains('/') && port.parse::<u16>().is_ok()
 }
 
-/// Ordinals count from 0, as in a Kubernetes StatefulSet, and no node has the id 0.
+/// The number at the end of the host's first label, plus one: `kv-0.example` is node 1. Those
+/// numbers count from 0 in a Kubernetes StatefulSet, and no node may have the id 0.
 fn id_of_host(host: &str) -> Result<NodeId, String> {
     let name = host.split('.').next().unwrap_or_default();
     let ordinal = name.rsplit_once('-').and_then(|(_, ordinal)| ordinal.parse::<NodeId>().ok());
@@ -352,6 +362,7 @@ fn expand(text: &str, id: NodeId) -> String {
     text.replace("{id}", &id.to_string()).replace("{ordinal}", &(id - 1).to_string())
 }
 
+/// Replaces the placeholders in all values, except in a `data_dir` that `is_literal_dir`.
 fn expand_config(config: &mut Tree, id: NodeId) {
     let Tree::Table(table) = config else { return };
     for (key, value) in table {
@@ -361,7 +372,9 @@ fn expand_config(config: &mut Tree, id: NodeId) {
     }
 }
 
-/// Release 0.4 did not expand the values of a file, so a node may have its data in `data-{id}`.
+/// Whether the node has its data in a directory that is literally named like `data-{id}`: that
+/// directory has files, and the expanded one does not exist. Release 0.4 did not expand the values
+/// of a file, so it may have created such a directory.
 fn is_literal_dir(dir: &str, id: NodeId) -> bool {
     let has_files = std::fs::read_dir(dir).is_ok_and(|mut files| files.next().is_some());
     has_files && matches!(std::fs::exists(expand(dir, id)), Ok(false))

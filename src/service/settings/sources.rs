@@ -1,4 +1,8 @@
 //! Merges the file, the variables and the flags, and remembers the source of each setting.
+//!
+//! `Flags::sources` adds them in that order, and a later value replaces an earlier one.
+//! `Settings::from_sources` then takes groups of keys out, and parses each group into its type. An
+//! error names the source of the bad value, as in `RAFTLINE_NODE_HEARTBEAT: heartbeat: ...`.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -15,6 +19,7 @@ const MAX_DEPTH: usize = 16;
 
 #[derive(Default)]
 pub(super) struct Sources {
+    /// The merged settings that have not been taken out yet.
     root: Table,
     /// The path of the file, which is the source of all that `overrides` does not list.
     file: Option<String>,
@@ -29,6 +34,8 @@ impl Sources {
         Ok(Self { root, file: Some(name), overrides: Vec::new() })
     }
 
+    /// Adds each variable that begins with `PREFIX`. For example, `RAFTLINE_NODE_TLS__CA` sets
+    /// `tls.ca`. `RAFTLINE_NODE_CONFIG` is no setting: it names the file.
     pub(super) fn add_variables(
         &mut self,
         variables: Vec<(OsString, OsString)>,
@@ -83,8 +90,9 @@ impl Sources {
             start = dot + 1;
         }
 
-        // A secret and its file are two forms of one setting. Two variables have no order, so both
-        // stay, and the node refuses them.
+        // `tls.secret` and `tls.secret_file` are two forms of one setting, so either one replaces
+        // both. The exception is a tie between two variables, which have no order. Then both stay,
+        // and the node refuses them.
         let is_secret = |key: &str| matches!(key, "tls.secret" | "tls.secret_file");
         let is_tie =
             source.starts_with(PREFIX) && self.overrides.iter().any(|(set, _)| is_secret(set));
@@ -126,7 +134,8 @@ impl Sources {
         self.root.entry(key.to_owned()).or_insert(Tree::Table(Table::new()));
     }
 
-    /// Gives a type to a result of `take`. `beside` lists the other valid keys of the top level.
+    /// Deserializes a table that `take` has returned. `beside` lists the valid keys of the top
+    /// level that are not fields of `T`, so that the error for an unknown key can list them too.
     pub(super) fn parse<T: DeserializeOwned>(
         &self,
         tree: Tree,
@@ -156,6 +165,7 @@ impl Sources {
 
     /// Puts the key and its source before the reason.
     pub(super) fn describe(&self, key: &str, reason: &str) -> String {
+        // Find the latest override of this key, or of a table or a list that contains it.
         let overridden = self.overrides.iter().rfind(|(set, _)| {
             let rest = key.strip_prefix(set.as_str());
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
@@ -167,8 +177,9 @@ impl Sources {
     }
 }
 
-/// Whether Kubernetes sets this variable, for a Service such as `raftline-node` or `raftline-node-1`.
-/// No setting of the top level has such a name.
+/// Whether the variable is one that Kubernetes sets for a Service named like `raftline-node` or
+/// `raftline-node-1`, such as `RAFTLINE_NODE_SERVICE_HOST` or `RAFTLINE_NODE_1_PORT=tcp://...`. It
+/// is skipped, or it would be refused as unknown. No setting of the top level has such a name.
 fn is_service_link(key: &str, value: &str) -> bool {
     let words: Vec<&str> = key.split('_').collect();
     let is_link = |pair: &[&str]| match pair {

@@ -2,6 +2,10 @@
 //!
 //! Variables and flags are always text, and only the type knows what `1` or `a,b` means. So text
 //! becomes a number, a boolean or a list where the type asks for one, and is never guessed at.
+//!
+//! So `Tree` has both roles of serde. It implements `Deserialize`, with which `file.rs` reads TOML
+//! or JSON into it. And it is a `Deserializer`, from which `Sources::parse` reads a type such as
+//! `Config`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -117,6 +121,8 @@ impl Tree {
     }
 }
 
+/// The entries of a table for a visitor. The keys are trees too, so that a key such as `"1"` can be
+/// read as a number.
 fn entries<'de>(table: Table) -> impl MapAccess<'de, Error = Mismatch> {
     let entries = table.into_iter().map(|(key, value)| (Tree::Text(key), value));
     MapDeserializer::<_, Mismatch>::new(entries)
@@ -130,6 +136,7 @@ impl IntoDeserializer<'_, Mismatch> for Tree {
     }
 }
 
+// Defines the methods by which a type asks for a number or a boolean. Each converts text first.
 macro_rules! scalars {
     ($($method:ident)*) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Mismatch> {

@@ -8,6 +8,11 @@
 //! - No other text of a `Health` contains [`START`], so a message of a Store or of a peer never
 //!   becomes an alarm.
 //! - Alarms are the last problems, and their remedies contain no parenthesis.
+//!
+//! For example, the text `degraded: ...; [clock-skew 3] ... (synchronize the clocks ...)` has an
+//! alarm of the kind `ClockSkew` about node 3. The node and the driver raise alarms, `add` turns
+//! them into problems of a health report, and `wording.rs` has the code, the level and the texts of
+//! each kind.
 
 mod wording;
 
@@ -108,6 +113,7 @@ pub enum Kind {
 }
 
 impl Kind {
+    /// The number of kinds. `StoreOverloaded` must be the last variant.
     const COUNT: usize = Self::StoreOverloaded as usize + 1;
 
     pub(crate) fn level(self) -> Level {
@@ -118,7 +124,8 @@ impl Kind {
         self.wording().summary
     }
 
-    /// Whether its remedy replaces the advice to recover from a data directory.
+    /// Whether this alarm reports a lost quorum for which the usual advice, to recover from a data
+    /// directory, does not apply. The health then omits that advice, and the alarm has its own.
     pub(super) fn replaces_recovery(self) -> bool {
         matches!(self, Self::VolatileNoQuorum | Self::CatalogueNoQuorum | Self::GroupNoQuorum)
     }
@@ -159,6 +166,7 @@ pub(super) fn add(alarms: &[Alarm], audience: Audience, health: &mut HealthRepor
 
     for Alarm { kind, node, detail } in alarms {
         let &Wording { code, level, summary, remedy, command, .. } = kind.wording();
+        // An operator gets the remedy with `raftctl` commands, if the kind has one.
         let remedy = command.filter(|_| audience != Audience::Program).unwrap_or(remedy);
         let mut detail = detail.clone();
         escape(&mut detail);

@@ -9,9 +9,13 @@ const GROUPS_REMEDY: &str = "if this persists, list the groups with `raftctl gro
 /// How the health report shows one kind of alarm.
 pub(super) struct Wording {
     pub(super) kind: Kind,
+    /// The name of the alarm in the health text, such as `clock-skew`.
     pub(super) code: &'static str,
+    /// The health is at least this bad while the alarm is raised. `Healthy` makes it a mere hint.
     pub(super) level: Level,
+    /// It replaces the summary of the report, if this alarm makes the level worse.
     pub(super) summary: &'static str,
+    /// What to do. It must contain no parenthesis, because `parse` finds it by the last one.
     pub(super) remedy: &'static str,
     /// The remedy for an operator, if it differs from that for a program.
     pub(super) command: Option<&'static str>,
@@ -259,7 +263,8 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
     Wording {
         kind: Kind::OlderSqlite,
         code: "older-sqlite",
-        // A rolling upgrade waits for this level before it replaces the next node.
+        // A rolling upgrade waits for a healthy cluster before it replaces the next node. This
+        // alarm is normal during such an upgrade, so a worse level would block it.
         level: Level::Healthy,
         summary: "a member runs an older SQLite than another member",
         remedy: "finish the rollout before you use newer SQL, and build every node with the \
@@ -300,7 +305,8 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
     Wording {
         kind: Kind::FormerHistory,
         code: "former-history",
-        // Clusters may share a destination, and scripts wait for this level before they restore.
+        // This may be no fault, because clusters may share an archive. Scripts also wait for a
+        // healthy cluster before they restore, so a worse level would block them.
         level: Level::Healthy,
         summary: "this cluster started empty, but its archive has the history of a former cluster",
         remedy: "restore that history before clients write; if this cluster is meant to be new, \

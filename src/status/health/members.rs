@@ -1,4 +1,9 @@
 //! The problems of single members, and their remedies.
+//!
+//! `health/mod.rs` calls these functions. Most of them judge a member as its leader sees it. A
+//! member is *silent* if this node has not heard from it in time. It *refuses* if the process at
+//! its address rejects connections from this node. It is *superseded* if its data directory was
+//! lost, and a new one has joined under the same node id. An empty remedy gives no advice.
 
 use std::time::Duration;
 
@@ -24,6 +29,7 @@ pub(super) fn member_problem(
         return Some(Finding::new(Cause::MemberJoining, id, what, remedy));
     }
 
+    // A member gets only the first problem that applies.
     let (cause, (what, remedy)) = if member.reachable == Some(false)
         && is_superseded(status, member)
     {
@@ -66,6 +72,7 @@ pub(super) fn member_problem(
 
 /// Whether a member is known to have been silent for more than a [`BRIEF_OUTAGE`].
 pub(super) fn may_be_lost(status: &Status, member: &MemberStatus) -> bool {
+    // A member that was never heard counts as silent since the leader last changed.
     let silence = Duration::from_millis(member.last_contact_ms.unwrap_or(status.leader_ms));
     member.reachable == Some(false) && silence > BRIEF_OUTAGE
 }
@@ -120,7 +127,8 @@ fn short_disk(member: &MemberStatus) -> (String, &'static str) {
     (what, "see the health of that node, and free some space or descriptors there")
 }
 
-/// The problem of a member that the library leaves without the snapshot that it needs (R49).
+/// The problem of a member that needs a snapshot and gets none, because replicas differ (R49).
+/// Either the leader's own state differs, or the member must first back up its differing state.
 pub(super) fn starved_member(
     status: &Status,
     audience: Audience,
@@ -151,6 +159,7 @@ pub(super) fn silent_member(status: &Status, member: &MemberStatus, remedy: Stri
     Finding::new(cause, member.id, silence(status, member), remedy)
 }
 
+/// Describes why this node has no contact with the member, and since when.
 fn silence(status: &Status, member: &MemberStatus) -> String {
     let id = member.id;
     let node = node_name(member.id, &member.addr);

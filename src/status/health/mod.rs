@@ -3,6 +3,16 @@
 //! It is a function of the [`Status`], so text and numbers never contradict each other. It reports
 //! only what this node can know: a leader knows which members are reachable, a follower knows its
 //! leader, and a voter without a leader knows which voters answered its vote requests.
+//!
+//! `Status::health_for` calls `evaluate`, which picks one function by the role of the node:
+//! `starting`, `leading`, `following` or `leaderless`. `members.rs` describes the problems of
+//! single members, and `own.rs` adds those of this node. An *alarm* is a problem that no field of
+//! the status shows. The *audience* decides whether remedies name API calls or `raftctl` commands.
+//!
+//! On a leader, the level follows from the number of *spare* voters, those that may still fail.
+//! Five voters need a quorum of three. With all five well, two are spare, and the cluster is
+//! healthy. With one down it is degraded, with two down it is at risk, and with three down it is
+//! unavailable.
 
 mod members;
 mod own;
@@ -137,6 +147,7 @@ fn summary_only(level: Level, summary: impl Into<String>) -> HealthReport {
     }
 }
 
+/// The health of a node in `Role::Starting`. The summary says what the node waits for.
 fn starting(status: &Status) -> HealthReport {
     if !status.waiting.is_empty() {
         return summary_only(Level::Unavailable, status.waiting.clone());
@@ -212,11 +223,13 @@ pub(crate) fn may_have_lost_quorum(status: &Status) -> bool {
     surplus(status, |member| !may_be_lost(status, member)) < 0
 }
 
-/// Whether the leader can send entries to this member.
+/// Whether the leader can send entries to this member: it is not known to be unreachable, and is
+/// not receiving a snapshot.
 fn takes_entries(member: &MemberStatus) -> bool {
     member.reachable != Some(false) && member.replication != Some(Replication::Snapshot)
 }
 
+/// Whether this member may count towards a commit. One that has not answered a new leader yet does.
 fn may_acknowledge(member: &MemberStatus) -> bool {
     takes_entries(member) && member.acknowledges != Some(false)
 }
@@ -233,7 +246,8 @@ pub(crate) fn is_fit(status: &Status, member: &MemberStatus) -> bool {
         && !(member.id == status.id && (status.disk_short || status.disk_stalled))
 }
 
-/// The voters in the status of a leader, by node ids.
+/// Builds the `Quorum` of the voters in a leader's status. `broken` are the links between voters
+/// that do not count as working, by node ids, and `fitness` rates each voter.
 pub(crate) fn quorum_of<'a>(
     status: &Status,
     broken: &'a [Link],
@@ -244,8 +258,9 @@ pub(crate) fn quorum_of<'a>(
     Quorum { halves: halves.collect(), broken }
 }
 
-/// Whether an alarm keeps a member from counting towards a quorum (R49, R62). An alarm that names no
-/// single node rules out every member.
+/// Whether an alarm keeps a member from counting towards a quorum (R49, R62). An alarm about a
+/// difference or a broken link rules out the member that it names, or all members if its node is 0.
+/// An alarm about groups that are at risk or unavailable always rules out all members.
 fn is_ruled_out(member: &MemberStatus, alarms: &[Alarm]) -> bool {
     let of_members = [Kind::ReplicaDiffers, Kind::NoQuorumAgrees, Kind::LinkBroken];
     let of_groups = [Kind::GroupsAtRisk, Kind::GroupsUnavailable];
@@ -254,8 +269,10 @@ fn is_ruled_out(member: &MemberStatus, alarms: &[Alarm]) -> bool {
     })
 }
 
-/// Replaces the usual remedy of a difference, a resync, where another problem comes first. A resync
-/// has no source while a snapshot is withheld, and it would hide a changed replay of the same node.
+/// The usual remedy for a replica that differs is a resync, which copies the state of the quorum to
+/// it. This replaces that remedy if another problem must be solved first: a resync has no source
+/// while the leader withholds snapshots, and it would hide that the replay of the log on the same
+/// node has changed a reply.
 pub(super) fn defer_resync(health: &mut HealthReport) {
     let find = |kind| health.problems.iter().find(|p| p.cause == Cause::Alarm(kind));
     let is_withheld = find(Kind::SnapshotWithheld).is_some();
@@ -273,6 +290,8 @@ pub(super) fn defer_resync(health: &mut HealthReport) {
     }
 }
 
+/// The health as a leader sees it. `quorum_alarm` is the alarm for a lost quorum, if one is raised
+/// that has its own remedy.
 fn leading(
     status: &Status,
     audience: Audience,
@@ -320,6 +339,8 @@ fn leading(
         summary += ", during a membership change: the old and the new voters each need a quorum";
     }
 
+    // If the voters that get no snapshot would complete the quorum, the cause is the difference
+    // between the replicas, and the advice for a lost quorum does not apply.
     if spare < 0
         && surplus(status, |member| may_acknowledge(member) || starved(member).is_some()) >= 0
     {
@@ -394,6 +415,8 @@ fn restore_quorum(status: &Status, audience: Audience, quorum_alarm: Option<Kind
     remedy
 }
 
+/// The health of a node that knows a leader. It repeats the level that the leader reports, unless
+/// this node has a problem in reaching the leader, or a member refuses it.
 fn following(status: &Status) -> HealthReport {
     let leader = status.members.iter().rfind(|member| member.id == status.leader_id);
     if let Some(leader) = leader.filter(|member| member.reachable == Some(false)) {
@@ -419,6 +442,8 @@ fn following(status: &Status) -> HealthReport {
     summary_only(level, summary).with(refusals(status))
 }
 
+/// The health of a node that knows no leader. It is always unavailable, and the problems give the
+/// likely reason.
 fn leaderless(status: &Status, audience: Audience, quorum_alarm: Option<Kind>) -> HealthReport {
     // Say "since this node started", because the cluster may have had no leader for longer.
     let since = if status.leader_ms >= status.up_ms { " since this node started," } else { "" };

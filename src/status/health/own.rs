@@ -5,6 +5,9 @@ use super::{Cause, Finding, HealthReport, Level, time};
 use crate::status::remedy::Action;
 use crate::status::{Audience, MemberStatus, Role, Status, StoreState};
 
+/// Adds this node's problems to `health`. `worsen` changes the level and the summary only if the
+/// new level is worse, so among problems of one level the first one here gives the summary. `disk`
+/// is the exception: a nearly full disk always does.
 pub(super) fn add(status: &Status, audience: Audience, health: &mut HealthReport) {
     let runs = !matches!(status.role, Role::Stopped | Role::Starting);
     if runs {
@@ -26,7 +29,8 @@ pub(super) fn add(status: &Status, audience: Audience, health: &mut HealthReport
             correct the addresses";
         let summary = "this node has found a second cluster";
         health.worsen(Level::Degraded, summary);
-        // Operators search for these words, so a worse problem must not hide them.
+        // Operators search for the words of this summary. If another problem has kept its own
+        // summary, they go into the text of this problem.
         let what = match health.summary == summary {
             true => status.elsewhere.clone(),
             false => format!("{summary}: {}", status.elsewhere),
@@ -55,10 +59,12 @@ pub(super) fn add(status: &Status, audience: Audience, health: &mut HealthReport
     }
 }
 
-/// A member with data may restart at the address of another one. No leader can refuse that, because
-/// members may exchange their addresses.
+/// Reports two running members that have the same address. That happens if a member with data
+/// restarts at the address of another one. A leader cannot refuse such a restart, because members
+/// may exchange their addresses.
 fn shared_addr(status: &Status, health: &mut HealthReport) {
-    // A new leader counts every member as reachable, also one that another node has replaced.
+    // A new leader counts every member as reachable, even one whose address another node has taken.
+    // So a member counts as running only if it was also heard within the last second.
     let runs = |member: &&MemberStatus| {
         member.reachable == Some(true)
             && (member.id == status.id || member.last_contact_ms.is_some_and(|ms| ms < 1000))
@@ -77,6 +83,7 @@ fn store(status: &Status, health: &mut HealthReport) {
     let since = time(status.store_ms);
     let applied = status.applied;
     let commit = status.commit;
+    // No further voter may fail, although the cluster is large enough to tolerate a failure.
     let was_last_spare = health.spare == Some(0) && status.members.len() > 2;
 
     let (level, summary, what, remedy) = match status.store {
