@@ -252,10 +252,9 @@ impl Node {
     pub(crate) fn rewrite(&mut self) {
         self.trim();
         let core = &mut self.core;
-        let newest = snapshots::readable(core).filter(|_| !core.keeps_history());
-        if let Some(position) = newest.map(|meta| meta.position) {
+        if snapshots::readable(core).is_some() && !core.keeps_history() {
             // The file is readable. Marking it as lost makes the policy take a new snapshot.
-            snapshots::on_unreadable(core, position);
+            core.raw.mut_store().lose_snapshot();
         }
         core.persist_record();
     }
