@@ -6,7 +6,7 @@
 //! other without the membership.
 //!
 //! `run` runs beside the event loop for the whole life of the node, and makes one round in each
-//! election timeout. A round does nothing unless this node has moved or has lost contact:
+//! election timeout. If this node has moved or has lost contact, a round takes these steps:
 //!
 //! 1. *Probe.* Send an `Info` request to every known address. A node answers with its identity, its
 //!    leader, its membership, and the further addresses that it knows.

@@ -4,7 +4,7 @@
 //! It never decides what is refused: the node does (R19). But the node learns of a full disk up to
 //! a second late, so a Store is also checked right before it writes.
 //!
-//! The apply task asks the `StoreDisk` before a write. The log's thread calls `Monitor::report`
+//! The apply task asks the `StoreDisk` before a write. `LogQueue` calls `Monitor::report`
 //! whenever it measures the free space of the log. The *reserve* is `Config::disk_reserve`.
 
 use std::path::{Path, PathBuf};

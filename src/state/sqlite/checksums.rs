@@ -8,9 +8,9 @@
 //! The *WAL* is SQLite's write-ahead log. It consists of *frames*, each a header and one page. The
 //! *VFS* is the file layer in `native`, which calls `Frames::admit` before each write to the WAL.
 //!
-//! For example, a transaction overwrites frame 2, and appends frame 4 with blank checksums. A
-//! rollback to a savepoint makes SQLite forget that overwrite. Later it overwrites frame 5. The
-//! commit fills in the checksums from frame 5 on, so frame 4 stays blank.
+//! For example, a transaction overwrites frame 5. A rollback to a savepoint then discards the
+//! frames from 4 on, but SQLite still remembers the overwrite. So it writes the new frames 4 and 5
+//! with blank checksums. The commit fills them in from frame 5 on, and frame 4 stays blank.
 //!
 //! Invariant: the VFS refuses such a commit. The transaction runs again, after [`anchor`].
 
@@ -54,7 +54,7 @@ impl Frames {
         if is_blank {
             self.first_blank = lowest(self.first_blank, offset + HEADER);
         } else {
-            // A header with checksums shows that SQLite is computing them again.
+            // SQLite is computing checksums, so what was recorded so far no longer matters.
             *self = Self::default();
         }
         self.announced = Some(offset + HEADER);

@@ -4,8 +4,9 @@
 //! A *module* implements a virtual table, as FTS and R-tree do. It keeps the rows in ordinary
 //! tables, the *shadow tables*, whose names begin with that of the virtual table.
 //!
-//! The writer calls `connect` for each new connection. `batch` calls `stop_merges` before each
-//! command and commit, and `verify` or `verify_indexes` after an error that may come from damage.
+//! Under `Rules::Current`, the writer calls `connect` for each new connection, and `batch` calls
+//! `stop_merges` before each command and commit. `batch` also calls `verify` or `verify_indexes`
+//! after an error that may come from damage.
 
 use rusqlite::Connection;
 

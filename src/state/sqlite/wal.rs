@@ -8,7 +8,8 @@
 //! WAL by 64 MiB:
 //! 1. At each step, new reads are held back for up to a second.
 //! 2. As soon as no view is left, the writer empties the WAL, and the count of steps starts again.
-//! 3. From the fourth step in a row on, the running reads are also interrupted.
+//! 3. From the fourth step in a row on, the running reads are also interrupted. At the fourth step,
+//!    new reads are held back for up to ten seconds.
 //!
 //! Invariant: a write never waits for a read.
 

@@ -4,7 +4,7 @@
 //!
 //! A leader with such a state hands its leadership over before a snapshot. The size of the last
 //! snapshot may be out of date, so `Extent::is_slow` also estimates the current size with
-//! `measure`. That estimate may be too high, so each snapshot calibrates it. For example, if a
+//! `measure`. That estimate may be too high, so `Extent::set_size` calibrates it. For example, if a
 //! state of 2 MiB measures 8 MiB, the state counts as large once it measures more than 32 MiB.
 
 use std::cell::Cell;

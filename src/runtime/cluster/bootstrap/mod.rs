@@ -201,8 +201,8 @@ impl Bootstrap<'_> {
             let step = decide(&self.me, &answers, ClusterId::random().map_err(random_failed)?);
             let step = match (step, claimant) {
                 // The peer at `addr` has claimed the bootstrap of a cluster of one (R47). It gives
-                // up the claim when it sees this node's agreement, but it may not ask again before
-                // it bootstraps. So this node must not commit while the claim stands.
+                // up the claim when it sees this node's agreement, but it might bootstrap without
+                // asking again. So this node must not commit while the claim stands.
                 (Step::Commit(_), Some(addr)) => {
                     Step::Wait(format!("waiting for {addr}, which bootstraps a cluster with lead"))
                 }

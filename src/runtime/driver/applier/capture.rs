@@ -1,7 +1,7 @@
 //! Writes a [`Capture`], a point-in-time view of the Store, to a snapshot file while applies
 //! continue.
 //!
-//! The apply task takes the view, acquires the replica's `SnapshotSlot`, and calls
+//! The apply task acquires the replica's `SnapshotSlot`, takes the view, and calls
 //! `SlotGuard::write` on a blocking thread. That writes the file, has the Store check it, and
 //! stores the result in a `Pending`. Dropping the `Pending` posts the result to the node, so no
 //! path can forget to report. To cancel a snapshot is to take its `Pending` out of the slot.

@@ -137,9 +137,9 @@ impl EventLoop {
 
             let mut wrote_log = false;
             // A write that finishes on this thread is reported within the same turn. The report may
-            // commit entries and so cause further work, which is why this is a loop. A log that
-            // keeps nothing has finished its batch already, so `start_work` waits until that is
-            // reported.
+            // commit entries and so cause further work, which is why this is a loop. With a log
+            // that keeps nothing, a batch counts as written at once (`discarded`). `acknowledge`
+            // then reports it before `start_work` is called.
             while self.discarded.is_some() || self.start_work(wrote_log).await? {
                 // The write may concern any group, and only a whole turn steps all groups.
                 #[cfg(feature = "groups")]

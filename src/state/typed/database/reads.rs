@@ -203,7 +203,6 @@ impl<R: Readers> Pool<R> {
             // SQLite holds new reads back while it waits to empty its WAL. No commit may come to do
             // that, so this read asks the writer for it, and then tries again.
             let Some(view) = view else {
-                // The backend holds reads back until it has done some work.
                 self.files()?.admit_reads()?;
                 std::thread::sleep(POLL);
                 continue;

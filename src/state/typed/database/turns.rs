@@ -24,7 +24,6 @@ const MAX_READS_OF_A_NODE: usize = 128;
 /// The permits that the databases of a node's groups share. Every read takes one of `all`, and a
 /// further read also one of `further`, which has half as many.
 pub(super) struct Threads {
-    /// Every read takes one of these.
     all: Arc<Semaphore>,
     further: Arc<Semaphore>,
 }

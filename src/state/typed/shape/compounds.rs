@@ -2,8 +2,8 @@
 //!
 //! These are serde's traits for compound values, implemented for `Parts`. The fields of a tuple are
 //! chained with `mix`, so their order counts. `Parts::add` ignores the order, and
-//! `Parts::add_in_doubt` also marks the digest of a state as partial. A *blank* field is `None`,
-//! zero, false or empty, and has a digest below `KINDS`.
+//! `Parts::add_in_doubt` also marks the digest of a state as partial once two items differ. A
+//! *blank* field is `None`, zero, false or empty, and has a digest below `KINDS`.
 
 use std::any::type_name;
 

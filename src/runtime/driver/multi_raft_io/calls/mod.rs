@@ -260,8 +260,8 @@ async fn answer_for_node(hub: &Hub, call: Call) -> Result<Frame, Refusal> {
 
 /// Passes a request of `node` to the local replica of a group.
 async fn answer(hub: &Hub, group: GroupId, node: RaftId, call: Call) -> Result<Frame, Refusal> {
-    // A replica without a membership is empty, and takes only a snapshot. So does a removed one.
-    // Other requests are refused at once, so that their callers do not wait.
+    // A replica without a membership is empty. If it is empty or removed, only the transfer of a
+    // snapshot is passed on. Other requests are refused at once, so that their callers do not wait.
     let is_transfer = matches!(call, Call::Snapshot(..) | Call::AskHeld { .. });
     let serves = |hosted: &Arc<Hosted>| {
         let members = &hosted.replica.view().membership;
