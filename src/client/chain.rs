@@ -60,9 +60,10 @@ struct Progress {
     replies: Replies,
     /// The commands that follow those in `replies`, as far as they were sent in a chain.
     links: VecDeque<Link>,
-    /// The most commands in the next chain: twice as many as the last chain has finished. The
-    /// commands after a break in a chain are sent in vain, so chains stay short while they break. 0
-    /// once a node has refused the method, after which every command is sent alone.
+    /// The most commands in the next chain: twice as many as the last chain has finished, and at
+    /// least `SHORTEST`. The commands after a break in a chain are sent in vain, so chains stay
+    /// short while they break. It is 0 once a node or a proxy has refused the method, after which
+    /// every command is sent alone.
     window: usize,
 }
 

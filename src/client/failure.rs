@@ -24,7 +24,7 @@ const MAX_TEXT: usize = 500;
 /// Why one attempt failed.
 #[derive(Debug)]
 pub(super) enum Failure {
-    /// An error that did not come from applying the call. Its outcome may still be unknown.
+    /// An error that none of the other variants describes. Its outcome may be unknown.
     Error(Error),
     /// The log has given the command this error as its outcome, at or before this index.
     Applied(Error, Index),

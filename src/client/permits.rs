@@ -4,8 +4,8 @@
 //! `retries::choose` takes up to three things before each attempt, in this order:
 //! 1. *Room*, for a large command: a part of the bytes that the node admits for this client.
 //! 2. A *turn*, for a command: the right to wait for a permit.
-//! 3. A *permit*: one of `MAX_ATTEMPTS`. Most attempts first need one from their *half*, a
-//!    semaphore of half that size for each group, and for the queries of a cluster without groups.
+//! 3. A *permit*: one of `MAX_ATTEMPTS`. An attempt for a group, or a read without a group, first
+//!    needs one from its *half*: a semaphore of half that size. Each group has its own half.
 //!
 //! Invariants:
 //! - The calls of one group take at most half, and so do the queries of a single `Raft`.

@@ -1,7 +1,7 @@
 //! The `Overloaded` error of a call that is *shed*: the call is refused after it has waited for a
 //! Store until near its deadline (R69, R70).
 //!
-//! Other `Overloaded` errors come from a limit on calls or bytes. They are returned at once, so a
+//! A node's limit on calls or bytes also causes `Overloaded`. That error is returned at once, so a
 //! retry has nearly the whole timeout left. A call that was shed has used up its time. So a
 //! `Client` does not retry it, and does not send the commands that follow it in the same list.
 //!

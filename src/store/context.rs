@@ -12,6 +12,7 @@ use crate::base::protocol::{GROUP_IDENTITY, NEWEST, PROBES, TOKEN_FLOOR, may_fol
 use crate::base::zoo::{self, Bug};
 use crate::types::{Index, Term};
 
+// These three constants determine replicated states, so they must never change.
 /// The shortest time until a probe. An outage extends a lease only by the time after the probe, so
 /// each outage uses up at least this much of the lease, and the lease ends at some point.
 const MIN_PROBE_INTERVAL: Duration = Duration::from_secs(1);

@@ -1,14 +1,14 @@
 //! Decodes protobuf messages within a memory limit.
 //!
-//! A `Shape` describes one message type for that walk: its size in memory, and which of its fields
-//! are messages themselves. For example, a batch of 2 MiB can hold a million empty messages. Its
-//! limit is 64 MiB + 16 × 2 MiB, and the walk refuses it once the sizes of the messages add up to
-//! more.
-//!
 //! Two bytes on the wire can take hundreds in memory (an empty message inside a batch), so a limit
 //! on the encoded size alone would let a peer exhaust the memory. Before decoding, this module
 //! walks the tags, adds up the memory cost, and refuses a message above the limit. Decoding does
 //! not copy payloads.
+//!
+//! A `Shape` describes one message type for that walk: its size in memory, and which of its fields
+//! are messages themselves. For example, a batch of 2 MiB can hold a million empty messages. Its
+//! limit is 64 MiB + 16 × 2 MiB, and the walk refuses it once the sizes of the messages add up to
+//! more.
 
 use bytes::Bytes;
 

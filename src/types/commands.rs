@@ -10,7 +10,7 @@
 //! - `Within(10, Action::Remove(3))` is `within 10 remove 3`.
 //! - `Groups(10, OnGroups::Delete(name))` is `groups 10 delete`, a newline, and the name.
 //!
-//! An `Option` or a `Vec` reads the words that are left, so it must be the last field on the line.
+//! An `Option` takes any next word, and a `Vec` all that are left, so either must end the line.
 //! The *catalogue* is group 0 of a node with many groups.
 
 use std::iter::Peekable;

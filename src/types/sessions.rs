@@ -1,9 +1,9 @@
 //! The replicated state for deduplication: which commands have been applied. It also holds the
 //! agreed time, and the version of the user's program that every member runs.
 //!
-//! Each run of a node is a *session*. It assigns sequence numbers to the commands of its callers,
-//! and retries a command under the same number if the outcome is unknown. Every replica records the
-//! numbers that it has applied. Invariants:
+//! A *session* lasts from the start of a node to its stop. It assigns sequence numbers to the
+//! commands of its callers, and retries a command under the same number if the outcome is unknown.
+//! Every replica records the numbers that it has applied. Invariants:
 //! - This state is derived from the log alone, so it is identical on all replicas at the same
 //!   index. Only `restored_at` may lack a restore from before protocol version 5.
 //! - Once a later session of a member is known, commands of an earlier one are refused. So are
@@ -81,7 +81,7 @@ pub(crate) enum Refusal {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Session {
-    /// With `token`, identifies the newest known run of the member, as in `SessionId`.
+    /// With `token`, identifies the newest known session of the member, as in `SessionId`.
     start: u64,
     token: u64,
     settled: u64,

@@ -1,5 +1,9 @@
 //! One-shot reply channels that always deliver exactly one result.
 //!
+//! A [`Reply`] travels through the node with its request, and the caller keeps the [`Waiter`]. The
+//! two share the request's *fate*: how far the request has come. The fate decides which error the
+//! caller gets if no answer arrives.
+//!
 //! For example, a caller's timeout passes while its command is still queued. The fate changes from
 //! `WAITING` to `ABANDONED`, the caller gets `Timeout`, and the node drops the command because
 //! `Reply::begin` returns false. Had the node called `begin` first, the fate would be `APPENDED`,
@@ -7,10 +11,6 @@
 //!
 //! A follower that forwards a command creates a *twin* of its reply. One handle gets the leader's
 //! response, and the other the reply of the follower's own Store. The first answer counts.
-//!
-//! A [`Reply`] travels through the node with its request, and the caller keeps the [`Waiter`]. The
-//! two share the request's *fate*: how far the request has come. The fate decides which error the
-//! caller gets if no answer arrives.
 //!
 //! Invariants:
 //! - A [`Reply`] and its twins (copies for the same caller) together answer exactly once. If the

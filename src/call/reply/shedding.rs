@@ -1,15 +1,15 @@
 //! Refuses queries that have waited long, once a Store gets more of them than it can answer (R70).
 //!
+//! A queue that grows serves each query just before its deadline, so the Store works only for
+//! callers that are about to leave. The first *loss*, a query that outlives its caller, shows that.
+//! From then on, a query with a similar or shorter timeout is refused if it has used half of that
+//! timeout when its turn comes.
+//!
 //! For example, a query with a timeout of 5 s times out. For the next period, a query with a
 //! timeout of up to 10 s is refused if it has waited for half of its own timeout.
 //!
 //! The code that queues a query creates its `Halfway`, and calls `QueryShedding::admit` when the
 //! query reaches the front of the queue.
-//!
-//! A queue that grows serves each query just before its deadline, so the Store works only for
-//! callers that are about to leave. The first *loss*, a query that outlives its caller, shows that.
-//! From then on, a query with a similar or shorter timeout is refused if it has used half of that
-//! timeout when its turn comes.
 //!
 //! Invariant: while every caller gets its answer, no query is refused, however long it has waited.
 

@@ -1,8 +1,8 @@
 //! Writes messages as the bytes of a `pb::Batch`, and reads them back, without the generated types
 //! in between. For a small message, those types cost more time than the engine does.
 //!
-//! The lanes that use bare frames instead of gRPC call `encode` and `decode`. The *health data* of
-//! a message is its field `vitals`.
+//! The lanes that use bare frames instead of gRPC call `encode` and `decode`, and so do the bundles
+//! of many groups. The *health data* of a message is its field `vitals`.
 //!
 //! The field numbers are those of `proto/raft.proto`. Field 2 of a batch holds the messages, and
 //! field 4 their health data (`BatchExtension` in `proto/internal.proto`).

@@ -1,11 +1,11 @@
 //! Decides whether a connection broke because the peer's process has exited (R40).
 //!
+//! The system closes all sockets of such a process, and then refuses connections to its port. A
+//! reset, a cut link or a frozen process leaves a connection open, or does not refuse a new one.
+//!
 //! When the fast lane to a peer breaks, its link calls `has_exited`. If the peer was the leader,
 //! that evidence lets an election begin without waiting for the election timeout. A *probe* here is
 //! an attempt to open a TCP connection.
-//!
-//! The system closes all sockets of such a process, and then refuses connections to its port. A
-//! reset, a cut link or a frozen process leaves a connection open, or does not refuse a new one.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;

@@ -1,11 +1,11 @@
 //! Observes an outgoing connection after the HTTP stack has taken its socket.
 //!
+//! The stack does not report that an unused connection has ended, and often reports a failure
+//! without its cause.
+//!
 //! So `dial` wraps the socket in an `Observed`, which records what happens to it in a `State`. The
 //! owner of the connection reads that state to decide whether to reuse it, and to explain a
 //! failure.
-//!
-//! The stack does not report that an unused connection has ended, and often reports a failure
-//! without its cause.
 
 use std::future::pending;
 use std::io;

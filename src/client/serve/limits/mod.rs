@@ -297,7 +297,8 @@ impl Call {
 
     /// The deadline of the call: its gRPC deadline or the end of `timeout_ms`, whichever is
     /// earlier. A `timeout_ms` of 0 is not set. If neither is set, the timeout of the node's
-    /// mailbox applies. `MAX_TIMEOUT` caps the result.
+    /// mailbox applies. A call never gets more than that timeout or `MAX_TIMEOUT`, whichever is
+    /// longer.
     pub(super) fn deadline(&self, timeout_ms: u64) -> Instant {
         let default = self.limits.mailbox.timeout();
         let asked = (timeout_ms != 0).then(|| Duration::from_millis(timeout_ms));

@@ -58,12 +58,11 @@ impl Replay {
         self.closed.push(Segment { generation, path, length, end: scan.end as u64, max: 0 });
     }
 
-    /// Replays the record at this offset of the newest segment.
+    /// Replays the record at this offset of the segment that `begin_segment` has named last.
     #[cfg_attr(
         not(feature = "groups"),
         expect(unused_variables, reason = "only an index needs it")
     )]
-    /// Replays the record at this offset of the segment that `begin_segment` has named last.
     pub(super) fn frame(&mut self, offset: u64, record: Record) -> Result<(), &'static str> {
         #[cfg(feature = "groups")]
         if let Some(segment) = self.closed.last() {

@@ -14,7 +14,8 @@
 //! unused space at the end of a segment file.
 //!
 //! Example: segment 8 ends with the writes 42 and 43. Segment 9 links to the end of 42, and its
-//! first write is a copy of 43. Once that copy is synced, segment 8 is truncated after 42.
+//! first write is a copy of 43. Once that copy is synced, segment 8 is truncated after 42. If
+//! segment 8 holds no entries before 43, it is freed instead, and segment 9 links to segment 7.
 
 use std::mem;
 use std::path::Path;

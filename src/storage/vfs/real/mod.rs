@@ -113,13 +113,12 @@ pub(crate) fn check_free_descriptors(count: usize) -> io::Result<()> {
     }
 }
 
-/// How many files the process may open.
+/// How many files the process may open. `usize::MAX` if there is no limit, or if this is not Unix.
 #[cfg(any(
     feature = "client",
     feature = "service",
     all(feature = "groups", any(feature = "redb", feature = "sqlite"))
 ))]
-/// `usize::MAX` if there is no limit, or if this is not Unix.
 pub(crate) fn max_open_files() -> usize {
     #[cfg(unix)]
     if let Some(limit) = rustix::process::getrlimit(rustix::process::Resource::Nofile).current {

@@ -13,8 +13,8 @@
 //!
 //! Example: with segments of 16 MiB and ample disk space, carrying is due once the log has more
 //! than 256 MiB, and less than half of that is live. A write of 10 KiB of new items may then carry
-//! 10 KiB, plus what earlier writes have left unused (`credit`). An idle log carries 2 MiB in each
-//! write.
+//! 10 KiB, plus what earlier writes have left unused (`credit`), up to 2 MiB in all. An idle log
+//! carries up to 2 MiB in each write.
 //!
 //! Invariants:
 //! - The index changes only after the write is synced, so a call that gets no file has no
