@@ -322,9 +322,10 @@ impl Config {
     /// `max_size_per_msg`, within the limits of the transport.
     fn append_size(&self) -> u64 {
         // A message needs room for the batch of entries, for one more entry of the largest size,
-        // and for the envelope (see `needed_message_size`). If `max_size_per_msg` sets no limit,
-        // the batch gets what `grpc_message_size` leaves. For example, 50 MiB with entries of up to
-        // 8 MiB leave 42 MiB less 64 KiB. A `grpc_message_size` of 0 sets no limit either.
+        // and for the envelope (see `needed_message_size`). If `max_size_per_msg` is above
+        // `MAX_APPEND`, the batch gets what `grpc_message_size` leaves, up to `UNLIMITED_APPEND`.
+        // For example, 50 MiB with entries of up to 8 MiB leave 42 MiB less 64 KiB. A
+        // `grpc_message_size` of 0 is automatic, and leaves the batch all of `UNLIMITED_APPEND`.
         let beside_entries = self.max_entry_size.saturating_add(ENVELOPE);
         match (self.max_size_per_msg, self.grpc_message_size) {
             (size @ ..=MAX_APPEND, _) => size,

@@ -69,8 +69,7 @@ enum Fate {
     /// The first snapshot of the leader replaces them. A member has reported this standing.
     Joins(Standing),
     /// The snapshot at `position` in this directory replaces them. `is_initial` is true at the
-    /// first start after an offline restore or recovery, when that snapshot holds the initial
-    /// contents.
+    /// first start after an offline restore, when that snapshot holds the initial contents.
     Restores { position: Position, is_initial: bool },
     /// The log is applied on top of them.
     Replays,
@@ -320,8 +319,8 @@ fn fate_in_log(boot: &Boot, is_alone: bool) -> Fate {
     let held = boot.store_applied.unwrap_or(0);
     match &boot.snapshot {
         Some((record, _)) if record.is_needed(held, boot.compacted) => {
-            // Only an offline restore or recovery raises the term this high. It leaves a snapshot
-            // that is still to be installed, no entries, and a single member.
+            // An offline restore leaves a term that elections alone never reach, a snapshot that is
+            // still to be installed, no entries, and a single member.
             let is_restored = record.installing && numbering::is_raised(boot.hard_state.term);
             let is_initial = is_restored && is_unused && is_alone;
             Fate::Restores { position: record.position, is_initial }

@@ -174,7 +174,7 @@ fn nodes(ids: &[NodeId]) -> String {
 pub(crate) enum ReplayHold {
     /// The replies of the replay are still being checked.
     Checking,
-    /// The replay has given another reply than before the restart, and a quorum of the members
+    /// The replay has given another reply than before the restart, and a quorum of the voters
     /// still has a state that does not result from the change.
     Opposed,
 }

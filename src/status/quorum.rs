@@ -5,8 +5,8 @@
 //! enough that one voter reaches the others, because they refuse it their votes if its log is
 //! shorter.
 //!
-//! For example, five fit voters need a majority of three, so two are *spare*. If the links 0-1 and
-//! 0-2 are broken, node 0 is *cut off*: it does not count, and only one voter is spare. A *half* is
+//! For example, five fit voters need a majority of three, so two are *spare*. If the links 1-2 and
+//! 1-3 are broken, node 1 is *cut off*: it does not count, and only one voter is spare. A *half* is
 //! a set of voters that needs a majority of its own. There is one, or two during joint consensus.
 
 use crate::base::zoo::{self, Bug};

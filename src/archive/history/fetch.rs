@@ -109,8 +109,9 @@ impl Reading {
             if number > 0 {
                 self.report(format_args!("checking a base: part {number} of {}", base.parts.len()));
             }
-            // Bases take at most half of the spool's room. A base that is left out costs one more
-            // request for each part of 4 MiB, but each small piece costs a request too.
+            // Bases take at most half of the spool's room, because copies of pieces save more
+            // requests. Reading a base again takes one request per 4 MiB, and reading pieces again
+            // takes one for each, however small.
             let part = self.part(base, number).await?;
             copies.extend(spool.append(vec![part], spool.room / 2).await?);
         }
