@@ -10,7 +10,9 @@
 //! `Point::Undo(t)` stands, in each group, for the state that the first restore from `t` on has
 //! replaced. `restore.rs` and `unfinished.rs` call this module.
 //!
-//! Invariant (R55): unless it is forced, a restore replaces only states that the archive has.
+//! Invariant (R55): a restore replaces only states that the archive has. There are two exceptions:
+//! a forced restore, and one that brings the history of another cluster into a cluster that has not
+//! archived a ledger yet.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,12 +35,14 @@ impl Reading {
     }
 
     /// Waits until the history of this node's cluster has the live states that these chains are to
-    /// replace.
+    /// replace. `own` is that history, and `self.cluster` is the cluster whose history is restored.
     pub(super) async fn prepare_undo(&self, chains: &[Chain<'_>], own: &mut Current) -> Result<()> {
         let objects = self.member.objects()?;
         let limit = self.options.mailbox.timeout();
         let is_foreign = self.cluster != self.member.cluster()?;
-        // A new cluster must be able to recover from a destination that is full or read-only.
+        // `objects` are those of this node's cluster, which has no ledger if it is new. It must be
+        // able to restore the history of a lost cluster even if the destination is full or
+        // read-only. Its own state could never be archived there, so it does not wait for that.
         if self.options.is_forced || (is_foreign && objects.ledgers().await?.is_empty()) {
             return self.reload(own).await;
         }
@@ -84,10 +88,12 @@ pub(super) fn find(
 ) -> Option<Point> {
     let mut replaced = BTreeMap::new();
     for (id, group) in &after.groups {
-        // Only a span that reaches the end of the earlier ledger can have been ended by this
-        // restore.
+        // `known` is the group's last archived entry before this restore. A restore that `before`
+        // has recorded has begun a new span, so the span that it has ended lies below `known`. If
+        // several restores were archived since, the newest is taken for this one.
         let known = before.groups.get(id).map(Group::last).unwrap_or_default();
         let span = group.spans.iter().rfind(|span| span.restore().is_some() && span.last >= known);
+        // The state at the end of a span can be rebuilt only from a base, a snapshot in that span.
         if let Some(span) = span.filter(|span| span.usable().next().is_some()) {
             replaced.insert(group.label(), span);
         }
@@ -113,9 +119,12 @@ pub(super) fn point_after(ledger: &Ledger, after: u64, kept: &[String]) -> Optio
     first_point(groups.filter_map(|group| first_after(group, after)))
 }
 
-/// The point that undoes the restores at the ends of these spans: their earliest undo time. The
-/// restores in a gap count too, so that the undo reports their groups as left out. None if all
-/// restores were in gaps.
+/// The point that undoes the restores at the ends of these spans: their earliest undo time. None if
+/// all restores were in gaps, so that nothing can be undone.
+///
+/// The minimum includes the restores in gaps. Suppose that group A was restored in a gap at the
+/// undo time 10, and group B normally at 11. `Undo(11)` would not cover the restore of A at all.
+/// `Undo(10)` covers it, so the undo reports A as left out.
 fn first_point<'a>(mut spans: impl Iterator<Item = &'a Span> + Clone) -> Option<Point> {
     let first = spans.clone().filter_map(Span::restore).min()?;
     spans.any(|span| span.undo.is_some()).then(|| Point::Undo(time_at(first)))
@@ -129,6 +138,8 @@ pub(super) fn lost(ledger: &Ledger, record: &Unfinished, after: u64) -> Vec<Stri
         Some(span) => span.lost_undo.is_some(),
         None => record.done.binary_search(&group.name).is_ok(),
     };
+    // Groups with an id above `last_group` did not exist when the restore began. The groups in
+    // `kept` have been restored alone since, and an undo leaves them as they are.
     let older = ledger.groups.range(..=record.last_group).map(|(_, group)| group);
     let wanted =
         older.filter(|group| group.deleted.is_none() && !record.kept.contains(&group.name));

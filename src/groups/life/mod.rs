@@ -251,15 +251,22 @@ impl Life {
     ) -> Option<Vec<Index>> {
         // After a failure, the replica waits for the operator's retry, which brings the entries to
         // skip. A planned restart has them already. `fail` returns None if the node must stop.
-        let (retried, listed) = match stop {
+        let (retry, planned_skip) = match stop {
             Stop::Ended => return None,
             Stop::Restarts { skip } => (None, skip),
             Stop::Failed(error) => (Some(self.fail(*error)?), Vec::new()),
         };
 
         let restart = async {
-            let (skip, ()) = tokio::join!(biased; OptionFuture::from(retried), &mut remains.closed);
-            skip.map_or(Some(listed), Result::ok)
+            let retry = OptionFuture::from(retry);
+            let (retried, ()) = tokio::join!(biased; retry, &mut remains.closed);
+            match retried {
+                // The restart is planned, so there was no retry to wait for.
+                None => Some(planned_skip),
+                Some(Ok(skip)) => Some(skip),
+                // The sender is gone, so no retry can arrive.
+                Some(Err(_)) => None,
+            }
         };
         let skip = tokio::select! {
             biased;
@@ -320,7 +327,10 @@ impl Life {
 
         if shared.hub.host.phase() < Phase::Stopping && !zoo::has(Bug::FailureUnreported) {
             let cause = cause_of(&error, &quoted(&self.name()));
-            // A draft is reported too: it may be published before its call has seen the failure.
+            // A *draft* is a group that a call is still creating from a backup (R42). Its failure
+            // goes to that call, in `take_failure`. The census gets it too, because the call may
+            // publish the group before it has seen the failure. The alarms ignore the group as long
+            // as it is a draft.
             shared.hub.census.report(group, Level::Unavailable, cause.clone());
             if !founder::take_failure(shared, self.id, &error) {
                 error!(shared.hub.host.logger, "a replica has stopped until `raftctl retry`, or a \
@@ -388,9 +398,12 @@ impl Life {
             let all_vote = |entry: &Entry| entry.configurations().iter().any(are_voters);
             let is_placed = local.read().group(group).is_some_and(all_vote);
 
-            // One term less is reported. A successor has a higher group id, so its first election
-            // may reach the same term. Otherwise frequent deletes would put the floor ahead of the
-            // clock (R61).
+            // The catalogue raises its *floor*, the term in which new groups begin, to the reported
+            // term, so that a later group of this name has higher fencing tokens (R50). One less
+            // than the last term is enough. If this group ends in term 9, its successor begins in
+            // term 8, and elects its first leader in term 9. Within a term, tokens are ordered by
+            // the group id, and the successor has the higher id. Reporting 9 would raise the floor
+            // with each creation and delete, and could put it ahead of the clock (R61).
             let term = term.map(|term| term.saturating_sub(1));
             let stopped = Stopped { group, replica: raft_id, is_placed, term };
             self.insist(Command::Stopped(stopped), is_due).await;
@@ -438,23 +451,27 @@ impl Life {
         let id = self.id;
         // A replica that has only moved away leaves the backups of its replaced states (R49). A
         // group above `last_group` is not deleted, but unknown to a catalogue that is behind.
-        let is_deleted = {
+        let keeps_backups = {
             let catalogue = self.shared().catalogue.read();
             let is_gone = catalogue.group(id.group).is_none_or(|entry| entry.is_deleting);
-            is_gone && id.group <= catalogue.last_group()
+            let is_deleted = is_gone && id.group <= catalogue.last_group();
+            !is_deleted
         };
 
         let _turn = self.place.starts.acquire().await;
         blocking(move || {
             let failed = |path| StorageError::io("remove", path);
-            // The Store writes real files, into a directory that `vfs` has created.
-            for removed in [std::fs::remove_dir_all(&replica.dir), vfs.remove_dir(&replica.dir)] {
+            // The Store writes real files, into a directory that `vfs` has created. So it is
+            // removed from both. If `vfs` is the real file system, the second call finds nothing.
+            let from_disk = std::fs::remove_dir_all(&replica.dir);
+            let from_vfs = vfs.remove_dir(&replica.dir);
+            for removed in [from_disk, from_vfs] {
                 match removed {
                     Err(error) if error.kind() == ErrorKind::NotFound => {}
                     removed => removed.map_err(failed(&replica.dir))?,
                 }
             }
-            let removed = Files::open(vfs, &dir, id).and_then(|files| files.destroy(!is_deleted));
+            let removed = Files::open(vfs, &dir, id).and_then(|files| files.destroy(keeps_backups));
             Ok(removed.map_err(StorageError::io("remove", &Files::path_of(&dir, id)))?)
         })
         .await

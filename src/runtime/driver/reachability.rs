@@ -92,7 +92,8 @@ async fn probe(replica: &ReplicaHandle) {
         let now = status.borrow();
         (now.id, now.leader_id, now.term)
     };
-    // This forgets the failures under an earlier leader.
+    // In a new term this forgets earlier failures, except those of probes that have failed for a
+    // whole period.
     replica.calls.follow(term, leader_id == own, failure_period(&replica.host));
     let Some(leader) = replica.leader() else { return };
 

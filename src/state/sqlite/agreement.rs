@@ -8,6 +8,10 @@
 //! For example, the state has had 4 migrations, and this program has 6. One member answers with the
 //! same 6 digests, and another with the first 5. The count is 5, so one migration is proposed.
 //!
+//! Two kinds of version occur here. A *program version* is the `Config::program_version` of a
+//! node. A migration has a *number*, which `Migrations` calls its version. A program may use the
+//! same values for both, but need not.
+//!
 //! A *"down" part* is the half of a migration file that undoes it, which `text` cuts off. The
 //! *catalogue* is the state of group 0, which decides the migrations that other groups may run.
 
@@ -59,10 +63,10 @@ impl Answer {
 /// Asks all other members at once, and returns their ids and their answers.
 pub(super) async fn poll(replica: &ReplicaHandle) -> (Vec<NodeId>, Vec<Answer>) {
     let view = replica.view();
-    let own = view.identity.map_or(0, |identity| identity.node_id);
+    let own_id = view.identity.map_or(0, |identity| identity.node_id);
     let members = view.membership.iter().flat_map(|membership| &membership.members);
     let (nodes, asked): (Vec<_>, Vec<_>) = members
-        .filter(|m| m.node_id != own && m.has_joined())
+        .filter(|m| m.node_id != own_id && m.has_joined())
         .map(|m| (m.node_id, ask(replica, m)))
         .unzip();
     (nodes, join_all(asked).await)
@@ -72,6 +76,10 @@ async fn ask(replica: &ReplicaHandle, member: &Member) -> Answer {
     let request = Question::Migrations { to: member.raft_id }.encode();
     let to = replica.view().reach(Leader { id: member.node_id, addr: member.addr.clone() });
     match replica.send(&to, request, replica.config.election_timeout()).await {
+        // The question travels inside a request for the member's `Info`. A member that cannot
+        // answer the question returns that `Info`, and is judged by its program version. Only a
+        // leader knows the version of each member. Otherwise the agreed version of the cluster
+        // stands in, because every member runs at least that.
         Ok(response::Kind::Info(info)) if info.raft_id == member.raft_id => {
             let status = replica.status.borrow();
             let listed = status.members.iter().rfind(|m| m.id == member.node_id);
@@ -118,26 +126,34 @@ impl Agreement {
             _ if self.allowed != Allowed::Confirmed => self.known.len(),
             // Nor does a new cluster, which no older program has served.
             _ if self.done == 0 && self.agreed == 0 => self.known.len(),
-            // An empty database gets what the agreed version implies, and at least one migration.
+            // An empty database serves no call, so it does not wait for the member either (R54). It
+            // gets the migrations that the agreed version implies, and at least the first, which
+            // every program is taken to have.
             _ if self.done == 0 => self.implied_by(self.agreed).max(1),
             Answer::Version(version) => self.implied_by(*version),
             Answer::Silent => 0,
         }
     }
 
-    /// How many migrations a member is known to have, given only the version of its program.
+    /// How many migrations a member is known to have, given only its program version.
     ///
-    /// If that version is at least this program's, the member has the migrations up to it. A lower
-    /// version proves this only if the program numbers its migrations by its own version, which is
-    /// assumed if its last migration has that number.
-    fn implied_by(&self, version: u32) -> usize {
-        let is_numbered = self.known.last().is_some_and(|(last, _)| *last == self.own);
-        if is_numbered || version >= self.own { self.up_to(version) } else { 0 }
+    /// A member whose program is at least as new as this one has the migrations with numbers up to
+    /// its program version. For an older program, that holds only if migrations are numbered by the
+    /// program version that adds them. This is assumed if the number of the last migration equals
+    /// the version of this program.
+    ///
+    /// For example, this program has the migrations 1 and 2. If its version is 2, a member with
+    /// version 1 has one migration. If its version is 6, a member with version 5 may lack either,
+    /// so the result is 0.
+    fn implied_by(&self, program_version: u32) -> usize {
+        let is_numbered_by_program = self.known.last().is_some_and(|(last, _)| *last == self.own);
+        let is_as_new = program_version >= self.own;
+        if is_numbered_by_program || is_as_new { self.up_to(program_version) } else { 0 }
     }
 
     /// The number of migrations whose version is at most `version`.
     fn up_to(&self, version: u32) -> usize {
-        self.known.partition_point(|(own, _)| *own <= version)
+        self.known.partition_point(|(number, _)| *number <= version)
     }
 }
 

@@ -87,7 +87,7 @@ pub(crate) struct Record {
 struct Buffer {
     is_enabled: bool,
     /// The replica is isolated, because its state differs from the others. Subscribers then get no
-    /// change.
+    /// further block. A subscriber still finishes the block that it has begun to read.
     is_held: bool,
     /// The buffer holds every change after this position.
     begin: Cursor,

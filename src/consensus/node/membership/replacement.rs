@@ -5,6 +5,9 @@
 //!   member that joins later starts from a snapshot above the entry (H13).
 //! - The entry counts as a membership change, so no second entry can name the same file.
 //! - A file is deleted only when no entry of the durable log names it, and no future entry can.
+//!
+//! The entry of an *aborted* restore names no file, and replaces no state. It only counts as a
+//! membership change, after which the files that were sent can no longer be named, and are deleted.
 
 use crate::base::pb;
 use crate::base::protocol::RESTORE_RECORDS;
@@ -15,9 +18,13 @@ use crate::consensus::node::envelope::Packer;
 use crate::error::Error;
 use crate::types::{BackupId, Index};
 
-/// Makes sure that the sessions of a hosted group are not blank before a restore. They hold the
-/// index of the last restore, which a resume needs (R60), and blank sessions are not stored. So
-/// this appends an entry without commands whose time is 1, the lowest agreed time.
+/// Makes sure that a hosted group will remember the index of the restore that the leader is about
+/// to append. An interrupted restore of many groups reads that index when it is resumed, to learn
+/// whether the group is done (R60). A single `Raft` has no such resume.
+///
+/// The index is kept in the group's `Sessions`, which are not stored while they are *blank*, that
+/// is, have recorded nothing else. An agreed time is enough to end that. So this appends an entry
+/// without commands whose time is 1, the lowest agreed time.
 pub(super) fn prepare(core: &mut Core) -> Result<(), Error> {
     let is_needed = core.hosting.is_hosted() && core.protocol() >= RESTORE_RECORDS;
     if !is_needed || !core.sessions.current.is_blank() {
@@ -34,8 +41,13 @@ pub(in crate::consensus::node) fn apply(core: &mut Core, index: Index, backup: B
         core.sessions.on_replacement(index);
         core.status_changed = true;
     }
-    let Some(m) = core.membership.as_mut().filter(|m| m.index < index) else { return false };
-    m.index = index;
+
+    // Every such entry, aborted or not, becomes the last change of the membership. The members stay
+    // the same. After a restart, the stored membership may include the entry already.
+    let Some(membership) = core.membership.as_mut().filter(|m| m.index < index) else {
+        return false;
+    };
+    membership.index = index;
     true
 }
 
@@ -56,7 +68,10 @@ pub(in crate::consensus::node) fn delete_backups(core: &mut Core) {
     // the log gives the lowest one that is still needed. Without such an entry, only a backup for
     // the current membership can still be restored.
     let below = known.entries.values().next().map_or(current, |backup| backup.membership);
-    if below > known.deleted_below && core.store.emitted >= current {
+    // A restart empties `entries`, and `apply` fills it again as the log is replayed. Until the
+    // replay has reached the stored membership, the log may name a file that `entries` lacks.
+    let has_all_entries = core.store.emitted >= current;
+    if below > known.deleted_below && has_all_entries {
         known.deleted_below = below;
         core.queue_for_store(Effect::Store(Job::DropBackups { below }));
     }

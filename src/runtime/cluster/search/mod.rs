@@ -20,7 +20,8 @@
 //!
 //! `enter` calls `run`. This file sends the requests and keeps the answers and the time, and
 //! `decide` chooses the next step. A *place* is the address of one machine behind a configured
-//! name.
+//! name. A *stranger* is a peer that neither this node lists, nor an empty node that it reaches
+//! through such lists.
 
 mod decide;
 #[cfg(test)]
@@ -159,6 +160,8 @@ impl Search<'_> {
         // If this node was a member and has lost its directory, the others reconnect within this
         // time. Nodes that start together with it show up, too.
         let delay = if host.view().is_known { RECONNECT_INTERVAL } else { Duration::ZERO };
+        // A short first round finds an earlier claim before this node makes its own. `join` does
+        // not begin with a claim, so it needs no such round.
         if !delay.is_zero() && self.me.purpose != Purpose::Join {
             // The limit also covers slow DNS. The answers so far only decide which claim is first.
             let _ = timeout(FIRST_TIMEOUT + PAUSE, self.round(limit.min(FIRST_TIMEOUT))).await;
@@ -171,10 +174,13 @@ impl Search<'_> {
         // others or has waited for it.
         let mut may_join = self.me.purpose != Purpose::NewCluster;
         loop {
+            // The start is early as long as one more pause would end within `delay`.
             self.me.is_early = began.elapsed() + PAUSE < delay;
-            // Each arm ends the search, or yields the pause before the next round. A decision from
-            // an incomplete round is not acted on: the next round follows at once.
+            // Each arm ends the search, or yields the pause before the next round.
             let pause = match self.step() {
+                // A peer that was not asked yet may change these decisions, so the next round
+                // follows at once. `Refuse` and `Wait` need no complete round: the first reports a
+                // conflict in the answers so far, and the second is decided again after each round.
                 Step::Join(_) | Step::Together(_) | Step::Abstain if !is_complete => Duration::ZERO,
                 Step::Join(sighting) if may_join => return Ok(Outcome::Join(sighting)),
                 Step::Join(Sighting { cluster, through, .. }) => {
@@ -194,12 +200,15 @@ impl Search<'_> {
                     host.update_view(|view| view.entering.joins = awaited);
                     self.wait(&reason, claims)
                 }
-                // The round that allows the bootstrap must begin after the claim (R47).
+                // The bootstrap has three stages. First the node claims it, and asks again: the
+                // round that allows it must be complete, and must begin after the claim (R47).
                 Step::Lead if !self.me.claims || !is_complete => {
                     self.set_claim(true);
                     Duration::ZERO
                 }
+                // Then it keeps asking while a peer may still show up, or may join a cluster.
                 Step::Lead if self.me.is_early || self.may_peer_follow() => PAUSE,
+                // Only then does it bootstrap.
                 Step::Lead => return Ok(Outcome::Lead),
             };
 
@@ -225,10 +234,13 @@ impl Search<'_> {
         decide(me, &peers)
     }
 
-    /// Whether the bootstrap should wait because an empty peer may be about to join a stranger's
-    /// cluster, which this node has not chosen. That cluster would then be on this node's list, and
-    /// this node would join it, too. The wait ends once no peer has changed its state for two
-    /// `RECONNECT_INTERVAL`s.
+    /// Whether the bootstrap should wait because an empty peer may be about to join a cluster.
+    ///
+    /// It is called only after `Step::Lead`, so any peer that has a cluster is a stranger whose
+    /// cluster `decide` has ignored. Suppose that this node lists the empty node B, and has also
+    /// heard from the stranger C. If B joins the cluster of C, a listed peer has a cluster, and
+    /// this node must join it too, instead of creating a second one. The wait ends once no peer has
+    /// changed its state for two `RECONNECT_INTERVAL`s.
     fn may_peer_follow(&self) -> bool {
         let (members, empty): (Vec<_>, Vec<_>) =
             self.answers.values().partition(|answered| answered.peer.cluster().is_some());
@@ -247,6 +259,7 @@ impl Search<'_> {
         };
         let mut asked: FuturesUnordered<_> = addrs.iter().cloned().map(ask).collect();
 
+        // The addresses of this node's own list whose requests have not ended yet.
         let mut pending = self.me.list.clone();
         self.answers.retain(|_, answered| answered.at.elapsed() < ANSWER_TTL);
         while let Some((replies, addr)) = asked.next().await {
@@ -255,7 +268,10 @@ impl Search<'_> {
                 self.record(&addr, place, reply);
             }
 
-            // A member that is down must not delay a join.
+            // A member that is down must not delay a join, so the round ends early once a listed
+            // peer has a cluster with a member at every pending address. `decide` prefers a cluster
+            // on the own list to all other answers. Only a second cluster on that list could
+            // prevent the join, and the pending addresses are known to belong to the first.
             let is_conclusive = |Answered { peer, .. }: &Answered| {
                 peer.cluster().is_some()
                     && self.me.list.contains(&peer.asked)

@@ -3,7 +3,8 @@
 //! Some types have a compact and a readable form. serde expects the readable one under `tag`,
 //! `flatten` and `untagged`, whatever the codec has written. Format 1 holds the compact form, and
 //! format 2 the readable one. Format 4 puts a header before either, for values such as `Some(None)`.
-//! A *packed* value has format 1, with its long lists of bytes as MessagePack's `bin`.
+//! A *packed* value has format 1, with its long lists of bytes as MessagePack's `bin`. A suffix
+//! with the number 3 marks it, so there is no format 3 of its own.
 //!
 //! A command or a state is encoded in two steps. [`Unchecked::new`] writes it in each format that it
 //! may need. [`Unchecked::check`] decodes those again, and picks the first that preserves the value.
@@ -65,6 +66,13 @@ pub struct MessagePack;
 
 /// Options of one call of a [`Codec`], shared with [`MessagePack`] through a
 /// thread-local. They cannot be arguments, because a user's codec may wrap the default one.
+///
+/// `Call::run` puts the options into `CALL`, and restores the previous ones when its work ends. In
+/// between, `MessagePack::encode` may change the cell in two ways, which both last until then:
+/// - It turns `Formats::Packed` into `Formats::Compact` for nested calls, and itself goes on with
+///   the copy that it has read before.
+/// - It sets `has_nil_in_some`, the only field that is a result. `Unchecked::new` reads that inside
+///   its `run`.
 #[derive(Clone, Copy, Debug)]
 struct Call {
     formats: Formats,
@@ -213,6 +221,7 @@ fn encode_with_counts(call: Call, shape: Shape, write: Writer<'_>) -> Result<Vec
     if call.formats == Formats::Both {
         return Err(UNGATED.to_owned());
     }
+    // This starts from the cell and not from `call`, to keep the format for nested calls.
     CALL.set(Call { has_nil_in_some: true, ..CALL.get() });
     encode_with(call, shape, &|bytes, style| {
         let header = nils::header_of(|| write(bytes, style.with(Style::NOTING_NILS)))?;
@@ -276,36 +285,37 @@ fn locate(bytes: &[u8], subject: Subject) -> Result<Located<'_>, String> {
     }
 
     // Format 4 has a header before any other format.
-    let length = bytes.len();
-    let (counts, bytes) = nils::split(bytes);
-    if bytes.len() < length {
+    let (counts, body) = nils::split(bytes);
+    let has_header = body.len() < bytes.len();
+    if has_header {
         // Record for the caller that these bytes need the protocol version of format 4.
         needed::note(NIL_IN_SOME);
     }
 
-    // `rest` is what follows the value in format 1, or everything if there is no such value.
+    // The body is a value in format 2 alone, or a value in format 1 and then `rest`: nothing, the
+    // suffix of a packed value, or the same value in format 2.
     let limit = subject.max_depth();
-    let (depth, rest) = match bytes {
+    let (depth, rest) = match body {
         [LATER_FORMAT, format, ..] if *format != READABLE => {
             return Err(format!(
                 "the data is damaged or encoded in format {format}: this release of raftline reads \
                  only formats 1, 2 and 4"
             ));
         }
-        [LATER_FORMAT, ..] => (0, bytes),
-        _ => depth::of_bytes(bytes, limit)?,
+        // There is no value in format 1 to skip. The depth of format 2 is measured below.
+        [LATER_FORMAT, ..] => (0, body),
+        _ => depth::of_bytes(body, limit)?,
     };
 
-    // Format 2 is read if it is all there is, so that `rest` is as long as `bytes`. Behind format
-    // 1, it counts only in a direct call: see `Formats::Both`.
+    // Behind format 1, format 2 counts only in a direct call: see `Formats::Both`.
+    let has_compact = rest.len() < body.len();
+    let reads_readable = !has_compact || subject == Subject::Own;
     let (value, depth, style) = match rest {
-        [LATER_FORMAT, READABLE, readable @ ..]
-            if subject == Subject::Own || rest.len() == bytes.len() =>
-        {
+        [LATER_FORMAT, READABLE, readable @ ..] if reads_readable => {
             (readable, depth::of_bytes(readable, limit)?.0, Style::READABLE)
         }
-        _ if rest == packed::SUFFIX => (bytes, depth, Style::PACKED),
-        _ => (bytes, depth, Style::COMPACT),
+        _ if rest == packed::SUFFIX => (body, depth, Style::PACKED),
+        _ => (body, depth, Style::COMPACT),
     };
     Ok(Located { value, depth, style, counts })
 }
@@ -442,6 +452,8 @@ impl Unchecked {
             header_to_drop.set(bytes.len() - bare.len());
             Ok(())
         })?;
+        // `checked.protocol` stays that of format 4 even without the header. It thus agrees with
+        // `Unchecked::protocol`, which callers read before the check.
         checked.bytes.drain(..header_to_drop.get());
         Ok(checked)
     }
@@ -450,8 +462,10 @@ impl Unchecked {
     fn choose_style(self, check: Check<'_>) -> Result<Checked, String> {
         let protocol = self.protocol();
         let is_state = self.subject == Subject::State;
-        let names_path = is_state && !self.is_packed && self.readable.is_none();
-        let Err(reason) = check(&self.compact, names_path) else {
+        // `explain` names the path of the value at fault only for a state, and only the error of
+        // the last candidate is returned.
+        let is_last_candidate = !self.is_packed && self.readable.is_none();
+        let Err(reason) = check(&self.compact, is_state && is_last_candidate) else {
             return Ok(Checked { bytes: self.compact, protocol, is_packed: self.is_packed });
         };
 
@@ -477,8 +491,12 @@ pub(super) fn encode_checked<T: Serialize + DeserializeOwned, C: Codec>(
 /// Encodes a reply. Returns the bytes or the error, and the digest of the reply, which depends
 /// neither on the codec nor on its success.
 ///
-/// The round-trip check runs only to choose between two formats: every replica encodes every reply,
-/// and a failed check could not undo the command anyway.
+/// Most replies get no round-trip check: every replica encodes every reply, and a failed check
+/// could not undo the command anyway. The check runs only where it has to choose the bytes:
+/// - For a reply in format 4, it decides whether the header stays. If it fails, its error is
+///   returned in place of the reply.
+/// - For any other reply with a compact and a readable form, it picks one. If it fails, the compact
+///   form is returned.
 ///
 /// `protocol` is the version of the entry. Snapshots hold the replies to commands with keys, so
 /// below version 5 a reply in format 4 fails, as it does on a replica with an older release.
@@ -506,10 +524,12 @@ pub(super) fn encode_reply<T: Serialize + DeserializeOwned, C: Codec>(
         return (encoded.check::<T, C>().map(|checked| checked.bytes), digest);
     }
 
-    // If neither of two formats passes the check, the reply keeps the compact one.
-    let Some(compact) = encoded.readable.as_ref().map(|_| encoded.compact.clone()) else {
+    if encoded.readable.is_none() {
         return (Ok(encoded.compact), digest);
-    };
+    }
+
+    // If neither of two formats passes the check, the reply keeps the compact one.
+    let compact = encoded.compact.clone();
     (Ok(encoded.check::<T, C>().map_or(compact, |checked| checked.bytes)), digest)
 }
 

@@ -87,7 +87,8 @@ pub struct SegmentFile {
     /// The number of its valid records.
     pub records: usize,
     /// The first and the last index of the entries in its records, including entries that later
-    /// records replace.
+    /// records replace. None if it has no entries, and for the log of many groups, in which each
+    /// group has its own indices.
     pub entries: Option<(Index, Index)>,
 }
 
