@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command as Process, Stdio};
 use std::sync::mpsc::{self, Receiver};
@@ -16,6 +15,7 @@ use tempfile::TempDir;
 use crate::distance::{Distance, Link};
 use crate::load::Load;
 use crate::node::{Command, OUTSIDE, Seen, View};
+use crate::ports::free_addrs;
 use crate::table;
 use crate::variants::{Variant, etcd};
 
@@ -107,13 +107,6 @@ pub struct Cluster {
     dir: TempDir,
 }
 
-/// Addresses that were free a moment ago.
-pub fn free_addrs(count: u64) -> Result<Vec<String>> {
-    let held = (0..count).map(|_| TcpListener::bind("127.0.0.1:0"));
-    let held = held.collect::<std::io::Result<Vec<_>>>()?;
-    held.iter().map(|listener| Ok(listener.local_addr()?.to_string())).collect()
-}
-
 /// A fresh directory beside the program, on the disk that is to be measured.
 pub fn data_dir() -> Result<TempDir> {
     let exe = std::env::current_exe()?;
@@ -190,7 +183,7 @@ impl Cluster {
         if !layout.distance.rtt.is_zero() && !variant.uses_links() {
             return Err("only raftline and etcd take a round-trip time".into());
         }
-        let mut addrs = free_addrs(2 * NODES)?;
+        let mut addrs = free_addrs(2 * NODES as usize)?;
         let (api_addrs, dir) = (addrs.split_off(NODES as usize), data_dir()?);
         let mut cluster = Self {
             nodes: Vec::new(),
@@ -422,7 +415,7 @@ mod tests {
 
     #[test]
     fn a_client_reaches_only_its_own_node_without_delay() -> Result<()> {
-        let direct = free_addrs(NODES)?;
+        let direct = free_addrs(NODES as usize)?;
         let near = open_links(&direct, Duration::ZERO)?;
         let far = open_links(&direct, Duration::from_millis(80))?;
         for home in 1..=NODES {

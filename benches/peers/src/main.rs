@@ -26,6 +26,8 @@ mod load;
 mod median;
 mod mixed;
 mod node;
+#[path = "../../../examples/common/ports.rs"]
+mod ports;
 mod procfs;
 mod profile;
 mod ratios;
@@ -39,6 +41,9 @@ mod zones;
 
 use clap::{Parser, Subcommand};
 use peers::Result;
+
+/// The error type that `ports` expects of its parent module.
+type Failure = peers::Fault;
 
 #[derive(Parser)]
 #[command(about = "Measures raftline beside other replicated logs, on loopback")]

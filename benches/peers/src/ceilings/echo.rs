@@ -15,7 +15,7 @@ use tonic::Request;
 use tonic::codegen::http;
 
 use super::service::{Blob, Codec, Echo, PATH};
-use crate::cluster::{Killed, free_addrs};
+use crate::cluster::Killed;
 use crate::load::{self, Load};
 use crate::node::{Peer, View};
 
@@ -98,7 +98,7 @@ impl Peer for Stream {
 
 /// Measures `clients` callers, each with one message in flight.
 pub fn measure(clients: usize, payload: usize, window: Duration) -> Result<Measured> {
-    let addr = free_addrs(1)?.pop().ok_or("no free address")?;
+    let addr = crate::ports::free_addr()?;
     let mut server = Command::new(std::env::current_exe()?);
     let server = Killed(server.args(["echo", &addr]).spawn()?);
     let pids = vec![std::process::id(), server.0.id()];
