@@ -64,11 +64,11 @@ struct Errors(mpsc::Sender<String>);
 
 impl slog::Drain for Errors {
     type Ok = ();
-    type Err = slog::Never;
+    type Err = mpsc::SendError<String>;
 
-    fn log(&self, record: &slog::Record<'_>, _: &slog::OwnedKVList) -> Result<(), slog::Never> {
+    fn log(&self, record: &slog::Record<'_>, _: &slog::OwnedKVList) -> Result<(), Self::Err> {
         if record.level().is_at_least(slog::Level::Error) {
-            self.0.send(record.msg().to_string()).unwrap();
+            self.0.send(record.msg().to_string())?;
         }
         Ok(())
     }
@@ -80,7 +80,7 @@ fn r36_a_rewrite_replaces_a_sound_snapshot_and_logs_no_error() {
     c.write(3);
     let index = snapshot_now(&mut c);
     let (sender, errors) = mpsc::channel();
-    c.core(1).logger = slog::Logger::root(Errors(sender), slog::o!());
+    c.core(1).logger = slog::Logger::root(slog::Fuse(Errors(sender)), slog::o!());
 
     c.node(1).rewrite();
     assert!(c.core(1).cache().snapshot_is_lost());
