@@ -29,6 +29,9 @@ block 'recover-groups --yes'
 soon says 'mails\W+5' curl -fsS "$shop"
 healthy 1 2 3
 block 'raftctl unpin'
+# A kill during a move would leave entries that are not known to be committed.
+soon says ' 1,2,3 ' raftctl groups
+soon says 'Nothing moves now' raftctl plan
 
 for id in 2 3; do stop_node "$id" KILL; done
 soon says UNAVAILABLE raftctl status
