@@ -168,11 +168,10 @@ async fn r69_the_commands_of_many_clients_leave_room_for_a_query() {
     let node = limited(|options| options.max_calls = 64).await;
     let mut raw = connect(&node.addr).await;
     let mut stalled = Vec::new();
-    for _ in 0..70 {
-        stalled.push(stall(&node.addr, "Propose", Vec::new(), false).await);
-    }
+    // A stalled call is refused if the probe holds the last slot, so their number is not fixed.
     let refusal = within_limit(async {
         loop {
+            stalled.push(stall(&node.addr, "Propose", Vec::new(), false).await);
             if let Err(status) = raw.propose(append(7)).await {
                 return status;
             }
