@@ -38,6 +38,8 @@ mod reads;
 mod replay;
 mod resync;
 mod retries;
+#[cfg(feature = "groups")]
+mod rewrites;
 mod script;
 mod scrub;
 mod slow_snapshots;

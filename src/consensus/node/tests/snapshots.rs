@@ -1,7 +1,6 @@
 //! When nodes take snapshots, and which one a leader sends.
 
 use std::collections::BTreeSet;
-use std::sync::mpsc;
 
 use super::calls::join;
 use super::cluster::Cluster;
@@ -57,38 +56,6 @@ fn snapshot_now(c: &mut Cluster) -> Index {
     let (reply, _waiter) = reply(None);
     c.event(1, Event::Snapshot(SnapshotEvent::Take { purpose: Purpose::Backup, reply }));
     newest(c, 1)
-}
-
-/// Sends the message of each line that is logged as an error.
-struct Errors(mpsc::Sender<String>);
-
-impl slog::Drain for Errors {
-    type Ok = ();
-    type Err = mpsc::SendError<String>;
-
-    fn log(&self, record: &slog::Record<'_>, _: &slog::OwnedKVList) -> Result<(), Self::Err> {
-        if record.level().is_at_least(slog::Level::Error) {
-            self.0.send(record.msg().to_string())?;
-        }
-        Ok(())
-    }
-}
-
-#[test]
-fn r36_a_rewrite_replaces_a_sound_snapshot_and_logs_no_error() {
-    let mut c = led(1, |_| {});
-    c.write(3);
-    let index = snapshot_now(&mut c);
-    let (sender, errors) = mpsc::channel();
-    c.core(1).logger = slog::Logger::root(slog::Fuse(Errors(sender)), slog::o!());
-
-    c.node(1).rewrite();
-    assert!(c.core(1).cache().snapshot_is_lost());
-    c.tick_all(2);
-
-    assert!(!c.core(1).cache().snapshot_is_lost(), "a new snapshot has been taken");
-    assert!(newest(&mut c, 1) >= index);
-    assert_eq!(errors.try_iter().collect::<Vec<_>>(), Vec::<String>::new());
 }
 
 /// Node 3 is cut off after it has received half of a snapshot of 2000 bytes. Returns the
