@@ -104,15 +104,19 @@ impl World {
         let known = held.chain(self.oracle.memberships.values().next_back()).cloned();
         let mut confs: Vec<ConfState> = durable.chain(known).map(|m| m.conf_state).collect();
         confs.extend(self.oracle.possible().cloned());
-        // A log may contain one more change that no record shows yet.
-        let spare = usize::from(churn);
         let mut chosen = BTreeSet::new();
         let is_enough = |chosen: &BTreeSet<NodeId>| {
             let counts = |voter| {
                 let home = self.net.homes.get(&voter).filter(|home| chosen.contains(*home));
                 home.is_some_and(|home| self.machines[home].raft_id == Some(voter))
             };
-            confs.iter().all(|conf| is_quorum(conf, spare, counts))
+            // A log may contain one more change that no record shows yet. And until the leader
+            // notices that learners are gone, it may promote all of them, one after the other.
+            let spare = |conf: &ConfState| {
+                let gone = conf.learners.iter().filter(|learner| !counts(**learner)).count();
+                if churn { gone.max(1) } else { 0 }
+            };
+            confs.iter().all(|conf| is_quorum(conf, spare(conf), counts))
         };
         while !rest.is_empty() && !is_enough(&chosen) {
             let at = self.chance.fault.below(rest.len() as u64) as usize;
