@@ -107,11 +107,12 @@ async fn a_unix_time_that_was_read_as_an_index_is_explained() {
 #[tokio::test]
 async fn a_file_url_is_decoded_unless_an_archive_has_its_literal_name() {
     let site = Site::new();
-    let url = format!("file://{}", site.path("a%20b").display());
-    start_at(&site, &url).await.stop().await;
-    fs::rename(site.path("a b"), site.path("a%20b")).unwrap();
-    start_at(&site, &url).await.reports("may not be the intended one").await;
-    assert!(!site.path("a b").exists());
+    let url = |name| format!("file://{}", site.path(name).display());
+    start_at(&site, &url("a%20b")).await.stop().await;
+    // Another name, because a write that outlasts the node may create the first folder again.
+    fs::rename(site.path("a b"), site.path("c%20d")).unwrap();
+    start_at(&site, &url("c%20d")).await.reports("may not be the intended one").await;
+    assert!(!site.path("c d").exists());
 }
 
 #[tokio::test]
