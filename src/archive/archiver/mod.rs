@@ -66,7 +66,7 @@ const REFUSED_PAUSE: Duration = Duration::from_secs(60);
 const LAST_ROUND: Duration = Duration::from_secs(3);
 
 /// Archives whenever this node leads. `begun` is the last term in which this node has claimed the
-/// ledger, and so may have written; 0 if there is none.
+/// ledger, and so may have written to the archive. It is 0 if this node has never claimed it.
 pub(super) async fn run(member: &Arc<Member>, root: &Mailbox, begun: &AtomicU64) -> Infallible {
     let mut status = root.watch();
     loop {

@@ -357,7 +357,7 @@ fn find<'a>(
 
 impl Reading {
     /// The groups that `History::group` selects, or else all, by name. A name has several groups,
-    /// each with its id, if it was deleted and created again. Fails if there is none.
+    /// each with its id, if it was deleted and created again. Fails if no group is selected.
     pub(super) fn selected(&self) -> Result<BTreeMap<&str, Vec<(u64, &Group)>>> {
         let wanted = self.options.group.as_ref();
         let mut all = BTreeMap::<_, Vec<_>>::new();

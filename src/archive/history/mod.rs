@@ -384,8 +384,8 @@ impl Reading {
     }
 }
 
-/// The id of the only cluster in the destination that `fits`. If there is none or several, the
-/// error lists the candidates.
+/// The id of the only cluster in the destination that `fits`. If no cluster fits, or several
+/// do, the error lists the candidates.
 async fn choose(destination: &Objects, fits: &(dyn Fn(&str) -> bool + Sync)) -> Result<String> {
     let mut clusters = destination.clusters().await?;
     let problem = match clusters.iter().filter(|id| fits(id)).collect::<Vec<_>>()[..] {

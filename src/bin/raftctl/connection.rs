@@ -116,7 +116,7 @@ pub(crate) struct Connection {
 
 impl Target {
     /// Tries the addresses of `--at` in order, and connects to the first node whose fitness is
-    /// `Serves`. If there is none, it connects to the fittest node that has answered.
+    /// `Serves`. If no node serves, it connects to the fittest node that has answered.
     pub(crate) async fn connect(&self) -> Result<Connection, BoxError> {
         let tls = self.tls()?;
         let hint = hint(tls.as_ref());

@@ -75,8 +75,8 @@ impl Nodes {
     /// Connects to the leader at `addr`. After any failure it returns None, and commands stay with
     /// the current node.
     async fn connect_leader(self: Arc<Self>, addr: String, current: Arc<Node>) -> Option<()> {
-        // Find the member whose own address leads to the current connection. If there is none, the
-        // client has come through a proxy, which it must not bypass.
+        // Find the member whose own address leads to the current connection. If no address does,
+        // the client has come through a proxy, which it must not bypass.
         let members = self.members();
         let is_current = members.iter().map(|member| {
             timeout(RESOLVE_TIMEOUTS[0], outside::is_same_place(&member.addr, current.addr()))

@@ -25,7 +25,8 @@ pub(super) fn wanted(wanted: &Wanted) -> RaftId {
     if let Wanted::Run { recovery, .. } = wanted { *recovery } else { 0 }
 }
 
-/// Whether this running replica has not carried out the recovery yet. False for 0, which is none.
+/// Whether this running replica has not carried out the recovery yet.
+/// A `next_raft_id` of 0 means that no recovery was ordered, so the result is false.
 pub(super) fn is_due(replica: &ReplicaHandle, next_raft_id: RaftId) -> bool {
     replica.view().membership.as_ref().is_some_and(|m| m.next_raft_id < next_raft_id)
 }

@@ -141,7 +141,7 @@ impl MemoryNetwork {
         lock(&self.hub)
     }
 
-    /// The listener at `to`, unless there is none or the link is cut.
+    /// The listener at `to`. None if no node listens there, or the link from `from` is cut.
     pub(super) fn route(&self, from: &str, to: &str) -> Option<Listener> {
         let hub = self.hub();
         let link = (from.to_owned(), to.to_owned());

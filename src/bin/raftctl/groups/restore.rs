@@ -132,7 +132,7 @@ pub(crate) async fn abandon(target: &Target, yes: bool) -> Result<Output, BoxErr
 }
 
 /// The nodes to upload the files to: those that can take a replica, and that answer raftctl. If
-/// there is none, the connected node.
+/// no node qualifies, the files go to the connected node.
 async fn receivers(node: &Connection) -> Vec<NodeId> {
     let fit = node.nodes().filter(|n| n.is_heard && !n.is_draining && !n.is_full);
     let probe = async |id: NodeId| {
