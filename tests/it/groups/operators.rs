@@ -56,12 +56,14 @@ pub(super) async fn until(
     last
 }
 
-/// Whether every group is healthy, and has this many voters and no other replica.
+/// Whether every group is healthy, and has this many voters and no other replica. An empty list
+/// does not count, because the catalogue of the node that is asked may be behind.
 pub(super) fn have(count: usize) -> impl Fn(&[GroupStatus]) -> bool {
     move |groups| {
         let votes = |g: &GroupStatus| g.replicas.iter().all(|r| r.state == ReplicaState::Voter);
         let is_well = |g: &GroupStatus| g.level == Level::Healthy && g.leader.is_some();
-        groups.iter().all(|g| is_well(g) && votes(g) && g.replicas.len() == count)
+        let is_as_wanted = |g: &GroupStatus| is_well(g) && votes(g) && g.replicas.len() == count;
+        !groups.is_empty() && groups.iter().all(is_as_wanted)
     }
 }
 

@@ -166,7 +166,10 @@ async fn r49_a_replica_that_needs_a_snapshot_and_cannot_keep_its_state_is_rebuil
         within_limit(flood).await;
     }
     nodes.push(site.restart(3));
-    let failures = nodes[2].counts.of("a").1;
+    let counter = nodes[2].counts.of("a");
+    // The replay alone would give the right state, and a comparison could clear the difference.
+    counter.spoil();
+    let failures = counter.1;
     failures.store(1, Relaxed);
     until(&nodes[0], |_| failures.load(Relaxed) > 2).await;
     let replica = group.mailbox().unwrap();

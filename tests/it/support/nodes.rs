@@ -176,9 +176,11 @@ impl Running {
         self.addr
     }
 
-    /// Waits for the node to fail.
+    /// Waits for the node to fail. The panic at the deadline shows the node's status.
     pub(crate) async fn error(self) -> Error {
-        within_limit(self.task).await.unwrap().unwrap_err()
+        let ended = tokio::time::timeout(2 * DEADLINE, self.task).await;
+        let status = self.mailbox.watch().borrow().clone();
+        ended.unwrap_or_else(|_| panic!("the node still runs: {status:?}")).unwrap().unwrap_err()
     }
 }
 

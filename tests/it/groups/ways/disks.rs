@@ -42,7 +42,11 @@ async fn a_full_node_reads_elsewhere_and_a_full_cluster_deletes() {
 
     fill(&mut nodes, 2).await;
     fill(&mut nodes, 1).await;
-    until(&nodes, 1, async |node| node.cluster.nodes().await.iter().all(|n| n.is_full)).await;
+    // The list is empty until node 1 has replayed the catalogue.
+    until(&nodes, 1, async |node| {
+        node.cluster.nodes().await.iter().filter(|listed| listed.is_full).count() == 3
+    })
+    .await;
     let kind = nodes.handle(1).unwrap().kind;
     assert_err!(kind.open("b").await.map(drop), Error::DiskFull { .. });
     kind.delete("a").await.unwrap();
