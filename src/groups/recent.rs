@@ -4,8 +4,8 @@
 //! has failed, is not ready, or differs (R49). A *lapse* is any other reason why a replica may not
 //! help a quorum, such as being behind (R62).
 //!
-//! `operations` and `reconcile::promises` read the result with `Recent::get`. If it is too old, a
-//! task in `steering` takes a new survey.
+//! `operations` and `reconcile::promises` read the result from `Recent`. If it is too old, a task in
+//! `steering` takes a new survey.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -71,26 +71,47 @@ impl Surveyed {
 /// A survey that is taken on demand.
 #[derive(Debug, Default)]
 pub(super) struct Recent {
-    last: Mutex<Option<(Instant, Arc<Surveyed>)>>,
+    last: Mutex<Option<Taken>>,
     wanted: Notify,
+}
+
+#[derive(Clone, Debug)]
+struct Taken {
+    began: Instant,
+    ended: Instant,
+    surveyed: Arc<Surveyed>,
 }
 
 impl Recent {
     /// The last survey, if it is younger than `age`. Otherwise asks for a new one.
     pub(super) fn get(&self, age: Duration) -> Option<Arc<Surveyed>> {
-        let last = lock(&self.last).clone().filter(|(at, _)| at.elapsed() <= age);
+        self.get_if(|taken| taken.ended.elapsed() <= age)
+    }
+
+    /// The last survey, if none of its answers is from before `time`. Otherwise asks for a new one.
+    pub(super) fn since(&self, time: Instant) -> Option<Arc<Surveyed>> {
+        self.get_if(|taken| taken.began >= time)
+    }
+
+    fn get_if(&self, is_recent: impl FnOnce(&Taken) -> bool) -> Option<Arc<Surveyed>> {
+        let last = lock(&self.last).clone().filter(is_recent);
         if last.is_none() {
             self.wanted.notify_one();
         }
-        last.map(|(_, surveyed)| surveyed)
+        last.map(|taken| taken.surveyed)
     }
 
-    /// Returns when [`Recent::get`] has asked for a survey.
+    /// Returns when a reader has asked for a survey.
     pub(super) async fn wanted(&self) {
         self.wanted.notified().await;
     }
 
-    pub(super) fn set(&self, surveyed: Surveyed) {
-        *lock(&self.last) = Some((Instant::now(), Arc::new(surveyed)));
+    /// Awaits a survey that has not begun yet, and keeps its result.
+    pub(super) async fn renew(&self, survey: impl Future<Output = Surveyed>) -> Arc<Surveyed> {
+        let began = Instant::now();
+        let surveyed = Arc::new(survey.await);
+        *lock(&self.last) =
+            Some(Taken { began, ended: Instant::now(), surveyed: surveyed.clone() });
+        surveyed
     }
 }

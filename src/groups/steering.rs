@@ -115,7 +115,7 @@ pub(super) async fn run(shared: &Arc<GroupsState>, settings: &Settings) -> Infal
 async fn survey_on_demand(shared: &GroupsState) -> Infallible {
     loop {
         shared.surveyed.wanted().await;
-        shared.surveyed.set(survey::ask_flaws(shared).await);
+        shared.surveyed.renew(survey::ask_flaws(shared)).await;
     }
 }
 

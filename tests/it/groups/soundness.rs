@@ -5,15 +5,21 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use futures::StreamExt;
 use futures::future::select_all;
-use raftline::groups::cluster::ReplicaState;
+use raftline::admin_wire::Command;
+use raftline::groups::cluster::{ReplicaState, Selection};
 use raftline::groups::{Group, Raw};
-use raftline::{ChangesError, Mailbox, Resynced, Status};
+use raftline::testing::cluster::{Cluster, addr};
+use raftline::transport::Transport;
+use raftline::{ChangesError, Mailbox, Resynced, Status, pb};
 
-use super::nodes::{Node, SEGMENT, Site, stop};
+use super::nodes::{Counts, Node, SEGMENT, Site, stop};
 use super::operators::{ctl, has_applied_all, have, until};
 use crate::raftctl::replicas::{is_spoilt, printed};
 use crate::soundness::until_outvoted;
-use crate::support::{Calls, assert_contains, assert_err, assert_fails, number, within_limit};
+use crate::support::{
+    Calls, DEADLINE, assert_contains, assert_err, assert_fails, config, number, steady,
+    within_limit,
+};
 
 /// Three nodes, and the handle of node 3 for `counter/a`. Every replica has applied one command.
 async fn start() -> (Site, Vec<Node>, Group<Raw>) {
@@ -111,12 +117,48 @@ async fn r49_the_last_copy_of_a_side_is_wiped_only_by_force() {
     stop(nodes).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn r49_a_wipe_is_not_judged_by_a_survey_from_before_the_difference() {
+    let mut nodes = Cluster::groups(1, steady(config()), |_, mut node| {
+        let counts = Counts::default();
+        let handle = (node.stores("counter", counts.clone()), node.cluster(), counts);
+        (node, handle)
+    });
+    nodes.start(3).await.unwrap();
+    let (counters, cluster, counts) = nodes.handle(3).unwrap();
+    let group = counters.open("a").await.unwrap();
+    group.propose_once("first", "x").await.unwrap();
+    within_limit(async { while !have(3)(&cluster.groups(Selection::All, "", 1).await) {} }).await;
+
+    // The leader takes a survey for its view. The rest happens within an election timeout.
+    let request = pb::Request { order: Command::View.encode(), ..pb::Request::default() };
+    let leader = addr(nodes.leader().await.unwrap());
+    nodes.network().endpoint(addr(3)).call(&leader, request, DEADLINE).await.unwrap();
+    counts.of("a").spoil();
+    until_outvoted(&group.mailbox().unwrap()).await;
+    for id in 1..=2 {
+        let group = nodes.handle(id).unwrap().0.open("a").await.unwrap();
+        group.mailbox().unwrap().reports("replica-differs").await;
+    }
+
+    // The others do not learn of the crash, so they still count node 3 as heard.
+    nodes.partition(&[&[1, 2], &[3]]);
+    nodes.crash(3).await.unwrap();
+    nodes.wipe(3).unwrap();
+    nodes.heal();
+    let wiped = nodes.restart(3).unwrap();
+    tokio::select! {
+        ended = within_limit(nodes.ended(3)) => assert_fails(ended, "may have the only right state"),
+        Ok(_) = wiped.wait_for(Status::has_leader) => panic!("the empty directory was admitted"),
+    }
+}
+
 /// Resyncs node 3. A starved node may miss the survey, and the resync then changes nothing.
 async fn resync_third(replica: &Mailbox) -> Resynced {
     within_limit(async {
         loop {
             match replica.resync(3).await {
-                Err(error) if error.is_retryable() => {}
+                Err(error) if error.is_retryable() => println!("the resync is repeated: {error}"),
                 resynced => return resynced.unwrap(),
             }
         }

@@ -11,7 +11,7 @@ use raftline::{Config, Error, Mailbox, Raft, Result, Status, Store};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use super::{DEADLINE, Journal, logger, number, steady, within_limit};
+use super::{DEADLINE, Journal, logger, number, steady};
 
 /// A free port of the loopback interface.
 pub(crate) const ANY_PORT: &str = "127.0.0.1:0";
