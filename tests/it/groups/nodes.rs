@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use raftline::groups::{Cluster, Kind, Raw, Replica, Stats, StoreFactory};
 use raftline::{Config, Groups, Level, Result, Store, async_trait};
@@ -119,6 +120,11 @@ impl Site {
         self.run(id, self.bind(id, &self.addrs[id as usize - 1]))
     }
 
+    pub(super) fn restart_with_timeout(&self, id: u64, request_timeout: Duration) -> Node {
+        let config = Config { request_timeout, ..config(&self.dir(id)) };
+        self.run(id, self.bind_with(&self.addrs[id as usize - 1], config))
+    }
+
     /// Starts a node that is no initial member.
     pub(super) fn join(&self, id: u64) -> Node {
         self.run(id, self.bind(id, ANY_PORT))
@@ -129,7 +135,11 @@ impl Site {
     }
 
     fn bind(&self, id: u64, addr: &str) -> Groups {
-        Groups::new(addr, logger(), config(&self.dir(id))).unwrap().replicas(self.replicas)
+        self.bind_with(addr, config(&self.dir(id)))
+    }
+
+    fn bind_with(&self, addr: &str, config: Config) -> Groups {
+        Groups::new(addr, logger(), config).unwrap().replicas(self.replicas)
     }
 
     fn run(&self, id: u64, mut node: Groups) -> Node {

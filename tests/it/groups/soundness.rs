@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use futures::StreamExt;
 use futures::future::select_all;
@@ -128,7 +129,9 @@ async fn r49_a_wipe_is_not_judged_by_a_survey_from_before_the_difference() {
     let (counters, cluster, counts) = nodes.handle(3).unwrap();
     let group = counters.open("a").await.unwrap();
     group.propose_once("first", "x").await.unwrap();
-    within_limit(async { while !have(3)(&cluster.groups(Selection::All, "", 1).await) {} }).await;
+    let is_at_rest = |all: &[_]| have(3)(all) && has_applied_all(&all[0]);
+    within_limit(async { while !is_at_rest(&cluster.groups(Selection::All, "", 1).await) {} })
+        .await;
 
     // The leader takes a survey for its view. The rest happens within an election timeout.
     let request = pb::Request { order: Command::View.encode(), ..pb::Request::default() };
@@ -207,7 +210,9 @@ async fn r49_a_replica_that_needs_a_snapshot_and_cannot_keep_its_state_is_rebuil
         };
         within_limit(flood).await;
     }
-    nodes.push(site.restart(3));
+    // For a moment after its start, the replica may not count as damaged. An ordinary resync then
+    // waits in vain, for several timeouts of that node.
+    nodes.push(site.restart_with_timeout(3, Duration::from_secs(2)));
     let counter = nodes[2].counts.of("a");
     // The replay alone would give the right state, and a comparison could clear the difference.
     counter.spoil();
