@@ -7,7 +7,7 @@
 //! `operations` and `reconcile::promises` read the result from `Recent`. If it is too old, a task in
 //! `steering` takes a new survey.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -21,7 +21,11 @@ use crate::consensus::multi_raft::node_of;
 use crate::consensus::multi_raft::planner::Flaws;
 use crate::status::quorum::Link;
 use crate::storage::log::shared::GroupId;
-use crate::types::RaftId;
+use crate::types::{Incarnation, RaftId};
+
+/// The first request of a directory is forgotten after this many lifetimes of a survey. That leaves
+/// ample time for a survey, and a later request only waits for a new one.
+const JOINER_LIFETIMES: u32 = 20;
 
 /// What the nodes have reported about their replicas.
 #[derive(Debug, Default)]
@@ -73,6 +77,8 @@ impl Surveyed {
 pub(super) struct Recent {
     last: Mutex<Option<Taken>>,
     wanted: Notify,
+    /// When each empty directory first asked to replace that of a member.
+    joiners: Mutex<BTreeMap<Incarnation, Instant>>,
 }
 
 #[derive(Clone, Debug)]
@@ -88,9 +94,19 @@ impl Recent {
         self.get_if(|taken| taken.ended.elapsed() <= age)
     }
 
-    /// The last survey, if none of its answers is from before `time`. Otherwise asks for a new one.
-    pub(super) fn since(&self, time: Instant) -> Option<Arc<Surveyed>> {
-        self.get_if(|taken| taken.began >= time)
+    /// As [`Recent::get`], but the survey must also have begun after this directory first asked to
+    /// join. A repeated request keeps that time, because a slow survey can outlast each request.
+    pub(super) fn for_joiner(
+        &self,
+        directory: Incarnation,
+        age: Duration,
+    ) -> Option<Arc<Surveyed>> {
+        let mut joiners = lock(&self.joiners);
+        joiners.retain(|_, at| at.elapsed() <= age * JOINER_LIFETIMES);
+        let first_asked = *joiners.entry(directory).or_insert_with(Instant::now);
+        drop(joiners);
+
+        self.get_if(|taken| taken.began >= first_asked && taken.ended.elapsed() <= age)
     }
 
     fn get_if(&self, is_recent: impl FnOnce(&Taken) -> bool) -> Option<Arc<Surveyed>> {

@@ -16,7 +16,6 @@ use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::task::Waker;
 
 use tokio::sync::oneshot;
-use tokio::time::Instant;
 
 use super::port::ReplicaPort;
 use super::{Attached, Hub, HubOrder, Posted, calls};
@@ -54,8 +53,8 @@ pub(crate) struct HostedReplicas {
     out: Output,
     carries: Arc<Carrying>,
     ticks: u64,
-    /// The changes of group 0 that wait for a survey of the replicas, and when each has arrived.
-    undecided: Vec<(Event, Instant)>,
+    /// The changes of group 0 that wait for a survey of the replicas.
+    undecided: Vec<Event>,
     /// The shutdown, while it waits for other nodes to lead this one's groups.
     handed_over: Option<oneshot::Sender<()>>,
 }
@@ -151,21 +150,21 @@ impl HostedReplicas {
     fn review_changes(&mut self, requests: &mut Vec<Event>, root: &Node) {
         let is_change = |event: &mut Event| matches!(event, Event::Change { .. });
         let mut changes = std::mem::take(&mut self.undecided);
-        changes.extend(requests.extract_if(.., is_change).map(|event| (event, Instant::now())));
-        for (event, arrived) in changes {
-            match (self.objection(&event, arrived, root), event) {
+        changes.extend(requests.extract_if(.., is_change));
+        for event in changes {
+            match (self.objection(&event, root), event) {
                 (None, event) => requests.push(event),
                 (Some(Objection::Refused(reason)), Event::Change { reply, .. }) => {
                     reply.send(Err(Error::Membership(reason)));
                 }
                 (Some(_), Event::Change { reply, .. }) if reply.is_closed() => {}
-                (Some(_), event) => self.undecided.push((event, arrived)),
+                (Some(_), event) => self.undecided.push(event),
             }
         }
     }
 
     /// Why this change of group 0 would lose replicas, if it would.
-    fn objection(&self, event: &Event, arrived: Instant, root: &Node) -> Option<Objection> {
+    fn objection(&self, event: &Event, root: &Node) -> Option<Objection> {
         let Event::Change { change, .. } = event else { return None };
         let view = self.hub.host.view();
         let operations = self.hub.operations()?;
@@ -186,7 +185,7 @@ impl HostedReplicas {
             let reason = "this node has not applied the catalogue yet: try again";
             return Some(Objection::Refused(reason.to_owned()));
         }
-        if loses_a_directory { operations.objection(change, arrived, members) } else { None }
+        if loses_a_directory { operations.objection(change, members) } else { None }
     }
 
     /// Carries out what other tasks have posted to the [`Hub`] since the last turn.
