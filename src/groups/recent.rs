@@ -91,7 +91,7 @@ struct Taken {
 impl Recent {
     /// The last survey, if it is younger than `age`. Otherwise asks for a new one.
     pub(super) fn get(&self, age: Duration) -> Option<Arc<Surveyed>> {
-        self.get_if(|taken| taken.ended.elapsed() <= age)
+        self.last_if(|taken| taken.ended.elapsed() <= age)
     }
 
     /// As [`Recent::get`], but the survey must also have begun after this directory first asked to
@@ -106,10 +106,10 @@ impl Recent {
         let first_asked = *joiners.entry(directory).or_insert_with(Instant::now);
         drop(joiners);
 
-        self.get_if(|taken| taken.began >= first_asked && taken.ended.elapsed() <= age)
+        self.last_if(|taken| taken.began >= first_asked && taken.ended.elapsed() <= age)
     }
 
-    fn get_if(&self, is_recent: impl FnOnce(&Taken) -> bool) -> Option<Arc<Surveyed>> {
+    fn last_if(&self, is_recent: impl FnOnce(&Taken) -> bool) -> Option<Arc<Surveyed>> {
         let last = lock(&self.last).clone().filter(is_recent);
         if last.is_none() {
             self.wanted.notify_one();
