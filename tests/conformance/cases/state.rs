@@ -84,7 +84,8 @@ pub(super) async fn changed_replay(site: &mut Site) {
     start(site, id).await;
     let home = site.replica(site.home).await;
     let text = format!("version 2 has replayed entry {index} to other replies than version 1 gave");
-    home.wait_for(|status| status.health.contains(&text)).await.unwrap();
+    let reported = home.wait_for(|status| status.health.contains(&text)).await;
+    assert!(reported.is_ok(), "{text:?} is not in {:?}", home.watch().borrow().health);
     site.nodes.mailbox(id).wait_for(|s| s.health().level == Level::AtRisk).await.unwrap();
     assert!(home.difference().unwrap().is_in_minority(id));
     let root = site.nodes.mailbox(site.home).wait_for(|s| s.has_leader()).await.unwrap().leader_id;

@@ -161,7 +161,7 @@ async fn resync_third(replica: &Mailbox) -> Resynced {
     within_limit(async {
         loop {
             match replica.resync(3).await {
-                Err(error) if error.is_retryable() => println!("the resync is repeated: {error}"),
+                Err(error) if error.is_retryable() => {}
                 resynced => return resynced.unwrap(),
             }
         }
