@@ -74,6 +74,9 @@ pub(super) async fn changed_replay(site: &mut Site) {
         site.write(Ruled(number)).await;
     }
     site.settle().await;
+    // Lets the leader finish comparing these replies. Otherwise it still asks about the last ones
+    // after the restart, and a late answer ends its search for the exact entry.
+    await_agreement(site).await;
     let expected = site.items().await;
     site.nodes.stop(id).await;
     database_files(&site.nodes.dir(id)).iter().for_each(|path| fs::remove_file(path).unwrap());
