@@ -4,6 +4,9 @@
 //! replicated membership. It rises by itself once every member can read the next one, and never
 //! falls. Until then, newer releases write what the oldest member can read. [`manual::upgrading`](crate::manual::upgrading)
 //! says what each version has brought, and how to hold one back.
+//!
+//! A release adds a version only if a feature needs it, because a cluster that uses the new version
+//! cannot go back to an earlier release.
 
 pub(crate) mod needed;
 
@@ -114,7 +117,7 @@ pub(crate) const RESTORE_RECORDS: u32 = 5;
 /// a cluster which is held back can restore it. A state that needs a later version gets that one.
 pub(crate) const IMPORTS: u32 = 4;
 
-/// The first release that reads version 1, version 2, and so on.
+/// The first release that reads version 1, version 2, and so on. Not every release adds a version.
 const RELEASES: [Release; NEWEST as usize] = [
     Release(0x0001_0000),
     Release(0x0002_0000),
@@ -232,15 +235,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_version_names_the_release_of_the_crate() {
+    fn the_newest_version_names_this_release_or_an_earlier_one() {
         let named = Release::of(NEWEST);
         let own = Release::OWN;
         assert!(
-            named.0 >> 16 == own.0 >> 16,
-            "protocol version {NEWEST} names release {}, but Cargo.toml has {}: raise them together",
+            named.0 <= own.0,
+            "protocol version {NEWEST} names release {}, but Cargo.toml has only {}",
             named.number(),
             own.number()
         );
+    }
+
+    /// Otherwise an error would advise a release that cannot read the version.
+    #[test]
+    fn each_version_names_a_later_release_than_the_one_before() {
+        for version in OLDEST..NEWEST {
+            let next = Release::of(version + 1);
+            assert!(
+                Release::of(version).0 < next.0,
+                "protocol version {} names release {}, which is too early",
+                version + 1,
+                next.number()
+            );
+        }
     }
 
     #[test]
