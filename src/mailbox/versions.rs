@@ -8,6 +8,7 @@
 use std::time::Duration;
 
 use super::{Call, Mailbox};
+use crate::base::protocol::Release;
 use crate::call::reply::clock::Time;
 use crate::error::{Error, Result};
 use crate::runtime::driver::replica_handle::KeyTracking;
@@ -68,9 +69,9 @@ impl Mailbox {
             let reason = match known {
                 Ok(_) => return Ok(self.timeout.saturating_sub(waited)),
                 Err(Error::Timeout) if status.protocol < protocol => format!(
-                    "a member of the cluster runs release 0.{}, or Config::max_protocol holds the \
-                     cluster back: this call needs release 0.{protocol} on every node",
-                    status.protocol
+                    "a member of the cluster runs an older release, or Config::max_protocol holds \
+                     the cluster back: this call needs release {} on every node",
+                    Release::of(protocol).series()
                 ),
                 Err(Error::Timeout) => format!(
                     "the command needs version {program} of the program (Config::program_version) \

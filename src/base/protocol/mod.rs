@@ -148,6 +148,12 @@ impl Release {
         format!("{major}.{minor}.{}", u16::from_be_bytes([high, low]))
     }
 
+    /// The release as `major.minor`.
+    pub(crate) fn series(self) -> String {
+        let [major, minor, ..] = self.0.to_be_bytes();
+        format!("{major}.{minor}")
+    }
+
     /// The first release that reads this version.
     pub(crate) fn of(version: u32) -> Self {
         let known = (version as usize).checked_sub(1).and_then(|at| RELEASES.get(at));
