@@ -2,33 +2,6 @@
 
 use crate::*;
 
-fn LogBatch_is_empty(a0: &raftline::log::LogBatch) -> Is<bool> {
-    <raftline::log::LogBatch>::is_empty(a0).exactly()
-}
-
-fn LogBatch_traits(
-    it: raftline::log::LogBatch,
-) -> impl Clone
-+ Default
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn LogBatch_fields(it: raftline::log::LogBatch) {
-    let _: Is<Option<raftline::Position>> = it.reset.exactly();
-    let _: Is<Vec<raftline::Entry>> = it.entries.exactly();
-    let _: Is<Option<raftline::HardState>> = it.hard_state.exactly();
-    let _: Is<Option<bytes::Bytes>> = it.membership.exactly();
-    let _: Is<Option<raftline::log::SnapshotRecord>> = it.snapshot.exactly();
-}
-
 fn LogBatch_literal() -> raftline::log::LogBatch {
     raftline::log::LogBatch {
         reset: any(),
@@ -39,73 +12,11 @@ fn LogBatch_literal() -> raftline::log::LogBatch {
     }
 }
 
-fn LogStorage_implies<This>(
-    it: This,
-) -> impl std::fmt::Debug + Send + 'static + raftline::log::LogStorage
-where
-    This: raftline::log::LogStorage,
-{
-    it
-}
-
-fn LogStorage_object<This>(it: &This) -> &dyn raftline::log::LogStorage
-where
-    This: raftline::log::LogStorage,
-{
-    it
-}
-
-fn LogStorage_load<This>(
-    a0: &mut This,
-) -> Is<std::result::Result<raftline::log::Recovered, raftline::StorageError>>
-where
-    This: raftline::log::LogStorage,
-{
-    <This as raftline::log::LogStorage>::load(a0).exactly()
-}
-
-fn LogStorage_identify<This>(
-    a0: &mut This,
-    a1: &raftline::Identity,
-) -> Is<std::result::Result<(), raftline::StorageError>>
-where
-    This: raftline::log::LogStorage,
-{
-    <This as raftline::log::LogStorage>::identify(a0, a1).exactly()
-}
-
-fn LogStorage_append<This>(
-    a0: &mut This,
-    a1: &[raftline::log::LogBatch],
-) -> Is<std::result::Result<(), raftline::StorageError>>
-where
-    This: raftline::log::LogStorage,
-{
-    <This as raftline::log::LogStorage>::append(a0, a1).exactly()
-}
-
 fn LogStorage_use_protocol<This>(a0: &mut This, a1: u32) -> Is<()>
 where
     This: raftline::log::LogStorage,
 {
     <This as raftline::log::LogStorage>::use_protocol(a0, a1).exactly()
-}
-
-fn LogStorage_is_local<This>(a0: &This) -> Is<bool>
-where
-    This: raftline::log::LogStorage,
-{
-    <This as raftline::log::LogStorage>::is_local(a0).exactly()
-}
-
-fn LogStorage_compact<This>(
-    a0: &mut This,
-    a1: raftline::Position,
-) -> Is<std::result::Result<(), raftline::StorageError>>
-where
-    This: raftline::log::LogStorage,
-{
-    <This as raftline::log::LogStorage>::compact(a0, a1).exactly()
 }
 
 fn LogStorage_room<This>(
@@ -132,47 +43,6 @@ where
     This: raftline::log::LogStorage,
 {
     <This as raftline::log::LogStorage>::read_back(a0, a1).exactly()
-}
-
-fn LogStorage_close<This>(a0: &mut This) -> Is<std::result::Result<(), raftline::StorageError>>
-where
-    This: raftline::log::LogStorage,
-{
-    <This as raftline::log::LogStorage>::close(a0).exactly()
-}
-
-#[derive(Debug)]
-struct LogStorage_required<This>(This);
-impl<This> raftline::log::LogStorage for LogStorage_required<This>
-where
-    This: std::fmt::Debug + Send + 'static + Sized,
-{
-    fn load(
-        self: &mut Self,
-    ) -> std::result::Result<raftline::log::Recovered, raftline::StorageError> {
-        any()
-    }
-    fn identify(
-        self: &mut Self,
-        _: &raftline::Identity,
-    ) -> std::result::Result<(), raftline::StorageError> {
-        any()
-    }
-    fn append(
-        self: &mut Self,
-        _: &[raftline::log::LogBatch],
-    ) -> std::result::Result<(), raftline::StorageError> {
-        any()
-    }
-    fn compact(
-        self: &mut Self,
-        _: raftline::Position,
-    ) -> std::result::Result<(), raftline::StorageError> {
-        any()
-    }
-    fn close(self: &mut Self) -> std::result::Result<(), raftline::StorageError> {
-        any()
-    }
 }
 
 #[derive(Debug)]
@@ -224,14 +94,6 @@ where
     }
 }
 
-fn LogStorage_traits(it: raftline::log::memory::MemoryLog) -> impl raftline::log::LogStorage {
-    it
-}
-
-fn LogStorage_traits_2(it: raftline::log::wal::Wal) -> impl raftline::log::LogStorage {
-    it
-}
-
 fn ReadBack_alias(
     it: Is<Box<raftline::log::ReadBack>>,
 ) -> Is<
@@ -245,31 +107,6 @@ fn ReadBack_alias(
     it
 }
 
-fn Recovered_traits(
-    it: raftline::log::Recovered,
-) -> impl Clone
-+ Default
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Recovered_fields(it: raftline::log::Recovered) {
-    let _: Is<Option<raftline::Identity>> = it.identity.exactly();
-    let _: Is<raftline::HardState> = it.hard_state.exactly();
-    let _: Is<raftline::Position> = it.compacted.exactly();
-    let _: Is<Vec<raftline::Entry>> = it.entries.exactly();
-    let _: Is<Option<bytes::Bytes>> = it.membership.exactly();
-    let _: Is<Option<raftline::log::SnapshotRecord>> = it.snapshot.exactly();
-    let _: Is<Option<String>> = it.dropped_tail.exactly();
-}
-
 fn Recovered_literal() -> raftline::log::Recovered {
     raftline::log::Recovered {
         identity: any(),
@@ -280,28 +117,4 @@ fn Recovered_literal() -> raftline::log::Recovered {
         snapshot: any(),
         dropped_tail: any(),
     }
-}
-
-fn SnapshotRecord_traits(
-    it: raftline::log::SnapshotRecord,
-) -> impl Clone
-+ Copy
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn SnapshotRecord_fields(it: raftline::log::SnapshotRecord) {
-    let _: Is<raftline::Position> = it.position.exactly();
-    let _: Is<bool> = it.installing.exactly();
-}
-
-fn SnapshotRecord_literal() -> raftline::log::SnapshotRecord {
-    raftline::log::SnapshotRecord { position: any(), installing: any() }
 }

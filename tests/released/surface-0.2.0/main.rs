@@ -1,46 +1,27 @@
 //! Written by `tests/released/surface`. Do not edit.
-//! Uses each public item of a release. It is compiled, never run.
+//! Has the checks that no earlier surface has. It is compiled, never run.
 #![allow(warnings)]
 
 mod log_1;
-mod log_memory_1;
 mod log_wal_1;
 mod offline_1;
 mod paths_1;
 mod pb_1;
 mod pb_2;
-mod pb_3;
-mod pb_change_1;
-mod pb_chunk_1;
 mod pb_kept_1;
-mod pb_outcome_1;
-mod pb_raft_client_1;
-mod pb_raft_server_1;
-mod pb_refusal_1;
 mod pb_refused_1;
-mod pb_request_1;
-mod pb_response_1;
 mod pb_restore_1;
 mod root_1;
 mod root_2;
 mod root_3;
-mod root_4;
-mod root_5;
-mod root_6;
-mod root_7;
-mod testing_cluster_1;
 mod testing_linearizability_1;
-mod testing_linearizability_2;
-mod testing_linearizability_3;
 mod testing_linearizability_models_1;
 mod testing_log_suite_1;
 mod testing_rng_1;
 mod testing_sim_1;
-mod testing_sim_2;
 mod testing_store_suite_1;
 mod testing_vfs_1;
 mod transport_1;
-mod transport_2;
 mod transport_grpc_1;
 mod transport_memory_1;
 mod typed_1;

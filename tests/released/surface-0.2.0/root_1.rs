@@ -2,29 +2,6 @@
 
 use crate::*;
 
-fn Answer_traits(
-    it: raftline::Answer,
-) -> impl Clone
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Answer_fields(it: raftline::Answer) {
-    let _: Is<Vec<u8>> = it.data.exactly();
-    let _: Is<raftline::Index> = it.index.exactly();
-}
-
-fn Answer_literal() -> raftline::Answer {
-    raftline::Answer { data: any(), index: any() }
-}
-
 fn BoxError_alias(
     it: Is<Box<raftline::BoxError>>,
 ) -> Is<Box<Box<dyn std::error::Error + Send + Sync>>> {
@@ -75,45 +52,6 @@ fn Change_fields(it: raftline::Change) {
     let _: Is<Option<Vec<u8>>> = it.key.exactly();
 }
 
-fn ClusterId_random() -> Is<std::io::Result<raftline::ClusterId>> {
-    <raftline::ClusterId>::random().exactly()
-}
-
-fn ClusterId_from_u128(a0: u128) -> Is<raftline::ClusterId> {
-    <raftline::ClusterId>::from_u128(a0).exactly()
-}
-
-const fn ClusterId_from_u128_is_const(a0: u128) -> raftline::ClusterId {
-    <raftline::ClusterId>::from_u128(a0)
-}
-
-fn ClusterId_to_bytes(a0: raftline::ClusterId) -> Is<[u8; 16]> {
-    <raftline::ClusterId>::to_bytes(a0).exactly()
-}
-
-fn ClusterId_from_slice(a0: &[u8]) -> Is<Option<raftline::ClusterId>> {
-    <raftline::ClusterId>::from_slice(a0).exactly()
-}
-
-fn ClusterId_traits(
-    it: raftline::ClusterId,
-) -> impl Clone
-+ Copy
-+ Eq
-+ Ord
-+ PartialEq
-+ PartialOrd
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::fmt::Display
-+ std::hash::Hash
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
 fn Command_new<'a>(a0: &'a [u8], a1: raftline::Context) -> Is<raftline::Command<'a>> {
     <raftline::Command<'a>>::new(a0, a1).exactly()
 }
@@ -143,69 +81,6 @@ fn Command_fields<'a>(it: raftline::Command<'a>) {
     let _: Is<Option<&'a [u8]>> = it.key.exactly();
 }
 
-fn Committed_traits<'a>(
-    it: raftline::Committed<'a>,
-) -> impl Clone
-+ Copy
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Committed_fields<'a>(it: raftline::Committed<'a>) {
-    let _: Is<raftline::Index> = it.index.exactly();
-    let _: Is<&'a [u8]> = it.data.exactly();
-}
-
-fn Committed_literal<'a>() -> raftline::Committed<'a> {
-    raftline::Committed { index: any(), data: any() }
-}
-
-fn ConfState_contains(a0: &raftline::ConfState, a1: raftline::RaftId) -> Is<bool> {
-    <raftline::ConfState>::contains(a0, a1).exactly()
-}
-
-fn ConfState_traits(
-    it: raftline::ConfState,
-) -> impl Clone
-+ Default
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn ConfState_traits_2(
-    it: raftline::ConfState,
-) -> impl for<'any> From<&'any raft_rs::eraftpb::ConfState> {
-    it
-}
-
-fn ConfState_traits_3(
-    it: raft_rs::eraftpb::ConfState,
-) -> impl for<'any> From<&'any raftline::ConfState> {
-    it
-}
-
-fn ConfState_fields(it: raftline::ConfState) {
-    let _: Is<Vec<raftline::RaftId>> = it.voters.exactly();
-    let _: Is<Vec<raftline::RaftId>> = it.learners.exactly();
-    let _: Is<Vec<raftline::RaftId>> = it.voters_outgoing.exactly();
-    let _: Is<Vec<raftline::RaftId>> = it.learners_next.exactly();
-    let _: Is<bool> = it.auto_leave.exactly();
-}
-
 fn ConfState_literal() -> raftline::ConfState {
     raftline::ConfState {
         voters: any(),
@@ -216,42 +91,10 @@ fn ConfState_literal() -> raftline::ConfState {
     }
 }
 
-fn Config_validate(a0: &raftline::Config) -> Is<raftline::Result<()>> {
-    <raftline::Config>::validate(a0).exactly()
-}
-
-fn Config_message_size(a0: &raftline::Config) -> Is<u64> {
-    <raftline::Config>::message_size(a0).exactly()
-}
-
-fn Config_election_timeout(a0: &raftline::Config) -> Is<std::time::Duration> {
-    <raftline::Config>::election_timeout(a0).exactly()
-}
-
-fn Config_traits(
-    it: raftline::Config,
-) -> impl Clone
-+ Default
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
 fn Config_traits_2<'de>(it: raftline::Config) -> impl serde::de::Deserialize<'de>
 where
     raftline::Config: Default,
 {
-    it
-}
-
-fn Config_traits_3(
-    it: raftline::transport::grpc::GrpcOptions,
-) -> impl for<'any> From<&'any raftline::Config> {
     it
 }
 
@@ -343,42 +186,6 @@ fn Config_literal() -> raftline::Config {
     }
 }
 
-fn Consistency_AtLeast(it: raftline::Consistency) {
-    if let raftline::Consistency::AtLeast { 0: a0, .. } = it {
-        let _: Is<raftline::Index> = a0.exactly();
-    }
-}
-
-fn Consistency_match(it: raftline::Consistency) {
-    match it {
-        raftline::Consistency::Linearizable { .. } => {}
-        raftline::Consistency::AtLeast { .. } => {}
-        raftline::Consistency::Stale { .. } => {}
-    }
-}
-
-fn Consistency_variants() {
-    let _: raftline::Consistency = raftline::Consistency::Linearizable;
-    let _: raftline::Consistency = raftline::Consistency::AtLeast(any());
-    let _: raftline::Consistency = raftline::Consistency::Stale;
-}
-
-fn Consistency_traits(
-    it: raftline::Consistency,
-) -> impl Clone
-+ Copy
-+ Default
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
 fn Context_new(a0: raftline::Index, a1: std::time::SystemTime) -> Is<raftline::Context> {
     <raftline::Context>::new(a0, a1).exactly()
 }
@@ -402,34 +209,6 @@ fn Context_fields(it: raftline::Context) {
     let _: Is<raftline::Index> = it.index.exactly();
     let _: Is<raftline::Term> = it.term.exactly();
     let _: Is<std::time::SystemTime> = it.time.exactly();
-}
-
-fn Durability_match(it: raftline::Durability) {
-    match it {
-        raftline::Durability::Fsync { .. } => {}
-        raftline::Durability::Volatile { .. } => {}
-    }
-}
-
-fn Durability_variants() {
-    let _: raftline::Durability = raftline::Durability::Fsync;
-    let _: raftline::Durability = raftline::Durability::Volatile;
-}
-
-fn Durability_traits(
-    it: raftline::Durability,
-) -> impl Clone
-+ Copy
-+ Default
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
 }
 
 fn Durability_traits_2<'de>(it: raftline::Durability) -> impl serde::de::Deserialize<'de> {
@@ -490,4 +269,213 @@ where
     D: raftline::DurableStore,
 {
     it
+}
+
+fn DurableStore_implies<This>(it: This) -> impl Send + Sync + 'static + raftline::DurableStore
+where
+    This: raftline::DurableStore,
+{
+    it
+}
+
+fn DurableStore_object<This>(it: &This) -> &dyn raftline::DurableStore
+where
+    This: raftline::DurableStore,
+{
+    it
+}
+
+fn DurableStore_mark<This>(
+    a0: &This,
+) -> Is<raftline::Result<Option<raftline::Mark>, raftline::BoxError>>
+where
+    This: raftline::DurableStore,
+{
+    <This as raftline::DurableStore>::mark(a0).exactly()
+}
+
+fn DurableStore_apply<This>(
+    a0: &mut This,
+    a1: &[raftline::Command<'_>],
+    a2: raftline::Mark,
+) -> Is<raftline::Result<Vec<raftline::Result<Vec<u8>, String>>, raftline::BoxError>>
+where
+    This: raftline::DurableStore,
+{
+    <This as raftline::DurableStore>::apply(a0, a1, a2).exactly()
+}
+
+fn DurableStore_query<This>(
+    a0: &This,
+    a1: &[u8],
+) -> Is<raftline::Result<Vec<u8>, raftline::BoxError>>
+where
+    This: raftline::DurableStore,
+{
+    <This as raftline::DurableStore>::query(a0, a1).exactly()
+}
+
+fn DurableStore_capture<This>(
+    a0: &This,
+) -> Is<raftline::Result<raftline::Capture, raftline::BoxError>>
+where
+    This: raftline::DurableStore,
+{
+    <This as raftline::DurableStore>::capture(a0).exactly()
+}
+
+fn DurableStore_restore<This>(
+    a0: &mut This,
+    a1: &mut raftline::Snapshot,
+    a2: raftline::Mark,
+) -> Is<raftline::Result<(), raftline::BoxError>>
+where
+    This: raftline::DurableStore,
+{
+    <This as raftline::DurableStore>::restore(a0, a1, a2).exactly()
+}
+
+fn DurableStore_sync_through<This>(
+    a0: &mut This,
+    a1: raftline::Mark,
+) -> Is<raftline::Result<bool, raftline::BoxError>>
+where
+    This: raftline::DurableStore,
+{
+    <This as raftline::DurableStore>::sync_through(a0, a1).exactly()
+}
+
+fn DurableStore_remembers_answers<This>(a0: &This) -> Is<bool>
+where
+    This: raftline::DurableStore,
+{
+    <This as raftline::DurableStore>::remembers_answers(a0).exactly()
+}
+
+fn DurableStore_check<This>(a0: &[u8]) -> Is<raftline::Result<(), raftline::BoxError>>
+where
+    This: raftline::DurableStore,
+    This: Sized,
+{
+    <This as raftline::DurableStore>::check(a0).exactly()
+}
+
+#[derive(Debug)]
+struct DurableStore_required<This>(This);
+impl<This> raftline::DurableStore for DurableStore_required<This>
+where
+    This: Send + Sync + 'static + Sized,
+{
+    fn mark(self: &Self) -> raftline::Result<Option<raftline::Mark>, raftline::BoxError> {
+        any()
+    }
+    fn apply(
+        self: &mut Self,
+        _: &[raftline::Command<'_>],
+        _: raftline::Mark,
+    ) -> raftline::Result<Vec<raftline::Result<Vec<u8>, String>>, raftline::BoxError> {
+        any()
+    }
+    fn query(self: &Self, _: &[u8]) -> raftline::Result<Vec<u8>, raftline::BoxError> {
+        any()
+    }
+    fn capture(self: &Self) -> raftline::Result<raftline::Capture, raftline::BoxError> {
+        any()
+    }
+    fn restore(
+        self: &mut Self,
+        _: &mut raftline::Snapshot,
+        _: raftline::Mark,
+    ) -> raftline::Result<(), raftline::BoxError> {
+        any()
+    }
+}
+
+#[derive(Debug)]
+struct DurableStore_whole<This>(This);
+impl<This> raftline::DurableStore for DurableStore_whole<This>
+where
+    This: Send + Sync + 'static + Sized,
+{
+    fn mark(self: &Self) -> raftline::Result<Option<raftline::Mark>, raftline::BoxError> {
+        any()
+    }
+    fn apply(
+        self: &mut Self,
+        _: &[raftline::Command<'_>],
+        _: raftline::Mark,
+    ) -> raftline::Result<Vec<raftline::Result<Vec<u8>, String>>, raftline::BoxError> {
+        any()
+    }
+    fn query(self: &Self, _: &[u8]) -> raftline::Result<Vec<u8>, raftline::BoxError> {
+        any()
+    }
+    fn capture(self: &Self) -> raftline::Result<raftline::Capture, raftline::BoxError> {
+        any()
+    }
+    fn restore(
+        self: &mut Self,
+        _: &mut raftline::Snapshot,
+        _: raftline::Mark,
+    ) -> raftline::Result<(), raftline::BoxError> {
+        any()
+    }
+    fn sync_through(
+        self: &mut Self,
+        _: raftline::Mark,
+    ) -> raftline::Result<bool, raftline::BoxError> {
+        any()
+    }
+    fn remembers_answers(self: &Self) -> bool {
+        any()
+    }
+    fn check(_: &[u8]) -> raftline::Result<(), raftline::BoxError>
+    where
+        Self: Sized,
+    {
+        any()
+    }
+}
+
+fn Entry_literal() -> raftline::Entry {
+    raftline::Entry { term: any(), index: any(), kind: any(), data: any(), context: any() }
+}
+
+fn Error_DiskFull(it: raftline::Error) {
+    if let raftline::Error::DiskFull { node: a0, free: a1, reserve: a2, .. } = it {
+        let _: Is<raftline::NodeId> = a0.exactly();
+        let _: Is<u64> = a1.exactly();
+        let _: Is<u64> = a2.exactly();
+    }
+}
+
+fn Error_match(it: raftline::Error) {
+    match it {
+        raftline::Error::Rejected { .. } => {}
+        raftline::Error::Invalid { .. } => {}
+        raftline::Error::Fatal { .. } => {}
+        raftline::Error::NotLeader { .. } => {}
+        raftline::Error::NoLeader { .. } => {}
+        raftline::Error::NotReady { .. } => {}
+        raftline::Error::Dropped { .. } => {}
+        raftline::Error::Overloaded { .. } => {}
+        raftline::Error::TooLarge { .. } => {}
+        raftline::Error::DiskFull { .. } => {}
+        raftline::Error::ShuttingDown { .. } => {}
+        raftline::Error::Timeout { .. } => {}
+        raftline::Error::Unknown { .. } => {}
+        raftline::Error::ReplyLost { .. } => {}
+        raftline::Error::Membership { .. } => {}
+        raftline::Error::Removed { .. } => {}
+        raftline::Error::WrongCluster { .. } => {}
+        raftline::Error::ClusterExists { .. } => {}
+        raftline::Error::Config { .. } => {}
+        raftline::Error::Listen { .. } => {}
+        raftline::Error::DataDir { .. } => {}
+        raftline::Error::Storage { .. } => {}
+        raftline::Error::Unreachable { .. } => {}
+        raftline::Error::StoreFailed { .. } => {}
+        raftline::Error::Internal { .. } => {}
+        _ => {}
+    }
 }

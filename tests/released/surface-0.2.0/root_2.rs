@@ -2,406 +2,6 @@
 
 use crate::*;
 
-fn DurableStore_implies<This>(it: This) -> impl Send + Sync + 'static + raftline::DurableStore
-where
-    This: raftline::DurableStore,
-{
-    it
-}
-
-fn DurableStore_object<This>(it: &This) -> &dyn raftline::DurableStore
-where
-    This: raftline::DurableStore,
-{
-    it
-}
-
-fn DurableStore_mark<This>(
-    a0: &This,
-) -> Is<raftline::Result<Option<raftline::Mark>, raftline::BoxError>>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::mark(a0).exactly()
-}
-
-fn DurableStore_apply<This>(
-    a0: &mut This,
-    a1: &[raftline::Command<'_>],
-    a2: raftline::Mark,
-) -> Is<raftline::Result<Vec<raftline::Result<Vec<u8>, String>>, raftline::BoxError>>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::apply(a0, a1, a2).exactly()
-}
-
-fn DurableStore_query<This>(
-    a0: &This,
-    a1: &[u8],
-) -> Is<raftline::Result<Vec<u8>, raftline::BoxError>>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::query(a0, a1).exactly()
-}
-
-fn DurableStore_capture<This>(
-    a0: &This,
-) -> Is<raftline::Result<raftline::Capture, raftline::BoxError>>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::capture(a0).exactly()
-}
-
-fn DurableStore_restore<This>(
-    a0: &mut This,
-    a1: &mut raftline::Snapshot,
-    a2: raftline::Mark,
-) -> Is<raftline::Result<(), raftline::BoxError>>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::restore(a0, a1, a2).exactly()
-}
-
-fn DurableStore_sync_through<This>(
-    a0: &mut This,
-    a1: raftline::Mark,
-) -> Is<raftline::Result<bool, raftline::BoxError>>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::sync_through(a0, a1).exactly()
-}
-
-fn DurableStore_remembers_answers<This>(a0: &This) -> Is<bool>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::remembers_answers(a0).exactly()
-}
-
-fn DurableStore_check<This>(a0: &[u8]) -> Is<raftline::Result<(), raftline::BoxError>>
-where
-    This: raftline::DurableStore,
-    This: Sized,
-{
-    <This as raftline::DurableStore>::check(a0).exactly()
-}
-
-#[derive(Debug)]
-struct DurableStore_required<This>(This);
-impl<This> raftline::DurableStore for DurableStore_required<This>
-where
-    This: Send + Sync + 'static + Sized,
-{
-    fn mark(self: &Self) -> raftline::Result<Option<raftline::Mark>, raftline::BoxError> {
-        any()
-    }
-    fn apply(
-        self: &mut Self,
-        _: &[raftline::Command<'_>],
-        _: raftline::Mark,
-    ) -> raftline::Result<Vec<raftline::Result<Vec<u8>, String>>, raftline::BoxError> {
-        any()
-    }
-    fn query(self: &Self, _: &[u8]) -> raftline::Result<Vec<u8>, raftline::BoxError> {
-        any()
-    }
-    fn capture(self: &Self) -> raftline::Result<raftline::Capture, raftline::BoxError> {
-        any()
-    }
-    fn restore(
-        self: &mut Self,
-        _: &mut raftline::Snapshot,
-        _: raftline::Mark,
-    ) -> raftline::Result<(), raftline::BoxError> {
-        any()
-    }
-}
-
-#[derive(Debug)]
-struct DurableStore_whole<This>(This);
-impl<This> raftline::DurableStore for DurableStore_whole<This>
-where
-    This: Send + Sync + 'static + Sized,
-{
-    fn mark(self: &Self) -> raftline::Result<Option<raftline::Mark>, raftline::BoxError> {
-        any()
-    }
-    fn apply(
-        self: &mut Self,
-        _: &[raftline::Command<'_>],
-        _: raftline::Mark,
-    ) -> raftline::Result<Vec<raftline::Result<Vec<u8>, String>>, raftline::BoxError> {
-        any()
-    }
-    fn query(self: &Self, _: &[u8]) -> raftline::Result<Vec<u8>, raftline::BoxError> {
-        any()
-    }
-    fn capture(self: &Self) -> raftline::Result<raftline::Capture, raftline::BoxError> {
-        any()
-    }
-    fn restore(
-        self: &mut Self,
-        _: &mut raftline::Snapshot,
-        _: raftline::Mark,
-    ) -> raftline::Result<(), raftline::BoxError> {
-        any()
-    }
-    fn sync_through(
-        self: &mut Self,
-        _: raftline::Mark,
-    ) -> raftline::Result<bool, raftline::BoxError> {
-        any()
-    }
-    fn remembers_answers(self: &Self) -> bool {
-        any()
-    }
-    fn check(_: &[u8]) -> raftline::Result<(), raftline::BoxError>
-    where
-        Self: Sized,
-    {
-        any()
-    }
-}
-
-fn Entry_size(a0: &raftline::Entry) -> Is<usize> {
-    <raftline::Entry>::size(a0).exactly()
-}
-
-fn Entry_traits(
-    it: raftline::Entry,
-) -> impl Clone
-+ Default
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Entry_traits_2(it: raftline::Entry) -> impl for<'any> From<&'any raft_rs::eraftpb::Entry> {
-    it
-}
-
-fn Entry_traits_3(it: raft_rs::eraftpb::Entry) -> impl From<raftline::Entry> {
-    it
-}
-
-fn Entry_fields(it: raftline::Entry) {
-    let _: Is<raftline::Term> = it.term.exactly();
-    let _: Is<raftline::Index> = it.index.exactly();
-    let _: Is<raftline::EntryKind> = it.kind.exactly();
-    let _: Is<bytes::Bytes> = it.data.exactly();
-    let _: Is<bytes::Bytes> = it.context.exactly();
-}
-
-fn Entry_literal() -> raftline::Entry {
-    raftline::Entry { term: any(), index: any(), kind: any(), data: any(), context: any() }
-}
-
-fn EntryKind_match(it: raftline::EntryKind) {
-    match it {
-        raftline::EntryKind::Normal { .. } => {}
-        raftline::EntryKind::ConfChange { .. } => {}
-        raftline::EntryKind::ConfChangeV2 { .. } => {}
-    }
-}
-
-fn EntryKind_variants() {
-    let _: raftline::EntryKind = raftline::EntryKind::Normal;
-    let _: raftline::EntryKind = raftline::EntryKind::ConfChange;
-    let _: raftline::EntryKind = raftline::EntryKind::ConfChangeV2;
-}
-
-fn EntryKind_traits(
-    it: raftline::EntryKind,
-) -> impl Clone
-+ Copy
-+ Default
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::hash::Hash
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Error_Rejected(it: raftline::Error) {
-    if let raftline::Error::Rejected { 0: a0, .. } = it {
-        let _: Is<String> = a0.exactly();
-    }
-}
-
-fn Error_Invalid(it: raftline::Error) {
-    if let raftline::Error::Invalid { 0: a0, .. } = it {
-        let _: Is<String> = a0.exactly();
-    }
-}
-
-fn Error_Fatal(it: raftline::Error) {
-    if let raftline::Error::Fatal { 0: a0, .. } = it {
-        let _: Is<Box<dyn std::error::Error + Send + Sync>> = a0.exactly();
-    }
-}
-
-fn Error_NotLeader(it: raftline::Error) {
-    if let raftline::Error::NotLeader { leader: a0, .. } = it {
-        let _: Is<Option<raftline::Leader>> = a0.exactly();
-    }
-}
-
-fn Error_NotReady(it: raftline::Error) {
-    if let raftline::Error::NotReady { reason: a0, .. } = it {
-        let _: Is<String> = a0.exactly();
-    }
-}
-
-fn Error_Overloaded(it: raftline::Error) {
-    if let raftline::Error::Overloaded { what: a0, bound: a1, .. } = it {
-        let _: Is<&'static str> = a0.exactly();
-        let _: Is<u64> = a1.exactly();
-    }
-}
-
-fn Error_TooLarge(it: raftline::Error) {
-    if let raftline::Error::TooLarge { size: a0, limit: a1, .. } = it {
-        let _: Is<u64> = a0.exactly();
-        let _: Is<u64> = a1.exactly();
-    }
-}
-
-fn Error_DiskFull(it: raftline::Error) {
-    if let raftline::Error::DiskFull { node: a0, free: a1, reserve: a2, .. } = it {
-        let _: Is<raftline::NodeId> = a0.exactly();
-        let _: Is<u64> = a1.exactly();
-        let _: Is<u64> = a2.exactly();
-    }
-}
-
-fn Error_Unknown(it: raftline::Error) {
-    if let raftline::Error::Unknown { reason: a0, .. } = it {
-        let _: Is<String> = a0.exactly();
-    }
-}
-
-fn Error_Membership(it: raftline::Error) {
-    if let raftline::Error::Membership { 0: a0, .. } = it {
-        let _: Is<String> = a0.exactly();
-    }
-}
-
-fn Error_Removed(it: raftline::Error) {
-    if let raftline::Error::Removed { node: a0, .. } = it {
-        let _: Is<raftline::NodeId> = a0.exactly();
-    }
-}
-
-fn Error_WrongCluster(it: raftline::Error) {
-    if let raftline::Error::WrongCluster { 0: a0, .. } = it {
-        let _: Is<String> = a0.exactly();
-    }
-}
-
-fn Error_ClusterExists(it: raftline::Error) {
-    if let raftline::Error::ClusterExists { addr: a0, cluster: a1, .. } = it {
-        let _: Is<String> = a0.exactly();
-        let _: Is<raftline::ClusterId> = a1.exactly();
-    }
-}
-
-fn Error_Config(it: raftline::Error) {
-    if let raftline::Error::Config { field: a0, reason: a1, .. } = it {
-        let _: Is<&'static str> = a0.exactly();
-        let _: Is<String> = a1.exactly();
-    }
-}
-
-fn Error_Listen(it: raftline::Error) {
-    if let raftline::Error::Listen { addr: a0, hint: a1, source: a2, .. } = it {
-        let _: Is<String> = a0.exactly();
-        let _: Is<&'static str> = a1.exactly();
-        let _: Is<std::io::Error> = a2.exactly();
-    }
-}
-
-fn Error_DataDir(it: raftline::Error) {
-    if let raftline::Error::DataDir { dir: a0, reason: a1, .. } = it {
-        let _: Is<std::path::PathBuf> = a0.exactly();
-        let _: Is<String> = a1.exactly();
-    }
-}
-
-fn Error_Storage(it: raftline::Error) {
-    if let raftline::Error::Storage { 0: a0, .. } = it {
-        let _: Is<raftline::StorageError> = a0.exactly();
-    }
-}
-
-fn Error_Unreachable(it: raftline::Error) {
-    if let raftline::Error::Unreachable { addr: a0, reason: a1, .. } = it {
-        let _: Is<String> = a0.exactly();
-        let _: Is<String> = a1.exactly();
-    }
-}
-
-fn Error_StoreFailed(it: raftline::Error) {
-    if let raftline::Error::StoreFailed { index: a0, reason: a1, remedy: a2, .. } = it {
-        let _: Is<raftline::Index> = a0.exactly();
-        let _: Is<String> = a1.exactly();
-        let _: Is<&'static str> = a2.exactly();
-    }
-}
-
-fn Error_Internal(it: raftline::Error) {
-    if let raftline::Error::Internal { part: a0, reason: a1, .. } = it {
-        let _: Is<&'static str> = a0.exactly();
-        let _: Is<String> = a1.exactly();
-    }
-}
-
-fn Error_match(it: raftline::Error) {
-    match it {
-        raftline::Error::Rejected { .. } => {}
-        raftline::Error::Invalid { .. } => {}
-        raftline::Error::Fatal { .. } => {}
-        raftline::Error::NotLeader { .. } => {}
-        raftline::Error::NoLeader { .. } => {}
-        raftline::Error::NotReady { .. } => {}
-        raftline::Error::Dropped { .. } => {}
-        raftline::Error::Overloaded { .. } => {}
-        raftline::Error::TooLarge { .. } => {}
-        raftline::Error::DiskFull { .. } => {}
-        raftline::Error::ShuttingDown { .. } => {}
-        raftline::Error::Timeout { .. } => {}
-        raftline::Error::Unknown { .. } => {}
-        raftline::Error::ReplyLost { .. } => {}
-        raftline::Error::Membership { .. } => {}
-        raftline::Error::Removed { .. } => {}
-        raftline::Error::WrongCluster { .. } => {}
-        raftline::Error::ClusterExists { .. } => {}
-        raftline::Error::Config { .. } => {}
-        raftline::Error::Listen { .. } => {}
-        raftline::Error::DataDir { .. } => {}
-        raftline::Error::Storage { .. } => {}
-        raftline::Error::Unreachable { .. } => {}
-        raftline::Error::StoreFailed { .. } => {}
-        raftline::Error::Internal { .. } => {}
-        _ => {}
-    }
-}
-
 fn Error_variants() {
     let _: raftline::Error = raftline::Error::Rejected(any());
     let _: raftline::Error = raftline::Error::Invalid(any());
@@ -439,56 +39,440 @@ fn Error_grpc_code(a0: &raftline::Error) -> Is<tonic::Code> {
     <raftline::Error>::grpc_code(a0).exactly()
 }
 
-fn Error_rejected(a0: impl Into<String>) -> Is<raftline::Error> {
-    <raftline::Error>::rejected(a0).exactly()
+fn HardState_literal() -> raftline::HardState {
+    raftline::HardState { term: any(), vote: any(), commit: any() }
 }
 
-fn Error_fatal(a0: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Is<raftline::Error> {
-    <raftline::Error>::fatal(a0).exactly()
+fn LeaderChange_literal() -> raftline::LeaderChange {
+    raftline::LeaderChange { term: any(), leader_id: any(), leader_addr: any(), is_self: any() }
 }
 
-fn Error_outcome(a0: &raftline::Error) -> Is<raftline::Outcome> {
-    <raftline::Error>::outcome(a0).exactly()
+async fn Mailbox_snapshot_now(a0: &raftline::Mailbox) -> Is<raftline::Result<raftline::Index>> {
+    <raftline::Mailbox>::snapshot_now(a0).await.exactly()
 }
 
-fn Error_outcome_unknown(a0: &raftline::Error) -> Is<bool> {
-    <raftline::Error>::outcome_unknown(a0).exactly()
+fn Mailbox_snapshot_now_is_send(a0: &raftline::Mailbox) {
+    send(<raftline::Mailbox>::snapshot_now(a0))
 }
 
-fn Error_is_retryable(a0: &raftline::Error) -> Is<bool> {
-    <raftline::Error>::is_retryable(a0).exactly()
+async fn Mailbox_backup(
+    a0: &raftline::Mailbox,
+    a1: impl std::io::Write + Send + 'static,
+) -> Is<raftline::Result<raftline::offline::Backup>> {
+    <raftline::Mailbox>::backup(a0, a1).await.exactly()
 }
 
-fn Error_leader<'this>(a0: &'this raftline::Error) -> Is<Option<&'this raftline::Leader>> {
-    <raftline::Error>::leader(a0).exactly()
+fn Mailbox_backup_is_send(a0: &raftline::Mailbox, a1: impl std::io::Write + Send + 'static) {
+    send(<raftline::Mailbox>::backup(a0, a1))
 }
 
-fn Error_traits(
-    it: raftline::Error,
-) -> impl Send + Sync + Unpin + std::error::Error + std::fmt::Debug + std::fmt::Display {
+fn Mailbox_members<'this>(a0: &'this raftline::Mailbox) -> Is<raftline::Members<'this>> {
+    <raftline::Mailbox>::members(a0).exactly()
+}
+
+async fn Mailbox_set_leader_weight(
+    a0: &raftline::Mailbox,
+    a1: raftline::NodeId,
+    a2: u32,
+) -> Is<raftline::Result<()>> {
+    <raftline::Mailbox>::set_leader_weight(a0, a1, a2).await.exactly()
+}
+
+fn Mailbox_set_leader_weight_is_send(a0: &raftline::Mailbox, a1: raftline::NodeId, a2: u32) {
+    send(<raftline::Mailbox>::set_leader_weight(a0, a1, a2))
+}
+
+async fn Mailbox_restore(
+    a0: &raftline::Mailbox,
+    a1: impl AsRef<std::path::Path>,
+) -> Is<raftline::Result<raftline::Index>> {
+    <raftline::Mailbox>::restore(a0, a1).await.exactly()
+}
+
+fn Mailbox_restore_is_send(a0: &raftline::Mailbox, a1: impl AsRef<std::path::Path> + Send) {
+    send(<raftline::Mailbox>::restore(a0, a1))
+}
+
+async fn Mailbox_restore_foreign(
+    a0: &raftline::Mailbox,
+    a1: impl AsRef<std::path::Path>,
+) -> Is<raftline::Result<raftline::Index>> {
+    <raftline::Mailbox>::restore_foreign(a0, a1).await.exactly()
+}
+
+fn Mailbox_restore_foreign_is_send(a0: &raftline::Mailbox, a1: impl AsRef<std::path::Path> + Send) {
+    send(<raftline::Mailbox>::restore_foreign(a0, a1))
+}
+
+async fn Mailbox_propose_once(
+    a0: &raftline::Mailbox,
+    a1: impl AsRef<[u8]>,
+    a2: impl Into<bytes::Bytes>,
+) -> Is<raftline::Result<raftline::Answer>> {
+    <raftline::Mailbox>::propose_once(a0, a1, a2).await.exactly()
+}
+
+fn Mailbox_propose_once_is_send(
+    a0: &raftline::Mailbox,
+    a1: impl AsRef<[u8]> + Send,
+    a2: impl Into<bytes::Bytes> + Send,
+) {
+    send(<raftline::Mailbox>::propose_once(a0, a1, a2))
+}
+
+fn Mailbox_changes(
+    a0: &raftline::Mailbox,
+    a1: raftline::Index,
+) -> Is<
+    impl futures::stream::Stream<Item = raftline::Result<raftline::Change, raftline::Missed>>
+    + Send
+    + Unpin
+    + use<>,
+> {
+    <raftline::Mailbox>::changes(a0, a1).exactly()
+}
+
+fn Mark_SIZE() -> Is<usize> {
+    const { <raftline::Mark>::SIZE }.exactly()
+}
+
+fn Mark_index(a0: raftline::Mark) -> Is<raftline::Index> {
+    <raftline::Mark>::index(a0).exactly()
+}
+
+fn Mark_to_bytes(a0: raftline::Mark) -> Is<[u8; 24]> {
+    <raftline::Mark>::to_bytes(a0).exactly()
+}
+
+fn Mark_from_bytes(a0: &[u8]) -> Is<raftline::Result<raftline::Mark, raftline::BoxError>> {
+    <raftline::Mark>::from_bytes(a0).exactly()
+}
+
+fn Mark_traits(
+    it: raftline::Mark,
+) -> impl Clone
++ Copy
++ Eq
++ PartialEq
++ Send
++ Sync
++ Unpin
++ std::fmt::Debug
++ std::panic::RefUnwindSafe
++ std::panic::UnwindSafe {
     it
 }
 
-fn Error_traits_2(it: raftline::Error) -> impl From<raftline::StorageError> {
+fn Member_leader_weight(a0: &raftline::Member) -> Is<u32> {
+    <raftline::Member>::leader_weight(a0).exactly()
+}
+
+fn MemberStatus_fields(it: raftline::MemberStatus) {
+    let _: Is<raftline::NodeId> = it.id.exactly();
+    let _: Is<String> = it.addr.exactly();
+    let _: Is<String> = it.incarnation.exactly();
+    let _: Is<raftline::VotingRole> = it.role.exactly();
+    let _: Is<bool> = it.voter.exactly();
+    let _: Is<Option<raftline::Index>> = it.matched.exactly();
+    let _: Is<Option<u64>> = it.lag.exactly();
+    let _: Is<Option<raftline::Index>> = it.applied.exactly();
+    let _: Is<bool> = it.store_lags.exactly();
+    let _: Is<bool> = it.disk_short.exactly();
+    let _: Is<Option<raftline::Replication>> = it.replication.exactly();
+    let _: Is<Option<u8>> = it.snapshot_percent.exactly();
+    let _: Is<Option<u64>> = it.last_contact_ms.exactly();
+    let _: Is<Option<bool>> = it.reachable.exactly();
+    let _: Is<Option<bool>> = it.acknowledges.exactly();
+    let _: Is<Option<u32>> = it.protocol.exactly();
+    let _: Is<Option<u32>> = it.program_version.exactly();
+    let _: Is<String> = it.refusal.exactly();
+    let _: Is<String> = it.unreachable.exactly();
+}
+
+fn MemberStatus_literal() -> raftline::MemberStatus {
+    raftline::MemberStatus {
+        id: any(),
+        addr: any(),
+        incarnation: any(),
+        role: any(),
+        voter: any(),
+        matched: any(),
+        lag: any(),
+        applied: any(),
+        store_lags: any(),
+        disk_short: any(),
+        replication: any(),
+        snapshot_percent: any(),
+        last_contact_ms: any(),
+        reachable: any(),
+        acknowledges: any(),
+        protocol: any(),
+        program_version: any(),
+        refusal: any(),
+        unreachable: any(),
+    }
+}
+
+async fn Members_with_versions(
+    a0: raftline::Members<'_>,
+) -> Is<raftline::Result<Vec<(raftline::Member, raftline::Versions)>>> {
+    <raftline::Members<'_>>::with_versions(a0).await.exactly()
+}
+
+fn Members_with_versions_is_send(a0: raftline::Members<'_>) {
+    send(<raftline::Members<'_>>::with_versions(a0))
+}
+
+fn Members_traits<'a>(it: raftline::Members<'a>) -> impl Send + Sync + Unpin {
     it
 }
 
-fn Error_traits_3(it: raftline::Error) -> impl From<Box<bincode::ErrorKind>> {
+fn Members_traits_2(
+    it: raftline::Members<'_>,
+) -> impl Future<Output = std::result::Result<Vec<raftline::Member>, raftline::Error>> {
     it
 }
 
-fn Error_traits_4(it: raftline::Error) -> impl From<String> {
+fn Members_traits_3(it: raftline::Members<'_>) -> impl std::fmt::Debug {
     it
 }
 
-fn Error_traits_5(it: raftline::Error) -> impl for<'any> From<&'any str> {
+fn Membership_fields(it: raftline::Membership) {
+    let _: Is<raftline::ClusterId> = it.cluster_id.exactly();
+    let _: Is<raftline::Index> = it.index.exactly();
+    let _: Is<raftline::ConfState> = it.conf_state.exactly();
+    let _: Is<Vec<raftline::Member>> = it.members.exactly();
+    let _: Is<raftline::RaftId> = it.next_raft_id.exactly();
+    let _: Is<u32> = it.protocol.exactly();
+}
+
+fn Membership_literal() -> raftline::Membership {
+    raftline::Membership {
+        cluster_id: any(),
+        index: any(),
+        conf_state: any(),
+        members: any(),
+        next_raft_id: any(),
+        protocol: any(),
+    }
+}
+
+fn Missed_traits(
+    it: raftline::Missed,
+) -> impl Clone
++ Copy
++ Eq
++ PartialEq
++ Send
++ Sync
++ Unpin
++ std::error::Error
++ std::fmt::Debug
++ std::fmt::Display
++ std::panic::RefUnwindSafe
++ std::panic::UnwindSafe {
     it
 }
 
-fn Error_traits_6(it: raftline::Error) -> impl From<std::io::Error> {
+fn Missed_fields(it: raftline::Missed) {
+    let _: Is<raftline::Index> = it.through.exactly();
+}
+
+fn Missed_literal() -> raftline::Missed {
+    raftline::Missed { through: any() }
+}
+
+fn Position_literal() -> raftline::Position {
+    raftline::Position { index: any(), term: any() }
+}
+
+async fn Raft_start_with<S, T, A>(
+    a0: raftline::Raft<S>,
+    a1: raftline::NodeId,
+    a2: impl IntoIterator<Item = A>,
+    a3: impl Future<Output = raftline::Result<T>>,
+) -> Is<raftline::Result<T>>
+where
+    S: raftline::Store,
+    A: Into<String>,
+{
+    <raftline::Raft<S>>::start_with::<T, A>(a0, a1, a2, a3).await.exactly()
+}
+
+fn Raft_start_with_is_send<S, T, A>(
+    a0: raftline::Raft<S>,
+    a1: raftline::NodeId,
+    a2: impl IntoIterator<Item = A> + Send,
+    a3: impl Future<Output = raftline::Result<T>> + Send,
+) where
+    S: raftline::Store + Send,
+    T: Send,
+    A: Into<String> + Send,
+{
+    send(<raftline::Raft<S>>::start_with::<T, A>(a0, a1, a2, a3))
+}
+
+fn Raft_typed<M, A>(
+    a0: A,
+    a1: M,
+    a2: slog::Logger,
+    a3: raftline::Config,
+) -> Is<raftline::Result<(raftline::Raft<raftline::typed::Machine<M>>, raftline::typed::Handle<M>)>>
+where
+    M: raftline::StateMachine,
+    A: std::net::ToSocketAddrs,
+{
+    <raftline::Raft<raftline::typed::Machine<M>>>::typed::<A>(a0, a1, a2, a3).exactly()
+}
+
+fn Snapshot_new(
+    a0: raftline::Index,
+    a1: u64,
+    a2: impl std::io::Read + Send + 'static,
+) -> Is<raftline::Snapshot> {
+    <raftline::Snapshot>::new(a0, a1, a2).exactly()
+}
+
+fn Snapshot_index(a0: &raftline::Snapshot) -> Is<raftline::Index> {
+    <raftline::Snapshot>::index(a0).exactly()
+}
+
+fn Snapshot_size(a0: &raftline::Snapshot) -> Is<u64> {
+    <raftline::Snapshot>::size(a0).exactly()
+}
+
+async fn Snapshot_read_all(a0: &mut raftline::Snapshot) -> Is<raftline::Result<Vec<u8>>> {
+    <raftline::Snapshot>::read_all(a0).await.exactly()
+}
+
+fn Snapshot_read_all_is_send(a0: &mut raftline::Snapshot) {
+    send(<raftline::Snapshot>::read_all(a0))
+}
+
+fn Snapshot_traits(it: raftline::Snapshot) -> impl Send + Unpin + std::fmt::Debug + std::io::Read {
     it
 }
 
-fn Error_traits_7(it: raftline::Error) -> impl From<Box<dyn std::error::Error + Sync + Send>> {
+fn StateMachine_implies<This>(
+    it: This,
+) -> impl serde::Serialize
++ serde::de::DeserializeOwned
++ Send
++ Sync
++ 'static
++ raftline::StateMachine
++ raftline::typed::StateMachine
+where
+    This: raftline::StateMachine,
+{
     it
+}
+
+fn StateMachine_Command<This>(
+    it: This::Command,
+) -> impl serde::Serialize + serde::de::DeserializeOwned + Sized
+where
+    This: raftline::StateMachine,
+{
+    it
+}
+
+fn StateMachine_Reply<This>(
+    it: This::Reply,
+) -> impl serde::Serialize + serde::de::DeserializeOwned + Sized
+where
+    This: raftline::StateMachine,
+{
+    it
+}
+
+fn StateMachine_apply<This>(
+    a0: &mut This,
+    a1: This::Command,
+    a2: &raftline::Context,
+) -> Is<This::Reply>
+where
+    This: raftline::StateMachine,
+{
+    <This as raftline::StateMachine>::apply(a0, a1, a2).exactly()
+}
+
+fn StateMachine_needs<This>(a0: &This::Command) -> Is<u32>
+where
+    This: raftline::StateMachine,
+{
+    <This as raftline::StateMachine>::needs(a0).exactly()
+}
+
+#[derive(Debug)]
+struct StateMachine_required<This, Command, Reply>(This, fn() -> Command, fn() -> Reply);
+impl<This, Command, Reply> raftline::StateMachine for StateMachine_required<This, Command, Reply>
+where
+    This: serde::Serialize + serde::de::DeserializeOwned + Send + Sync + 'static + Sized,
+    Command: serde::Serialize + serde::de::DeserializeOwned + Sized,
+    Reply: serde::Serialize + serde::de::DeserializeOwned + Sized,
+    Self: serde::Serialize + serde::de::DeserializeOwned + Send + Sync + 'static,
+{
+    type Command = Command;
+    type Reply = Reply;
+    fn apply(self: &mut Self, _: Self::Command, _: &raftline::Context) -> Self::Reply {
+        any()
+    }
+}
+
+#[derive(Debug)]
+struct StateMachine_whole<This, Command, Reply>(This, fn() -> Command, fn() -> Reply);
+impl<This, Command, Reply> raftline::StateMachine for StateMachine_whole<This, Command, Reply>
+where
+    This: serde::Serialize + serde::de::DeserializeOwned + Send + Sync + 'static + Sized,
+    Command: serde::Serialize + serde::de::DeserializeOwned + Sized,
+    Reply: serde::Serialize + serde::de::DeserializeOwned + Sized,
+    Self: serde::Serialize + serde::de::DeserializeOwned + Send + Sync + 'static,
+{
+    type Command = Command;
+    type Reply = Reply;
+    fn apply(self: &mut Self, _: Self::Command, _: &raftline::Context) -> Self::Reply {
+        any()
+    }
+    fn needs(_: &Self::Command) -> u32 {
+        any()
+    }
+}
+
+fn Status_fields(it: raftline::Status) {
+    let _: Is<raftline::NodeId> = it.id.exactly();
+    let _: Is<String> = it.cluster_id.exactly();
+    let _: Is<raftline::Role> = it.role.exactly();
+    let _: Is<raftline::NodeId> = it.leader_id.exactly();
+    let _: Is<String> = it.leader_addr.exactly();
+    let _: Is<u64> = it.up_ms.exactly();
+    let _: Is<u64> = it.leader_ms.exactly();
+    let _: Is<raftline::Term> = it.term.exactly();
+    let _: Is<raftline::Index> = it.commit.exactly();
+    let _: Is<raftline::Index> = it.applied.exactly();
+    let _: Is<raftline::StoreState> = it.store.exactly();
+    let _: Is<u64> = it.store_ms.exactly();
+    let _: Is<raftline::Index> = it.last_index.exactly();
+    let _: Is<raftline::Index> = it.snapshot.exactly();
+    let _: Is<Option<u8>> = it.receives_percent.exactly();
+    let _: Is<Option<raftline::Level>> = it.leader_says.exactly();
+    let _: Is<u32> = it.protocol.exactly();
+    let _: Is<u32> = it.program_version.exactly();
+    let _: Is<bool> = it.uses_keys.exactly();
+    let _: Is<u64> = it.departed.exactly();
+    let _: Is<Vec<raftline::MemberStatus>> = it.members.exactly();
+    let _: Is<u64> = it.refused_messages.exactly();
+    let _: Is<String> = it.dropped_tail.exactly();
+    let _: Is<bool> = it.disk_stalled.exactly();
+    let _: Is<Option<u64>> = it.disk_free.exactly();
+    let _: Is<bool> = it.disk_short.exactly();
+    let _: Is<u64> = it.disk_lacks.exactly();
+    let _: Is<bool> = it.removed.exactly();
+    let _: Is<String> = it.certificate.exactly();
+    let _: Is<bool> = it.plain_unneeded.exactly();
+    let _: Is<String> = it.snapshot_failure.exactly();
+    let _: Is<usize> = it.awaits_members.exactly();
+    let _: Is<String> = it.elsewhere.exactly();
+    let _: Is<String> = it.waiting.exactly();
+    let _: Is<String> = it.health.exactly();
 }

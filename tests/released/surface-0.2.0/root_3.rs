@@ -2,202 +2,415 @@
 
 use crate::*;
 
-fn HardState_traits(
-    it: raftline::HardState,
-) -> impl Clone
-+ Copy
-+ Default
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn HardState_fields(it: raftline::HardState) {
-    let _: Is<raftline::Term> = it.term.exactly();
-    let _: Is<raftline::RaftId> = it.vote.exactly();
-    let _: Is<raftline::Index> = it.commit.exactly();
-}
-
-fn HardState_literal() -> raftline::HardState {
-    raftline::HardState { term: any(), vote: any(), commit: any() }
-}
-
-fn Health_traits(
-    it: raftline::Health,
-) -> impl Clone
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ serde::Serialize
-+ std::fmt::Debug
-+ std::fmt::Display
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Health_fields(it: raftline::Health) {
-    let _: Is<raftline::Level> = it.level.exactly();
-    let _: Is<Option<usize>> = it.spare.exactly();
-    let _: Is<String> = it.summary.exactly();
-    let _: Is<Vec<raftline::Problem>> = it.problems.exactly();
-}
-
-fn Health_literal() -> raftline::Health {
-    raftline::Health { level: any(), spare: any(), summary: any(), problems: any() }
-}
-
-fn Identity_traits(
-    it: raftline::Identity,
-) -> impl Clone
-+ Copy
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Identity_fields(it: raftline::Identity) {
-    let _: Is<raftline::NodeId> = it.node_id.exactly();
-    let _: Is<raftline::Incarnation> = it.incarnation.exactly();
-    let _: Is<Option<(raftline::ClusterId, raftline::RaftId)>> = it.cluster.exactly();
-    let _: Is<u64> = it.boot.exactly();
-}
-
-fn Identity_literal() -> raftline::Identity {
-    raftline::Identity { node_id: any(), incarnation: any(), cluster: any(), boot: any() }
-}
-
-fn Incarnation_random() -> Is<std::io::Result<raftline::Incarnation>> {
-    <raftline::Incarnation>::random().exactly()
-}
-
-fn Incarnation_from_u128(a0: u128) -> Is<raftline::Incarnation> {
-    <raftline::Incarnation>::from_u128(a0).exactly()
-}
-
-const fn Incarnation_from_u128_is_const(a0: u128) -> raftline::Incarnation {
-    <raftline::Incarnation>::from_u128(a0)
-}
-
-fn Incarnation_to_bytes(a0: raftline::Incarnation) -> Is<[u8; 16]> {
-    <raftline::Incarnation>::to_bytes(a0).exactly()
-}
-
-fn Incarnation_from_slice(a0: &[u8]) -> Is<Option<raftline::Incarnation>> {
-    <raftline::Incarnation>::from_slice(a0).exactly()
-}
-
-fn Incarnation_traits(
-    it: raftline::Incarnation,
-) -> impl Clone
-+ Copy
-+ Eq
-+ Ord
-+ PartialEq
-+ PartialOrd
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::fmt::Display
-+ std::hash::Hash
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Index_alias(it: Is<Box<raftline::Index>>) -> Is<Box<u64>> {
-    it
-}
-
-fn Leader_traits(
-    it: raftline::Leader,
-) -> impl Clone
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Leader_fields(it: raftline::Leader) {
-    let _: Is<raftline::NodeId> = it.id.exactly();
-    let _: Is<String> = it.addr.exactly();
-}
-
-fn Leader_literal() -> raftline::Leader {
-    raftline::Leader { id: any(), addr: any() }
-}
-
-fn LeaderChange_traits(
-    it: raftline::LeaderChange,
-) -> impl Clone
-+ Default
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ serde::Serialize
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn LeaderChange_fields(it: raftline::LeaderChange) {
-    let _: Is<raftline::Term> = it.term.exactly();
-    let _: Is<raftline::NodeId> = it.leader_id.exactly();
-    let _: Is<String> = it.leader_addr.exactly();
-    let _: Is<bool> = it.is_self.exactly();
-}
-
-fn LeaderChange_literal() -> raftline::LeaderChange {
-    raftline::LeaderChange { term: any(), leader_id: any(), leader_addr: any(), is_self: any() }
-}
-
-fn Level_match(it: raftline::Level) {
-    match it {
-        raftline::Level::Healthy { .. } => {}
-        raftline::Level::Degraded { .. } => {}
-        raftline::Level::AtRisk { .. } => {}
-        raftline::Level::Unavailable { .. } => {}
+fn Status_literal() -> raftline::Status {
+    raftline::Status {
+        id: any(),
+        cluster_id: any(),
+        role: any(),
+        leader_id: any(),
+        leader_addr: any(),
+        up_ms: any(),
+        leader_ms: any(),
+        term: any(),
+        commit: any(),
+        applied: any(),
+        store: any(),
+        store_ms: any(),
+        last_index: any(),
+        snapshot: any(),
+        receives_percent: any(),
+        leader_says: any(),
+        protocol: any(),
+        program_version: any(),
+        uses_keys: any(),
+        departed: any(),
+        members: any(),
+        refused_messages: any(),
+        dropped_tail: any(),
+        disk_stalled: any(),
+        disk_free: any(),
+        disk_short: any(),
+        disk_lacks: any(),
+        removed: any(),
+        certificate: any(),
+        plain_unneeded: any(),
+        snapshot_failure: any(),
+        awaits_members: any(),
+        elsewhere: any(),
+        waiting: any(),
+        health: any(),
     }
 }
 
-fn Level_variants() {
-    let _: raftline::Level = raftline::Level::Healthy;
-    let _: raftline::Level = raftline::Level::Degraded;
-    let _: raftline::Level = raftline::Level::AtRisk;
-    let _: raftline::Level = raftline::Level::Unavailable;
+fn StatusPage_new(a0: raftline::Mailbox) -> Is<raftline::StatusPage> {
+    <raftline::StatusPage>::new(a0).exactly()
 }
 
-fn Level_traits(
-    it: raftline::Level,
+fn StatusPage_saying(
+    a0: raftline::StatusPage,
+    a1: impl Into<String>,
+    a2: impl Into<String>,
+) -> Is<raftline::StatusPage> {
+    <raftline::StatusPage>::saying(a0, a1, a2).exactly()
+}
+
+async fn StatusPage_respond(a0: &raftline::StatusPage, a1: &str) -> Is<(&'static str, String)> {
+    <raftline::StatusPage>::respond(a0, a1).await.exactly()
+}
+
+fn StatusPage_respond_is_send(a0: &raftline::StatusPage, a1: &str) {
+    send(<raftline::StatusPage>::respond(a0, a1))
+}
+
+fn StatusPage_traits(
+    it: raftline::StatusPage,
+) -> impl Clone + Send + Sync + Unpin + std::fmt::Debug {
+    it
+}
+
+fn StatusPage_traits_2<B>(
+    it: raftline::StatusPage,
+) -> impl tonic::codegen::Service<
+    tonic::codegen::http::Request<B>,
+    Response = tonic::codegen::http::Response<String>,
+    Error = std::convert::Infallible,
+    Future = std::pin::Pin<
+        Box<
+            dyn Future<
+                    Output = std::result::Result<
+                        <raftline::StatusPage as tonic::codegen::Service<
+                            tonic::codegen::http::Request<B>,
+                        >>::Response,
+                        std::convert::Infallible,
+                    >,
+                > + Send,
+        >,
+    >,
+> {
+    it
+}
+
+fn StorageError_StoreLost(it: raftline::StorageError) {
+    if let raftline::StorageError::StoreLost { held: a0, compacted: a1, remedy: a2, .. } = it {
+        let _: Is<raftline::Index> = a0.exactly();
+        let _: Is<raftline::Index> = a1.exactly();
+        let _: Is<&'static str> = a2.exactly();
+    }
+}
+
+fn StorageError_match(it: raftline::StorageError) {
+    match it {
+        raftline::StorageError::Io { .. } => {}
+        raftline::StorageError::Corrupt { .. } => {}
+        raftline::StorageError::StoreLost { .. } => {}
+        raftline::StorageError::Locked { .. } => {}
+        raftline::StorageError::Foreign { .. } => {}
+        raftline::StorageError::Poisoned { .. } => {}
+        raftline::StorageError::Contract { .. } => {}
+        _ => {}
+    }
+}
+
+fn StorageError_variants() {
+    let _: raftline::StorageError =
+        raftline::StorageError::Io { op: any(), path: any(), source: any() };
+    let _: raftline::StorageError = raftline::StorageError::Corrupt {
+        path: any(),
+        offset: any(),
+        reason: any(),
+        remedy: any(),
+    };
+    let _: raftline::StorageError =
+        raftline::StorageError::StoreLost { held: any(), compacted: any(), remedy: any() };
+    let _: raftline::StorageError = raftline::StorageError::Locked(any());
+    let _: raftline::StorageError = raftline::StorageError::Foreign { path: any(), reason: any() };
+    let _: raftline::StorageError = raftline::StorageError::Poisoned;
+    let _: raftline::StorageError = raftline::StorageError::Contract(any());
+}
+
+fn Store_capture<'life0, 'async_trait, This>(
+    a0: &'life0 This,
+) -> Is<
+    std::pin::Pin<
+        Box<dyn Future<Output = raftline::Result<raftline::Capture>> + Send + 'async_trait>,
+    >,
+>
+where
+    This: raftline::Store,
+    This: 'async_trait,
+    'life0: 'async_trait,
+{
+    <This as raftline::Store>::capture(a0).exactly()
+}
+
+fn Store_restore_from<'life0, 'life1, 'async_trait, This>(
+    a0: &'life0 mut This,
+    a1: &'life1 mut raftline::Snapshot,
+) -> Is<std::pin::Pin<Box<dyn Future<Output = raftline::Result<()>> + Send + 'async_trait>>>
+where
+    This: raftline::Store,
+    This: 'async_trait,
+    'life0: 'async_trait,
+    'life1: 'async_trait,
+{
+    <This as raftline::Store>::restore_from(a0, a1).exactly()
+}
+
+fn Store_apply_commands<'life0, 'life1, 'life2, 'async_trait, This>(
+    a0: &'life0 mut This,
+    a1: &'life1 [raftline::Command<'life2>],
+) -> Is<std::pin::Pin<Box<dyn Future<Output = Vec<raftline::Result<Vec<u8>>>> + Send + 'async_trait>>>
+where
+    This: raftline::Store,
+    This: 'async_trait,
+    'life0: 'async_trait,
+    'life1: 'async_trait,
+    'life2: 'async_trait,
+{
+    <This as raftline::Store>::apply_commands(a0, a1).exactly()
+}
+
+fn Store_sync_through<'life0, 'async_trait, This>(
+    a0: &'life0 mut This,
+    a1: raftline::Index,
+) -> Is<std::pin::Pin<Box<dyn Future<Output = raftline::Result<bool>> + Send + 'async_trait>>>
+where
+    This: raftline::Store,
+    This: 'async_trait,
+    'life0: 'async_trait,
+{
+    <This as raftline::Store>::sync_through(a0, a1).exactly()
+}
+
+fn Store_restores_at_any_index<This>(a0: &This) -> Is<bool>
+where
+    This: raftline::Store,
+{
+    <This as raftline::Store>::restores_at_any_index(a0).exactly()
+}
+
+fn Store_remembers_answers<This>(a0: &This) -> Is<bool>
+where
+    This: raftline::Store,
+{
+    <This as raftline::Store>::remembers_answers(a0).exactly()
+}
+
+fn Store_repeats_are_equal<This>(a0: &This) -> Is<bool>
+where
+    This: raftline::Store,
+{
+    <This as raftline::Store>::repeats_are_equal(a0).exactly()
+}
+
+fn Store_belongs_to<'life0, 'async_trait, This>(
+    a0: &'life0 mut This,
+    a1: raftline::Incarnation,
+) -> Is<std::pin::Pin<Box<dyn Future<Output = raftline::Result<()>> + Send + 'async_trait>>>
+where
+    This: raftline::Store,
+    This: 'async_trait,
+    'life0: 'async_trait,
+{
+    <This as raftline::Store>::belongs_to(a0, a1).exactly()
+}
+
+fn Store_blocks<This>(a0: &This) -> Is<bool>
+where
+    This: raftline::Store,
+{
+    <This as raftline::Store>::blocks(a0).exactly()
+}
+
+#[derive(Debug)]
+struct Store_required<This>(This);
+impl<This> raftline::Store for Store_required<This>
+where
+    This: Send + Sync + 'static + Sized,
+{
+    fn query<'life0, 'life1, 'async_trait>(
+        self: &'life0 Self,
+        _: &'life1 [u8],
+    ) -> std::pin::Pin<Box<dyn Future<Output = raftline::Result<Vec<u8>>> + Send + 'async_trait>>
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+        'life1: 'async_trait,
+    {
+        any()
+    }
+}
+
+#[derive(Debug)]
+struct Store_whole<This>(This);
+impl<This> raftline::Store for Store_whole<This>
+where
+    This: Send + Sync + 'static + Sized,
+{
+    fn query<'life0, 'life1, 'async_trait>(
+        self: &'life0 Self,
+        _: &'life1 [u8],
+    ) -> std::pin::Pin<Box<dyn Future<Output = raftline::Result<Vec<u8>>> + Send + 'async_trait>>
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+        'life1: 'async_trait,
+    {
+        any()
+    }
+    fn apply<'life0, 'life1, 'async_trait>(
+        self: &'life0 mut Self,
+        _: &'life1 [u8],
+    ) -> std::pin::Pin<Box<dyn Future<Output = raftline::Result<Vec<u8>>> + Send + 'async_trait>>
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+        'life1: 'async_trait,
+    {
+        any()
+    }
+    fn snapshot<'life0, 'async_trait>(
+        self: &'life0 Self,
+    ) -> std::pin::Pin<Box<dyn Future<Output = raftline::Result<Vec<u8>>> + Send + 'async_trait>>
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+    {
+        any()
+    }
+    fn restore<'life0, 'life1, 'async_trait>(
+        self: &'life0 mut Self,
+        _: &'life1 [u8],
+    ) -> std::pin::Pin<Box<dyn Future<Output = raftline::Result<()>> + Send + 'async_trait>>
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+        'life1: 'async_trait,
+    {
+        any()
+    }
+    fn capture<'life0, 'async_trait>(
+        self: &'life0 Self,
+    ) -> std::pin::Pin<
+        Box<dyn Future<Output = raftline::Result<raftline::Capture>> + Send + 'async_trait>,
+    >
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+    {
+        any()
+    }
+    fn restore_from<'life0, 'life1, 'async_trait>(
+        self: &'life0 mut Self,
+        _: &'life1 mut raftline::Snapshot,
+    ) -> std::pin::Pin<Box<dyn Future<Output = raftline::Result<()>> + Send + 'async_trait>>
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+        'life1: 'async_trait,
+    {
+        any()
+    }
+    fn apply_commands<'life0, 'life1, 'life2, 'async_trait>(
+        self: &'life0 mut Self,
+        _: &'life1 [raftline::Command<'life2>],
+    ) -> std::pin::Pin<Box<dyn Future<Output = Vec<raftline::Result<Vec<u8>>>> + Send + 'async_trait>>
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+        'life1: 'async_trait,
+        'life2: 'async_trait,
+    {
+        any()
+    }
+    fn apply_batch<'life0, 'life1, 'life2, 'async_trait>(
+        self: &'life0 mut Self,
+        _: &'life1 [raftline::Committed<'life2>],
+    ) -> std::pin::Pin<Box<dyn Future<Output = Vec<raftline::Result<Vec<u8>>>> + Send + 'async_trait>>
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+        'life1: 'async_trait,
+        'life2: 'async_trait,
+    {
+        any()
+    }
+    fn applied(self: &Self) -> Option<raftline::Index> {
+        any()
+    }
+    fn sync_through<'life0, 'async_trait>(
+        self: &'life0 mut Self,
+        _: raftline::Index,
+    ) -> std::pin::Pin<Box<dyn Future<Output = raftline::Result<bool>> + Send + 'async_trait>>
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+    {
+        any()
+    }
+    fn restores_at_any_index(self: &Self) -> bool {
+        any()
+    }
+    fn remembers_answers(self: &Self) -> bool {
+        any()
+    }
+    fn repeats_are_equal(self: &Self) -> bool {
+        any()
+    }
+    fn belongs_to<'life0, 'async_trait>(
+        self: &'life0 mut Self,
+        _: raftline::Incarnation,
+    ) -> std::pin::Pin<Box<dyn Future<Output = raftline::Result<()>> + Send + 'async_trait>>
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+    {
+        any()
+    }
+    fn blocks(self: &Self) -> bool {
+        any()
+    }
+    fn check(_: &[u8]) -> raftline::Result<()>
+    where
+        Self: Sized,
+    {
+        any()
+    }
+}
+
+fn Store_traits_2<M, C>(it: raftline::typed::Machine<M, C>) -> impl raftline::Store
+where
+    M: raftline::StateMachine,
+    C: raftline::typed::Codec,
+{
+    it
+}
+
+fn StoreState_match(it: raftline::StoreState) {
+    match it {
+        raftline::StoreState::Current { .. } => {}
+        raftline::StoreState::Restoring { .. } => {}
+        raftline::StoreState::Replaying { .. } => {}
+        raftline::StoreState::Behind { .. } => {}
+        raftline::StoreState::Hanging { .. } => {}
+    }
+}
+
+fn StoreState_variants() {
+    let _: raftline::StoreState = raftline::StoreState::Current;
+    let _: raftline::StoreState = raftline::StoreState::Restoring;
+    let _: raftline::StoreState = raftline::StoreState::Replaying;
+    let _: raftline::StoreState = raftline::StoreState::Behind;
+    let _: raftline::StoreState = raftline::StoreState::Hanging;
+}
+
+fn StoreState_traits(
+    it: raftline::StoreState,
 ) -> impl Clone
 + Copy
++ Default
 + Eq
-+ Ord
 + PartialEq
-+ PartialOrd
 + Send
 + Sync
 + Unpin
@@ -210,285 +423,65 @@ fn Level_traits(
     it
 }
 
-async fn Mailbox_snapshot_now(a0: &raftline::Mailbox) -> Is<raftline::Result<raftline::Index>> {
-    <raftline::Mailbox>::snapshot_now(a0).await.exactly()
+fn Tls_new(
+    a0: impl Into<std::path::PathBuf>,
+    a1: impl Into<std::path::PathBuf>,
+    a2: impl Into<std::path::PathBuf>,
+) -> Is<raftline::Tls> {
+    <raftline::Tls>::new(a0, a1, a2).exactly()
 }
 
-fn Mailbox_snapshot_now_is_send(a0: &raftline::Mailbox) {
-    send(<raftline::Mailbox>::snapshot_now(a0))
+fn Tls_traits(
+    it: raftline::Tls,
+) -> impl Clone
++ Default
++ Eq
++ PartialEq
++ Send
++ Sync
++ Unpin
++ std::fmt::Debug
++ std::panic::RefUnwindSafe
++ std::panic::UnwindSafe {
+    it
 }
 
-async fn Mailbox_backup(
-    a0: &raftline::Mailbox,
-    a1: impl std::io::Write + Send + 'static,
-) -> Is<raftline::Result<raftline::offline::Backup>> {
-    <raftline::Mailbox>::backup(a0, a1).await.exactly()
-}
-
-fn Mailbox_backup_is_send(a0: &raftline::Mailbox, a1: impl std::io::Write + Send + 'static) {
-    send(<raftline::Mailbox>::backup(a0, a1))
-}
-
-fn Mailbox_members<'this>(a0: &'this raftline::Mailbox) -> Is<raftline::Members<'this>> {
-    <raftline::Mailbox>::members(a0).exactly()
-}
-
-async fn Mailbox_add_learner(
-    a0: &raftline::Mailbox,
-    a1: raftline::NodeId,
-    a2: impl Into<String>,
-) -> Is<raftline::Result<()>> {
-    <raftline::Mailbox>::add_learner(a0, a1, a2).await.exactly()
-}
-
-fn Mailbox_add_learner_is_send(
-    a0: &raftline::Mailbox,
-    a1: raftline::NodeId,
-    a2: impl Into<String> + Send,
-) {
-    send(<raftline::Mailbox>::add_learner(a0, a1, a2))
-}
-
-async fn Mailbox_add_voter(
-    a0: &raftline::Mailbox,
-    a1: raftline::NodeId,
-    a2: impl Into<String>,
-) -> Is<raftline::Result<()>> {
-    <raftline::Mailbox>::add_voter(a0, a1, a2).await.exactly()
-}
-
-fn Mailbox_add_voter_is_send(
-    a0: &raftline::Mailbox,
-    a1: raftline::NodeId,
-    a2: impl Into<String> + Send,
-) {
-    send(<raftline::Mailbox>::add_voter(a0, a1, a2))
-}
-
-async fn Mailbox_add_voter_with(
-    a0: &raftline::Mailbox,
-    a1: raftline::NodeId,
-    a2: impl Into<String>,
-    a3: impl FnMut(raftline::Progress) + Send,
-) -> Is<raftline::Result<()>> {
-    <raftline::Mailbox>::add_voter_with(a0, a1, a2, a3).await.exactly()
-}
-
-fn Mailbox_add_voter_with_is_send(
-    a0: &raftline::Mailbox,
-    a1: raftline::NodeId,
-    a2: impl Into<String> + Send,
-    a3: impl FnMut(raftline::Progress) + Send,
-) {
-    send(<raftline::Mailbox>::add_voter_with(a0, a1, a2, a3))
-}
-
-async fn Mailbox_promote(a0: &raftline::Mailbox, a1: raftline::NodeId) -> Is<raftline::Result<()>> {
-    <raftline::Mailbox>::promote(a0, a1).await.exactly()
-}
-
-fn Mailbox_promote_is_send(a0: &raftline::Mailbox, a1: raftline::NodeId) {
-    send(<raftline::Mailbox>::promote(a0, a1))
-}
-
-async fn Mailbox_demote(a0: &raftline::Mailbox, a1: raftline::NodeId) -> Is<raftline::Result<()>> {
-    <raftline::Mailbox>::demote(a0, a1).await.exactly()
-}
-
-fn Mailbox_demote_is_send(a0: &raftline::Mailbox, a1: raftline::NodeId) {
-    send(<raftline::Mailbox>::demote(a0, a1))
-}
-
-async fn Mailbox_remove(a0: &raftline::Mailbox, a1: raftline::NodeId) -> Is<raftline::Result<()>> {
-    <raftline::Mailbox>::remove(a0, a1).await.exactly()
-}
-
-fn Mailbox_remove_is_send(a0: &raftline::Mailbox, a1: raftline::NodeId) {
-    send(<raftline::Mailbox>::remove(a0, a1))
-}
-
-async fn Mailbox_replace(
-    a0: &raftline::Mailbox,
-    a1: raftline::NodeId,
-    a2: raftline::NodeId,
-) -> Is<raftline::Result<()>> {
-    <raftline::Mailbox>::replace(a0, a1, a2).await.exactly()
-}
-
-fn Mailbox_replace_is_send(a0: &raftline::Mailbox, a1: raftline::NodeId, a2: raftline::NodeId) {
-    send(<raftline::Mailbox>::replace(a0, a1, a2))
-}
-
-async fn Mailbox_change_membership(
-    a0: &raftline::Mailbox,
-    a1: &[raftline::NodeId],
-    a2: &[raftline::NodeId],
-) -> Is<raftline::Result<()>> {
-    <raftline::Mailbox>::change_membership(a0, a1, a2).await.exactly()
-}
-
-fn Mailbox_change_membership_is_send(
-    a0: &raftline::Mailbox,
-    a1: &[raftline::NodeId],
-    a2: &[raftline::NodeId],
-) {
-    send(<raftline::Mailbox>::change_membership(a0, a1, a2))
-}
-
-async fn Mailbox_set_leader_weight(
-    a0: &raftline::Mailbox,
-    a1: raftline::NodeId,
-    a2: u32,
-) -> Is<raftline::Result<()>> {
-    <raftline::Mailbox>::set_leader_weight(a0, a1, a2).await.exactly()
-}
-
-fn Mailbox_set_leader_weight_is_send(a0: &raftline::Mailbox, a1: raftline::NodeId, a2: u32) {
-    send(<raftline::Mailbox>::set_leader_weight(a0, a1, a2))
-}
-
-async fn Mailbox_update_member(
-    a0: &raftline::Mailbox,
-    a1: raftline::NodeId,
-    a2: Option<String>,
-    a3: Option<bytes::Bytes>,
-) -> Is<raftline::Result<()>> {
-    <raftline::Mailbox>::update_member(a0, a1, a2, a3).await.exactly()
-}
-
-fn Mailbox_update_member_is_send(
-    a0: &raftline::Mailbox,
-    a1: raftline::NodeId,
-    a2: Option<String>,
-    a3: Option<bytes::Bytes>,
-) {
-    send(<raftline::Mailbox>::update_member(a0, a1, a2, a3))
-}
-
-async fn Mailbox_leave(a0: &raftline::Mailbox) -> Is<raftline::Result<()>> {
-    <raftline::Mailbox>::leave(a0).await.exactly()
-}
-
-fn Mailbox_leave_is_send(a0: &raftline::Mailbox) {
-    send(<raftline::Mailbox>::leave(a0))
-}
-
-async fn Mailbox_restore(
-    a0: &raftline::Mailbox,
-    a1: impl AsRef<std::path::Path>,
-) -> Is<raftline::Result<raftline::Index>> {
-    <raftline::Mailbox>::restore(a0, a1).await.exactly()
-}
-
-fn Mailbox_restore_is_send(a0: &raftline::Mailbox, a1: impl AsRef<std::path::Path> + Send) {
-    send(<raftline::Mailbox>::restore(a0, a1))
-}
-
-async fn Mailbox_restore_foreign(
-    a0: &raftline::Mailbox,
-    a1: impl AsRef<std::path::Path>,
-) -> Is<raftline::Result<raftline::Index>> {
-    <raftline::Mailbox>::restore_foreign(a0, a1).await.exactly()
-}
-
-fn Mailbox_restore_foreign_is_send(a0: &raftline::Mailbox, a1: impl AsRef<std::path::Path> + Send) {
-    send(<raftline::Mailbox>::restore_foreign(a0, a1))
-}
-
-fn Mailbox_with_timeout(a0: &raftline::Mailbox, a1: std::time::Duration) -> Is<raftline::Mailbox> {
-    <raftline::Mailbox>::with_timeout(a0, a1).exactly()
-}
-
-async fn Mailbox_propose(
-    a0: &raftline::Mailbox,
-    a1: impl Into<bytes::Bytes>,
-) -> Is<raftline::Result<Vec<u8>>> {
-    <raftline::Mailbox>::propose(a0, a1).await.exactly()
-}
-
-fn Mailbox_propose_is_send(a0: &raftline::Mailbox, a1: impl Into<bytes::Bytes> + Send) {
-    send(<raftline::Mailbox>::propose(a0, a1))
-}
-
-async fn Mailbox_propose_indexed(
-    a0: &raftline::Mailbox,
-    a1: impl Into<bytes::Bytes>,
-) -> Is<raftline::Result<raftline::Answer>> {
-    <raftline::Mailbox>::propose_indexed(a0, a1).await.exactly()
-}
-
-fn Mailbox_propose_indexed_is_send(a0: &raftline::Mailbox, a1: impl Into<bytes::Bytes> + Send) {
-    send(<raftline::Mailbox>::propose_indexed(a0, a1))
-}
-
-async fn Mailbox_propose_once(
-    a0: &raftline::Mailbox,
-    a1: impl AsRef<[u8]>,
-    a2: impl Into<bytes::Bytes>,
-) -> Is<raftline::Result<raftline::Answer>> {
-    <raftline::Mailbox>::propose_once(a0, a1, a2).await.exactly()
-}
-
-fn Mailbox_propose_once_is_send(
-    a0: &raftline::Mailbox,
-    a1: impl AsRef<[u8]> + Send,
-    a2: impl Into<bytes::Bytes> + Send,
-) {
-    send(<raftline::Mailbox>::propose_once(a0, a1, a2))
-}
-
-async fn Mailbox_propose_many<M>(
-    a0: &raftline::Mailbox,
-    a1: impl IntoIterator<Item = M>,
-) -> Is<Vec<raftline::Result<Vec<u8>>>>
+fn Tls_traits_2<'de>(it: raftline::Tls) -> impl serde::de::Deserialize<'de>
 where
-    M: Into<bytes::Bytes>,
+    raftline::Tls: Default,
 {
-    <raftline::Mailbox>::propose_many::<M>(a0, a1).await.exactly()
+    it
 }
 
-fn Mailbox_propose_many_is_send<M>(a0: &raftline::Mailbox, a1: impl IntoIterator<Item = M> + Send)
-where
-    M: Into<bytes::Bytes> + Send,
-{
-    send(<raftline::Mailbox>::propose_many::<M>(a0, a1))
+fn Tls_fields(it: raftline::Tls) {
+    let _: Is<std::path::PathBuf> = it.cert.exactly();
+    let _: Is<std::path::PathBuf> = it.key.exactly();
+    let _: Is<std::path::PathBuf> = it.ca.exactly();
+    let _: Is<bool> = it.allow_plain.exactly();
+    let _: Is<std::collections::BTreeMap<raftline::NodeId, String>> = it.names.exactly();
+    let _: Is<Vec<String>> = it.operators.exactly();
 }
 
-async fn Mailbox_send(a0: &raftline::Mailbox, a1: Vec<u8>) -> Is<raftline::Result<Vec<u8>>> {
-    <raftline::Mailbox>::send(a0, a1).await.exactly()
+fn Versions_traits(
+    it: raftline::Versions,
+) -> impl Clone
++ Copy
++ Eq
++ PartialEq
++ Send
++ Sync
++ Unpin
++ std::fmt::Debug
++ std::panic::RefUnwindSafe
++ std::panic::UnwindSafe {
+    it
 }
 
-fn Mailbox_send_is_send(a0: &raftline::Mailbox, a1: Vec<u8>) {
-    send(<raftline::Mailbox>::send(a0, a1))
+fn Versions_fields(it: raftline::Versions) {
+    let _: Is<u32> = it.used.exactly();
+    let _: Is<Option<u32>> = it.allowed.exactly();
 }
 
-async fn Mailbox_send_proposal(
-    a0: &raftline::Mailbox,
-    a1: Vec<u8>,
-) -> Is<raftline::Result<Vec<u8>>> {
-    <raftline::Mailbox>::send_proposal(a0, a1).await.exactly()
-}
-
-fn Mailbox_send_proposal_is_send(a0: &raftline::Mailbox, a1: Vec<u8>) {
-    send(<raftline::Mailbox>::send_proposal(a0, a1))
-}
-
-async fn Mailbox_query(a0: &raftline::Mailbox, a1: Vec<u8>) -> Is<raftline::Result<Vec<u8>>> {
-    <raftline::Mailbox>::query(a0, a1).await.exactly()
-}
-
-fn Mailbox_query_is_send(a0: &raftline::Mailbox, a1: Vec<u8>) {
-    send(<raftline::Mailbox>::query(a0, a1))
-}
-
-async fn Mailbox_query_with(
-    a0: &raftline::Mailbox,
-    a1: Vec<u8>,
-    a2: raftline::Consistency,
-) -> Is<raftline::Result<raftline::Answer>> {
-    <raftline::Mailbox>::query_with(a0, a1, a2).await.exactly()
-}
-
-fn Mailbox_query_with_is_send(a0: &raftline::Mailbox, a1: Vec<u8>, a2: raftline::Consistency) {
-    send(<raftline::Mailbox>::query_with(a0, a1, a2))
+fn tracing_logger_call() -> Is<slog::Logger> {
+    raftline::tracing_logger().exactly()
 }

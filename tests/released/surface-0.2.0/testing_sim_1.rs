@@ -2,50 +2,6 @@
 
 use crate::*;
 
-fn FAULTS_value() -> Is<&'static [raftline::testing::sim::Knob]> {
-    const { raftline::testing::sim::FAULTS }.exactly()
-}
-
-fn Failure_what(a0: &raftline::testing::sim::Failure) -> Is<String> {
-    <raftline::testing::sim::Failure>::what(a0).exactly()
-}
-
-fn Failure_traits(
-    it: raftline::testing::sim::Failure,
-) -> impl Clone
-+ Send
-+ Sync
-+ Unpin
-+ std::error::Error
-+ std::fmt::Debug
-+ std::fmt::Display
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Failure_fields(it: raftline::testing::sim::Failure) {
-    let _: Is<raftline::testing::sim::Plan> = it.plan.exactly();
-    let _: Is<u64> = it.at.exactly();
-    let _: Is<String> = it.reason.exactly();
-    let _: Is<String> = it.place.exactly();
-    let _: Is<String> = it.trace.exactly();
-    let _: Is<bool> = it.hung.exactly();
-    let _: Is<u64> = it.digest.exactly();
-}
-
-fn Failure_literal() -> raftline::testing::sim::Failure {
-    raftline::testing::sim::Failure {
-        plan: any(),
-        at: any(),
-        reason: any(),
-        place: any(),
-        trace: any(),
-        hung: any(),
-        digest: any(),
-    }
-}
-
 const Knob_match: fn(raftline::testing::sim::Knob) = |it| match it {
     raftline::testing::sim::Knob::Nodes { .. } => {}
     raftline::testing::sim::Knob::Spares { .. } => {}
@@ -120,59 +76,6 @@ const Knob_match: fn(raftline::testing::sim::Knob) = |it| match it {
     _ => {}
 };
 
-fn Knob_variants() {
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Nodes;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Spares;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Seconds;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Clients;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::ThinkMs;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Keys;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Reads;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::TimeoutMs;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::SnapshotEntries;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Trailing;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::SegmentKib;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::MessageBytes;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Inflight;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::ApplyLag;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::LatencyUs;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::DiskUs;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::StoreUs;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::DurableStore;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Loss;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Duplicate;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Reorder;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::SlowLink;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Cut;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::OneWay;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Bridge;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Clog;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Kill;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Power;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::KillLeader;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Blackout;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Pause;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Skew;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Stall;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::DiskError;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::DiskFull;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Rot;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Wipe;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Rollback;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::StoreError;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::StorePanic;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::StoreHang;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Transfer;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Join;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Remove;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::RemoveLeader;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Move;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Add;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Promote;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Demote;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Replace;
-}
-
 fn Knob_variants_2() {
     let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Set;
     let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Swap;
@@ -194,35 +97,6 @@ fn Knob_variants_2() {
     let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::InboxBytes;
     let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Syncs;
     let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Restore;
-}
-
-fn Knob_ALL() -> Is<&'static [raftline::testing::sim::Knob]> {
-    const { <raftline::testing::sim::Knob>::ALL }.exactly()
-}
-
-fn Knob_name(a0: raftline::testing::sim::Knob) -> Is<&'static str> {
-    <raftline::testing::sim::Knob>::name(a0).exactly()
-}
-
-fn Knob_calm(a0: raftline::testing::sim::Knob) -> Is<u64> {
-    <raftline::testing::sim::Knob>::calm(a0).exactly()
-}
-
-fn Knob_traits(
-    it: raftline::testing::sim::Knob,
-) -> impl Clone
-+ Copy
-+ Eq
-+ Ord
-+ PartialEq
-+ PartialOrd
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
 }
 
 const Mark_match: fn(raftline::testing::sim::Mark) = |it| match it {
@@ -456,37 +330,12 @@ fn Mark_variants_3() {
     let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::ReadBack;
 }
 
-fn Mark_ALL() -> Is<&'static [raftline::testing::sim::Mark]> {
-    const { <raftline::testing::sim::Mark>::ALL }.exactly()
-}
-
-fn Mark_text(a0: raftline::testing::sim::Mark) -> Is<&'static str> {
-    <raftline::testing::sim::Mark>::text(a0).exactly()
-}
-
-fn Mark_traits(
-    it: raftline::testing::sim::Mark,
-) -> impl Clone
-+ Copy
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Marks_count(a0: &raftline::testing::sim::Marks, a1: raftline::testing::sim::Mark) -> Is<u64> {
-    <raftline::testing::sim::Marks>::count(a0, a1).exactly()
-}
-
-fn Marks_missing(a0: &raftline::testing::sim::Marks) -> Is<Vec<raftline::testing::sim::Mark>> {
-    <raftline::testing::sim::Marks>::missing(a0).exactly()
-}
-
-fn Marks_add(a0: &mut raftline::testing::sim::Marks, a1: &raftline::testing::sim::Marks) -> Is<()> {
-    <raftline::testing::sim::Marks>::add(a0, a1).exactly()
+fn Summary_literal() -> raftline::testing::sim::Summary {
+    raftline::testing::sim::Summary {
+        seeds: any(),
+        churned: any(),
+        simulated: any(),
+        stats: any(),
+        marks: any(),
+    }
 }

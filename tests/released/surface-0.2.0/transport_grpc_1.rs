@@ -2,19 +2,6 @@
 
 use crate::*;
 
-fn GrpcOptions_traits(
-    it: raftline::transport::grpc::GrpcOptions,
-) -> impl Clone
-+ Default
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
 fn GrpcOptions_fields(it: raftline::transport::grpc::GrpcOptions) {
     let _: Is<usize> = it.message_size.exactly();
     let _: Is<usize> = it.batch_size.exactly();
@@ -35,41 +22,4 @@ fn GrpcOptions_fields(it: raftline::transport::grpc::GrpcOptions) {
     let _: Is<bool> = it.bare_lanes.exactly();
     let _: Is<slog::Logger> = it.logger.exactly();
     let _: Is<Option<raftline::Tls>> = it.tls.exactly();
-}
-
-fn GrpcTransport_bind(
-    a0: std::net::SocketAddr,
-    a1: raftline::transport::grpc::GrpcOptions,
-) -> Is<std::result::Result<raftline::transport::grpc::GrpcTransport, raftline::Error>> {
-    <raftline::transport::grpc::GrpcTransport>::bind(a0, a1).exactly()
-}
-
-fn GrpcTransport_mounted(
-    a0: raftline::transport::grpc::GrpcOptions,
-) -> Is<raftline::transport::grpc::GrpcTransport> {
-    <raftline::transport::grpc::GrpcTransport>::mounted(a0).exactly()
-}
-
-fn GrpcTransport_local_addr(
-    a0: &raftline::transport::grpc::GrpcTransport,
-) -> Is<Option<std::net::SocketAddr>> {
-    <raftline::transport::grpc::GrpcTransport>::local_addr(a0).exactly()
-}
-
-fn GrpcTransport_service(
-    a0: &raftline::transport::grpc::GrpcTransport,
-) -> Is<raftline::pb::raft_server::RaftServer<raftline::transport::grpc::RaftService>> {
-    <raftline::transport::grpc::GrpcTransport>::service(a0).exactly()
-}
-
-fn GrpcTransport_traits(
-    it: raftline::transport::grpc::GrpcTransport,
-) -> impl Send + Sync + Unpin + std::fmt::Debug {
-    it
-}
-
-fn RaftService_traits(
-    it: raftline::transport::grpc::RaftService,
-) -> impl Clone + Send + Sync + Unpin + std::fmt::Debug {
-    it
 }

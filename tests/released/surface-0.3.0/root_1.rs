@@ -2,81 +2,8 @@
 
 use crate::*;
 
-fn Answer_traits(
-    it: raftline::Answer,
-) -> impl Clone
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Answer_fields(it: raftline::Answer) {
-    let _: Is<Vec<u8>> = it.data.exactly();
-    let _: Is<raftline::Index> = it.index.exactly();
-}
-
-fn Answer_literal() -> raftline::Answer {
-    raftline::Answer { data: any(), index: any() }
-}
-
-fn BoxError_alias(
-    it: Is<Box<raftline::BoxError>>,
-) -> Is<Box<Box<dyn std::error::Error + Send + Sync>>> {
-    it
-}
-
-fn Capture_new(
-    a0: impl FnOnce(&mut dyn std::io::Write) -> raftline::Result<(), raftline::BoxError>
-    + Send
-    + 'static,
-) -> Is<raftline::Capture> {
-    <raftline::Capture>::new(a0).exactly()
-}
-
-fn Capture_write_to(
-    a0: raftline::Capture,
-    a1: &mut dyn std::io::Write,
-) -> Is<raftline::Result<(), raftline::BoxError>> {
-    <raftline::Capture>::write_to(a0, a1).exactly()
-}
-
-fn Capture_traits(it: raftline::Capture) -> impl Send + Unpin + std::fmt::Debug {
-    it
-}
-
 fn Capture_traits_2(it: raftline::DigestView) -> impl From<raftline::Capture> {
     it
-}
-
-fn Capture_traits_3(it: raftline::Capture) -> impl From<Vec<u8>> {
-    it
-}
-
-fn Change_traits(
-    it: raftline::Change,
-) -> impl Clone
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Change_fields(it: raftline::Change) {
-    let _: Is<Vec<u8>> = it.command.exactly();
-    let _: Is<raftline::Result<Vec<u8>, String>> = it.answer.exactly();
-    let _: Is<raftline::Context> = it.context.exactly();
-    let _: Is<Option<Vec<u8>>> = it.key.exactly();
 }
 
 fn ChangesError_Missed(it: raftline::ChangesError) {
@@ -491,4 +418,70 @@ where
 
 async fn ClientKind_list<T>(a0: &raftline::ClientKind<T>) -> Is<raftline::Result<Vec<String>>> {
     <raftline::ClientKind<T>>::list(a0).await.exactly()
+}
+
+fn ClientKind_list_is_send<T>(a0: &raftline::ClientKind<T>)
+where
+    T: Send,
+{
+    send(<raftline::ClientKind<T>>::list(a0))
+}
+
+async fn ClientKind_delete<T>(a0: &raftline::ClientKind<T>, a1: &str) -> Is<raftline::Result<()>> {
+    <raftline::ClientKind<T>>::delete(a0, a1).await.exactly()
+}
+
+fn ClientKind_delete_is_send<T>(a0: &raftline::ClientKind<T>, a1: &str)
+where
+    T: Send,
+{
+    send(<raftline::ClientKind<T>>::delete(a0, a1))
+}
+
+fn ClientKind_shards<T>(a0: &raftline::ClientKind<T>, a1: u32) -> Is<raftline::ClientShards<T>> {
+    <raftline::ClientKind<T>>::shards(a0, a1).exactly()
+}
+
+fn ClientKind_traits<T>(
+    it: raftline::ClientKind<T>,
+) -> impl Clone + Send + Sync + Unpin + std::fmt::Debug {
+    it
+}
+
+async fn ClientShards_of<T>(
+    a0: &raftline::ClientShards<T>,
+    a1: impl AsRef<[u8]>,
+) -> Is<raftline::Result<raftline::ClientGroup<T>>> {
+    <raftline::ClientShards<T>>::of(a0, a1).await.exactly()
+}
+
+fn ClientShards_of_is_send<T>(a0: &raftline::ClientShards<T>, a1: impl AsRef<[u8]> + Send)
+where
+    T: Send,
+{
+    send(<raftline::ClientShards<T>>::of(a0, a1))
+}
+
+async fn ClientShards_shard<T>(
+    a0: &raftline::ClientShards<T>,
+    a1: u32,
+) -> Is<raftline::Result<raftline::ClientGroup<T>>> {
+    <raftline::ClientShards<T>>::shard(a0, a1).await.exactly()
+}
+
+fn ClientShards_shard_is_send<T>(a0: &raftline::ClientShards<T>, a1: u32)
+where
+    T: Send,
+{
+    send(<raftline::ClientShards<T>>::shard(a0, a1))
+}
+
+fn ClientShards_traits<T>(
+    it: raftline::ClientShards<T>,
+) -> impl Clone + Send + Sync + Unpin + std::fmt::Debug {
+    it
+}
+
+fn Comparison_all_agree(a0: &raftline::Comparison) -> Is<bool> {
+    <raftline::Comparison>::all_agree(a0).exactly()
 }

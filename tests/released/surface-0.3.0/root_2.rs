@@ -2,164 +2,6 @@
 
 use crate::*;
 
-fn ClientKind_list_is_send<T>(a0: &raftline::ClientKind<T>)
-where
-    T: Send,
-{
-    send(<raftline::ClientKind<T>>::list(a0))
-}
-
-async fn ClientKind_delete<T>(a0: &raftline::ClientKind<T>, a1: &str) -> Is<raftline::Result<()>> {
-    <raftline::ClientKind<T>>::delete(a0, a1).await.exactly()
-}
-
-fn ClientKind_delete_is_send<T>(a0: &raftline::ClientKind<T>, a1: &str)
-where
-    T: Send,
-{
-    send(<raftline::ClientKind<T>>::delete(a0, a1))
-}
-
-fn ClientKind_shards<T>(a0: &raftline::ClientKind<T>, a1: u32) -> Is<raftline::ClientShards<T>> {
-    <raftline::ClientKind<T>>::shards(a0, a1).exactly()
-}
-
-fn ClientKind_traits<T>(
-    it: raftline::ClientKind<T>,
-) -> impl Clone + Send + Sync + Unpin + std::fmt::Debug {
-    it
-}
-
-async fn ClientShards_of<T>(
-    a0: &raftline::ClientShards<T>,
-    a1: impl AsRef<[u8]>,
-) -> Is<raftline::Result<raftline::ClientGroup<T>>> {
-    <raftline::ClientShards<T>>::of(a0, a1).await.exactly()
-}
-
-fn ClientShards_of_is_send<T>(a0: &raftline::ClientShards<T>, a1: impl AsRef<[u8]> + Send)
-where
-    T: Send,
-{
-    send(<raftline::ClientShards<T>>::of(a0, a1))
-}
-
-async fn ClientShards_shard<T>(
-    a0: &raftline::ClientShards<T>,
-    a1: u32,
-) -> Is<raftline::Result<raftline::ClientGroup<T>>> {
-    <raftline::ClientShards<T>>::shard(a0, a1).await.exactly()
-}
-
-fn ClientShards_shard_is_send<T>(a0: &raftline::ClientShards<T>, a1: u32)
-where
-    T: Send,
-{
-    send(<raftline::ClientShards<T>>::shard(a0, a1))
-}
-
-fn ClientShards_traits<T>(
-    it: raftline::ClientShards<T>,
-) -> impl Clone + Send + Sync + Unpin + std::fmt::Debug {
-    it
-}
-
-fn ClusterId_random() -> Is<std::io::Result<raftline::ClusterId>> {
-    <raftline::ClusterId>::random().exactly()
-}
-
-fn ClusterId_from_u128(a0: u128) -> Is<raftline::ClusterId> {
-    <raftline::ClusterId>::from_u128(a0).exactly()
-}
-
-const fn ClusterId_from_u128_is_const(a0: u128) -> raftline::ClusterId {
-    <raftline::ClusterId>::from_u128(a0)
-}
-
-fn ClusterId_to_bytes(a0: raftline::ClusterId) -> Is<[u8; 16]> {
-    <raftline::ClusterId>::to_bytes(a0).exactly()
-}
-
-fn ClusterId_from_slice(a0: &[u8]) -> Is<Option<raftline::ClusterId>> {
-    <raftline::ClusterId>::from_slice(a0).exactly()
-}
-
-fn ClusterId_traits(
-    it: raftline::ClusterId,
-) -> impl Clone
-+ Copy
-+ Eq
-+ Ord
-+ PartialEq
-+ PartialOrd
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::fmt::Display
-+ std::hash::Hash
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Command_new<'a>(a0: &'a [u8], a1: raftline::Context) -> Is<raftline::Command<'a>> {
-    <raftline::Command<'a>>::new(a0, a1).exactly()
-}
-
-fn Command_with_key<'a>(a0: raftline::Command<'a>, a1: &'a [u8]) -> Is<raftline::Command<'a>> {
-    <raftline::Command<'a>>::with_key(a0, a1).exactly()
-}
-
-fn Command_traits<'a>(
-    it: raftline::Command<'a>,
-) -> impl Clone
-+ Copy
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Command_fields<'a>(it: raftline::Command<'a>) {
-    let _: Is<&'a [u8]> = it.data.exactly();
-    let _: Is<raftline::Context> = it.context.exactly();
-    let _: Is<Option<&'a [u8]>> = it.key.exactly();
-}
-
-fn Committed_traits<'a>(
-    it: raftline::Committed<'a>,
-) -> impl Clone
-+ Copy
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Committed_fields<'a>(it: raftline::Committed<'a>) {
-    let _: Is<raftline::Index> = it.index.exactly();
-    let _: Is<&'a [u8]> = it.data.exactly();
-}
-
-fn Committed_literal<'a>() -> raftline::Committed<'a> {
-    raftline::Committed { index: any(), data: any() }
-}
-
-fn Comparison_all_agree(a0: &raftline::Comparison) -> Is<bool> {
-    <raftline::Comparison>::all_agree(a0).exactly()
-}
-
 fn Comparison_traits(
     it: raftline::Comparison,
 ) -> impl Clone
@@ -182,249 +24,12 @@ fn Comparison_fields(it: raftline::Comparison) {
     let _: Is<Vec<(raftline::NodeId, raftline::LeftOut)>> = it.left_out.exactly();
 }
 
-fn ConfState_contains(a0: &raftline::ConfState, a1: raftline::RaftId) -> Is<bool> {
-    <raftline::ConfState>::contains(a0, a1).exactly()
-}
-
-fn ConfState_traits(
-    it: raftline::ConfState,
-) -> impl Clone
-+ Default
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn ConfState_traits_2(
-    it: raftline::ConfState,
-) -> impl for<'any> From<&'any raft_rs::eraftpb::ConfState> {
-    it
-}
-
-fn ConfState_traits_3(
-    it: raft_rs::eraftpb::ConfState,
-) -> impl for<'any> From<&'any raftline::ConfState> {
-    it
-}
-
-fn ConfState_fields(it: raftline::ConfState) {
-    let _: Is<Vec<raftline::RaftId>> = it.voters.exactly();
-    let _: Is<Vec<raftline::RaftId>> = it.learners.exactly();
-    let _: Is<Vec<raftline::RaftId>> = it.voters_outgoing.exactly();
-    let _: Is<Vec<raftline::RaftId>> = it.learners_next.exactly();
-    let _: Is<bool> = it.auto_leave.exactly();
-}
-
-fn ConfState_literal() -> raftline::ConfState {
-    raftline::ConfState {
-        voters: any(),
-        learners: any(),
-        voters_outgoing: any(),
-        learners_next: any(),
-        auto_leave: any(),
-    }
-}
-
-fn Config_validate(a0: &raftline::Config) -> Is<raftline::Result<()>> {
-    <raftline::Config>::validate(a0).exactly()
-}
-
-fn Config_message_size(a0: &raftline::Config) -> Is<u64> {
-    <raftline::Config>::message_size(a0).exactly()
-}
-
-fn Config_election_timeout(a0: &raftline::Config) -> Is<std::time::Duration> {
-    <raftline::Config>::election_timeout(a0).exactly()
-}
-
-fn Config_traits(
-    it: raftline::Config,
-) -> impl Clone
-+ Default
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Config_traits_2<'de>(it: raftline::Config) -> impl serde::de::Deserialize<'de>
-where
-    raftline::Config: Default,
-{
-    it
-}
-
-fn Config_traits_3(
-    it: raftline::transport::grpc::GrpcOptions,
-) -> impl for<'any> From<&'any raftline::Config> {
-    it
-}
-
-fn Config_fields(it: raftline::Config) {
-    let _: Is<Option<std::path::PathBuf>> = it.data_dir.exactly();
-    let _: Is<Option<String>> = it.advertise_addr.exactly();
-    let _: Is<Vec<String>> = it.peers.exactly();
-    let _: Is<Option<usize>> = it.bootstrap_expect.exactly();
-    let _: Is<usize> = it.min_members.exactly();
-    let _: Is<raftline::Durability> = it.durability.exactly();
-    let _: Is<bool> = it.own_thread.exactly();
-    let _: Is<std::time::Duration> = it.heartbeat.exactly();
-    let _: Is<usize> = it.election_tick.exactly();
-    let _: Is<usize> = it.heartbeat_tick.exactly();
-    let _: Is<u64> = it.max_size_per_msg.exactly();
-    let _: Is<usize> = it.max_inflight_msgs.exactly();
-    let _: Is<u64> = it.max_uncommitted_size.exactly();
-    let _: Is<u64> = it.max_pending_requests.exactly();
-    let _: Is<u64> = it.max_entry_size.exactly();
-    let _: Is<u64> = it.max_committed_size_per_ready.exactly();
-    let _: Is<u64> = it.max_apply_lag.exactly();
-    let _: Is<u64> = it.snapshot_entries.exactly();
-    let _: Is<u64> = it.snapshot_bytes.exactly();
-    let _: Is<u64> = it.snapshot_trailing_entries.exactly();
-    let _: Is<u64> = it.snapshot_trailing_bytes.exactly();
-    let _: Is<u64> = it.snapshot_rate.exactly();
-    let _: Is<u64> = it.capture_rate.exactly();
-    let _: Is<std::time::Duration> = it.request_timeout.exactly();
-    let _: Is<std::time::Duration> = it.slow_apply.exactly();
-    let _: Is<bool> = it.auto_promote.exactly();
-    let _: Is<Option<std::time::Duration>> = it.remove_dead_after.exactly();
-    let _: Is<bool> = it.rejoin.exactly();
-    let _: Is<bool> = it.admin_without_tls.exactly();
-    let _: Is<Option<raftline::Tls>> = it.tls.exactly();
-    let _: Is<bool> = it.reuseaddr.exactly();
-    let _: Is<bool> = it.reuseport.exactly();
-    let _: Is<u64> = it.grpc_message_size.exactly();
-    let _: Is<usize> = it.max_connections.exactly();
-    let _: Is<u64> = it.log_segment_size.exactly();
-    let _: Is<u64> = it.disk_reserve.exactly();
-    let _: Is<Vec<raftline::Index>> = it.skip_apply.exactly();
-    let _: Is<Option<u32>> = it.max_protocol.exactly();
-    let _: Is<u32> = it.program_version.exactly();
-    let _: Is<Option<u64>> = it.seed.exactly();
-}
-
-fn Config_literal() -> raftline::Config {
-    raftline::Config {
-        data_dir: any(),
-        advertise_addr: any(),
-        peers: any(),
-        bootstrap_expect: any(),
-        min_members: any(),
-        durability: any(),
-        own_thread: any(),
-        heartbeat: any(),
-        election_tick: any(),
-        heartbeat_tick: any(),
-        max_size_per_msg: any(),
-        max_inflight_msgs: any(),
-        max_uncommitted_size: any(),
-        max_pending_requests: any(),
-        max_entry_size: any(),
-        max_committed_size_per_ready: any(),
-        max_apply_lag: any(),
-        snapshot_entries: any(),
-        snapshot_bytes: any(),
-        snapshot_trailing_entries: any(),
-        snapshot_trailing_bytes: any(),
-        snapshot_rate: any(),
-        capture_rate: any(),
-        request_timeout: any(),
-        slow_apply: any(),
-        auto_promote: any(),
-        remove_dead_after: any(),
-        rejoin: any(),
-        admin_without_tls: any(),
-        tls: any(),
-        reuseaddr: any(),
-        reuseport: any(),
-        grpc_message_size: any(),
-        max_connections: any(),
-        log_segment_size: any(),
-        disk_reserve: any(),
-        skip_apply: any(),
-        max_protocol: any(),
-        program_version: any(),
-        seed: any(),
-    }
-}
-
-fn Consistency_AtLeast(it: raftline::Consistency) {
-    if let raftline::Consistency::AtLeast { 0: a0, .. } = it {
-        let _: Is<raftline::Index> = a0.exactly();
-    }
-}
-
-fn Consistency_match(it: raftline::Consistency) {
-    match it {
-        raftline::Consistency::Linearizable { .. } => {}
-        raftline::Consistency::AtLeast { .. } => {}
-        raftline::Consistency::Stale { .. } => {}
-    }
-}
-
-fn Consistency_variants() {
-    let _: raftline::Consistency = raftline::Consistency::Linearizable;
-    let _: raftline::Consistency = raftline::Consistency::AtLeast(any());
-    let _: raftline::Consistency = raftline::Consistency::Stale;
-}
-
-fn Consistency_traits(
-    it: raftline::Consistency,
-) -> impl Clone
-+ Copy
-+ Default
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Context_new(a0: raftline::Index, a1: std::time::SystemTime) -> Is<raftline::Context> {
-    <raftline::Context>::new(a0, a1).exactly()
-}
-
 fn Context_token(a0: &raftline::Context) -> Is<raftline::Token> {
     <raftline::Context>::token(a0).exactly()
 }
 
 fn Context_seed(a0: &raftline::Context) -> Is<u64> {
     <raftline::Context>::seed(a0).exactly()
-}
-
-fn Context_traits(
-    it: raftline::Context,
-) -> impl Clone
-+ Copy
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Context_fields(it: raftline::Context) {
-    let _: Is<raftline::Index> = it.index.exactly();
-    let _: Is<raftline::Term> = it.term.exactly();
-    let _: Is<std::time::SystemTime> = it.time.exactly();
 }
 
 fn Cursor_SIZE() -> Is<usize> {
@@ -485,4 +90,406 @@ fn Cursor_traits_6(it: raftline::Cursor) -> impl TryFrom<String, Error = raftlin
 
 fn Difference_is_in_minority(a0: &raftline::Difference, a1: raftline::NodeId) -> Is<bool> {
     <raftline::Difference>::is_in_minority(a0, a1).exactly()
+}
+
+fn Difference_traits(
+    it: raftline::Difference,
+) -> impl Clone
++ Default
++ Eq
++ PartialEq
++ Send
++ Sync
++ Unpin
++ serde::Serialize
++ std::fmt::Debug
++ std::fmt::Display
++ std::panic::RefUnwindSafe
++ std::panic::UnwindSafe {
+    it
+}
+
+fn Difference_fields(it: raftline::Difference) {
+    let _: Is<raftline::Index> = it.since.exactly();
+    let _: Is<bool> = it.in_replies.exactly();
+    let _: Is<raftline::Index> = it.equal_at.exactly();
+    let _: Is<Vec<raftline::NodeId>> = it.majority.exactly();
+    let _: Is<Vec<Vec<raftline::NodeId>>> = it.others.exactly();
+}
+
+fn DigestView_new(
+    a0: impl FnOnce(&mut raftline::StateHasher<'_>) -> raftline::Result<(), raftline::BoxError>
+    + Send
+    + 'static,
+) -> Is<raftline::DigestView> {
+    <raftline::DigestView>::new(a0).exactly()
+}
+
+fn DigestView_compute(a0: raftline::DigestView) -> Is<raftline::Result<u64, raftline::BoxError>> {
+    <raftline::DigestView>::compute(a0).exactly()
+}
+
+fn DigestView_traits(it: raftline::DigestView) -> impl Send + Unpin + std::fmt::Debug {
+    it
+}
+
+fn Durable_reader<T, C>(
+    a0: &raftline::Durable<raftline::typed::Database<raftline::redb::Redb<T>, C>>,
+) -> Is<raftline::typed::Reader<raftline::redb::Redb<T>, C>>
+where
+    T: raftline::redb::StateMachine,
+    C: raftline::typed::Codec,
+{
+    <raftline::Durable<raftline::typed::Database<raftline::redb::Redb<T>, C>>>::reader(a0).exactly()
+}
+
+fn Durable_answering_queries<T, C>(
+    a0: raftline::Durable<raftline::typed::Database<raftline::redb::Redb<T>, C>>,
+) -> Is<raftline::Durable<raftline::typed::Database<raftline::redb::Redb<T>, C>>>
+where
+    T: raftline::redb::StateMachine,
+    C: raftline::typed::Codec,
+    T: raftline::redb::Queries,
+{
+    <raftline::Durable<raftline::typed::Database<raftline::redb::Redb<T>, C>>>::answering_queries(
+        a0,
+    )
+    .exactly()
+}
+
+fn Durable_reader_2<T, C>(
+    a0: &raftline::Durable<raftline::typed::Database<raftline::sqlite::Sqlite<T>, C>>,
+) -> Is<raftline::typed::Reader<raftline::sqlite::Sqlite<T>, C>>
+where
+    T: raftline::sqlite::StateMachine,
+    C: raftline::typed::Codec,
+{
+    <raftline::Durable<raftline::typed::Database<raftline::sqlite::Sqlite<T>, C>>>::reader(a0)
+        .exactly()
+}
+
+fn Durable_answering_queries_2<T, C>(
+    a0: raftline::Durable<raftline::typed::Database<raftline::sqlite::Sqlite<T>, C>>,
+) -> Is<raftline::Durable<raftline::typed::Database<raftline::sqlite::Sqlite<T>, C>>>
+where
+    T: raftline::sqlite::StateMachine,
+    C: raftline::typed::Codec,
+    T: raftline::sqlite::Queries,
+{
+    <raftline::Durable<raftline::typed::Database<raftline::sqlite::Sqlite<T>, C>>>::answering_queries(a0).exactly()
+}
+
+fn DurableStore_digest<This>(
+    a0: &This,
+) -> Is<raftline::Result<Option<raftline::DigestView>, raftline::BoxError>>
+where
+    This: raftline::DurableStore,
+{
+    <This as raftline::DurableStore>::digest(a0).exactly()
+}
+
+fn DurableStore_replies_are_comparable<This>(a0: &This) -> Is<bool>
+where
+    This: raftline::DurableStore,
+{
+    <This as raftline::DurableStore>::replies_are_comparable(a0).exactly()
+}
+
+fn DurableStore_allows_split_entries<This>(a0: &This) -> Is<bool>
+where
+    This: raftline::DurableStore,
+{
+    <This as raftline::DurableStore>::allows_split_entries(a0).exactly()
+}
+
+fn DurableStore_disk_path<This>(a0: &This) -> Is<Option<std::path::PathBuf>>
+where
+    This: raftline::DurableStore,
+{
+    <This as raftline::DurableStore>::disk_path(a0).exactly()
+}
+
+fn DurableStore_check_snapshot<This>(
+    a0: &mut raftline::Snapshot,
+) -> Is<raftline::Result<(), raftline::BoxError>>
+where
+    This: raftline::DurableStore,
+    This: Sized,
+{
+    <This as raftline::DurableStore>::check_snapshot(a0).exactly()
+}
+
+#[derive(Debug)]
+struct DurableStore_whole<This>(This);
+impl<This> raftline::DurableStore for DurableStore_whole<This>
+where
+    This: Send + Sync + 'static + Sized,
+{
+    fn mark(self: &Self) -> raftline::Result<Option<raftline::Mark>, raftline::BoxError> {
+        any()
+    }
+    fn apply(
+        self: &mut Self,
+        _: &[raftline::Command<'_>],
+        _: raftline::Mark,
+    ) -> raftline::Result<Vec<raftline::Result<Vec<u8>, String>>, raftline::BoxError> {
+        any()
+    }
+    fn query(self: &Self, _: &[u8]) -> raftline::Result<Vec<u8>, raftline::BoxError> {
+        any()
+    }
+    fn capture(self: &Self) -> raftline::Result<raftline::Capture, raftline::BoxError> {
+        any()
+    }
+    fn restore(
+        self: &mut Self,
+        _: &mut raftline::Snapshot,
+        _: raftline::Mark,
+    ) -> raftline::Result<(), raftline::BoxError> {
+        any()
+    }
+    fn sync_through(
+        self: &mut Self,
+        _: raftline::Mark,
+    ) -> raftline::Result<bool, raftline::BoxError> {
+        any()
+    }
+    fn remembers_answers(self: &Self) -> bool {
+        any()
+    }
+    fn digest(self: &Self) -> raftline::Result<Option<raftline::DigestView>, raftline::BoxError> {
+        any()
+    }
+    fn replies_are_comparable(self: &Self) -> bool {
+        any()
+    }
+    fn allows_split_entries(self: &Self) -> bool {
+        any()
+    }
+    fn disk_path(self: &Self) -> Option<std::path::PathBuf> {
+        any()
+    }
+    fn check(_: &[u8]) -> raftline::Result<(), raftline::BoxError>
+    where
+        Self: Sized,
+    {
+        any()
+    }
+    fn check_snapshot(_: &mut raftline::Snapshot) -> raftline::Result<(), raftline::BoxError>
+    where
+        Self: Sized,
+    {
+        any()
+    }
+}
+
+fn DurableStore_traits<T, C>(
+    it: raftline::typed::Database<raftline::redb::Redb<T>, C>,
+) -> impl raftline::DurableStore
+where
+    T: raftline::redb::StateMachine,
+    C: raftline::typed::Codec,
+{
+    it
+}
+
+fn DurableStore_traits_2<T, C>(
+    it: raftline::typed::Database<raftline::sqlite::Sqlite<T>, C>,
+) -> impl raftline::DurableStore
+where
+    T: raftline::sqlite::StateMachine,
+    C: raftline::typed::Codec,
+{
+    it
+}
+
+fn Error_NoSuchGroup(it: raftline::Error) {
+    if let raftline::Error::NoSuchGroup { name: a0, .. } = it {
+        let _: Is<String> = a0.exactly();
+    }
+}
+
+fn Error_NotHere(it: raftline::Error) {
+    if let raftline::Error::NotHere { name: a0, .. } = it {
+        let _: Is<String> = a0.exactly();
+    }
+}
+
+fn Error_match(it: raftline::Error) {
+    match it {
+        raftline::Error::Rejected { .. } => {}
+        raftline::Error::Invalid { .. } => {}
+        raftline::Error::Fatal { .. } => {}
+        raftline::Error::NotLeader { .. } => {}
+        raftline::Error::NoLeader { .. } => {}
+        raftline::Error::NotReady { .. } => {}
+        raftline::Error::Dropped { .. } => {}
+        raftline::Error::Overloaded { .. } => {}
+        raftline::Error::TooLarge { .. } => {}
+        raftline::Error::DiskFull { .. } => {}
+        raftline::Error::ShuttingDown { .. } => {}
+        raftline::Error::Timeout { .. } => {}
+        raftline::Error::Unknown { .. } => {}
+        raftline::Error::ReplyLost { .. } => {}
+        raftline::Error::Reentrant { .. } => {}
+        raftline::Error::Membership { .. } => {}
+        raftline::Error::NoSuchGroup { .. } => {}
+        raftline::Error::NotHere { .. } => {}
+        raftline::Error::Removed { .. } => {}
+        raftline::Error::WrongCluster { .. } => {}
+        raftline::Error::ClusterExists { .. } => {}
+        raftline::Error::Config { .. } => {}
+        raftline::Error::Listen { .. } => {}
+        raftline::Error::DataDir { .. } => {}
+        raftline::Error::Storage { .. } => {}
+        raftline::Error::Unreachable { .. } => {}
+        raftline::Error::StoreFailed { .. } => {}
+        raftline::Error::Internal { .. } => {}
+        _ => {}
+    }
+}
+
+fn Error_variants() {
+    let _: raftline::Error = raftline::Error::Rejected(any());
+    let _: raftline::Error = raftline::Error::Invalid(any());
+    let _: raftline::Error = raftline::Error::Fatal(any());
+    let _: raftline::Error = raftline::Error::NotLeader { leader: any() };
+    let _: raftline::Error = raftline::Error::NoLeader;
+    let _: raftline::Error = raftline::Error::NotReady { reason: any() };
+    let _: raftline::Error = raftline::Error::Dropped;
+    let _: raftline::Error = raftline::Error::Overloaded { what: any(), bound: any() };
+    let _: raftline::Error = raftline::Error::TooLarge { size: any(), limit: any() };
+    let _: raftline::Error = raftline::Error::DiskFull { node: any(), free: any(), reserve: any() };
+    let _: raftline::Error = raftline::Error::ShuttingDown;
+    let _: raftline::Error = raftline::Error::Timeout;
+    let _: raftline::Error = raftline::Error::Unknown { reason: any() };
+    let _: raftline::Error = raftline::Error::ReplyLost;
+    let _: raftline::Error = raftline::Error::Reentrant;
+    let _: raftline::Error = raftline::Error::Membership(any());
+    let _: raftline::Error = raftline::Error::NoSuchGroup { name: any() };
+    let _: raftline::Error = raftline::Error::NotHere { name: any() };
+    let _: raftline::Error = raftline::Error::Removed { node: any() };
+    let _: raftline::Error = raftline::Error::WrongCluster(any());
+    let _: raftline::Error = raftline::Error::ClusterExists { addr: any(), cluster: any() };
+    let _: raftline::Error = raftline::Error::Config { field: any(), reason: any() };
+    let _: raftline::Error = raftline::Error::Listen { addr: any(), hint: any(), source: any() };
+    let _: raftline::Error = raftline::Error::DataDir { dir: any(), reason: any() };
+    let _: raftline::Error = raftline::Error::Storage(any());
+    let _: raftline::Error = raftline::Error::Unreachable { addr: any(), reason: any() };
+    let _: raftline::Error =
+        raftline::Error::StoreFailed { index: any(), reason: any(), remedy: any() };
+    let _: raftline::Error = raftline::Error::Internal { part: any(), reason: any() };
+}
+
+fn Error_reject(a0: impl std::fmt::Display) -> Is<raftline::Error> {
+    <raftline::Error>::reject(a0).exactly()
+}
+
+fn Error_traits_8(it: raftline::Error) -> impl From<redb::Error> {
+    it
+}
+
+fn Error_traits_9(it: raftline::Error) -> impl From<redb::StorageError> {
+    it
+}
+
+fn Error_traits_10(it: raftline::Error) -> impl From<redb::TableError> {
+    it
+}
+
+fn Error_traits_11(it: raftline::Error) -> impl From<redb::CursorError> {
+    it
+}
+
+fn Error_traits_12(it: raftline::Error) -> impl From<rusqlite::Error> {
+    it
+}
+
+fn Groups_path(it: Is<raftline::groups::Groups>) -> Is<raftline::Groups> {
+    it
+}
+
+fn Groups_serve_clients<K>(
+    a0: &raftline::Groups,
+    a1: impl std::string::ToString,
+    a2: impl IntoIterator<Item = K>,
+    a3: raftline::ServeOptions,
+) -> Is<raftline::Result<std::net::SocketAddr>>
+where
+    K: AsRef<str>,
+{
+    <raftline::Groups>::serve_clients::<K>(a0, a1, a2, a3).exactly()
+}
+
+fn Groups_sqlite<M>(
+    a0: &mut raftline::Groups,
+    a1: &str,
+    a2: impl Fn(&str) -> M + Send + Sync + 'static,
+) -> Is<raftline::groups::Kind<raftline::sqlite::Sqlite<M>>>
+where
+    M: raftline::sqlite::Queries,
+{
+    <raftline::Groups>::sqlite::<M>(a0, a1, a2).exactly()
+}
+
+fn Groups_redb<M>(
+    a0: &mut raftline::Groups,
+    a1: &str,
+    a2: impl Fn(&str) -> M + Send + Sync + 'static,
+) -> Is<raftline::groups::Kind<raftline::redb::Redb<M>>>
+where
+    M: raftline::redb::Queries,
+{
+    <raftline::Groups>::redb::<M>(a0, a1, a2).exactly()
+}
+
+fn Groups_database<D>(
+    a0: &mut raftline::Groups,
+    a1: &str,
+    a2: D,
+) -> Is<raftline::groups::Kind<raftline::groups::Raw>>
+where
+    D: raftline::groups::SharedDatabase,
+{
+    <raftline::Groups>::database::<D>(a0, a1, a2).exactly()
+}
+
+fn Groups_new<A>(
+    a0: A,
+    a1: slog::Logger,
+    a2: raftline::Config,
+) -> Is<raftline::Result<raftline::Groups>>
+where
+    A: std::net::ToSocketAddrs,
+{
+    <raftline::Groups>::new::<A>(a0, a1, a2).exactly()
+}
+
+fn Groups_with_transport(
+    a0: std::sync::Arc<dyn raftline::transport::Transport>,
+    a1: impl Into<String>,
+    a2: slog::Logger,
+    a3: raftline::Config,
+) -> Is<raftline::Result<raftline::Groups>> {
+    <raftline::Groups>::with_transport(a0, a1, a2, a3).exactly()
+}
+
+fn Groups_replicas(a0: raftline::Groups, a1: usize) -> Is<raftline::Groups> {
+    <raftline::Groups>::replicas(a0, a1).exactly()
+}
+
+fn Groups_max_replicas(a0: raftline::Groups, a1: usize) -> Is<raftline::Groups> {
+    <raftline::Groups>::max_replicas(a0, a1).exactly()
+}
+
+fn Groups_zone(a0: raftline::Groups, a1: &str) -> Is<raftline::Groups> {
+    <raftline::Groups>::zone(a0, a1).exactly()
+}
+
+fn Groups_repair_after(a0: raftline::Groups, a1: std::time::Duration) -> Is<raftline::Groups> {
+    <raftline::Groups>::repair_after(a0, a1).exactly()
+}
+
+fn Groups_with_checks(a0: raftline::Groups, a1: raftline::Checks) -> Is<raftline::Groups> {
+    <raftline::Groups>::with_checks(a0, a1).exactly()
 }

@@ -2,10 +2,107 @@
 
 use crate::*;
 
-fn Difference_traits(
-    it: raftline::Difference,
+fn Groups_typed<M>(
+    a0: &mut raftline::Groups,
+    a1: &str,
+    a2: impl Fn(&str) -> M + Send + Sync + 'static,
+) -> Is<raftline::groups::Kind<M>>
+where
+    M: raftline::Queries,
+{
+    <raftline::Groups>::typed::<M>(a0, a1, a2).exactly()
+}
+
+fn Groups_stores(
+    a0: &mut raftline::Groups,
+    a1: &str,
+    a2: impl raftline::groups::StoreFactory,
+) -> Is<raftline::groups::Kind<raftline::groups::Raw>> {
+    <raftline::Groups>::stores(a0, a1, a2).exactly()
+}
+
+fn Groups_listen_addr<'this>(a0: &'this raftline::Groups) -> Is<Option<&'this str>> {
+    <raftline::Groups>::listen_addr(a0).exactly()
+}
+
+fn Groups_mailbox(a0: &raftline::Groups) -> Is<raftline::Mailbox> {
+    <raftline::Groups>::mailbox(a0).exactly()
+}
+
+fn Groups_cluster(a0: &raftline::Groups) -> Is<raftline::groups::Cluster> {
+    <raftline::Groups>::cluster(a0).exactly()
+}
+
+fn Groups_stats(a0: &raftline::Groups) -> Is<raftline::groups::Stats> {
+    <raftline::Groups>::stats(a0).exactly()
+}
+
+fn Groups_start<A>(
+    a0: raftline::Groups,
+    a1: raftline::NodeId,
+    a2: impl IntoIterator<Item = A>,
+) -> Is<impl Future<Output = raftline::Result<()>> + Send + 'static>
+where
+    A: Into<String>,
+{
+    <raftline::Groups>::start::<A>(a0, a1, a2).exactly()
+}
+
+async fn Groups_start_with<T, A>(
+    a0: raftline::Groups,
+    a1: raftline::NodeId,
+    a2: impl IntoIterator<Item = A>,
+    a3: impl Future<Output = raftline::Result<T>>,
+) -> Is<raftline::Result<T>>
+where
+    A: Into<String>,
+{
+    <raftline::Groups>::start_with::<T, A>(a0, a1, a2, a3).await.exactly()
+}
+
+fn Groups_start_with_is_send<T, A>(
+    a0: raftline::Groups,
+    a1: raftline::NodeId,
+    a2: impl IntoIterator<Item = A> + Send,
+    a3: impl Future<Output = raftline::Result<T>> + Send,
+) where
+    T: Send,
+    A: Into<String> + Send,
+{
+    send(<raftline::Groups>::start_with::<T, A>(a0, a1, a2, a3))
+}
+
+fn Groups_traits(it: raftline::Groups) -> impl Send + Sync + Unpin + std::fmt::Debug {
+    it
+}
+
+fn LeftOut_match(it: raftline::LeftOut) {
+    match it {
+        raftline::LeftOut::Unreachable { .. } => {}
+        raftline::LeftOut::OlderRelease { .. } => {}
+        raftline::LeftOut::OtherProgram { .. } => {}
+        raftline::LeftOut::NoDigest { .. } => {}
+        raftline::LeftOut::Missed { .. } => {}
+        raftline::LeftOut::Failed { .. } => {}
+        raftline::LeftOut::TooSlow { .. } => {}
+        _ => {}
+    }
+}
+
+fn LeftOut_variants() {
+    let _: raftline::LeftOut = raftline::LeftOut::Unreachable;
+    let _: raftline::LeftOut = raftline::LeftOut::OlderRelease;
+    let _: raftline::LeftOut = raftline::LeftOut::OtherProgram;
+    let _: raftline::LeftOut = raftline::LeftOut::NoDigest;
+    let _: raftline::LeftOut = raftline::LeftOut::Missed;
+    let _: raftline::LeftOut = raftline::LeftOut::Failed;
+    let _: raftline::LeftOut = raftline::LeftOut::TooSlow;
+}
+
+fn LeftOut_traits(
+    it: raftline::LeftOut,
 ) -> impl Clone
-+ Default
++ Copy
 + Eq
 + PartialEq
 + Send
@@ -19,465 +116,255 @@ fn Difference_traits(
     it
 }
 
-fn Difference_fields(it: raftline::Difference) {
-    let _: Is<raftline::Index> = it.since.exactly();
-    let _: Is<bool> = it.in_replies.exactly();
-    let _: Is<raftline::Index> = it.equal_at.exactly();
-    let _: Is<Vec<raftline::NodeId>> = it.majority.exactly();
-    let _: Is<Vec<Vec<raftline::NodeId>>> = it.others.exactly();
+async fn Mailbox_backup_with_length<W>(
+    a0: &raftline::Mailbox,
+    a1: impl FnOnce(u64) -> W,
+) -> Is<raftline::Result<raftline::offline::Backup>>
+where
+    W: std::io::Write + Send + 'static,
+{
+    <raftline::Mailbox>::backup_with_length::<W>(a0, a1).await.exactly()
 }
 
-fn DigestView_new(
-    a0: impl FnOnce(&mut raftline::StateHasher<'_>) -> raftline::Result<(), raftline::BoxError>
-    + Send
-    + 'static,
-) -> Is<raftline::DigestView> {
-    <raftline::DigestView>::new(a0).exactly()
+fn Mailbox_backup_with_length_is_send<W>(a0: &raftline::Mailbox, a1: impl FnOnce(u64) -> W + Send)
+where
+    W: std::io::Write + Send + 'static,
+{
+    send(<raftline::Mailbox>::backup_with_length::<W>(a0, a1))
 }
 
-fn DigestView_compute(a0: raftline::DigestView) -> Is<raftline::Result<u64, raftline::BoxError>> {
-    <raftline::DigestView>::compute(a0).exactly()
+async fn Mailbox_compare(a0: &raftline::Mailbox) -> Is<raftline::Result<raftline::Comparison>> {
+    <raftline::Mailbox>::compare(a0).await.exactly()
 }
 
-fn DigestView_traits(it: raftline::DigestView) -> impl Send + Unpin + std::fmt::Debug {
+fn Mailbox_compare_is_send(a0: &raftline::Mailbox) {
+    send(<raftline::Mailbox>::compare(a0))
+}
+
+fn Mailbox_difference(a0: &raftline::Mailbox) -> Is<Option<raftline::Difference>> {
+    <raftline::Mailbox>::difference(a0).exactly()
+}
+
+async fn Mailbox_restore_from(
+    a0: &raftline::Mailbox,
+    a1: impl std::io::Read + Send + 'static,
+) -> Is<raftline::Result<raftline::Index>> {
+    <raftline::Mailbox>::restore_from(a0, a1).await.exactly()
+}
+
+fn Mailbox_restore_from_is_send(a0: &raftline::Mailbox, a1: impl std::io::Read + Send + 'static) {
+    send(<raftline::Mailbox>::restore_from(a0, a1))
+}
+
+async fn Mailbox_restore_foreign_from(
+    a0: &raftline::Mailbox,
+    a1: impl std::io::Read + Send + 'static,
+) -> Is<raftline::Result<raftline::Index>> {
+    <raftline::Mailbox>::restore_foreign_from(a0, a1).await.exactly()
+}
+
+fn Mailbox_restore_foreign_from_is_send(
+    a0: &raftline::Mailbox,
+    a1: impl std::io::Read + Send + 'static,
+) {
+    send(<raftline::Mailbox>::restore_foreign_from(a0, a1))
+}
+
+async fn Mailbox_resync(
+    a0: &raftline::Mailbox,
+    a1: raftline::NodeId,
+) -> Is<raftline::Result<raftline::Resynced>> {
+    <raftline::Mailbox>::resync(a0, a1).await.exactly()
+}
+
+fn Mailbox_resync_is_send(a0: &raftline::Mailbox, a1: raftline::NodeId) {
+    send(<raftline::Mailbox>::resync(a0, a1))
+}
+
+async fn Mailbox_resync_from(
+    a0: &raftline::Mailbox,
+    a1: raftline::NodeId,
+    a2: raftline::NodeId,
+) -> Is<raftline::Result<raftline::Resynced>> {
+    <raftline::Mailbox>::resync_from(a0, a1, a2).await.exactly()
+}
+
+fn Mailbox_resync_from_is_send(a0: &raftline::Mailbox, a1: raftline::NodeId, a2: raftline::NodeId) {
+    send(<raftline::Mailbox>::resync_from(a0, a1, a2))
+}
+
+fn Mailbox_keep_changes(a0: &raftline::Mailbox) -> Is<()> {
+    <raftline::Mailbox>::keep_changes(a0).exactly()
+}
+
+async fn Mailbox_while_leading<F>(
+    a0: &raftline::Mailbox,
+    a1: impl FnMut(raftline::Term) -> F,
+) -> Is<()>
+where
+    F: Future<Output = ()>,
+{
+    <raftline::Mailbox>::while_leading::<F>(a0, a1).await.exactly()
+}
+
+fn Mailbox_while_leading_is_send<F>(
+    a0: &raftline::Mailbox,
+    a1: impl FnMut(raftline::Term) -> F + Send,
+) where
+    F: Future<Output = ()> + Send,
+{
+    send(<raftline::Mailbox>::while_leading::<F>(a0, a1))
+}
+
+async fn Mailbox_reset_time(a0: &raftline::Mailbox) -> Is<raftline::Result<()>> {
+    <raftline::Mailbox>::reset_time(a0).await.exactly()
+}
+
+fn Mailbox_reset_time_is_send(a0: &raftline::Mailbox) {
+    send(<raftline::Mailbox>::reset_time(a0))
+}
+
+fn Message_encode(a0: &raftline::Message) -> Is<bytes::Bytes> {
+    <raftline::Message>::encode(a0).exactly()
+}
+
+fn Message_decode(
+    a0: impl Into<bytes::Bytes>,
+) -> Is<std::result::Result<raftline::Message, raftline::transport::wire::DecodeError>> {
+    <raftline::Message>::decode(a0).exactly()
+}
+
+fn Queries_implies<This>(
+    it: This,
+) -> impl raftline::StateMachine + raftline::Queries + raftline::typed::Queries
+where
+    This: raftline::Queries,
+{
     it
 }
 
-fn Durability_match(it: raftline::Durability) {
-    match it {
-        raftline::Durability::Fsync { .. } => {}
-        raftline::Durability::Volatile { .. } => {}
+fn Queries_Query<This>(
+    it: This::Query,
+) -> impl serde::Serialize + serde::de::DeserializeOwned + Send + 'static + Sized
+where
+    This: raftline::Queries,
+{
+    it
+}
+
+fn Queries_Answer<This>(
+    it: This::Answer,
+) -> impl serde::Serialize + serde::de::DeserializeOwned + Send + 'static + Sized
+where
+    This: raftline::Queries,
+{
+    it
+}
+
+fn Queries_query<This>(a0: &This, a1: This::Query) -> Is<This::Answer>
+where
+    This: raftline::Queries,
+{
+    <This as raftline::Queries>::query(a0, a1).exactly()
+}
+
+#[derive(Debug)]
+struct Queries_required<This, Query, Answer>(This, fn() -> Query, fn() -> Answer);
+impl<This, Query, Answer> raftline::Queries for Queries_required<This, Query, Answer>
+where
+    This: raftline::StateMachine + Sized,
+    Query: serde::Serialize + serde::de::DeserializeOwned + Send + 'static + Sized,
+    Answer: serde::Serialize + serde::de::DeserializeOwned + Send + 'static + Sized,
+    Self: raftline::StateMachine,
+{
+    type Query = Query;
+    type Answer = Answer;
+    fn query(self: &Self, _: Self::Query) -> Self::Answer {
+        any()
     }
 }
 
-fn Durability_variants() {
-    let _: raftline::Durability = raftline::Durability::Fsync;
-    let _: raftline::Durability = raftline::Durability::Volatile;
+fn Raft_with_checks<S>(a0: raftline::Raft<S>, a1: raftline::Checks) -> Is<raftline::Raft<S>>
+where
+    S: raftline::Store,
+{
+    <raftline::Raft<S>>::with_checks(a0, a1).exactly()
 }
 
-fn Durability_traits(
-    it: raftline::Durability,
+fn Raft_with_snapshot_handover<S>(a0: raftline::Raft<S>, a1: bool) -> Is<raftline::Raft<S>>
+where
+    S: raftline::Store,
+{
+    <raftline::Raft<S>>::with_snapshot_handover(a0, a1).exactly()
+}
+
+fn Raft_redb<M, A>(
+    a0: A,
+    a1: M,
+    a2: slog::Logger,
+    a3: raftline::Config,
+) -> Is<
+    raftline::Result<(
+        raftline::Raft<raftline::redb::Store<M>>,
+        raftline::typed::Handle<raftline::redb::Redb<M>>,
+    )>,
+>
+where
+    M: raftline::redb::StateMachine,
+    A: std::net::ToSocketAddrs,
+{
+    <raftline::Raft<raftline::redb::Store<M>>>::redb::<A>(a0, a1, a2, a3).exactly()
+}
+
+fn Raft_sqlite<M, A>(
+    a0: A,
+    a1: M,
+    a2: slog::Logger,
+    a3: raftline::Config,
+) -> Is<
+    raftline::Result<(
+        raftline::Raft<raftline::sqlite::Store<M>>,
+        raftline::typed::Handle<raftline::sqlite::Sqlite<M>>,
+    )>,
+>
+where
+    M: raftline::sqlite::StateMachine,
+    A: std::net::ToSocketAddrs,
+{
+    <raftline::Raft<raftline::sqlite::Store<M>>>::sqlite::<A>(a0, a1, a2, a3).exactly()
+}
+
+fn Raft_traits<S>(it: raftline::Raft<S>) -> impl Send + Sync + std::fmt::Debug
+where
+    S: raftline::Store,
+{
+    it
+}
+
+fn Resynced_traits(
+    it: raftline::Resynced,
 ) -> impl Clone
-+ Copy
-+ Default
 + Eq
 + PartialEq
 + Send
 + Sync
 + Unpin
++ serde::Serialize
 + std::fmt::Debug
 + std::panic::RefUnwindSafe
 + std::panic::UnwindSafe {
     it
 }
 
-fn Durability_traits_2<'de>(it: raftline::Durability) -> impl serde::de::Deserialize<'de> {
-    it
-}
-
-fn Durable_new<D>(a0: D) -> Is<raftline::Result<raftline::Durable<D>>>
-where
-    D: raftline::DurableStore,
-{
-    <raftline::Durable<D>>::new(a0).exactly()
-}
-
-fn Durable_reader<T, C>(
-    a0: &raftline::Durable<raftline::typed::Database<raftline::redb::Redb<T>, C>>,
-) -> Is<raftline::typed::Reader<raftline::redb::Redb<T>, C>>
-where
-    T: raftline::redb::StateMachine,
-    C: raftline::typed::Codec,
-{
-    <raftline::Durable<raftline::typed::Database<raftline::redb::Redb<T>, C>>>::reader(a0).exactly()
-}
-
-fn Durable_answering_queries<T, C>(
-    a0: raftline::Durable<raftline::typed::Database<raftline::redb::Redb<T>, C>>,
-) -> Is<raftline::Durable<raftline::typed::Database<raftline::redb::Redb<T>, C>>>
-where
-    T: raftline::redb::StateMachine,
-    C: raftline::typed::Codec,
-    T: raftline::redb::Queries,
-{
-    <raftline::Durable<raftline::typed::Database<raftline::redb::Redb<T>, C>>>::answering_queries(
-        a0,
-    )
-    .exactly()
-}
-
-fn Durable_reader_2<T, C>(
-    a0: &raftline::Durable<raftline::typed::Database<raftline::sqlite::Sqlite<T>, C>>,
-) -> Is<raftline::typed::Reader<raftline::sqlite::Sqlite<T>, C>>
-where
-    T: raftline::sqlite::StateMachine,
-    C: raftline::typed::Codec,
-{
-    <raftline::Durable<raftline::typed::Database<raftline::sqlite::Sqlite<T>, C>>>::reader(a0)
-        .exactly()
-}
-
-fn Durable_answering_queries_2<T, C>(
-    a0: raftline::Durable<raftline::typed::Database<raftline::sqlite::Sqlite<T>, C>>,
-) -> Is<raftline::Durable<raftline::typed::Database<raftline::sqlite::Sqlite<T>, C>>>
-where
-    T: raftline::sqlite::StateMachine,
-    C: raftline::typed::Codec,
-    T: raftline::sqlite::Queries,
-{
-    <raftline::Durable<raftline::typed::Database<raftline::sqlite::Sqlite<T>, C>>>::answering_queries(a0).exactly()
-}
-
-fn Durable_traits<D>(it: raftline::Durable<D>) -> impl Send
-where
-    D: Send,
-{
-    it
-}
-
-fn Durable_traits_2<D>(it: raftline::Durable<D>) -> impl Sync
-where
-    D: Sync,
-{
-    it
-}
-
-fn Durable_traits_3<D>(it: raftline::Durable<D>) -> impl Unpin
-where
-    D: Unpin,
-{
-    it
-}
-
-fn Durable_traits_4<D>(it: raftline::Durable<D>) -> impl std::panic::UnwindSafe
-where
-    D: std::panic::UnwindSafe,
-{
-    it
-}
-
-fn Durable_traits_5<D>(it: raftline::Durable<D>) -> impl std::panic::RefUnwindSafe
-where
-    D: std::panic::RefUnwindSafe,
-{
-    it
-}
-
-fn Durable_traits_6<D>(it: raftline::Durable<D>) -> impl std::fmt::Debug
-where
-    D: std::fmt::Debug,
-{
-    it
-}
-
-fn Durable_traits_7<D>(it: raftline::Durable<D>) -> impl raftline::Store
-where
-    D: raftline::DurableStore,
-{
-    it
-}
-
-fn DurableStore_implies<This>(it: This) -> impl Send + Sync + 'static + raftline::DurableStore
-where
-    This: raftline::DurableStore,
-{
-    it
-}
-
-fn DurableStore_object<This>(it: &This) -> &dyn raftline::DurableStore
-where
-    This: raftline::DurableStore,
-{
-    it
-}
-
-fn DurableStore_mark<This>(
-    a0: &This,
-) -> Is<raftline::Result<Option<raftline::Mark>, raftline::BoxError>>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::mark(a0).exactly()
-}
-
-fn DurableStore_apply<This>(
-    a0: &mut This,
-    a1: &[raftline::Command<'_>],
-    a2: raftline::Mark,
-) -> Is<raftline::Result<Vec<raftline::Result<Vec<u8>, String>>, raftline::BoxError>>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::apply(a0, a1, a2).exactly()
-}
-
-fn DurableStore_query<This>(
-    a0: &This,
-    a1: &[u8],
-) -> Is<raftline::Result<Vec<u8>, raftline::BoxError>>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::query(a0, a1).exactly()
-}
-
-fn DurableStore_capture<This>(
-    a0: &This,
-) -> Is<raftline::Result<raftline::Capture, raftline::BoxError>>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::capture(a0).exactly()
-}
-
-fn DurableStore_restore<This>(
-    a0: &mut This,
-    a1: &mut raftline::Snapshot,
-    a2: raftline::Mark,
-) -> Is<raftline::Result<(), raftline::BoxError>>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::restore(a0, a1, a2).exactly()
-}
-
-fn DurableStore_sync_through<This>(
-    a0: &mut This,
-    a1: raftline::Mark,
-) -> Is<raftline::Result<bool, raftline::BoxError>>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::sync_through(a0, a1).exactly()
-}
-
-fn DurableStore_remembers_answers<This>(a0: &This) -> Is<bool>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::remembers_answers(a0).exactly()
-}
-
-fn DurableStore_digest<This>(
-    a0: &This,
-) -> Is<raftline::Result<Option<raftline::DigestView>, raftline::BoxError>>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::digest(a0).exactly()
-}
-
-fn DurableStore_replies_are_comparable<This>(a0: &This) -> Is<bool>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::replies_are_comparable(a0).exactly()
-}
-
-fn DurableStore_allows_split_entries<This>(a0: &This) -> Is<bool>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::allows_split_entries(a0).exactly()
-}
-
-fn DurableStore_disk_path<This>(a0: &This) -> Is<Option<std::path::PathBuf>>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::disk_path(a0).exactly()
-}
-
-fn DurableStore_check<This>(a0: &[u8]) -> Is<raftline::Result<(), raftline::BoxError>>
-where
-    This: raftline::DurableStore,
-    This: Sized,
-{
-    <This as raftline::DurableStore>::check(a0).exactly()
-}
-
-fn DurableStore_check_snapshot<This>(
-    a0: &mut raftline::Snapshot,
-) -> Is<raftline::Result<(), raftline::BoxError>>
-where
-    This: raftline::DurableStore,
-    This: Sized,
-{
-    <This as raftline::DurableStore>::check_snapshot(a0).exactly()
-}
-
-#[derive(Debug)]
-struct DurableStore_required<This>(This);
-impl<This> raftline::DurableStore for DurableStore_required<This>
-where
-    This: Send + Sync + 'static + Sized,
-{
-    fn mark(self: &Self) -> raftline::Result<Option<raftline::Mark>, raftline::BoxError> {
-        any()
-    }
-    fn apply(
-        self: &mut Self,
-        _: &[raftline::Command<'_>],
-        _: raftline::Mark,
-    ) -> raftline::Result<Vec<raftline::Result<Vec<u8>, String>>, raftline::BoxError> {
-        any()
-    }
-    fn query(self: &Self, _: &[u8]) -> raftline::Result<Vec<u8>, raftline::BoxError> {
-        any()
-    }
-    fn capture(self: &Self) -> raftline::Result<raftline::Capture, raftline::BoxError> {
-        any()
-    }
-    fn restore(
-        self: &mut Self,
-        _: &mut raftline::Snapshot,
-        _: raftline::Mark,
-    ) -> raftline::Result<(), raftline::BoxError> {
-        any()
-    }
-}
-
-#[derive(Debug)]
-struct DurableStore_whole<This>(This);
-impl<This> raftline::DurableStore for DurableStore_whole<This>
-where
-    This: Send + Sync + 'static + Sized,
-{
-    fn mark(self: &Self) -> raftline::Result<Option<raftline::Mark>, raftline::BoxError> {
-        any()
-    }
-    fn apply(
-        self: &mut Self,
-        _: &[raftline::Command<'_>],
-        _: raftline::Mark,
-    ) -> raftline::Result<Vec<raftline::Result<Vec<u8>, String>>, raftline::BoxError> {
-        any()
-    }
-    fn query(self: &Self, _: &[u8]) -> raftline::Result<Vec<u8>, raftline::BoxError> {
-        any()
-    }
-    fn capture(self: &Self) -> raftline::Result<raftline::Capture, raftline::BoxError> {
-        any()
-    }
-    fn restore(
-        self: &mut Self,
-        _: &mut raftline::Snapshot,
-        _: raftline::Mark,
-    ) -> raftline::Result<(), raftline::BoxError> {
-        any()
-    }
-    fn sync_through(
-        self: &mut Self,
-        _: raftline::Mark,
-    ) -> raftline::Result<bool, raftline::BoxError> {
-        any()
-    }
-    fn remembers_answers(self: &Self) -> bool {
-        any()
-    }
-    fn digest(self: &Self) -> raftline::Result<Option<raftline::DigestView>, raftline::BoxError> {
-        any()
-    }
-    fn replies_are_comparable(self: &Self) -> bool {
-        any()
-    }
-    fn allows_split_entries(self: &Self) -> bool {
-        any()
-    }
-    fn disk_path(self: &Self) -> Option<std::path::PathBuf> {
-        any()
-    }
-    fn check(_: &[u8]) -> raftline::Result<(), raftline::BoxError>
-    where
-        Self: Sized,
-    {
-        any()
-    }
-    fn check_snapshot(_: &mut raftline::Snapshot) -> raftline::Result<(), raftline::BoxError>
-    where
-        Self: Sized,
-    {
-        any()
-    }
-}
-
-fn DurableStore_traits<T, C>(
-    it: raftline::typed::Database<raftline::redb::Redb<T>, C>,
-) -> impl raftline::DurableStore
-where
-    T: raftline::redb::StateMachine,
-    C: raftline::typed::Codec,
-{
-    it
-}
-
-fn DurableStore_traits_2<T, C>(
-    it: raftline::typed::Database<raftline::sqlite::Sqlite<T>, C>,
-) -> impl raftline::DurableStore
-where
-    T: raftline::sqlite::StateMachine,
-    C: raftline::typed::Codec,
-{
-    it
-}
-
-fn Entry_size(a0: &raftline::Entry) -> Is<usize> {
-    <raftline::Entry>::size(a0).exactly()
-}
-
-fn Entry_traits(
-    it: raftline::Entry,
-) -> impl Clone
-+ Default
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Entry_traits_2(it: raftline::Entry) -> impl for<'any> From<&'any raft_rs::eraftpb::Entry> {
-    it
-}
-
-fn Entry_traits_3(it: raft_rs::eraftpb::Entry) -> impl From<raftline::Entry> {
-    it
-}
-
-fn Entry_fields(it: raftline::Entry) {
-    let _: Is<raftline::Term> = it.term.exactly();
+fn Resynced_fields(it: raftline::Resynced) {
     let _: Is<raftline::Index> = it.index.exactly();
-    let _: Is<raftline::EntryKind> = it.kind.exactly();
-    let _: Is<bytes::Bytes> = it.data.exactly();
-    let _: Is<bytes::Bytes> = it.context.exactly();
+    let _: Is<raftline::NodeId> = it.source.exactly();
+    let _: Is<Option<std::path::PathBuf>> = it.backup.exactly();
 }
 
-fn Entry_literal() -> raftline::Entry {
-    raftline::Entry { term: any(), index: any(), kind: any(), data: any(), context: any() }
-}
-
-fn EntryKind_match(it: raftline::EntryKind) {
-    match it {
-        raftline::EntryKind::Normal { .. } => {}
-        raftline::EntryKind::ConfChange { .. } => {}
-        raftline::EntryKind::ConfChangeV2 { .. } => {}
-    }
-}
-
-fn EntryKind_variants() {
-    let _: raftline::EntryKind = raftline::EntryKind::Normal;
-    let _: raftline::EntryKind = raftline::EntryKind::ConfChange;
-    let _: raftline::EntryKind = raftline::EntryKind::ConfChangeV2;
-}
-
-fn EntryKind_traits(
-    it: raftline::EntryKind,
+fn ServeOptions_traits(
+    it: raftline::ServeOptions,
 ) -> impl Clone
-+ Copy
 + Default
 + Eq
 + PartialEq
@@ -485,8 +372,109 @@ fn EntryKind_traits(
 + Sync
 + Unpin
 + std::fmt::Debug
-+ std::hash::Hash
 + std::panic::RefUnwindSafe
 + std::panic::UnwindSafe {
     it
+}
+
+fn ServeOptions_fields(it: raftline::ServeOptions) {
+    let _: Is<Option<String>> = it.advertise_addr.exactly();
+    let _: Is<usize> = it.max_connections.exactly();
+    let _: Is<usize> = it.max_calls.exactly();
+    let _: Is<usize> = it.max_watchers.exactly();
+    let _: Is<usize> = it.max_message_size.exactly();
+    let _: Is<usize> = it.max_request_bytes.exactly();
+    let _: Is<usize> = it.max_response_bytes.exactly();
+    let _: Is<std::time::Duration> = it.handshake_timeout.exactly();
+    let _: Is<std::time::Duration> = it.idle_timeout.exactly();
+}
+
+fn Snapshot_of_replica(a0: raftline::Snapshot) -> Is<raftline::Snapshot> {
+    <raftline::Snapshot>::of_replica(a0).exactly()
+}
+
+fn Snapshot_is_of_replica(a0: &raftline::Snapshot) -> Is<bool> {
+    <raftline::Snapshot>::is_of_replica(a0).exactly()
+}
+
+fn StateHasher_unordered(
+    a0: &mut raftline::StateHasher<'_>,
+    a1: &[&[u8]],
+) -> Is<std::io::Result<()>> {
+    <raftline::StateHasher<'_>>::unordered(a0, a1).exactly()
+}
+
+fn StateHasher_serialize<T>(
+    a0: &mut raftline::StateHasher<'_>,
+    a1: &T,
+) -> Is<raftline::Result<(), raftline::BoxError>>
+where
+    T: serde::Serialize + ?Sized,
+{
+    <raftline::StateHasher<'_>>::serialize::<T>(a0, a1).exactly()
+}
+
+fn StateHasher_traits<'a>(it: raftline::StateHasher<'a>) -> impl Unpin {
+    it
+}
+
+fn StateHasher_traits_2(it: raftline::StateHasher<'_>) -> impl std::fmt::Debug + std::io::Write {
+    it
+}
+
+fn StateMachine_next_wake<This>(a0: &This) -> Is<Option<std::time::SystemTime>>
+where
+    This: raftline::StateMachine,
+{
+    <This as raftline::StateMachine>::next_wake(a0).exactly()
+}
+
+fn StateMachine_wake<This>(a0: &mut This, a1: &raftline::Context) -> Is<Option<This::Reply>>
+where
+    This: raftline::StateMachine,
+{
+    <This as raftline::StateMachine>::wake(a0, a1).exactly()
+}
+
+fn StateMachine_view<This>(a0: &This) -> Is<Option<This>>
+where
+    This: raftline::StateMachine,
+{
+    <This as raftline::StateMachine>::view(a0).exactly()
+}
+
+#[derive(Debug)]
+struct StateMachine_whole<This, Command, Reply>(This, fn() -> Command, fn() -> Reply);
+impl<This, Command, Reply> raftline::StateMachine for StateMachine_whole<This, Command, Reply>
+where
+    This: serde::Serialize + serde::de::DeserializeOwned + Send + Sync + 'static + Sized,
+    Command: serde::Serialize + serde::de::DeserializeOwned + Sized,
+    Reply: serde::Serialize + serde::de::DeserializeOwned + Sized,
+    Self: serde::Serialize + serde::de::DeserializeOwned + Send + Sync + 'static,
+{
+    type Command = Command;
+    type Reply = Reply;
+    fn apply(self: &mut Self, _: Self::Command, _: &raftline::Context) -> Self::Reply {
+        any()
+    }
+    fn needs(_: &Self::Command) -> u32 {
+        any()
+    }
+    fn next_wake(self: &Self) -> Option<std::time::SystemTime> {
+        any()
+    }
+    fn wake(self: &mut Self, _: &raftline::Context) -> Option<Self::Reply> {
+        any()
+    }
+    fn view(self: &Self) -> Option<Self> {
+        any()
+    }
+}
+
+fn Status_is_leader(a0: &raftline::Status) -> Is<bool> {
+    <raftline::Status>::is_leader(a0).exactly()
+}
+
+fn Status_has_leader(a0: &raftline::Status) -> Is<bool> {
+    <raftline::Status>::has_leader(a0).exactly()
 }

@@ -2,50 +2,6 @@
 
 use crate::*;
 
-fn FAULTS_value() -> Is<&'static [raftline::testing::sim::Knob]> {
-    const { raftline::testing::sim::FAULTS }.exactly()
-}
-
-fn Failure_what(a0: &raftline::testing::sim::Failure) -> Is<String> {
-    <raftline::testing::sim::Failure>::what(a0).exactly()
-}
-
-fn Failure_traits(
-    it: raftline::testing::sim::Failure,
-) -> impl Clone
-+ Send
-+ Sync
-+ Unpin
-+ std::error::Error
-+ std::fmt::Debug
-+ std::fmt::Display
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Failure_fields(it: raftline::testing::sim::Failure) {
-    let _: Is<raftline::testing::sim::Plan> = it.plan.exactly();
-    let _: Is<u64> = it.at.exactly();
-    let _: Is<String> = it.reason.exactly();
-    let _: Is<String> = it.place.exactly();
-    let _: Is<String> = it.trace.exactly();
-    let _: Is<bool> = it.hung.exactly();
-    let _: Is<u64> = it.digest.exactly();
-}
-
-fn Failure_literal() -> raftline::testing::sim::Failure {
-    raftline::testing::sim::Failure {
-        plan: any(),
-        at: any(),
-        reason: any(),
-        place: any(),
-        trace: any(),
-        hung: any(),
-        digest: any(),
-    }
-}
-
 const Knob_match: fn(raftline::testing::sim::Knob) = |it| match it {
     raftline::testing::sim::Knob::Nodes { .. } => {}
     raftline::testing::sim::Knob::Spares { .. } => {}
@@ -128,59 +84,6 @@ const Knob_match: fn(raftline::testing::sim::Knob) = |it| match it {
     _ => {}
 };
 
-fn Knob_variants() {
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Nodes;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Spares;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Seconds;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Clients;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::ThinkMs;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Keys;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Reads;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::TimeoutMs;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::SnapshotEntries;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Trailing;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::SegmentKib;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::MessageBytes;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Inflight;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::ApplyLag;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::LatencyUs;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::DiskUs;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::StoreUs;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::DurableStore;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Loss;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Duplicate;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Reorder;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::SlowLink;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Cut;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::OneWay;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Bridge;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Clog;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Kill;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Power;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::KillLeader;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Blackout;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Pause;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Skew;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Stall;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::DiskError;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::DiskFull;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Rot;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Wipe;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Rollback;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::StoreError;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::StorePanic;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::StoreHang;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Transfer;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Join;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Remove;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::RemoveLeader;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Move;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Add;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Promote;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Demote;
-    let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Replace;
-}
-
 fn Knob_variants_2() {
     let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Set;
     let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Swap;
@@ -210,35 +113,6 @@ fn Knob_variants_2() {
     let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Timers;
     let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::SlowCapture;
     let _: raftline::testing::sim::Knob = raftline::testing::sim::Knob::Failover;
-}
-
-fn Knob_ALL() -> Is<&'static [raftline::testing::sim::Knob]> {
-    const { <raftline::testing::sim::Knob>::ALL }.exactly()
-}
-
-fn Knob_name(a0: raftline::testing::sim::Knob) -> Is<&'static str> {
-    <raftline::testing::sim::Knob>::name(a0).exactly()
-}
-
-fn Knob_calm(a0: raftline::testing::sim::Knob) -> Is<u64> {
-    <raftline::testing::sim::Knob>::calm(a0).exactly()
-}
-
-fn Knob_traits(
-    it: raftline::testing::sim::Knob,
-) -> impl Clone
-+ Copy
-+ Eq
-+ Ord
-+ PartialEq
-+ PartialOrd
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
 }
 
 const Mark_match: fn(raftline::testing::sim::Mark) = |it| match it {
@@ -479,4 +353,61 @@ fn Mark_variants_2() {
     let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::ShutDownFollower;
     let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::ShutDownBusy;
     let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::SaysWhere;
+}
+
+fn Mark_variants_3() {
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::SealedReopened;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::SilentLoss;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::Refused;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::RefusedStale;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::LongWait;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::CoveredWait;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::InboxFull;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::HealedSome;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::OldRefused;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::OldStops;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::VersionRaised;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::PausedLeader;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::ReadBack;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::DurableKeyAgain;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::KeyEarly;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::MixedAtOne;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::MixedAtTwo;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::ThreeReleases;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::FastClockLeads;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::HandedToHeavier;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::ForwardAbandoned;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::OrderedInParts;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::JobsSuperseded;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::RestoreSuperseded;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::Resynced;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::ResyncAbandoned;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::SkipAdvised;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::StatesCompared;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::NothingToCompare;
+    let _: raftline::testing::sim::Mark = raftline::testing::sim::Mark::DivergenceNamed;
+}
+
+fn Stats_fields(it: raftline::testing::sim::Stats) {
+    let _: Is<u64> = it.events.exactly();
+    let _: Is<u64> = it.messages.exactly();
+    let _: Is<u64> = it.syncs.exactly();
+    let _: Is<u64> = it.starts.exactly();
+    let _: Is<u64> = it.operations.exactly();
+    let _: Is<u64> = it.succeeded.exactly();
+    let _: Is<u64> = it.undecided.exactly();
+    let _: Is<u64> = it.changes.exactly();
+    let _: Is<u64> = it.cut_short.exactly();
+    let _: Is<u64> = it.terms.exactly();
+    let _: Is<u64> = it.digest.exactly();
+}
+
+fn Subject_typed<M>(
+    a0: impl Fn() -> M + Send + 'static,
+    a1: impl FnMut(&mut raftline::testing::rng::Rng) -> M::Command + Send + 'static,
+) -> Is<raftline::testing::sim::Subject>
+where
+    M: raftline::StateMachine,
+{
+    <raftline::testing::sim::Subject>::typed::<M>(a0, a1).exactly()
 }

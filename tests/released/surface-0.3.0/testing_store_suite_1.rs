@@ -2,33 +2,6 @@
 
 use crate::*;
 
-fn Broken_traits(
-    it: raftline::testing::store_suite::Broken,
-) -> impl Clone
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::error::Error
-+ std::fmt::Debug
-+ std::fmt::Display
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Broken_fields(it: raftline::testing::store_suite::Broken) {
-    let _: Is<raftline::testing::store_suite::Law> = it.law.exactly();
-    let _: Is<u64> = it.seed.exactly();
-    let _: Is<usize> = it.step.exactly();
-    let _: Is<String> = it.detail.exactly();
-}
-
-fn Broken_literal() -> raftline::testing::store_suite::Broken {
-    raftline::testing::store_suite::Broken { law: any(), seed: any(), step: any(), detail: any() }
-}
-
 fn Law_match(it: raftline::testing::store_suite::Law) {
     match it {
         raftline::testing::store_suite::Law::Total { .. } => {}
@@ -84,47 +57,6 @@ fn Law_variants() {
         raftline::testing::store_suite::Law::KeysAreRemembered;
 }
 
-fn Law_traits(
-    it: raftline::testing::store_suite::Law,
-) -> impl Clone
-+ Copy
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::fmt::Display
-+ std::hash::Hash
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn check_call<S>(
-    a0: impl FnMut() -> S + Send + 'static,
-    a1: impl FnMut(&mut raftline::testing::rng::Rng) -> Vec<u8> + Send + 'static,
-    a2: impl FnMut(&mut raftline::testing::rng::Rng) -> Vec<u8> + Send + 'static,
-    a3: impl IntoIterator<Item = u64, IntoIter: Send + 'static>,
-) -> Is<()>
-where
-    S: raftline::Store,
-{
-    raftline::testing::store_suite::check::<S>(a0, a1, a2, a3).exactly()
-}
-
-fn check_durable_call<S>(
-    a0: impl FnMut(usize) -> S + Send + 'static,
-    a1: impl FnMut(&mut raftline::testing::rng::Rng) -> Vec<u8> + Send + 'static,
-    a2: impl FnMut(&mut raftline::testing::rng::Rng) -> Vec<u8> + Send + 'static,
-    a3: impl IntoIterator<Item = u64, IntoIter: Send + 'static>,
-) -> Is<()>
-where
-    S: raftline::Store,
-{
-    raftline::testing::store_suite::check_durable::<S>(a0, a1, a2, a3).exactly()
-}
-
 fn check_typed_call<M>(
     a0: impl FnMut() -> M + Send + 'static,
     a1: impl FnMut(&mut raftline::testing::rng::Rng) -> M::Command + Send + 'static,
@@ -134,30 +66,6 @@ where
     M: raftline::StateMachine,
 {
     raftline::testing::store_suite::check_typed::<M>(a0, a1, a2).exactly()
-}
-
-fn find_call<S>(
-    a0: impl FnMut() -> S + Send + 'static,
-    a1: impl FnMut(&mut raftline::testing::rng::Rng) -> Vec<u8> + Send + 'static,
-    a2: impl FnMut(&mut raftline::testing::rng::Rng) -> Vec<u8> + Send + 'static,
-    a3: impl IntoIterator<Item = u64, IntoIter: Send + 'static>,
-) -> Is<std::result::Result<(), raftline::testing::store_suite::Broken>>
-where
-    S: raftline::Store,
-{
-    raftline::testing::store_suite::find::<S>(a0, a1, a2, a3).exactly()
-}
-
-fn find_durable_call<S>(
-    a0: impl FnMut(usize) -> S + Send + 'static,
-    a1: impl FnMut(&mut raftline::testing::rng::Rng) -> Vec<u8> + Send + 'static,
-    a2: impl FnMut(&mut raftline::testing::rng::Rng) -> Vec<u8> + Send + 'static,
-    a3: impl IntoIterator<Item = u64, IntoIter: Send + 'static>,
-) -> Is<std::result::Result<(), raftline::testing::store_suite::Broken>>
-where
-    S: raftline::Store,
-{
-    raftline::testing::store_suite::find_durable::<S>(a0, a1, a2, a3).exactly()
 }
 
 fn find_typed_call<M>(

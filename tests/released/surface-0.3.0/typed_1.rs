@@ -65,53 +65,6 @@ where
     let _: Is<raftline::Cursor> = it.position.exactly();
 }
 
-fn Codec_implies<This>(it: This) -> impl Send + Sync + 'static + raftline::typed::Codec
-where
-    This: raftline::typed::Codec,
-{
-    it
-}
-
-fn Codec_encode<This, T>(a0: &T) -> Is<raftline::Result<Vec<u8>, String>>
-where
-    This: raftline::typed::Codec,
-    T: serde::Serialize,
-{
-    <This as raftline::typed::Codec>::encode::<T>(a0).exactly()
-}
-
-fn Codec_decode<This, T>(a0: &[u8]) -> Is<raftline::Result<T, String>>
-where
-    This: raftline::typed::Codec,
-    T: serde::de::DeserializeOwned,
-{
-    <This as raftline::typed::Codec>::decode::<T>(a0).exactly()
-}
-
-#[derive(Debug)]
-struct Codec_required<This>(This);
-impl<This> raftline::typed::Codec for Codec_required<This>
-where
-    This: Send + Sync + 'static + Sized,
-{
-    fn encode<T>(_: &T) -> raftline::Result<Vec<u8>, String>
-    where
-        T: serde::Serialize,
-    {
-        any()
-    }
-    fn decode<T>(_: &[u8]) -> raftline::Result<T, String>
-    where
-        T: serde::de::DeserializeOwned,
-    {
-        any()
-    }
-}
-
-fn Codec_traits(it: raftline::typed::MessagePack) -> impl raftline::typed::Codec {
-    it
-}
-
 fn Database_defaults<T>(
     it: Is<raftline::typed::Database<raftline::redb::Redb<T>>>,
 ) -> Is<raftline::typed::Database<raftline::redb::Redb<T>, raftline::typed::MessagePack>>
@@ -199,12 +152,6 @@ fn Database_defaults_2<T>(
 where
     T: raftline::sqlite::StateMachine,
 {
-    it
-}
-
-fn Handle_defaults<M>(
-    it: Is<raftline::typed::Handle<M>>,
-) -> Is<raftline::typed::Handle<M, raftline::typed::MessagePack>> {
     it
 }
 
@@ -432,17 +379,6 @@ where
     <raftline::typed::Handle<M, C>>::mailbox(a0).exactly()
 }
 
-async fn Handle_read_3<M, C, R>(
-    a0: &raftline::typed::Handle<M, C>,
-    a1: impl FnOnce(&M) -> R,
-) -> Is<raftline::Result<R>>
-where
-    M: raftline::StateMachine,
-    C: raftline::typed::Codec,
-{
-    <raftline::typed::Handle<M, C>>::read::<R>(a0, a1).await.exactly()
-}
-
 fn Handle_read_is_send_3<M, C, R>(
     a0: &raftline::typed::Handle<M, C>,
     a1: impl FnOnce(&M) -> R + Send,
@@ -455,36 +391,100 @@ fn Handle_read_is_send_3<M, C, R>(
     send(<raftline::typed::Handle<M, C>>::read::<R>(a0, a1))
 }
 
-async fn Handle_read_indexed_3<M, C, R>(
+async fn Handle_query<M, C>(
     a0: &raftline::typed::Handle<M, C>,
-    a1: impl FnOnce(&M) -> R,
-) -> Is<raftline::Result<(R, raftline::Index)>>
+    a1: M::Query,
+) -> Is<raftline::Result<M::Answer>>
 where
-    M: raftline::StateMachine,
+    M: raftline::typed::Queryable,
     C: raftline::typed::Codec,
 {
-    <raftline::typed::Handle<M, C>>::read_indexed::<R>(a0, a1).await.exactly()
+    <raftline::typed::Handle<M, C>>::query(a0, a1).await.exactly()
 }
 
-fn Handle_read_indexed_is_send_3<M, C, R>(
-    a0: &raftline::typed::Handle<M, C>,
-    a1: impl FnOnce(&M) -> R + Send,
-) where
-    M: raftline::StateMachine + Send,
+fn Handle_query_is_send<M, C>(a0: &raftline::typed::Handle<M, C>, a1: M::Query)
+where
+    M: raftline::typed::Queryable + Send,
     C: raftline::typed::Codec + Send,
-    R: Send,
     M::Command: Send,
 {
-    send(<raftline::typed::Handle<M, C>>::read_indexed::<R>(a0, a1))
+    send(<raftline::typed::Handle<M, C>>::query(a0, a1))
 }
 
-fn Handle_peek_3<M, C, R>(
-    a0: &raftline::typed::Handle<M, C>,
-    a1: impl FnOnce(&M) -> R,
-) -> Is<raftline::Result<R>>
+fn Queryable_implies<This>(
+    it: This,
+) -> impl raftline::typed::Replicated + Sized + raftline::typed::Queryable
 where
-    M: raftline::StateMachine,
+    This: raftline::typed::Queryable,
+{
+    it
+}
+
+fn Queryable_Query<This>(
+    it: This::Query,
+) -> impl serde::Serialize + serde::de::DeserializeOwned + Send + 'static + Sized
+where
+    This: raftline::typed::Queryable,
+{
+    it
+}
+
+fn Queryable_Answer<This>(
+    it: This::Answer,
+) -> impl serde::Serialize + serde::de::DeserializeOwned + Send + 'static + Sized
+where
+    This: raftline::typed::Queryable,
+{
+    it
+}
+
+fn Queryable_traits<M>(
+    it: M,
+) -> impl raftline::typed::Queryable<
+    Query = <M as raftline::Queries>::Query,
+    Answer = <M as raftline::Queries>::Answer,
+>
+where
+    M: raftline::Queries,
+{
+    it
+}
+
+fn Reader_defaults<T>(
+    it: Is<raftline::typed::Reader<raftline::redb::Redb<T>>>,
+) -> Is<raftline::typed::Reader<raftline::redb::Redb<T>, raftline::typed::MessagePack>>
+where
+    T: raftline::redb::StateMachine,
+{
+    it
+}
+
+fn Reader_handle<T, C>(
+    a0: &raftline::typed::Reader<raftline::redb::Redb<T>, C>,
+    a1: raftline::Mailbox,
+) -> Is<raftline::typed::Handle<raftline::redb::Redb<T>, C>>
+where
+    T: raftline::redb::StateMachine,
     C: raftline::typed::Codec,
 {
-    <raftline::typed::Handle<M, C>>::peek::<R>(a0, a1).exactly()
+    <raftline::typed::Reader<raftline::redb::Redb<T>, C>>::handle(a0, a1).exactly()
+}
+
+fn Reader_handle_2<T, C>(
+    a0: &raftline::typed::Reader<raftline::sqlite::Sqlite<T>, C>,
+    a1: raftline::Mailbox,
+) -> Is<raftline::typed::Handle<raftline::sqlite::Sqlite<T>, C>>
+where
+    T: raftline::sqlite::StateMachine,
+    C: raftline::typed::Codec,
+{
+    <raftline::typed::Reader<raftline::sqlite::Sqlite<T>, C>>::handle(a0, a1).exactly()
+}
+
+fn Reader_traits<T, C>(it: raftline::typed::Reader<raftline::redb::Redb<T>, C>) -> impl Send
+where
+    C: Send,
+    T: raftline::redb::StateMachine,
+{
+    it
 }

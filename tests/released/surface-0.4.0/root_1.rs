@@ -85,29 +85,6 @@ fn AlarmKind_traits(
     it
 }
 
-fn Answer_traits(
-    it: raftline::Answer,
-) -> impl Clone
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Answer_fields(it: raftline::Answer) {
-    let _: Is<Vec<u8>> = it.data.exactly();
-    let _: Is<raftline::Index> = it.index.exactly();
-}
-
-fn Answer_literal() -> raftline::Answer {
-    raftline::Answer { data: any(), index: any() }
-}
-
 fn Archive_path(it: Is<raftline::archive::Archive>) -> Is<raftline::Archive> {
     it
 }
@@ -139,39 +116,6 @@ fn Archive_max_backlog(a0: raftline::Archive, a1: usize) -> Is<raftline::Archive
 }
 
 fn Archive_traits(it: raftline::Archive) -> impl Clone + Send + Sync + Unpin + std::fmt::Debug {
-    it
-}
-
-fn BoxError_alias(
-    it: Is<Box<raftline::BoxError>>,
-) -> Is<Box<Box<dyn std::error::Error + Send + Sync>>> {
-    it
-}
-
-fn Capture_new(
-    a0: impl FnOnce(&mut dyn std::io::Write) -> raftline::Result<(), raftline::BoxError>
-    + Send
-    + 'static,
-) -> Is<raftline::Capture> {
-    <raftline::Capture>::new(a0).exactly()
-}
-
-fn Capture_write_to(
-    a0: raftline::Capture,
-    a1: &mut dyn std::io::Write,
-) -> Is<raftline::Result<(), raftline::BoxError>> {
-    <raftline::Capture>::write_to(a0, a1).exactly()
-}
-
-fn Capture_traits(it: raftline::Capture) -> impl Send + Unpin + std::fmt::Debug {
-    it
-}
-
-fn Capture_traits_2(it: raftline::DigestView) -> impl From<raftline::Capture> {
-    it
-}
-
-fn Capture_traits_3(it: raftline::Capture) -> impl From<Vec<u8>> {
     it
 }
 
@@ -238,192 +182,12 @@ fn Cause_traits(
     it
 }
 
-fn Change_traits(
-    it: raftline::Change,
-) -> impl Clone
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Change_fields(it: raftline::Change) {
-    let _: Is<Vec<u8>> = it.command.exactly();
-    let _: Is<raftline::Result<Vec<u8>, String>> = it.answer.exactly();
-    let _: Is<raftline::Context> = it.context.exactly();
-    let _: Is<Option<Vec<u8>>> = it.key.exactly();
-}
-
-fn ChangesError_Missed(it: raftline::ChangesError) {
-    if let raftline::ChangesError::Missed { 0: a0, .. } = it {
-        let _: Is<raftline::Missed> = a0.exactly();
-    }
-}
-
-fn ChangesError_Failed(it: raftline::ChangesError) {
-    if let raftline::ChangesError::Failed { 0: a0, .. } = it {
-        let _: Is<raftline::Error> = a0.exactly();
-    }
-}
-
-fn ChangesError_match(it: raftline::ChangesError) {
-    match it {
-        raftline::ChangesError::Missed { .. } => {}
-        raftline::ChangesError::Failed { .. } => {}
-        _ => {}
-    }
-}
-
-fn ChangesError_variants() {
-    let _: raftline::ChangesError = raftline::ChangesError::Missed(any());
-    let _: raftline::ChangesError = raftline::ChangesError::Failed(any());
-}
-
-fn ChangesError_traits(
-    it: raftline::ChangesError,
-) -> impl Send + Sync + Unpin + std::error::Error + std::fmt::Debug + std::fmt::Display {
-    it
-}
-
-fn ChangesError_traits_2(it: raftline::ChangesError) -> impl From<raftline::Missed> {
-    it
-}
-
-fn ChangesError_traits_3(it: raftline::ChangesError) -> impl From<raftline::Error> {
-    it
-}
-
-fn Checks_compare_every(
-    a0: raftline::Checks,
-    a1: impl Into<Option<std::time::Duration>>,
-) -> Is<raftline::Checks> {
-    <raftline::Checks>::compare_every(a0, a1).exactly()
-}
-
-fn Checks_compare_rate(a0: raftline::Checks, a1: u64) -> Is<raftline::Checks> {
-    <raftline::Checks>::compare_rate(a0, a1).exactly()
-}
-
-fn Checks_isolate_minority(a0: raftline::Checks, a1: bool) -> Is<raftline::Checks> {
-    <raftline::Checks>::isolate_minority(a0, a1).exactly()
-}
-
-fn Checks_scrub_every(
-    a0: raftline::Checks,
-    a1: impl Into<Option<std::time::Duration>>,
-) -> Is<raftline::Checks> {
-    <raftline::Checks>::scrub_every(a0, a1).exactly()
-}
-
-fn Checks_scrub_rate(a0: raftline::Checks, a1: u64) -> Is<raftline::Checks> {
-    <raftline::Checks>::scrub_rate(a0, a1).exactly()
-}
-
-fn Checks_traits(
-    it: raftline::Checks,
-) -> impl Clone
-+ Copy
-+ Default
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Checks_traits_2<'de>(it: raftline::Checks) -> impl serde::de::Deserialize<'de>
-where
-    raftline::Checks: Default,
-{
-    it
-}
-
-fn Client_defaults<M>(
-    it: Is<raftline::Client<M>>,
-) -> Is<raftline::Client<M, raftline::typed::MessagePack>> {
-    it
-}
-
-fn Client_kind<T>(
-    a0: &raftline::Client<raftline::Groups>,
-    a1: &str,
-) -> Is<raftline::ClientKind<T>> {
-    <raftline::Client<raftline::Groups>>::kind::<T>(a0, a1).exactly()
-}
-
 fn Client_set_metadata<M, C>(
     a0: &raftline::Client<M, C>,
     a1: &str,
     a2: &str,
 ) -> Is<raftline::Result<()>> {
     <raftline::Client<M, C>>::set_metadata(a0, a1, a2).exactly()
-}
-
-fn Client_new<M, C, A>(
-    a0: impl IntoIterator<Item = A>,
-    a1: Option<raftline::Tls>,
-) -> Is<raftline::Result<raftline::Client<M, C>>>
-where
-    A: Into<String>,
-{
-    <raftline::Client<M, C>>::new::<A>(a0, a1).exactly()
-}
-
-fn Client_with_timeout<M, C>(
-    a0: &raftline::Client<M, C>,
-    a1: std::time::Duration,
-) -> Is<raftline::Client<M, C>> {
-    <raftline::Client<M, C>>::with_timeout(a0, a1).exactly()
-}
-
-fn Client_for_cluster<M, C>(
-    a0: &raftline::Client<M, C>,
-    a1: impl Into<String>,
-) -> Is<raftline::Client<M, C>> {
-    <raftline::Client<M, C>>::for_cluster(a0, a1).exactly()
-}
-
-async fn Client_members<M, C>(
-    a0: &raftline::Client<M, C>,
-) -> Is<raftline::Result<Vec<(raftline::NodeId, String)>>> {
-    <raftline::Client<M, C>>::members(a0).await.exactly()
-}
-
-fn Client_members_is_send<M, C>(a0: &raftline::Client<M, C>)
-where
-    M: Send,
-    C: Send,
-{
-    send(<raftline::Client<M, C>>::members(a0))
-}
-
-async fn Client_propose<M, C>(
-    a0: &raftline::Client<M, C>,
-    a1: M::Command,
-) -> Is<raftline::Result<M::Reply>>
-where
-    M: raftline::typed::Replicated,
-    C: raftline::typed::Codec,
-{
-    <raftline::Client<M, C>>::propose(a0, a1).await.exactly()
-}
-
-fn Client_propose_is_send<M, C>(a0: &raftline::Client<M, C>, a1: M::Command)
-where
-    M: raftline::typed::Replicated + Send,
-    C: raftline::typed::Codec + Send,
-    M::Command: Send,
-{
-    send(<raftline::Client<M, C>>::propose(a0, a1))
 }
 
 async fn Client_propose_indexed<M, C>(
@@ -468,26 +232,250 @@ fn Client_propose_many_is_send<M, C>(
     send(<raftline::Client<M, C>>::propose_many(a0, a1))
 }
 
-async fn Client_propose_once<M, C>(
-    a0: &raftline::Client<M, C>,
-    a1: impl AsRef<[u8]>,
-    a2: M::Command,
-) -> Is<raftline::Result<M::Reply>>
+fn Client_traits_2<M, C>(it: raftline::Client<M, C>) -> impl raftline::TypedHandle<State = M>
 where
-    M: raftline::typed::Replicated,
+    M: raftline::typed::Queryable<Command: Send, Reply: Send>,
     C: raftline::typed::Codec,
 {
-    <raftline::Client<M, C>>::propose_once(a0, a1, a2).await.exactly()
+    it
 }
 
-fn Client_propose_once_is_send<M, C>(
-    a0: &raftline::Client<M, C>,
-    a1: impl AsRef<[u8]> + Send,
-    a2: M::Command,
-) where
-    M: raftline::typed::Replicated + Send,
-    C: raftline::typed::Codec + Send,
+fn Client_traits_3<M, C>(
+    it: raftline::Client<M, C>,
+) -> impl raftline::Locator<Handle = raftline::Client<M, C>>
+where
+    M: raftline::typed::Queryable<Command: Send, Reply: Send>,
+    C: raftline::typed::Codec,
+{
+    it
+}
+
+fn ClientCall_traits(
+    it: raftline::ClientCall,
+) -> impl Clone
++ Send
++ Sync
++ Unpin
++ std::fmt::Debug
++ std::panic::RefUnwindSafe
++ std::panic::UnwindSafe {
+    it
+}
+
+fn ClientCall_fields(it: raftline::ClientCall) {
+    let _: Is<Option<std::sync::Arc<raftline::ClientIdentity>>> = it.identity.exactly();
+    let _: Is<tonic::metadata::MetadataMap> = it.metadata.exactly();
+    let _: Is<raftline::ClientOperation> = it.operation.exactly();
+    let _: Is<Option<String>> = it.kind.exactly();
+    let _: Is<Option<String>> = it.group.exactly();
+}
+
+fn ClientGroup_cursor<T>(
+    a0: &raftline::ClientGroup<T>,
+    a1: raftline::Index,
+) -> Is<raftline::Cursor> {
+    <raftline::ClientGroup<T>>::cursor(a0, a1).exactly()
+}
+
+async fn ClientGroup_propose_indexed<M>(
+    a0: &raftline::ClientGroup<M>,
+    a1: M::Command,
+) -> Is<raftline::Result<(M::Reply, raftline::Index)>>
+where
+    M: raftline::typed::Queryable,
+{
+    <raftline::ClientGroup<M>>::propose_indexed(a0, a1).await.exactly()
+}
+
+fn ClientGroup_propose_indexed_is_send<M>(a0: &raftline::ClientGroup<M>, a1: M::Command)
+where
+    M: raftline::typed::Queryable + Send,
     M::Command: Send,
 {
-    send(<raftline::Client<M, C>>::propose_once(a0, a1, a2))
+    send(<raftline::ClientGroup<M>>::propose_indexed(a0, a1))
+}
+
+async fn ClientGroup_propose_many<M>(
+    a0: &raftline::ClientGroup<M>,
+    a1: impl IntoIterator<Item = M::Command>,
+) -> Is<Vec<raftline::Result<M::Reply>>>
+where
+    M: raftline::typed::Queryable,
+{
+    <raftline::ClientGroup<M>>::propose_many(a0, a1).await.exactly()
+}
+
+fn ClientGroup_propose_many_is_send<M>(
+    a0: &raftline::ClientGroup<M>,
+    a1: impl IntoIterator<Item = M::Command> + Send,
+) where
+    M: raftline::typed::Queryable + Send,
+    M::Command: Send,
+{
+    send(<raftline::ClientGroup<M>>::propose_many(a0, a1))
+}
+
+async fn ClientGroup_query_with<M>(
+    a0: &raftline::ClientGroup<M>,
+    a1: M::Query,
+    a2: raftline::Consistency,
+) -> Is<raftline::Result<(M::Answer, raftline::Index)>>
+where
+    M: raftline::typed::Queryable,
+{
+    <raftline::ClientGroup<M>>::query_with(a0, a1, a2).await.exactly()
+}
+
+fn ClientGroup_query_with_is_send<M>(
+    a0: &raftline::ClientGroup<M>,
+    a1: M::Query,
+    a2: raftline::Consistency,
+) where
+    M: raftline::typed::Queryable + Send,
+    M::Command: Send,
+{
+    send(<raftline::ClientGroup<M>>::query_with(a0, a1, a2))
+}
+
+fn ClientGroup_changes<M, P>(
+    a0: &raftline::ClientGroup<M>,
+    a1: P,
+) -> Is<
+    impl futures::stream::Stream<
+        Item = raftline::Result<raftline::typed::Change<M>, raftline::ChangesError>,
+    > + Send
+    + Unpin
+    + use<M, P>,
+>
+where
+    M: raftline::typed::Queryable,
+    P: Into<raftline::Cursor>,
+{
+    <raftline::ClientGroup<M>>::changes::<P>(a0, a1).exactly()
+}
+
+async fn ClientGroup_propose_indexed_2(
+    a0: &raftline::ClientGroup<raftline::groups::Raw>,
+    a1: impl Into<Vec<u8>>,
+) -> Is<raftline::Result<raftline::Answer>> {
+    <raftline::ClientGroup<raftline::groups::Raw>>::propose_indexed(a0, a1).await.exactly()
+}
+
+fn ClientGroup_propose_indexed_is_send_2(
+    a0: &raftline::ClientGroup<raftline::groups::Raw>,
+    a1: impl Into<Vec<u8>> + Send,
+) {
+    send(<raftline::ClientGroup<raftline::groups::Raw>>::propose_indexed(a0, a1))
+}
+
+async fn ClientGroup_propose_many_2(
+    a0: &raftline::ClientGroup<raftline::groups::Raw>,
+    a1: impl IntoIterator<Item = impl Into<Vec<u8>>>,
+) -> Is<Vec<raftline::Result<Vec<u8>>>> {
+    <raftline::ClientGroup<raftline::groups::Raw>>::propose_many(a0, a1).await.exactly()
+}
+
+fn ClientGroup_propose_many_is_send_2(
+    a0: &raftline::ClientGroup<raftline::groups::Raw>,
+    a1: impl IntoIterator<Item = impl Into<Vec<u8>> + Send> + Send,
+) {
+    send(<raftline::ClientGroup<raftline::groups::Raw>>::propose_many(a0, a1))
+}
+
+async fn ClientGroup_query_with_2(
+    a0: &raftline::ClientGroup<raftline::groups::Raw>,
+    a1: impl Into<Vec<u8>>,
+    a2: raftline::Consistency,
+) -> Is<raftline::Result<raftline::Answer>> {
+    <raftline::ClientGroup<raftline::groups::Raw>>::query_with(a0, a1, a2).await.exactly()
+}
+
+fn ClientGroup_query_with_is_send_2(
+    a0: &raftline::ClientGroup<raftline::groups::Raw>,
+    a1: impl Into<Vec<u8>> + Send,
+    a2: raftline::Consistency,
+) {
+    send(<raftline::ClientGroup<raftline::groups::Raw>>::query_with(a0, a1, a2))
+}
+
+fn ClientGroup_changes_2<P>(
+    a0: &raftline::ClientGroup<raftline::groups::Raw>,
+    a1: P,
+) -> Is<
+    impl futures::stream::Stream<Item = raftline::Result<raftline::Change, raftline::ChangesError>>
+    + Send
+    + Unpin
+    + use<P>,
+>
+where
+    P: Into<raftline::Cursor>,
+{
+    <raftline::ClientGroup<raftline::groups::Raw>>::changes::<P>(a0, a1).exactly()
+}
+
+fn ClientGroup_traits_2<M>(it: raftline::ClientGroup<M>) -> impl raftline::TypedHandle<State = M>
+where
+    M: raftline::typed::Queryable<Command: Send, Reply: Send>,
+{
+    it
+}
+
+fn ClientIdentity_traits(
+    it: raftline::ClientIdentity,
+) -> impl Clone
++ Default
++ Eq
++ PartialEq
++ Send
++ Sync
++ Unpin
++ std::fmt::Debug
++ std::panic::RefUnwindSafe
++ std::panic::UnwindSafe {
+    it
+}
+
+fn ClientIdentity_fields(it: raftline::ClientIdentity) {
+    let _: Is<Vec<String>> = it.common_names.exactly();
+    let _: Is<Vec<String>> = it.dns_names.exactly();
+    let _: Is<Vec<String>> = it.ip_addresses.exactly();
+    let _: Is<Vec<String>> = it.uris.exactly();
+}
+
+fn ClientKind_traits_2<M>(
+    it: raftline::ClientKind<M>,
+) -> impl raftline::Locator<Handle = raftline::ClientGroup<M>>
+where
+    M: raftline::typed::Queryable<Command: Send, Reply: Send>,
+{
+    it
+}
+
+fn ClientOperation_match(it: raftline::ClientOperation) {
+    match it {
+        raftline::ClientOperation::Describe { .. } => {}
+        raftline::ClientOperation::Propose { .. } => {}
+        raftline::ClientOperation::Query { .. } => {}
+        raftline::ClientOperation::Watch { .. } => {}
+        raftline::ClientOperation::FindGroup { .. } => {}
+        raftline::ClientOperation::OpenGroup { .. } => {}
+        raftline::ClientOperation::ListGroups { .. } => {}
+        raftline::ClientOperation::DeleteGroup { .. } => {}
+        raftline::ClientOperation::Health { .. } => {}
+        raftline::ClientOperation::Reflect { .. } => {}
+        _ => {}
+    }
+}
+
+fn ClientOperation_variants() {
+    let _: raftline::ClientOperation = raftline::ClientOperation::Describe;
+    let _: raftline::ClientOperation = raftline::ClientOperation::Propose;
+    let _: raftline::ClientOperation = raftline::ClientOperation::Query;
+    let _: raftline::ClientOperation = raftline::ClientOperation::Watch;
+    let _: raftline::ClientOperation = raftline::ClientOperation::FindGroup;
+    let _: raftline::ClientOperation = raftline::ClientOperation::OpenGroup;
+    let _: raftline::ClientOperation = raftline::ClientOperation::ListGroups;
+    let _: raftline::ClientOperation = raftline::ClientOperation::DeleteGroup;
+    let _: raftline::ClientOperation = raftline::ClientOperation::Health;
+    let _: raftline::ClientOperation = raftline::ClientOperation::Reflect;
 }

@@ -2,262 +2,310 @@
 
 use crate::*;
 
-fn Client_last_index<M, C>(a0: &raftline::Client<M, C>) -> Is<raftline::Index>
-where
-    M: raftline::typed::Replicated,
-    C: raftline::typed::Codec,
-{
-    <raftline::Client<M, C>>::last_index(a0).exactly()
-}
-
-fn Client_changes<M, C, P>(
-    a0: &raftline::Client<M, C>,
-    a1: P,
-) -> Is<
-    impl futures::stream::Stream<
-        Item = raftline::Result<raftline::typed::Change<M>, raftline::ChangesError>,
-    > + Send
-    + Unpin
-    + use<M, C, P>,
->
-where
-    M: raftline::typed::Replicated,
-    C: raftline::typed::Codec,
-    P: Into<raftline::Cursor>,
-{
-    <raftline::Client<M, C>>::changes::<P>(a0, a1).exactly()
-}
-
-async fn Client_query<M, C>(
-    a0: &raftline::Client<M, C>,
-    a1: M::Query,
-) -> Is<raftline::Result<M::Answer>>
-where
-    M: raftline::typed::Queryable,
-    C: raftline::typed::Codec,
-{
-    <raftline::Client<M, C>>::query(a0, a1).await.exactly()
-}
-
-fn Client_query_is_send<M, C>(a0: &raftline::Client<M, C>, a1: M::Query)
-where
-    M: raftline::typed::Queryable + Send,
-    C: raftline::typed::Codec + Send,
-    M::Command: Send,
-{
-    send(<raftline::Client<M, C>>::query(a0, a1))
-}
-
-async fn Client_query_with<M, C>(
-    a0: &raftline::Client<M, C>,
-    a1: M::Query,
-    a2: raftline::Consistency,
-) -> Is<raftline::Result<(M::Answer, raftline::Index)>>
-where
-    M: raftline::typed::Queryable,
-    C: raftline::typed::Codec,
-{
-    <raftline::Client<M, C>>::query_with(a0, a1, a2).await.exactly()
-}
-
-fn Client_query_with_is_send<M, C>(
-    a0: &raftline::Client<M, C>,
-    a1: M::Query,
-    a2: raftline::Consistency,
-) where
-    M: raftline::typed::Queryable + Send,
-    C: raftline::typed::Codec + Send,
-    M::Command: Send,
-{
-    send(<raftline::Client<M, C>>::query_with(a0, a1, a2))
-}
-
-fn Client_traits<M, C>(
-    it: raftline::Client<M, C>,
-) -> impl Clone + Send + Sync + Unpin + std::fmt::Debug {
-    it
-}
-
-fn Client_traits_2<M, C>(it: raftline::Client<M, C>) -> impl raftline::TypedHandle<State = M>
-where
-    M: raftline::typed::Queryable<Command: Send, Reply: Send>,
-    C: raftline::typed::Codec,
-{
-    it
-}
-
-fn Client_traits_3<M, C>(
-    it: raftline::Client<M, C>,
-) -> impl raftline::Locator<Handle = raftline::Client<M, C>>
-where
-    M: raftline::typed::Queryable<Command: Send, Reply: Send>,
-    C: raftline::typed::Codec,
-{
-    it
-}
-
-fn ClientCall_traits(
-    it: raftline::ClientCall,
+fn ClientOperation_traits(
+    it: raftline::ClientOperation,
 ) -> impl Clone
++ Copy
++ Eq
++ PartialEq
 + Send
 + Sync
 + Unpin
++ std::fmt::Debug
++ std::hash::Hash
++ std::panic::RefUnwindSafe
++ std::panic::UnwindSafe {
+    it
+}
+
+fn ClientShards_traits_2<M>(
+    it: raftline::ClientShards<M>,
+) -> impl raftline::Locator<Handle = raftline::ClientGroup<M>>
+where
+    M: raftline::typed::Queryable<Command: Send, Reply: Send>,
+{
+    it
+}
+
+fn Comparison_fields(it: raftline::Comparison) {
+    let _: Is<raftline::Index> = it.index.exactly();
+    let _: Is<Vec<Vec<raftline::NodeId>>> = it.groups.exactly();
+    let _: Is<Vec<(raftline::NodeId, raftline::LeftOut)>> = it.left_out.exactly();
+    let _: Is<bool> = it.is_partial.exactly();
+}
+
+fn Context_with_group(a0: raftline::Context, a1: u64) -> Is<raftline::Context> {
+    <raftline::Context>::with_group(a0, a1).exactly()
+}
+
+fn Context_group(a0: &raftline::Context) -> Is<u64> {
+    <raftline::Context>::group(a0).exactly()
+}
+
+fn Context_next_probe(
+    a0: &raftline::Context,
+    a1: std::time::SystemTime,
+) -> Is<Option<std::time::SystemTime>> {
+    <raftline::Context>::next_probe(a0, a1).exactly()
+}
+
+fn Context_outage_since(
+    a0: &raftline::Context,
+    a1: std::time::SystemTime,
+) -> Is<std::time::Duration> {
+    <raftline::Context>::outage_since(a0, a1).exactly()
+}
+
+fn Difference_traits_2<'de>(it: raftline::Difference) -> impl serde::de::Deserialize<'de>
+where
+    raftline::Difference: Default,
+{
+    it
+}
+
+fn Difference_fields(it: raftline::Difference) {
+    let _: Is<raftline::Index> = it.since.exactly();
+    let _: Is<bool> = it.in_replies.exactly();
+    let _: Is<raftline::Index> = it.equal_at.exactly();
+    let _: Is<Vec<raftline::NodeId>> = it.majority.exactly();
+    let _: Is<Vec<Vec<raftline::NodeId>>> = it.others.exactly();
+    let _: Is<Vec<raftline::NodeId>> = it.copies.exactly();
+}
+
+fn Error_PermissionDenied(it: raftline::Error) {
+    if let raftline::Error::PermissionDenied { 0: a0, .. } = it {
+        let _: Is<String> = a0.exactly();
+    }
+}
+
+fn Error_match(it: raftline::Error) {
+    match it {
+        raftline::Error::Rejected { .. } => {}
+        raftline::Error::Invalid { .. } => {}
+        raftline::Error::Fatal { .. } => {}
+        raftline::Error::NotLeader { .. } => {}
+        raftline::Error::NoLeader { .. } => {}
+        raftline::Error::NotReady { .. } => {}
+        raftline::Error::Dropped { .. } => {}
+        raftline::Error::Overloaded { .. } => {}
+        raftline::Error::TooLarge { .. } => {}
+        raftline::Error::DiskFull { .. } => {}
+        raftline::Error::ShuttingDown { .. } => {}
+        raftline::Error::Timeout { .. } => {}
+        raftline::Error::Unknown { .. } => {}
+        raftline::Error::ReplyLost { .. } => {}
+        raftline::Error::Reentrant { .. } => {}
+        raftline::Error::Membership { .. } => {}
+        raftline::Error::NoSuchGroup { .. } => {}
+        raftline::Error::NotHere { .. } => {}
+        raftline::Error::Removed { .. } => {}
+        raftline::Error::WrongCluster { .. } => {}
+        raftline::Error::ClusterExists { .. } => {}
+        raftline::Error::Config { .. } => {}
+        raftline::Error::Listen { .. } => {}
+        raftline::Error::DataDir { .. } => {}
+        raftline::Error::Storage { .. } => {}
+        raftline::Error::Unreachable { .. } => {}
+        raftline::Error::StoreFailed { .. } => {}
+        raftline::Error::Internal { .. } => {}
+        raftline::Error::PermissionDenied { .. } => {}
+        _ => {}
+    }
+}
+
+fn Error_variants() {
+    let _: raftline::Error = raftline::Error::Rejected(any());
+    let _: raftline::Error = raftline::Error::Invalid(any());
+    let _: raftline::Error = raftline::Error::Fatal(any());
+    let _: raftline::Error = raftline::Error::NotLeader { leader: any() };
+    let _: raftline::Error = raftline::Error::NoLeader;
+    let _: raftline::Error = raftline::Error::NotReady { reason: any() };
+    let _: raftline::Error = raftline::Error::Dropped;
+    let _: raftline::Error = raftline::Error::Overloaded { what: any(), bound: any() };
+    let _: raftline::Error = raftline::Error::TooLarge { size: any(), limit: any() };
+    let _: raftline::Error = raftline::Error::DiskFull { node: any(), free: any(), reserve: any() };
+    let _: raftline::Error = raftline::Error::ShuttingDown;
+    let _: raftline::Error = raftline::Error::Timeout;
+    let _: raftline::Error = raftline::Error::Unknown { reason: any() };
+    let _: raftline::Error = raftline::Error::ReplyLost;
+    let _: raftline::Error = raftline::Error::Reentrant;
+    let _: raftline::Error = raftline::Error::Membership(any());
+    let _: raftline::Error = raftline::Error::NoSuchGroup { name: any() };
+    let _: raftline::Error = raftline::Error::NotHere { name: any() };
+    let _: raftline::Error = raftline::Error::Removed { node: any() };
+    let _: raftline::Error = raftline::Error::WrongCluster(any());
+    let _: raftline::Error = raftline::Error::ClusterExists { addr: any(), cluster: any() };
+    let _: raftline::Error = raftline::Error::Config { field: any(), reason: any() };
+    let _: raftline::Error = raftline::Error::Listen { addr: any(), hint: any(), source: any() };
+    let _: raftline::Error = raftline::Error::DataDir { dir: any(), reason: any() };
+    let _: raftline::Error = raftline::Error::Storage(any());
+    let _: raftline::Error = raftline::Error::Unreachable { addr: any(), reason: any() };
+    let _: raftline::Error =
+        raftline::Error::StoreFailed { index: any(), reason: any(), remedy: any() };
+    let _: raftline::Error = raftline::Error::Internal { part: any(), reason: any() };
+    let _: raftline::Error = raftline::Error::PermissionDenied(any());
+}
+
+fn Finding_traits(
+    it: raftline::Finding,
+) -> impl Clone
++ Eq
++ PartialEq
++ Send
++ Sync
++ Unpin
++ serde::Serialize
 + std::fmt::Debug
 + std::panic::RefUnwindSafe
 + std::panic::UnwindSafe {
     it
 }
 
-fn ClientCall_fields(it: raftline::ClientCall) {
-    let _: Is<Option<std::sync::Arc<raftline::ClientIdentity>>> = it.identity.exactly();
-    let _: Is<tonic::metadata::MetadataMap> = it.metadata.exactly();
-    let _: Is<raftline::ClientOperation> = it.operation.exactly();
-    let _: Is<Option<String>> = it.kind.exactly();
-    let _: Is<Option<String>> = it.group.exactly();
+fn Finding_fields(it: raftline::Finding) {
+    let _: Is<raftline::Cause> = it.cause.exactly();
+    let _: Is<raftline::NodeId> = it.node.exactly();
+    let _: Is<String> = it.what.exactly();
+    let _: Is<String> = it.remedy.exactly();
 }
 
-fn ClientGroup_name<'this, T>(a0: &'this raftline::ClientGroup<T>) -> Is<&'this str> {
-    <raftline::ClientGroup<T>>::name(a0).exactly()
+fn Group_path<T>(it: Is<raftline::groups::Group<T>>) -> Is<raftline::Group<T>> {
+    it
 }
 
-fn ClientGroup_id<T>(a0: &raftline::ClientGroup<T>) -> Is<u64> {
-    <raftline::ClientGroup<T>>::id(a0).exactly()
+fn Group_name<'this, T>(a0: &'this raftline::Group<T>) -> Is<&'this str> {
+    <raftline::Group<T>>::name(a0).exactly()
 }
 
-fn ClientGroup_cursor<T>(
-    a0: &raftline::ClientGroup<T>,
-    a1: raftline::Index,
-) -> Is<raftline::Cursor> {
-    <raftline::ClientGroup<T>>::cursor(a0, a1).exactly()
+fn Group_id<T>(a0: &raftline::Group<T>) -> Is<u64> {
+    <raftline::Group<T>>::id(a0).exactly()
 }
 
-fn ClientGroup_with_timeout<T>(
-    a0: &raftline::ClientGroup<T>,
+fn Group_cursor<T>(a0: &raftline::Group<T>, a1: raftline::Index) -> Is<raftline::Cursor> {
+    <raftline::Group<T>>::cursor(a0, a1).exactly()
+}
+
+fn Group_with_timeout<T>(
+    a0: &raftline::Group<T>,
     a1: std::time::Duration,
-) -> Is<raftline::ClientGroup<T>> {
-    <raftline::ClientGroup<T>>::with_timeout(a0, a1).exactly()
+) -> Is<raftline::Group<T>> {
+    <raftline::Group<T>>::with_timeout(a0, a1).exactly()
 }
 
-async fn ClientGroup_propose<M>(
-    a0: &raftline::ClientGroup<M>,
-    a1: M::Command,
-) -> Is<raftline::Result<M::Reply>>
+fn Group_mailbox<T>(a0: &raftline::Group<T>) -> Is<raftline::Result<raftline::Mailbox>> {
+    <raftline::Group<T>>::mailbox(a0).exactly()
+}
+
+async fn Group_propose<M>(a0: &raftline::Group<M>, a1: M::Command) -> Is<raftline::Result<M::Reply>>
 where
     M: raftline::typed::Queryable,
 {
-    <raftline::ClientGroup<M>>::propose(a0, a1).await.exactly()
+    <raftline::Group<M>>::propose(a0, a1).await.exactly()
 }
 
-fn ClientGroup_propose_is_send<M>(a0: &raftline::ClientGroup<M>, a1: M::Command)
+fn Group_propose_is_send<M>(a0: &raftline::Group<M>, a1: M::Command)
 where
     M: raftline::typed::Queryable + Send,
     M::Command: Send,
 {
-    send(<raftline::ClientGroup<M>>::propose(a0, a1))
+    send(<raftline::Group<M>>::propose(a0, a1))
 }
 
-async fn ClientGroup_propose_once<M>(
-    a0: &raftline::ClientGroup<M>,
+async fn Group_propose_indexed<M>(
+    a0: &raftline::Group<M>,
+    a1: M::Command,
+) -> Is<raftline::Result<(M::Reply, raftline::Index)>>
+where
+    M: raftline::typed::Queryable,
+{
+    <raftline::Group<M>>::propose_indexed(a0, a1).await.exactly()
+}
+
+fn Group_propose_indexed_is_send<M>(a0: &raftline::Group<M>, a1: M::Command)
+where
+    M: raftline::typed::Queryable + Send,
+    M::Command: Send,
+{
+    send(<raftline::Group<M>>::propose_indexed(a0, a1))
+}
+
+async fn Group_propose_many<M>(
+    a0: &raftline::Group<M>,
+    a1: impl IntoIterator<Item = M::Command>,
+) -> Is<Vec<raftline::Result<M::Reply>>>
+where
+    M: raftline::typed::Queryable,
+{
+    <raftline::Group<M>>::propose_many(a0, a1).await.exactly()
+}
+
+fn Group_propose_many_is_send<M>(
+    a0: &raftline::Group<M>,
+    a1: impl IntoIterator<Item = M::Command> + Send,
+) where
+    M: raftline::typed::Queryable + Send,
+    M::Command: Send,
+{
+    send(<raftline::Group<M>>::propose_many(a0, a1))
+}
+
+async fn Group_propose_once<M>(
+    a0: &raftline::Group<M>,
     a1: impl AsRef<[u8]>,
     a2: M::Command,
 ) -> Is<raftline::Result<M::Reply>>
 where
     M: raftline::typed::Queryable,
 {
-    <raftline::ClientGroup<M>>::propose_once(a0, a1, a2).await.exactly()
+    <raftline::Group<M>>::propose_once(a0, a1, a2).await.exactly()
 }
 
-fn ClientGroup_propose_once_is_send<M>(
-    a0: &raftline::ClientGroup<M>,
+fn Group_propose_once_is_send<M>(
+    a0: &raftline::Group<M>,
     a1: impl AsRef<[u8]> + Send,
     a2: M::Command,
 ) where
     M: raftline::typed::Queryable + Send,
     M::Command: Send,
 {
-    send(<raftline::ClientGroup<M>>::propose_once(a0, a1, a2))
+    send(<raftline::Group<M>>::propose_once(a0, a1, a2))
 }
 
-async fn ClientGroup_propose_indexed<M>(
-    a0: &raftline::ClientGroup<M>,
-    a1: M::Command,
-) -> Is<raftline::Result<(M::Reply, raftline::Index)>>
+async fn Group_query<M>(a0: &raftline::Group<M>, a1: M::Query) -> Is<raftline::Result<M::Answer>>
 where
     M: raftline::typed::Queryable,
 {
-    <raftline::ClientGroup<M>>::propose_indexed(a0, a1).await.exactly()
+    <raftline::Group<M>>::query(a0, a1).await.exactly()
 }
 
-fn ClientGroup_propose_indexed_is_send<M>(a0: &raftline::ClientGroup<M>, a1: M::Command)
+fn Group_query_is_send<M>(a0: &raftline::Group<M>, a1: M::Query)
 where
     M: raftline::typed::Queryable + Send,
     M::Command: Send,
 {
-    send(<raftline::ClientGroup<M>>::propose_indexed(a0, a1))
+    send(<raftline::Group<M>>::query(a0, a1))
 }
 
-async fn ClientGroup_propose_many<M>(
-    a0: &raftline::ClientGroup<M>,
-    a1: impl IntoIterator<Item = M::Command>,
-) -> Is<Vec<raftline::Result<M::Reply>>>
-where
-    M: raftline::typed::Queryable,
-{
-    <raftline::ClientGroup<M>>::propose_many(a0, a1).await.exactly()
-}
-
-fn ClientGroup_propose_many_is_send<M>(
-    a0: &raftline::ClientGroup<M>,
-    a1: impl IntoIterator<Item = M::Command> + Send,
-) where
-    M: raftline::typed::Queryable + Send,
-    M::Command: Send,
-{
-    send(<raftline::ClientGroup<M>>::propose_many(a0, a1))
-}
-
-async fn ClientGroup_query<M>(
-    a0: &raftline::ClientGroup<M>,
-    a1: M::Query,
-) -> Is<raftline::Result<M::Answer>>
-where
-    M: raftline::typed::Queryable,
-{
-    <raftline::ClientGroup<M>>::query(a0, a1).await.exactly()
-}
-
-fn ClientGroup_query_is_send<M>(a0: &raftline::ClientGroup<M>, a1: M::Query)
-where
-    M: raftline::typed::Queryable + Send,
-    M::Command: Send,
-{
-    send(<raftline::ClientGroup<M>>::query(a0, a1))
-}
-
-async fn ClientGroup_query_with<M>(
-    a0: &raftline::ClientGroup<M>,
+async fn Group_query_with<M>(
+    a0: &raftline::Group<M>,
     a1: M::Query,
     a2: raftline::Consistency,
 ) -> Is<raftline::Result<(M::Answer, raftline::Index)>>
 where
     M: raftline::typed::Queryable,
 {
-    <raftline::ClientGroup<M>>::query_with(a0, a1, a2).await.exactly()
+    <raftline::Group<M>>::query_with(a0, a1, a2).await.exactly()
 }
 
-fn ClientGroup_query_with_is_send<M>(
-    a0: &raftline::ClientGroup<M>,
-    a1: M::Query,
-    a2: raftline::Consistency,
-) where
+fn Group_query_with_is_send<M>(a0: &raftline::Group<M>, a1: M::Query, a2: raftline::Consistency)
+where
     M: raftline::typed::Queryable + Send,
     M::Command: Send,
 {
-    send(<raftline::ClientGroup<M>>::query_with(a0, a1, a2))
+    send(<raftline::Group<M>>::query_with(a0, a1, a2))
 }
 
-fn ClientGroup_changes<M, P>(
-    a0: &raftline::ClientGroup<M>,
+fn Group_changes<M, P>(
+    a0: &raftline::Group<M>,
     a1: P,
 ) -> Is<
     impl futures::stream::Stream<
@@ -270,99 +318,106 @@ where
     M: raftline::typed::Queryable,
     P: Into<raftline::Cursor>,
 {
-    <raftline::ClientGroup<M>>::changes::<P>(a0, a1).exactly()
+    <raftline::Group<M>>::changes::<P>(a0, a1).exactly()
 }
 
-async fn ClientGroup_propose_2(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
+fn Group_local<M>(a0: &raftline::Group<M>) -> Is<raftline::Result<raftline::Handle<M>>>
+where
+    M: raftline::typed::Queryable,
+{
+    <raftline::Group<M>>::local(a0).exactly()
+}
+
+async fn Group_propose_2(
+    a0: &raftline::Group<raftline::groups::Raw>,
     a1: impl Into<Vec<u8>>,
 ) -> Is<raftline::Result<Vec<u8>>> {
-    <raftline::ClientGroup<raftline::groups::Raw>>::propose(a0, a1).await.exactly()
+    <raftline::Group<raftline::groups::Raw>>::propose(a0, a1).await.exactly()
 }
 
-fn ClientGroup_propose_is_send_2(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
+fn Group_propose_is_send_2(
+    a0: &raftline::Group<raftline::groups::Raw>,
     a1: impl Into<Vec<u8>> + Send,
 ) {
-    send(<raftline::ClientGroup<raftline::groups::Raw>>::propose(a0, a1))
+    send(<raftline::Group<raftline::groups::Raw>>::propose(a0, a1))
 }
 
-async fn ClientGroup_propose_once_2(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
+async fn Group_propose_indexed_2(
+    a0: &raftline::Group<raftline::groups::Raw>,
+    a1: impl Into<Vec<u8>>,
+) -> Is<raftline::Result<raftline::Answer>> {
+    <raftline::Group<raftline::groups::Raw>>::propose_indexed(a0, a1).await.exactly()
+}
+
+fn Group_propose_indexed_is_send_2(
+    a0: &raftline::Group<raftline::groups::Raw>,
+    a1: impl Into<Vec<u8>> + Send,
+) {
+    send(<raftline::Group<raftline::groups::Raw>>::propose_indexed(a0, a1))
+}
+
+async fn Group_propose_many_2(
+    a0: &raftline::Group<raftline::groups::Raw>,
+    a1: impl IntoIterator<Item = impl Into<Vec<u8>>>,
+) -> Is<Vec<raftline::Result<Vec<u8>>>> {
+    <raftline::Group<raftline::groups::Raw>>::propose_many(a0, a1).await.exactly()
+}
+
+fn Group_propose_many_is_send_2(
+    a0: &raftline::Group<raftline::groups::Raw>,
+    a1: impl IntoIterator<Item = impl Into<Vec<u8>> + Send> + Send,
+) {
+    send(<raftline::Group<raftline::groups::Raw>>::propose_many(a0, a1))
+}
+
+async fn Group_propose_once_2(
+    a0: &raftline::Group<raftline::groups::Raw>,
     a1: impl AsRef<[u8]>,
     a2: impl Into<Vec<u8>>,
 ) -> Is<raftline::Result<Vec<u8>>> {
-    <raftline::ClientGroup<raftline::groups::Raw>>::propose_once(a0, a1, a2).await.exactly()
+    <raftline::Group<raftline::groups::Raw>>::propose_once(a0, a1, a2).await.exactly()
 }
 
-fn ClientGroup_propose_once_is_send_2(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
+fn Group_propose_once_is_send_2(
+    a0: &raftline::Group<raftline::groups::Raw>,
     a1: impl AsRef<[u8]> + Send,
     a2: impl Into<Vec<u8>> + Send,
 ) {
-    send(<raftline::ClientGroup<raftline::groups::Raw>>::propose_once(a0, a1, a2))
+    send(<raftline::Group<raftline::groups::Raw>>::propose_once(a0, a1, a2))
 }
 
-async fn ClientGroup_propose_indexed_2(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
-    a1: impl Into<Vec<u8>>,
-) -> Is<raftline::Result<raftline::Answer>> {
-    <raftline::ClientGroup<raftline::groups::Raw>>::propose_indexed(a0, a1).await.exactly()
-}
-
-fn ClientGroup_propose_indexed_is_send_2(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
-    a1: impl Into<Vec<u8>> + Send,
-) {
-    send(<raftline::ClientGroup<raftline::groups::Raw>>::propose_indexed(a0, a1))
-}
-
-async fn ClientGroup_propose_many_2(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
-    a1: impl IntoIterator<Item = impl Into<Vec<u8>>>,
-) -> Is<Vec<raftline::Result<Vec<u8>>>> {
-    <raftline::ClientGroup<raftline::groups::Raw>>::propose_many(a0, a1).await.exactly()
-}
-
-fn ClientGroup_propose_many_is_send_2(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
-    a1: impl IntoIterator<Item = impl Into<Vec<u8>> + Send> + Send,
-) {
-    send(<raftline::ClientGroup<raftline::groups::Raw>>::propose_many(a0, a1))
-}
-
-async fn ClientGroup_query_2(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
+async fn Group_query_2(
+    a0: &raftline::Group<raftline::groups::Raw>,
     a1: impl Into<Vec<u8>>,
 ) -> Is<raftline::Result<Vec<u8>>> {
-    <raftline::ClientGroup<raftline::groups::Raw>>::query(a0, a1).await.exactly()
+    <raftline::Group<raftline::groups::Raw>>::query(a0, a1).await.exactly()
 }
 
-fn ClientGroup_query_is_send_2(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
+fn Group_query_is_send_2(
+    a0: &raftline::Group<raftline::groups::Raw>,
     a1: impl Into<Vec<u8>> + Send,
 ) {
-    send(<raftline::ClientGroup<raftline::groups::Raw>>::query(a0, a1))
+    send(<raftline::Group<raftline::groups::Raw>>::query(a0, a1))
 }
 
-async fn ClientGroup_query_with_2(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
+async fn Group_query_with_2(
+    a0: &raftline::Group<raftline::groups::Raw>,
     a1: impl Into<Vec<u8>>,
     a2: raftline::Consistency,
 ) -> Is<raftline::Result<raftline::Answer>> {
-    <raftline::ClientGroup<raftline::groups::Raw>>::query_with(a0, a1, a2).await.exactly()
+    <raftline::Group<raftline::groups::Raw>>::query_with(a0, a1, a2).await.exactly()
 }
 
-fn ClientGroup_query_with_is_send_2(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
+fn Group_query_with_is_send_2(
+    a0: &raftline::Group<raftline::groups::Raw>,
     a1: impl Into<Vec<u8>> + Send,
     a2: raftline::Consistency,
 ) {
-    send(<raftline::ClientGroup<raftline::groups::Raw>>::query_with(a0, a1, a2))
+    send(<raftline::Group<raftline::groups::Raw>>::query_with(a0, a1, a2))
 }
 
-fn ClientGroup_changes_2<P>(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
+fn Group_changes_2<P>(
+    a0: &raftline::Group<raftline::groups::Raw>,
     a1: P,
 ) -> Is<
     impl futures::stream::Stream<Item = raftline::Result<raftline::Change, raftline::ChangesError>>
@@ -373,109 +428,61 @@ fn ClientGroup_changes_2<P>(
 where
     P: Into<raftline::Cursor>,
 {
-    <raftline::ClientGroup<raftline::groups::Raw>>::changes::<P>(a0, a1).exactly()
+    <raftline::Group<raftline::groups::Raw>>::changes::<P>(a0, a1).exactly()
 }
 
-fn ClientGroup_traits<T>(
-    it: raftline::ClientGroup<T>,
-) -> impl Clone + Send + Sync + Unpin + std::fmt::Debug {
+fn Group_traits<T>(it: raftline::Group<T>) -> impl Clone + Send + Sync + Unpin + std::fmt::Debug {
     it
 }
 
-fn ClientGroup_traits_2<M>(it: raftline::ClientGroup<M>) -> impl raftline::TypedHandle<State = M>
+fn Group_traits_2<M>(it: raftline::Group<M>) -> impl raftline::TypedHandle<State = M>
 where
     M: raftline::typed::Queryable<Command: Send, Reply: Send>,
 {
     it
 }
 
-fn ClientIdentity_traits(
-    it: raftline::ClientIdentity,
-) -> impl Clone
-+ Default
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
+fn Groups_with_archive(a0: raftline::Groups, a1: raftline::Archive) -> Is<raftline::Groups> {
+    <raftline::Groups>::with_archive(a0, a1).exactly()
 }
 
-fn ClientIdentity_fields(it: raftline::ClientIdentity) {
-    let _: Is<Vec<String>> = it.common_names.exactly();
-    let _: Is<Vec<String>> = it.dns_names.exactly();
-    let _: Is<Vec<String>> = it.ip_addresses.exactly();
-    let _: Is<Vec<String>> = it.uris.exactly();
+fn Groups_max_open_databases(a0: raftline::Groups, a1: usize) -> Is<raftline::Groups> {
+    <raftline::Groups>::max_open_databases(a0, a1).exactly()
 }
 
-async fn ClientKind_open<T>(
-    a0: &raftline::ClientKind<T>,
+fn Groups_sqlite<M>(
+    a0: &mut raftline::Groups,
     a1: &str,
-) -> Is<raftline::Result<raftline::ClientGroup<T>>> {
-    <raftline::ClientKind<T>>::open(a0, a1).await.exactly()
-}
-
-fn ClientKind_open_is_send<T>(a0: &raftline::ClientKind<T>, a1: &str)
+    a2: impl Fn(&str) -> M + Send + Sync + 'static,
+) -> Is<raftline::Kind<raftline::sqlite::Sqlite<M>>>
 where
-    T: Send,
+    M: raftline::sqlite::Queries,
 {
-    send(<raftline::ClientKind<T>>::open(a0, a1))
+    <raftline::Groups>::sqlite::<M>(a0, a1, a2).exactly()
 }
 
-async fn ClientKind_get<T>(
-    a0: &raftline::ClientKind<T>,
+fn Groups_redb<M>(
+    a0: &mut raftline::Groups,
     a1: &str,
-) -> Is<raftline::Result<Option<raftline::ClientGroup<T>>>> {
-    <raftline::ClientKind<T>>::get(a0, a1).await.exactly()
-}
-
-fn ClientKind_get_is_send<T>(a0: &raftline::ClientKind<T>, a1: &str)
+    a2: impl Fn(&str) -> M + Send + Sync + 'static,
+) -> Is<raftline::Kind<raftline::redb::Redb<M>>>
 where
-    T: Send,
+    M: raftline::redb::Queries,
 {
-    send(<raftline::ClientKind<T>>::get(a0, a1))
+    <raftline::Groups>::redb::<M>(a0, a1, a2).exactly()
 }
 
-async fn ClientKind_list<T>(a0: &raftline::ClientKind<T>) -> Is<raftline::Result<Vec<String>>> {
-    <raftline::ClientKind<T>>::list(a0).await.exactly()
-}
-
-fn ClientKind_list_is_send<T>(a0: &raftline::ClientKind<T>)
+fn Groups_database<D>(
+    a0: &mut raftline::Groups,
+    a1: &str,
+    a2: D,
+) -> Is<raftline::Kind<raftline::groups::Raw>>
 where
-    T: Send,
+    D: raftline::groups::SharedDatabase,
 {
-    send(<raftline::ClientKind<T>>::list(a0))
+    <raftline::Groups>::database::<D>(a0, a1, a2).exactly()
 }
 
-async fn ClientKind_delete<T>(a0: &raftline::ClientKind<T>, a1: &str) -> Is<raftline::Result<()>> {
-    <raftline::ClientKind<T>>::delete(a0, a1).await.exactly()
-}
-
-fn ClientKind_delete_is_send<T>(a0: &raftline::ClientKind<T>, a1: &str)
-where
-    T: Send,
-{
-    send(<raftline::ClientKind<T>>::delete(a0, a1))
-}
-
-fn ClientKind_shards<T>(a0: &raftline::ClientKind<T>, a1: u32) -> Is<raftline::ClientShards<T>> {
-    <raftline::ClientKind<T>>::shards(a0, a1).exactly()
-}
-
-fn ClientKind_traits<T>(
-    it: raftline::ClientKind<T>,
-) -> impl Clone + Send + Sync + Unpin + std::fmt::Debug {
-    it
-}
-
-fn ClientKind_traits_2<M>(
-    it: raftline::ClientKind<M>,
-) -> impl raftline::Locator<Handle = raftline::ClientGroup<M>>
-where
-    M: raftline::typed::Queryable<Command: Send, Reply: Send>,
-{
-    it
+fn Groups_erase_within(a0: raftline::Groups, a1: std::time::Duration) -> Is<raftline::Groups> {
+    <raftline::Groups>::erase_within(a0, a1).exactly()
 }

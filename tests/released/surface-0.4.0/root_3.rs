@@ -2,194 +2,477 @@
 
 use crate::*;
 
-fn ClientOperation_match(it: raftline::ClientOperation) {
-    match it {
-        raftline::ClientOperation::Describe { .. } => {}
-        raftline::ClientOperation::Propose { .. } => {}
-        raftline::ClientOperation::Query { .. } => {}
-        raftline::ClientOperation::Watch { .. } => {}
-        raftline::ClientOperation::FindGroup { .. } => {}
-        raftline::ClientOperation::OpenGroup { .. } => {}
-        raftline::ClientOperation::ListGroups { .. } => {}
-        raftline::ClientOperation::DeleteGroup { .. } => {}
-        raftline::ClientOperation::Health { .. } => {}
-        raftline::ClientOperation::Reflect { .. } => {}
-        _ => {}
-    }
+fn Groups_typed<M>(
+    a0: &mut raftline::Groups,
+    a1: &str,
+    a2: impl Fn(&str) -> M + Send + Sync + 'static,
+) -> Is<raftline::Kind<M>>
+where
+    M: raftline::Queries,
+{
+    <raftline::Groups>::typed::<M>(a0, a1, a2).exactly()
 }
 
-fn ClientOperation_variants() {
-    let _: raftline::ClientOperation = raftline::ClientOperation::Describe;
-    let _: raftline::ClientOperation = raftline::ClientOperation::Propose;
-    let _: raftline::ClientOperation = raftline::ClientOperation::Query;
-    let _: raftline::ClientOperation = raftline::ClientOperation::Watch;
-    let _: raftline::ClientOperation = raftline::ClientOperation::FindGroup;
-    let _: raftline::ClientOperation = raftline::ClientOperation::OpenGroup;
-    let _: raftline::ClientOperation = raftline::ClientOperation::ListGroups;
-    let _: raftline::ClientOperation = raftline::ClientOperation::DeleteGroup;
-    let _: raftline::ClientOperation = raftline::ClientOperation::Health;
-    let _: raftline::ClientOperation = raftline::ClientOperation::Reflect;
+fn Groups_stores(
+    a0: &mut raftline::Groups,
+    a1: &str,
+    a2: impl raftline::groups::StoreFactory,
+) -> Is<raftline::Kind<raftline::groups::Raw>> {
+    <raftline::Groups>::stores(a0, a1, a2).exactly()
 }
 
-fn ClientOperation_traits(
-    it: raftline::ClientOperation,
-) -> impl Clone
-+ Copy
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::hash::Hash
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
+fn Handle_path<M, C>(it: Is<raftline::typed::Handle<M, C>>) -> Is<raftline::Handle<M, C>> {
     it
 }
 
-async fn ClientShards_of<T>(
-    a0: &raftline::ClientShards<T>,
+fn Handle_defaults<M>(
+    it: Is<raftline::Handle<M>>,
+) -> Is<raftline::Handle<M, raftline::typed::MessagePack>> {
+    it
+}
+
+fn Handle_serve_clients<M, C>(
+    a0: &raftline::Handle<M, C>,
+    a1: impl std::string::ToString,
+    a2: raftline::ServeOptions,
+) -> Is<raftline::Result<std::net::SocketAddr>>
+where
+    M: raftline::typed::Queryable,
+    C: raftline::typed::Codec,
+{
+    <raftline::Handle<M, C>>::serve_clients(a0, a1, a2).exactly()
+}
+
+async fn Handle_read<M, C, R>(
+    a0: &raftline::Handle<raftline::redb::Redb<M>, C>,
+    a1: impl FnOnce(&raftline::redb::ReadTransaction) -> raftline::Result<R> + Send + 'static,
+) -> Is<raftline::Result<R>>
+where
+    M: raftline::redb::StateMachine,
+    C: raftline::typed::Codec,
+    R: Send + 'static,
+{
+    <raftline::Handle<raftline::redb::Redb<M>, C>>::read::<R>(a0, a1).await.exactly()
+}
+
+fn Handle_read_is_send<M, C, R>(
+    a0: &raftline::Handle<raftline::redb::Redb<M>, C>,
+    a1: impl FnOnce(&raftline::redb::ReadTransaction) -> raftline::Result<R> + Send + 'static,
+) where
+    M: raftline::redb::StateMachine + Send,
+    C: raftline::typed::Codec + Send,
+    R: Send + 'static,
+{
+    send(<raftline::Handle<raftline::redb::Redb<M>, C>>::read::<R>(a0, a1))
+}
+
+async fn Handle_read_indexed<M, C, R>(
+    a0: &raftline::Handle<raftline::redb::Redb<M>, C>,
+    a1: impl FnOnce(&raftline::redb::ReadTransaction) -> raftline::Result<R> + Send + 'static,
+) -> Is<raftline::Result<(R, raftline::Index)>>
+where
+    M: raftline::redb::StateMachine,
+    C: raftline::typed::Codec,
+    R: Send + 'static,
+{
+    <raftline::Handle<raftline::redb::Redb<M>, C>>::read_indexed::<R>(a0, a1).await.exactly()
+}
+
+fn Handle_read_indexed_is_send<M, C, R>(
+    a0: &raftline::Handle<raftline::redb::Redb<M>, C>,
+    a1: impl FnOnce(&raftline::redb::ReadTransaction) -> raftline::Result<R> + Send + 'static,
+) where
+    M: raftline::redb::StateMachine + Send,
+    C: raftline::typed::Codec + Send,
+    R: Send + 'static,
+{
+    send(<raftline::Handle<raftline::redb::Redb<M>, C>>::read_indexed::<R>(a0, a1))
+}
+
+async fn Handle_peek<M, C, R>(
+    a0: &raftline::Handle<raftline::redb::Redb<M>, C>,
+    a1: impl FnOnce(&raftline::redb::ReadTransaction) -> raftline::Result<R> + Send + 'static,
+) -> Is<raftline::Result<R>>
+where
+    M: raftline::redb::StateMachine,
+    C: raftline::typed::Codec,
+    R: Send + 'static,
+{
+    <raftline::Handle<raftline::redb::Redb<M>, C>>::peek::<R>(a0, a1).await.exactly()
+}
+
+fn Handle_peek_is_send<M, C, R>(
+    a0: &raftline::Handle<raftline::redb::Redb<M>, C>,
+    a1: impl FnOnce(&raftline::redb::ReadTransaction) -> raftline::Result<R> + Send + 'static,
+) where
+    M: raftline::redb::StateMachine + Send,
+    C: raftline::typed::Codec + Send,
+    R: Send + 'static,
+{
+    send(<raftline::Handle<raftline::redb::Redb<M>, C>>::peek::<R>(a0, a1))
+}
+
+async fn Handle_read_2<M, C, R>(
+    a0: &raftline::Handle<raftline::sqlite::Sqlite<M>, C>,
+    a1: impl FnOnce(&raftline::sqlite::Transaction<'_>) -> raftline::Result<R> + Send + 'static,
+) -> Is<raftline::Result<R>>
+where
+    M: raftline::sqlite::StateMachine,
+    C: raftline::typed::Codec,
+    R: Send + 'static,
+{
+    <raftline::Handle<raftline::sqlite::Sqlite<M>, C>>::read::<R>(a0, a1).await.exactly()
+}
+
+fn Handle_read_is_send_2<M, C, R>(
+    a0: &raftline::Handle<raftline::sqlite::Sqlite<M>, C>,
+    a1: impl FnOnce(&raftline::sqlite::Transaction<'_>) -> raftline::Result<R> + Send + 'static,
+) where
+    M: raftline::sqlite::StateMachine + Send,
+    C: raftline::typed::Codec + Send,
+    R: Send + 'static,
+{
+    send(<raftline::Handle<raftline::sqlite::Sqlite<M>, C>>::read::<R>(a0, a1))
+}
+
+async fn Handle_read_indexed_2<M, C, R>(
+    a0: &raftline::Handle<raftline::sqlite::Sqlite<M>, C>,
+    a1: impl FnOnce(&raftline::sqlite::Transaction<'_>) -> raftline::Result<R> + Send + 'static,
+) -> Is<raftline::Result<(R, raftline::Index)>>
+where
+    M: raftline::sqlite::StateMachine,
+    C: raftline::typed::Codec,
+    R: Send + 'static,
+{
+    <raftline::Handle<raftline::sqlite::Sqlite<M>, C>>::read_indexed::<R>(a0, a1).await.exactly()
+}
+
+fn Handle_read_indexed_is_send_2<M, C, R>(
+    a0: &raftline::Handle<raftline::sqlite::Sqlite<M>, C>,
+    a1: impl FnOnce(&raftline::sqlite::Transaction<'_>) -> raftline::Result<R> + Send + 'static,
+) where
+    M: raftline::sqlite::StateMachine + Send,
+    C: raftline::typed::Codec + Send,
+    R: Send + 'static,
+{
+    send(<raftline::Handle<raftline::sqlite::Sqlite<M>, C>>::read_indexed::<R>(a0, a1))
+}
+
+async fn Handle_peek_2<M, C, R>(
+    a0: &raftline::Handle<raftline::sqlite::Sqlite<M>, C>,
+    a1: impl FnOnce(&raftline::sqlite::Transaction<'_>) -> raftline::Result<R> + Send + 'static,
+) -> Is<raftline::Result<R>>
+where
+    M: raftline::sqlite::StateMachine,
+    C: raftline::typed::Codec,
+    R: Send + 'static,
+{
+    <raftline::Handle<raftline::sqlite::Sqlite<M>, C>>::peek::<R>(a0, a1).await.exactly()
+}
+
+fn Handle_peek_is_send_2<M, C, R>(
+    a0: &raftline::Handle<raftline::sqlite::Sqlite<M>, C>,
+    a1: impl FnOnce(&raftline::sqlite::Transaction<'_>) -> raftline::Result<R> + Send + 'static,
+) where
+    M: raftline::sqlite::StateMachine + Send,
+    C: raftline::typed::Codec + Send,
+    R: Send + 'static,
+{
+    send(<raftline::Handle<raftline::sqlite::Sqlite<M>, C>>::peek::<R>(a0, a1))
+}
+
+async fn Handle_retry_migration<M, C>(
+    a0: &raftline::Handle<raftline::sqlite::Sqlite<M>, C>,
+) -> Is<raftline::Result<()>>
+where
+    M: raftline::sqlite::StateMachine,
+    C: raftline::typed::Codec,
+{
+    <raftline::Handle<raftline::sqlite::Sqlite<M>, C>>::retry_migration(a0).await.exactly()
+}
+
+fn Handle_retry_migration_is_send<M, C>(a0: &raftline::Handle<raftline::sqlite::Sqlite<M>, C>)
+where
+    M: raftline::sqlite::StateMachine + Send,
+    C: raftline::typed::Codec + Send,
+{
+    send(<raftline::Handle<raftline::sqlite::Sqlite<M>, C>>::retry_migration(a0))
+}
+
+fn Handle_changes<M, C, P>(
+    a0: &raftline::Handle<M, C>,
+    a1: P,
+) -> Is<
+    impl futures::stream::Stream<
+        Item = std::result::Result<raftline::typed::Change<M>, raftline::Missed>,
+    > + Send
+    + Unpin
+    + use<M, C, P>,
+>
+where
+    M: raftline::typed::Replicated,
+    C: raftline::typed::Codec,
+    P: Into<raftline::Cursor>,
+{
+    <raftline::Handle<M, C>>::changes::<P>(a0, a1).exactly()
+}
+
+async fn Handle_propose<M, C>(
+    a0: &raftline::Handle<M, C>,
+    a1: M::Command,
+) -> Is<raftline::Result<M::Reply>>
+where
+    M: raftline::typed::Replicated,
+    C: raftline::typed::Codec,
+{
+    <raftline::Handle<M, C>>::propose(a0, a1).await.exactly()
+}
+
+fn Handle_propose_is_send<M, C>(a0: &raftline::Handle<M, C>, a1: M::Command)
+where
+    M: raftline::typed::Replicated + Send,
+    C: raftline::typed::Codec + Send,
+    M::Command: Send,
+{
+    send(<raftline::Handle<M, C>>::propose(a0, a1))
+}
+
+async fn Handle_propose_indexed<M, C>(
+    a0: &raftline::Handle<M, C>,
+    a1: M::Command,
+) -> Is<raftline::Result<(M::Reply, raftline::Index)>>
+where
+    M: raftline::typed::Replicated,
+    C: raftline::typed::Codec,
+{
+    <raftline::Handle<M, C>>::propose_indexed(a0, a1).await.exactly()
+}
+
+fn Handle_propose_indexed_is_send<M, C>(a0: &raftline::Handle<M, C>, a1: M::Command)
+where
+    M: raftline::typed::Replicated + Send,
+    C: raftline::typed::Codec + Send,
+    M::Command: Send,
+{
+    send(<raftline::Handle<M, C>>::propose_indexed(a0, a1))
+}
+
+async fn Handle_propose_many<M, C>(
+    a0: &raftline::Handle<M, C>,
+    a1: impl IntoIterator<Item = M::Command>,
+) -> Is<Vec<raftline::Result<M::Reply>>>
+where
+    M: raftline::typed::Replicated,
+    C: raftline::typed::Codec,
+{
+    <raftline::Handle<M, C>>::propose_many(a0, a1).await.exactly()
+}
+
+fn Handle_propose_many_is_send<M, C>(
+    a0: &raftline::Handle<M, C>,
+    a1: impl IntoIterator<Item = M::Command> + Send,
+) where
+    M: raftline::typed::Replicated + Send,
+    C: raftline::typed::Codec + Send,
+    M::Command: Send,
+{
+    send(<raftline::Handle<M, C>>::propose_many(a0, a1))
+}
+
+async fn Handle_propose_once<M, C>(
+    a0: &raftline::Handle<M, C>,
     a1: impl AsRef<[u8]>,
-) -> Is<raftline::Result<raftline::ClientGroup<T>>> {
-    <raftline::ClientShards<T>>::of(a0, a1).await.exactly()
-}
-
-fn ClientShards_of_is_send<T>(a0: &raftline::ClientShards<T>, a1: impl AsRef<[u8]> + Send)
+    a2: M::Command,
+) -> Is<raftline::Result<M::Reply>>
 where
-    T: Send,
+    M: raftline::typed::Replicated,
+    C: raftline::typed::Codec,
 {
-    send(<raftline::ClientShards<T>>::of(a0, a1))
+    <raftline::Handle<M, C>>::propose_once(a0, a1, a2).await.exactly()
 }
 
-async fn ClientShards_shard<T>(
-    a0: &raftline::ClientShards<T>,
-    a1: u32,
-) -> Is<raftline::Result<raftline::ClientGroup<T>>> {
-    <raftline::ClientShards<T>>::shard(a0, a1).await.exactly()
+fn Handle_propose_once_is_send<M, C>(
+    a0: &raftline::Handle<M, C>,
+    a1: impl AsRef<[u8]> + Send,
+    a2: M::Command,
+) where
+    M: raftline::typed::Replicated + Send,
+    C: raftline::typed::Codec + Send,
+    M::Command: Send,
+{
+    send(<raftline::Handle<M, C>>::propose_once(a0, a1, a2))
 }
 
-fn ClientShards_shard_is_send<T>(a0: &raftline::ClientShards<T>, a1: u32)
+fn Handle_mailbox<'this, M, C>(a0: &'this raftline::Handle<M, C>) -> Is<&'this raftline::Mailbox>
 where
-    T: Send,
+    M: raftline::typed::Replicated,
+    C: raftline::typed::Codec,
 {
-    send(<raftline::ClientShards<T>>::shard(a0, a1))
+    <raftline::Handle<M, C>>::mailbox(a0).exactly()
 }
 
-fn ClientShards_traits<T>(
-    it: raftline::ClientShards<T>,
-) -> impl Clone + Send + Sync + Unpin + std::fmt::Debug {
+fn Handle_with_timeout<M, C>(
+    a0: &raftline::Handle<M, C>,
+    a1: std::time::Duration,
+) -> Is<raftline::Handle<M, C>>
+where
+    M: raftline::typed::Replicated,
+    C: raftline::typed::Codec,
+{
+    <raftline::Handle<M, C>>::with_timeout(a0, a1).exactly()
+}
+
+async fn Handle_read_3<M, C, R>(
+    a0: &raftline::Handle<M, C>,
+    a1: impl FnOnce(&M) -> R,
+) -> Is<raftline::Result<R>>
+where
+    M: raftline::StateMachine,
+    C: raftline::typed::Codec,
+{
+    <raftline::Handle<M, C>>::read::<R>(a0, a1).await.exactly()
+}
+
+fn Handle_read_is_send_3<M, C, R>(a0: &raftline::Handle<M, C>, a1: impl FnOnce(&M) -> R + Send)
+where
+    M: raftline::StateMachine + Send,
+    C: raftline::typed::Codec + Send,
+    R: Send,
+    M::Command: Send,
+{
+    send(<raftline::Handle<M, C>>::read::<R>(a0, a1))
+}
+
+async fn Handle_read_indexed_3<M, C, R>(
+    a0: &raftline::Handle<M, C>,
+    a1: impl FnOnce(&M) -> R,
+) -> Is<raftline::Result<(R, raftline::Index)>>
+where
+    M: raftline::StateMachine,
+    C: raftline::typed::Codec,
+{
+    <raftline::Handle<M, C>>::read_indexed::<R>(a0, a1).await.exactly()
+}
+
+fn Handle_read_indexed_is_send_3<M, C, R>(
+    a0: &raftline::Handle<M, C>,
+    a1: impl FnOnce(&M) -> R + Send,
+) where
+    M: raftline::StateMachine + Send,
+    C: raftline::typed::Codec + Send,
+    R: Send,
+    M::Command: Send,
+{
+    send(<raftline::Handle<M, C>>::read_indexed::<R>(a0, a1))
+}
+
+fn Handle_peek_3<M, C, R>(
+    a0: &raftline::Handle<M, C>,
+    a1: impl FnOnce(&M) -> R,
+) -> Is<raftline::Result<R>>
+where
+    M: raftline::StateMachine,
+    C: raftline::typed::Codec,
+{
+    <raftline::Handle<M, C>>::peek::<R>(a0, a1).exactly()
+}
+
+async fn Handle_query<M, C>(
+    a0: &raftline::Handle<M, C>,
+    a1: M::Query,
+) -> Is<raftline::Result<M::Answer>>
+where
+    M: raftline::typed::Queryable,
+    C: raftline::typed::Codec,
+{
+    <raftline::Handle<M, C>>::query(a0, a1).await.exactly()
+}
+
+fn Handle_query_is_send<M, C>(a0: &raftline::Handle<M, C>, a1: M::Query)
+where
+    M: raftline::typed::Queryable + Send,
+    C: raftline::typed::Codec + Send,
+    M::Command: Send,
+{
+    send(<raftline::Handle<M, C>>::query(a0, a1))
+}
+
+async fn Handle_query_with<M, C>(
+    a0: &raftline::Handle<M, C>,
+    a1: M::Query,
+    a2: raftline::Consistency,
+) -> Is<raftline::Result<(M::Answer, raftline::Index)>>
+where
+    M: raftline::typed::Queryable,
+    C: raftline::typed::Codec,
+{
+    <raftline::Handle<M, C>>::query_with(a0, a1, a2).await.exactly()
+}
+
+fn Handle_query_with_is_send<M, C>(
+    a0: &raftline::Handle<M, C>,
+    a1: M::Query,
+    a2: raftline::Consistency,
+) where
+    M: raftline::typed::Queryable + Send,
+    C: raftline::typed::Codec + Send,
+    M::Command: Send,
+{
+    send(<raftline::Handle<M, C>>::query_with(a0, a1, a2))
+}
+
+fn Handle_traits<M, C>(it: raftline::Handle<M, C>) -> impl Send
+where
+    C: Send,
+    M: Sync + Send,
+{
     it
 }
 
-fn ClientShards_traits_2<M>(
-    it: raftline::ClientShards<M>,
-) -> impl raftline::Locator<Handle = raftline::ClientGroup<M>>
+fn Handle_traits_2<M, C>(it: raftline::Handle<M, C>) -> impl Sync
+where
+    C: Sync,
+    M: Sync + Send,
+{
+    it
+}
+
+fn Handle_traits_3<M, C>(it: raftline::Handle<M, C>) -> impl Unpin
+where
+    C: Unpin,
+{
+    it
+}
+
+fn Handle_traits_4<M, C>(it: raftline::Handle<M, C>) -> impl raftline::TypedHandle<State = M>
 where
     M: raftline::typed::Queryable<Command: Send, Reply: Send>,
+    C: raftline::typed::Codec,
 {
     it
 }
 
-fn ClusterId_random() -> Is<std::io::Result<raftline::ClusterId>> {
-    <raftline::ClusterId>::random().exactly()
-}
-
-fn ClusterId_from_u128(a0: u128) -> Is<raftline::ClusterId> {
-    <raftline::ClusterId>::from_u128(a0).exactly()
-}
-
-const fn ClusterId_from_u128_is_const(a0: u128) -> raftline::ClusterId {
-    <raftline::ClusterId>::from_u128(a0)
-}
-
-fn ClusterId_to_bytes(a0: raftline::ClusterId) -> Is<[u8; 16]> {
-    <raftline::ClusterId>::to_bytes(a0).exactly()
-}
-
-fn ClusterId_from_slice(a0: &[u8]) -> Is<Option<raftline::ClusterId>> {
-    <raftline::ClusterId>::from_slice(a0).exactly()
-}
-
-fn ClusterId_traits(
-    it: raftline::ClusterId,
-) -> impl Clone
-+ Copy
-+ Eq
-+ Ord
-+ PartialEq
-+ PartialOrd
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::fmt::Display
-+ std::hash::Hash
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
+fn Handle_traits_5<M, C>(
+    it: raftline::Handle<M, C>,
+) -> impl raftline::Locator<Handle = raftline::Handle<M, C>>
+where
+    M: raftline::typed::Queryable<Command: Send, Reply: Send>,
+    C: raftline::typed::Codec,
+{
     it
 }
 
-fn Command_new<'a>(a0: &'a [u8], a1: raftline::Context) -> Is<raftline::Command<'a>> {
-    <raftline::Command<'a>>::new(a0, a1).exactly()
-}
-
-fn Command_with_key<'a>(a0: raftline::Command<'a>, a1: &'a [u8]) -> Is<raftline::Command<'a>> {
-    <raftline::Command<'a>>::with_key(a0, a1).exactly()
-}
-
-fn Command_traits<'a>(
-    it: raftline::Command<'a>,
-) -> impl Clone
-+ Copy
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
+fn Handle_traits_6<M, C>(it: raftline::Handle<M, C>) -> impl Clone + std::fmt::Debug {
     it
 }
 
-fn Command_fields<'a>(it: raftline::Command<'a>) {
-    let _: Is<&'a [u8]> = it.data.exactly();
-    let _: Is<raftline::Context> = it.context.exactly();
-    let _: Is<Option<&'a [u8]>> = it.key.exactly();
-}
-
-fn Committed_traits<'a>(
-    it: raftline::Committed<'a>,
-) -> impl Clone
-+ Copy
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
+fn Health_traits_2(it: raftline::Health) -> impl From<raftline::HealthReport> {
     it
 }
 
-fn Committed_fields<'a>(it: raftline::Committed<'a>) {
-    let _: Is<raftline::Index> = it.index.exactly();
-    let _: Is<&'a [u8]> = it.data.exactly();
-}
-
-fn Committed_literal<'a>() -> raftline::Committed<'a> {
-    raftline::Committed { index: any(), data: any() }
-}
-
-fn Comparison_all_agree(a0: &raftline::Comparison) -> Is<bool> {
-    <raftline::Comparison>::all_agree(a0).exactly()
-}
-
-fn Comparison_traits(
-    it: raftline::Comparison,
+fn HealthReport_traits(
+    it: raftline::HealthReport,
 ) -> impl Clone
-+ Default
 + Eq
 + PartialEq
 + Send
@@ -197,297 +480,16 @@ fn Comparison_traits(
 + Unpin
 + serde::Serialize
 + std::fmt::Debug
++ std::fmt::Display
 + std::panic::RefUnwindSafe
 + std::panic::UnwindSafe {
     it
 }
 
-fn Comparison_fields(it: raftline::Comparison) {
-    let _: Is<raftline::Index> = it.index.exactly();
-    let _: Is<Vec<Vec<raftline::NodeId>>> = it.groups.exactly();
-    let _: Is<Vec<(raftline::NodeId, raftline::LeftOut)>> = it.left_out.exactly();
-    let _: Is<bool> = it.is_partial.exactly();
-}
-
-fn ConfState_contains(a0: &raftline::ConfState, a1: raftline::RaftId) -> Is<bool> {
-    <raftline::ConfState>::contains(a0, a1).exactly()
-}
-
-fn ConfState_traits(
-    it: raftline::ConfState,
-) -> impl Clone
-+ Default
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn ConfState_traits_2(
-    it: raftline::ConfState,
-) -> impl for<'any> From<&'any raft_rs::eraftpb::ConfState> {
-    it
-}
-
-fn ConfState_traits_3(
-    it: raft_rs::eraftpb::ConfState,
-) -> impl for<'any> From<&'any raftline::ConfState> {
-    it
-}
-
-fn ConfState_fields(it: raftline::ConfState) {
-    let _: Is<Vec<raftline::RaftId>> = it.voters.exactly();
-    let _: Is<Vec<raftline::RaftId>> = it.learners.exactly();
-    let _: Is<Vec<raftline::RaftId>> = it.voters_outgoing.exactly();
-    let _: Is<Vec<raftline::RaftId>> = it.learners_next.exactly();
-    let _: Is<bool> = it.auto_leave.exactly();
-}
-
-fn ConfState_literal() -> raftline::ConfState {
-    raftline::ConfState {
-        voters: any(),
-        learners: any(),
-        voters_outgoing: any(),
-        learners_next: any(),
-        auto_leave: any(),
-    }
-}
-
-fn Config_validate(a0: &raftline::Config) -> Is<raftline::Result<()>> {
-    <raftline::Config>::validate(a0).exactly()
-}
-
-fn Config_message_size(a0: &raftline::Config) -> Is<u64> {
-    <raftline::Config>::message_size(a0).exactly()
-}
-
-fn Config_election_timeout(a0: &raftline::Config) -> Is<std::time::Duration> {
-    <raftline::Config>::election_timeout(a0).exactly()
-}
-
-fn Config_traits(
-    it: raftline::Config,
-) -> impl Clone
-+ Default
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Config_traits_2<'de>(it: raftline::Config) -> impl serde::de::Deserialize<'de>
-where
-    raftline::Config: Default,
-{
-    it
-}
-
-fn Config_traits_3(
-    it: raftline::transport::grpc::GrpcOptions,
-) -> impl for<'any> From<&'any raftline::Config> {
-    it
-}
-
-fn Config_fields(it: raftline::Config) {
-    let _: Is<Option<std::path::PathBuf>> = it.data_dir.exactly();
-    let _: Is<Option<String>> = it.advertise_addr.exactly();
-    let _: Is<Vec<String>> = it.peers.exactly();
-    let _: Is<Option<usize>> = it.bootstrap_expect.exactly();
-    let _: Is<usize> = it.min_members.exactly();
-    let _: Is<raftline::Durability> = it.durability.exactly();
-    let _: Is<bool> = it.own_thread.exactly();
-    let _: Is<std::time::Duration> = it.heartbeat.exactly();
-    let _: Is<usize> = it.election_tick.exactly();
-    let _: Is<usize> = it.heartbeat_tick.exactly();
-    let _: Is<u64> = it.max_size_per_msg.exactly();
-    let _: Is<usize> = it.max_inflight_msgs.exactly();
-    let _: Is<u64> = it.max_uncommitted_size.exactly();
-    let _: Is<u64> = it.max_pending_requests.exactly();
-    let _: Is<u64> = it.max_entry_size.exactly();
-    let _: Is<u64> = it.max_committed_size_per_ready.exactly();
-    let _: Is<u64> = it.max_apply_lag.exactly();
-    let _: Is<u64> = it.snapshot_entries.exactly();
-    let _: Is<u64> = it.snapshot_bytes.exactly();
-    let _: Is<u64> = it.snapshot_trailing_entries.exactly();
-    let _: Is<u64> = it.snapshot_trailing_bytes.exactly();
-    let _: Is<u64> = it.snapshot_rate.exactly();
-    let _: Is<u64> = it.capture_rate.exactly();
-    let _: Is<std::time::Duration> = it.request_timeout.exactly();
-    let _: Is<std::time::Duration> = it.slow_apply.exactly();
-    let _: Is<bool> = it.auto_promote.exactly();
-    let _: Is<Option<std::time::Duration>> = it.remove_dead_after.exactly();
-    let _: Is<bool> = it.rejoin.exactly();
-    let _: Is<bool> = it.admin_without_tls.exactly();
-    let _: Is<Option<raftline::Tls>> = it.tls.exactly();
-    let _: Is<bool> = it.reuseaddr.exactly();
-    let _: Is<bool> = it.reuseport.exactly();
-    let _: Is<u64> = it.grpc_message_size.exactly();
-    let _: Is<usize> = it.max_connections.exactly();
-    let _: Is<u64> = it.log_segment_size.exactly();
-    let _: Is<u64> = it.disk_reserve.exactly();
-    let _: Is<Vec<raftline::Index>> = it.skip_apply.exactly();
-    let _: Is<Option<u32>> = it.max_protocol.exactly();
-    let _: Is<u32> = it.program_version.exactly();
-    let _: Is<Option<u64>> = it.seed.exactly();
-}
-
-fn Config_literal() -> raftline::Config {
-    raftline::Config {
-        data_dir: any(),
-        advertise_addr: any(),
-        peers: any(),
-        bootstrap_expect: any(),
-        min_members: any(),
-        durability: any(),
-        own_thread: any(),
-        heartbeat: any(),
-        election_tick: any(),
-        heartbeat_tick: any(),
-        max_size_per_msg: any(),
-        max_inflight_msgs: any(),
-        max_uncommitted_size: any(),
-        max_pending_requests: any(),
-        max_entry_size: any(),
-        max_committed_size_per_ready: any(),
-        max_apply_lag: any(),
-        snapshot_entries: any(),
-        snapshot_bytes: any(),
-        snapshot_trailing_entries: any(),
-        snapshot_trailing_bytes: any(),
-        snapshot_rate: any(),
-        capture_rate: any(),
-        request_timeout: any(),
-        slow_apply: any(),
-        auto_promote: any(),
-        remove_dead_after: any(),
-        rejoin: any(),
-        admin_without_tls: any(),
-        tls: any(),
-        reuseaddr: any(),
-        reuseport: any(),
-        grpc_message_size: any(),
-        max_connections: any(),
-        log_segment_size: any(),
-        disk_reserve: any(),
-        skip_apply: any(),
-        max_protocol: any(),
-        program_version: any(),
-        seed: any(),
-    }
-}
-
-fn Consistency_AtLeast(it: raftline::Consistency) {
-    if let raftline::Consistency::AtLeast { 0: a0, .. } = it {
-        let _: Is<raftline::Index> = a0.exactly();
-    }
-}
-
-fn Consistency_match(it: raftline::Consistency) {
-    match it {
-        raftline::Consistency::Linearizable { .. } => {}
-        raftline::Consistency::AtLeast { .. } => {}
-        raftline::Consistency::Stale { .. } => {}
-    }
-}
-
-fn Consistency_variants() {
-    let _: raftline::Consistency = raftline::Consistency::Linearizable;
-    let _: raftline::Consistency = raftline::Consistency::AtLeast(any());
-    let _: raftline::Consistency = raftline::Consistency::Stale;
-}
-
-fn Consistency_traits(
-    it: raftline::Consistency,
-) -> impl Clone
-+ Copy
-+ Default
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Context_new(a0: raftline::Index, a1: std::time::SystemTime) -> Is<raftline::Context> {
-    <raftline::Context>::new(a0, a1).exactly()
-}
-
-fn Context_with_group(a0: raftline::Context, a1: u64) -> Is<raftline::Context> {
-    <raftline::Context>::with_group(a0, a1).exactly()
-}
-
-fn Context_group(a0: &raftline::Context) -> Is<u64> {
-    <raftline::Context>::group(a0).exactly()
-}
-
-fn Context_token(a0: &raftline::Context) -> Is<raftline::Token> {
-    <raftline::Context>::token(a0).exactly()
-}
-
-fn Context_seed(a0: &raftline::Context) -> Is<u64> {
-    <raftline::Context>::seed(a0).exactly()
-}
-
-fn Context_next_probe(
-    a0: &raftline::Context,
-    a1: std::time::SystemTime,
-) -> Is<Option<std::time::SystemTime>> {
-    <raftline::Context>::next_probe(a0, a1).exactly()
-}
-
-fn Context_outage_since(
-    a0: &raftline::Context,
-    a1: std::time::SystemTime,
-) -> Is<std::time::Duration> {
-    <raftline::Context>::outage_since(a0, a1).exactly()
-}
-
-fn Context_traits(
-    it: raftline::Context,
-) -> impl Clone
-+ Copy
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Context_fields(it: raftline::Context) {
-    let _: Is<raftline::Index> = it.index.exactly();
-    let _: Is<raftline::Term> = it.term.exactly();
-    let _: Is<std::time::SystemTime> = it.time.exactly();
-}
-
-fn Cursor_SIZE() -> Is<usize> {
-    const { <raftline::Cursor>::SIZE }.exactly()
-}
-
-fn Cursor_index(a0: raftline::Cursor) -> Is<raftline::Index> {
-    <raftline::Cursor>::index(a0).exactly()
-}
-
-fn Cursor_to_bytes(a0: raftline::Cursor) -> Is<[u8; 20]> {
-    <raftline::Cursor>::to_bytes(a0).exactly()
-}
-
-fn Cursor_from_bytes(a0: [u8; 20]) -> Is<raftline::Cursor> {
-    <raftline::Cursor>::from_bytes(a0).exactly()
+fn HealthReport_fields(it: raftline::HealthReport) {
+    let _: Is<raftline::Level> = it.level.exactly();
+    let _: Is<Option<usize>> = it.spare.exactly();
+    let _: Is<String> = it.summary.exactly();
+    let _: Is<Vec<raftline::Finding>> = it.problems.exactly();
+    let _: Is<Option<u64>> = it.restorable_until_ms.exactly();
 }

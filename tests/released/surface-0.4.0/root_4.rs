@@ -2,10 +2,201 @@
 
 use crate::*;
 
-fn Cursor_traits(
-    it: raftline::Cursor,
+fn Kind_path<T>(it: Is<raftline::groups::Kind<T>>) -> Is<raftline::Kind<T>> {
+    it
+}
+
+async fn Kind_create_from<T>(
+    a0: &raftline::Kind<T>,
+    a1: &str,
+    a2: impl AsRef<std::path::Path>,
+) -> Is<raftline::Result<raftline::Group<T>>> {
+    <raftline::Kind<T>>::create_from(a0, a1, a2).await.exactly()
+}
+
+fn Kind_create_from_is_send<T>(
+    a0: &raftline::Kind<T>,
+    a1: &str,
+    a2: impl AsRef<std::path::Path> + Send,
+) where
+    T: Send,
+{
+    send(<raftline::Kind<T>>::create_from(a0, a1, a2))
+}
+
+async fn Kind_create_with<M>(
+    a0: &raftline::Kind<M>,
+    a1: &str,
+    a2: M,
+    a3: &raftline::groups::Origin,
+) -> Is<raftline::Result<raftline::Group<M>>>
+where
+    M: raftline::StateMachine,
+{
+    <raftline::Kind<M>>::create_with(a0, a1, a2, a3).await.exactly()
+}
+
+fn Kind_create_with_is_send<M>(
+    a0: &raftline::Kind<M>,
+    a1: &str,
+    a2: M,
+    a3: &raftline::groups::Origin,
+) where
+    M: raftline::StateMachine + Send,
+    M::Command: Send,
+{
+    send(<raftline::Kind<M>>::create_with(a0, a1, a2, a3))
+}
+
+fn Kind_with_timeout<T>(a0: &raftline::Kind<T>, a1: std::time::Duration) -> Is<raftline::Kind<T>> {
+    <raftline::Kind<T>>::with_timeout(a0, a1).exactly()
+}
+
+async fn Kind_open<T>(
+    a0: &raftline::Kind<T>,
+    a1: &str,
+) -> Is<raftline::Result<raftline::Group<T>>> {
+    <raftline::Kind<T>>::open(a0, a1).await.exactly()
+}
+
+fn Kind_open_is_send<T>(a0: &raftline::Kind<T>, a1: &str)
+where
+    T: Send,
+{
+    send(<raftline::Kind<T>>::open(a0, a1))
+}
+
+async fn Kind_get<T>(
+    a0: &raftline::Kind<T>,
+    a1: &str,
+) -> Is<raftline::Result<Option<raftline::Group<T>>>> {
+    <raftline::Kind<T>>::get(a0, a1).await.exactly()
+}
+
+fn Kind_get_is_send<T>(a0: &raftline::Kind<T>, a1: &str)
+where
+    T: Send,
+{
+    send(<raftline::Kind<T>>::get(a0, a1))
+}
+
+async fn Kind_list<T>(a0: &raftline::Kind<T>) -> Is<raftline::Result<Vec<String>>> {
+    <raftline::Kind<T>>::list(a0).await.exactly()
+}
+
+fn Kind_list_is_send<T>(a0: &raftline::Kind<T>)
+where
+    T: Send,
+{
+    send(<raftline::Kind<T>>::list(a0))
+}
+
+async fn Kind_delete<T>(a0: &raftline::Kind<T>, a1: &str) -> Is<raftline::Result<()>> {
+    <raftline::Kind<T>>::delete(a0, a1).await.exactly()
+}
+
+fn Kind_delete_is_send<T>(a0: &raftline::Kind<T>, a1: &str)
+where
+    T: Send,
+{
+    send(<raftline::Kind<T>>::delete(a0, a1))
+}
+
+fn Kind_shards<T>(a0: &raftline::Kind<T>, a1: u32) -> Is<raftline::Shards<T>> {
+    <raftline::Kind<T>>::shards(a0, a1).exactly()
+}
+
+async fn Kind_while_leading<T, F>(
+    a0: &raftline::Kind<T>,
+    a1: impl Fn(raftline::groups::Leadership<T>) -> F,
+) -> Is<()>
+where
+    F: Future<Output = ()>,
+{
+    <raftline::Kind<T>>::while_leading::<F>(a0, a1).await.exactly()
+}
+
+fn Kind_while_leading_is_send<T, F>(
+    a0: &raftline::Kind<T>,
+    a1: impl Fn(raftline::groups::Leadership<T>) -> F + Send + Sync,
+) where
+    T: Send + Sync,
+    F: Future<Output = ()> + Send + Sync,
+{
+    send(<raftline::Kind<T>>::while_leading::<F>(a0, a1))
+}
+
+async fn Kind_restore<T>(
+    a0: &raftline::Kind<T>,
+    a1: &str,
+    a2: impl AsRef<std::path::Path>,
+) -> Is<raftline::Result<raftline::Group<T>>> {
+    <raftline::Kind<T>>::restore(a0, a1, a2).await.exactly()
+}
+
+fn Kind_restore_is_send<T>(a0: &raftline::Kind<T>, a1: &str, a2: impl AsRef<std::path::Path> + Send)
+where
+    T: Send,
+{
+    send(<raftline::Kind<T>>::restore(a0, a1, a2))
+}
+
+async fn Kind_restore_foreign<T>(
+    a0: &raftline::Kind<T>,
+    a1: &str,
+    a2: impl AsRef<std::path::Path>,
+) -> Is<raftline::Result<raftline::Group<T>>> {
+    <raftline::Kind<T>>::restore_foreign(a0, a1, a2).await.exactly()
+}
+
+fn Kind_restore_foreign_is_send<T>(
+    a0: &raftline::Kind<T>,
+    a1: &str,
+    a2: impl AsRef<std::path::Path> + Send,
+) where
+    T: Send,
+{
+    send(<raftline::Kind<T>>::restore_foreign(a0, a1, a2))
+}
+
+async fn Kind_restore_from<T>(
+    a0: &raftline::Kind<T>,
+    a1: &str,
+    a2: impl std::io::Read + Send + 'static,
+) -> Is<raftline::Result<raftline::Group<T>>> {
+    <raftline::Kind<T>>::restore_from(a0, a1, a2).await.exactly()
+}
+
+fn Kind_restore_from_is_send<T>(
+    a0: &raftline::Kind<T>,
+    a1: &str,
+    a2: impl std::io::Read + Send + 'static,
+) where
+    T: Send,
+{
+    send(<raftline::Kind<T>>::restore_from(a0, a1, a2))
+}
+
+fn Kind_traits<T>(it: raftline::Kind<T>) -> impl Clone + Send + Sync + Unpin + std::fmt::Debug {
+    it
+}
+
+fn Kind_traits_2<M>(it: raftline::Kind<M>) -> impl raftline::Locator<Handle = raftline::Group<M>>
+where
+    M: raftline::typed::Queryable<Command: Send, Reply: Send>,
+{
+    it
+}
+
+fn LeftOut_traits_2<'de>(it: raftline::LeftOut) -> impl serde::de::Deserialize<'de> {
+    it
+}
+
+fn Level_traits(
+    it: raftline::Level,
 ) -> impl Clone
 + Copy
++ Default
 + Eq
 + Ord
 + PartialEq
@@ -22,32 +213,185 @@ fn Cursor_traits(
     it
 }
 
-fn Cursor_traits_2<'de>(it: raftline::Cursor) -> impl serde::de::Deserialize<'de> {
+fn Level_traits_2<'de>(it: raftline::Level) -> impl serde::de::Deserialize<'de> {
     it
 }
 
-fn Cursor_traits_3(it: raftline::Cursor) -> impl From<u64> {
+fn Locator_implies<This>(
+    it: This,
+) -> impl Clone + Send + Sync + 'static + raftline::Locator + raftline::typed::Locator
+where
+    This: raftline::Locator,
+{
     it
 }
 
-fn Cursor_traits_4(it: raftline::Cursor) -> impl std::str::FromStr<Err = raftline::Error> {
+fn Locator_Handle<This>(it: This::Handle) -> impl raftline::TypedHandle + Sized
+where
+    This: raftline::Locator,
+{
     it
 }
 
-fn Cursor_traits_5(it: String) -> impl From<raftline::Cursor> {
+fn Locator_open<This>(
+    a0: &This,
+    a1: &str,
+) -> Is<impl Future<Output = raftline::Result<This::Handle>> + Send>
+where
+    This: raftline::Locator,
+{
+    <This as raftline::Locator>::open(a0, a1).exactly()
+}
+
+fn Locator_get<This>(
+    a0: &This,
+    a1: &str,
+) -> Is<impl Future<Output = raftline::Result<Option<This::Handle>>> + Send>
+where
+    This: raftline::Locator,
+{
+    <This as raftline::Locator>::get(a0, a1).exactly()
+}
+
+#[derive(Debug)]
+struct Locator_required<This, Handle>(This, fn() -> Handle);
+impl<This, Handle> raftline::Locator for Locator_required<This, Handle>
+where
+    This: Clone + Send + Sync + 'static + Sized,
+    Handle: raftline::TypedHandle + Sized,
+    Self: Clone + Send + Sync + 'static,
+{
+    type Handle = Handle;
+    fn open(self: &Self, _: &str) -> impl Future<Output = raftline::Result<Self::Handle>> + Send {
+        async { any() }
+    }
+}
+
+#[derive(Debug)]
+struct Locator_whole<This, Handle>(This, fn() -> Handle);
+impl<This, Handle> raftline::Locator for Locator_whole<This, Handle>
+where
+    This: Clone + Send + Sync + 'static + Sized,
+    Handle: raftline::TypedHandle + Sized,
+    Self: Clone + Send + Sync + 'static,
+{
+    type Handle = Handle;
+    fn open(self: &Self, _: &str) -> impl Future<Output = raftline::Result<Self::Handle>> + Send {
+        async { any() }
+    }
+    fn get(
+        self: &Self,
+        _: &str,
+    ) -> impl Future<Output = raftline::Result<Option<Self::Handle>>> + Send {
+        async { any() }
+    }
+}
+
+fn Locator_traits<M>(it: raftline::Shards<M>) -> impl raftline::Locator<Handle = raftline::Group<M>>
+where
+    M: raftline::typed::Queryable<Command: Send, Reply: Send>,
+{
     it
 }
 
-fn Cursor_traits_6(it: raftline::Cursor) -> impl TryFrom<String, Error = raftline::Error> {
+fn Mailbox_history(a0: &raftline::Mailbox) -> Is<raftline::archive::History> {
+    <raftline::Mailbox>::history(a0).exactly()
+}
+
+fn Mailbox_cursor(a0: &raftline::Mailbox, a1: raftline::Index) -> Is<raftline::Cursor> {
+    <raftline::Mailbox>::cursor(a0, a1).exactly()
+}
+
+fn Mailbox_while_leading_is_send<F>(
+    a0: &raftline::Mailbox,
+    a1: impl FnMut(raftline::Term) -> F + Send + Sync,
+) where
+    F: Future<Output = ()> + Send + Sync,
+{
+    send(<raftline::Mailbox>::while_leading::<F>(a0, a1))
+}
+
+fn Mailbox_health(a0: &raftline::Mailbox) -> Is<raftline::HealthReport> {
+    <raftline::Mailbox>::health(a0).exactly()
+}
+
+fn Mailbox_ready(a0: &raftline::Mailbox) -> Is<raftline::Result<()>> {
+    <raftline::Mailbox>::ready(a0).exactly()
+}
+
+fn MemberStatus_traits_2<'de>(it: raftline::MemberStatus) -> impl serde::de::Deserialize<'de>
+where
+    raftline::MemberStatus: Default,
+{
     it
 }
 
-fn Difference_is_in_minority(a0: &raftline::Difference, a1: raftline::NodeId) -> Is<bool> {
-    <raftline::Difference>::is_in_minority(a0, a1).exactly()
+fn Raft_with_archive<S>(
+    a0: raftline::Raft<S>,
+    a1: raftline::Archive,
+    a2: impl Fn(&std::path::Path) -> raftline::Result<S> + Send + Sync + 'static,
+) -> Is<raftline::Raft<S>>
+where
+    S: raftline::Store,
+{
+    <raftline::Raft<S>>::with_archive(a0, a1, a2).exactly()
 }
 
-fn Difference_traits(
-    it: raftline::Difference,
+fn Raft_redb<M, A>(
+    a0: A,
+    a1: M,
+    a2: slog::Logger,
+    a3: raftline::Config,
+) -> Is<
+    raftline::Result<(
+        raftline::Raft<raftline::redb::Store<M>>,
+        raftline::Handle<raftline::redb::Redb<M>>,
+    )>,
+>
+where
+    M: raftline::redb::StateMachine,
+    A: std::net::ToSocketAddrs,
+{
+    <raftline::Raft<raftline::redb::Store<M>>>::redb::<A>(a0, a1, a2, a3).exactly()
+}
+
+fn Raft_sqlite<M, A>(
+    a0: A,
+    a1: M,
+    a2: slog::Logger,
+    a3: raftline::Config,
+) -> Is<
+    raftline::Result<(
+        raftline::Raft<raftline::sqlite::Store<M>>,
+        raftline::Handle<raftline::sqlite::Sqlite<M>>,
+    )>,
+>
+where
+    M: raftline::sqlite::StateMachine,
+    A: std::net::ToSocketAddrs,
+{
+    <raftline::Raft<raftline::sqlite::Store<M>>>::sqlite::<A>(a0, a1, a2, a3).exactly()
+}
+
+fn Raft_typed<M, A>(
+    a0: A,
+    a1: M,
+    a2: slog::Logger,
+    a3: raftline::Config,
+) -> Is<raftline::Result<(raftline::Raft<raftline::typed::Machine<M>>, raftline::Handle<M>)>>
+where
+    M: raftline::StateMachine,
+    A: std::net::ToSocketAddrs,
+{
+    <raftline::Raft<raftline::typed::Machine<M>>>::typed::<A>(a0, a1, a2, a3).exactly()
+}
+
+fn Replication_traits_2<'de>(it: raftline::Replication) -> impl serde::de::Deserialize<'de> {
+    it
+}
+
+fn Resynced_traits(
+    it: raftline::Resynced,
 ) -> impl Clone
 + Default
 + Eq
@@ -57,437 +401,91 @@ fn Difference_traits(
 + Unpin
 + serde::Serialize
 + std::fmt::Debug
-+ std::fmt::Display
 + std::panic::RefUnwindSafe
 + std::panic::UnwindSafe {
     it
 }
 
-fn Difference_traits_2<'de>(it: raftline::Difference) -> impl serde::de::Deserialize<'de>
+fn Resynced_traits_2<'de>(it: raftline::Resynced) -> impl serde::de::Deserialize<'de>
 where
-    raftline::Difference: Default,
+    raftline::Resynced: Default,
 {
     it
 }
 
-fn Difference_fields(it: raftline::Difference) {
-    let _: Is<raftline::Index> = it.since.exactly();
-    let _: Is<bool> = it.in_replies.exactly();
-    let _: Is<raftline::Index> = it.equal_at.exactly();
-    let _: Is<Vec<raftline::NodeId>> = it.majority.exactly();
-    let _: Is<Vec<Vec<raftline::NodeId>>> = it.others.exactly();
-    let _: Is<Vec<raftline::NodeId>> = it.copies.exactly();
-}
-
-fn DigestView_new(
-    a0: impl FnOnce(&mut raftline::StateHasher<'_>) -> raftline::Result<(), raftline::BoxError>
-    + Send
-    + 'static,
-) -> Is<raftline::DigestView> {
-    <raftline::DigestView>::new(a0).exactly()
-}
-
-fn DigestView_compute(a0: raftline::DigestView) -> Is<raftline::Result<u64, raftline::BoxError>> {
-    <raftline::DigestView>::compute(a0).exactly()
-}
-
-fn DigestView_traits(it: raftline::DigestView) -> impl Send + Unpin + std::fmt::Debug {
+fn Role_traits_2<'de>(it: raftline::Role) -> impl serde::de::Deserialize<'de> {
     it
 }
 
-fn Durability_match(it: raftline::Durability) {
-    match it {
-        raftline::Durability::Fsync { .. } => {}
-        raftline::Durability::Volatile { .. } => {}
-    }
+fn ServeOptions_authorize<F>(
+    a0: raftline::ServeOptions,
+    a1: impl Fn(raftline::ClientCall) -> F + Send + Sync + 'static,
+) -> Is<raftline::ServeOptions>
+where
+    F: Future<Output = raftline::Result<(), String>> + Send + 'static,
+{
+    <raftline::ServeOptions>::authorize::<F>(a0, a1).exactly()
 }
 
-fn Durability_variants() {
-    let _: raftline::Durability = raftline::Durability::Fsync;
-    let _: raftline::Durability = raftline::Durability::Volatile;
+fn ServeOptions_fields(it: raftline::ServeOptions) {
+    let _: Is<Option<String>> = it.advertise_addr.exactly();
+    let _: Is<usize> = it.max_connections.exactly();
+    let _: Is<usize> = it.max_calls.exactly();
+    let _: Is<usize> = it.max_paced_calls.exactly();
+    let _: Is<usize> = it.max_watchers.exactly();
+    let _: Is<usize> = it.max_message_size.exactly();
+    let _: Is<usize> = it.max_request_bytes.exactly();
+    let _: Is<usize> = it.max_response_bytes.exactly();
+    let _: Is<std::time::Duration> = it.handshake_timeout.exactly();
+    let _: Is<std::time::Duration> = it.idle_timeout.exactly();
 }
 
-fn Durability_traits(
-    it: raftline::Durability,
-) -> impl Clone
-+ Copy
-+ Default
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
+fn Shards_path<T>(it: Is<raftline::groups::Shards<T>>) -> Is<raftline::Shards<T>> {
     it
 }
 
-fn Durability_traits_2<'de>(it: raftline::Durability) -> impl serde::de::Deserialize<'de> {
+async fn Shards_of<T>(
+    a0: &raftline::Shards<T>,
+    a1: impl AsRef<[u8]>,
+) -> Is<raftline::Result<raftline::Group<T>>> {
+    <raftline::Shards<T>>::of(a0, a1).await.exactly()
+}
+
+fn Shards_of_is_send<T>(a0: &raftline::Shards<T>, a1: impl AsRef<[u8]> + Send)
+where
+    T: Send,
+{
+    send(<raftline::Shards<T>>::of(a0, a1))
+}
+
+fn Shards_name_of<T>(a0: &raftline::Shards<T>, a1: impl AsRef<[u8]>) -> Is<String> {
+    <raftline::Shards<T>>::name_of(a0, a1).exactly()
+}
+
+async fn Shards_shard<T>(
+    a0: &raftline::Shards<T>,
+    a1: u32,
+) -> Is<raftline::Result<raftline::Group<T>>> {
+    <raftline::Shards<T>>::shard(a0, a1).await.exactly()
+}
+
+fn Shards_shard_is_send<T>(a0: &raftline::Shards<T>, a1: u32)
+where
+    T: Send,
+{
+    send(<raftline::Shards<T>>::shard(a0, a1))
+}
+
+fn Shards_traits<T>(it: raftline::Shards<T>) -> impl Clone + Send + Sync + Unpin + std::fmt::Debug {
     it
 }
 
-fn Durable_reader<T, C>(
-    a0: &raftline::Durable<raftline::typed::Database<raftline::redb::Redb<T>, C>>,
-) -> Is<raftline::typed::Reader<raftline::redb::Redb<T>, C>>
-where
-    T: raftline::redb::StateMachine,
-    C: raftline::typed::Codec,
-{
-    <raftline::Durable<raftline::typed::Database<raftline::redb::Redb<T>, C>>>::reader(a0).exactly()
-}
-
-fn Durable_answering_queries<T, C>(
-    a0: raftline::Durable<raftline::typed::Database<raftline::redb::Redb<T>, C>>,
-) -> Is<raftline::Durable<raftline::typed::Database<raftline::redb::Redb<T>, C>>>
-where
-    T: raftline::redb::StateMachine,
-    C: raftline::typed::Codec,
-    T: raftline::redb::Queries,
-{
-    <raftline::Durable<raftline::typed::Database<raftline::redb::Redb<T>, C>>>::answering_queries(
-        a0,
-    )
-    .exactly()
-}
-
-fn Durable_reader_2<T, C>(
-    a0: &raftline::Durable<raftline::typed::Database<raftline::sqlite::Sqlite<T>, C>>,
-) -> Is<raftline::typed::Reader<raftline::sqlite::Sqlite<T>, C>>
-where
-    T: raftline::sqlite::StateMachine,
-    C: raftline::typed::Codec,
-{
-    <raftline::Durable<raftline::typed::Database<raftline::sqlite::Sqlite<T>, C>>>::reader(a0)
-        .exactly()
-}
-
-fn Durable_answering_queries_2<T, C>(
-    a0: raftline::Durable<raftline::typed::Database<raftline::sqlite::Sqlite<T>, C>>,
-) -> Is<raftline::Durable<raftline::typed::Database<raftline::sqlite::Sqlite<T>, C>>>
-where
-    T: raftline::sqlite::StateMachine,
-    C: raftline::typed::Codec,
-    T: raftline::sqlite::Queries,
-{
-    <raftline::Durable<raftline::typed::Database<raftline::sqlite::Sqlite<T>, C>>>::answering_queries(a0).exactly()
-}
-
-fn Durable_new<D>(a0: D) -> Is<raftline::Result<raftline::Durable<D>>>
-where
-    D: raftline::DurableStore,
-{
-    <raftline::Durable<D>>::new(a0).exactly()
-}
-
-fn Durable_traits<D>(it: raftline::Durable<D>) -> impl Send
-where
-    D: Send,
-{
-    it
-}
-
-fn Durable_traits_2<D>(it: raftline::Durable<D>) -> impl Sync
-where
-    D: Sync,
-{
-    it
-}
-
-fn Durable_traits_3<D>(it: raftline::Durable<D>) -> impl Unpin
-where
-    D: Unpin,
-{
-    it
-}
-
-fn Durable_traits_4<D>(it: raftline::Durable<D>) -> impl std::panic::UnwindSafe
-where
-    D: std::panic::UnwindSafe,
-{
-    it
-}
-
-fn Durable_traits_5<D>(it: raftline::Durable<D>) -> impl std::panic::RefUnwindSafe
-where
-    D: std::panic::RefUnwindSafe,
-{
-    it
-}
-
-fn Durable_traits_6<D>(it: raftline::Durable<D>) -> impl std::fmt::Debug
-where
-    D: std::fmt::Debug,
-{
-    it
-}
-
-fn Durable_traits_7<D>(it: raftline::Durable<D>) -> impl raftline::Store
-where
-    D: raftline::DurableStore,
-{
-    it
-}
-
-fn DurableStore_implies<This>(it: This) -> impl Send + Sync + 'static + raftline::DurableStore
-where
-    This: raftline::DurableStore,
-{
-    it
-}
-
-fn DurableStore_object<This>(it: &This) -> &dyn raftline::DurableStore
-where
-    This: raftline::DurableStore,
-{
-    it
-}
-
-fn DurableStore_mark<This>(
+fn StateMachine_feed_digest<This>(
     a0: &This,
-) -> Is<raftline::Result<Option<raftline::Mark>, raftline::BoxError>>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::mark(a0).exactly()
-}
-
-fn DurableStore_apply<This>(
-    a0: &mut This,
-    a1: &[raftline::Command<'_>],
-    a2: raftline::Mark,
-) -> Is<raftline::Result<Vec<raftline::Result<Vec<u8>, String>>, raftline::BoxError>>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::apply(a0, a1, a2).exactly()
-}
-
-fn DurableStore_query<This>(
-    a0: &This,
-    a1: &[u8],
-) -> Is<raftline::Result<Vec<u8>, raftline::BoxError>>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::query(a0, a1).exactly()
-}
-
-fn DurableStore_capture<This>(
-    a0: &This,
-) -> Is<raftline::Result<raftline::Capture, raftline::BoxError>>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::capture(a0).exactly()
-}
-
-fn DurableStore_restore<This>(
-    a0: &mut This,
-    a1: &mut raftline::Snapshot,
-    a2: raftline::Mark,
+    a1: &mut raftline::StateHasher<'_>,
 ) -> Is<raftline::Result<(), raftline::BoxError>>
 where
-    This: raftline::DurableStore,
+    This: raftline::StateMachine,
 {
-    <This as raftline::DurableStore>::restore(a0, a1, a2).exactly()
-}
-
-fn DurableStore_sync_through<This>(
-    a0: &mut This,
-    a1: raftline::Mark,
-) -> Is<raftline::Result<bool, raftline::BoxError>>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::sync_through(a0, a1).exactly()
-}
-
-fn DurableStore_remembers_answers<This>(a0: &This) -> Is<bool>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::remembers_answers(a0).exactly()
-}
-
-fn DurableStore_digest<This>(
-    a0: &This,
-) -> Is<raftline::Result<Option<raftline::DigestView>, raftline::BoxError>>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::digest(a0).exactly()
-}
-
-fn DurableStore_replies_are_comparable<This>(a0: &This) -> Is<bool>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::replies_are_comparable(a0).exactly()
-}
-
-fn DurableStore_allows_split_entries<This>(a0: &This) -> Is<bool>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::allows_split_entries(a0).exactly()
-}
-
-fn DurableStore_disk_path<This>(a0: &This) -> Is<Option<std::path::PathBuf>>
-where
-    This: raftline::DurableStore,
-{
-    <This as raftline::DurableStore>::disk_path(a0).exactly()
-}
-
-fn DurableStore_check<This>(a0: &[u8]) -> Is<raftline::Result<(), raftline::BoxError>>
-where
-    This: raftline::DurableStore,
-    This: Sized,
-{
-    <This as raftline::DurableStore>::check(a0).exactly()
-}
-
-fn DurableStore_check_snapshot<This>(
-    a0: &mut raftline::Snapshot,
-) -> Is<raftline::Result<(), raftline::BoxError>>
-where
-    This: raftline::DurableStore,
-    This: Sized,
-{
-    <This as raftline::DurableStore>::check_snapshot(a0).exactly()
-}
-
-#[derive(Debug)]
-struct DurableStore_required<This>(This);
-impl<This> raftline::DurableStore for DurableStore_required<This>
-where
-    This: Send + Sync + 'static + Sized,
-{
-    fn mark(self: &Self) -> raftline::Result<Option<raftline::Mark>, raftline::BoxError> {
-        any()
-    }
-    fn apply(
-        self: &mut Self,
-        _: &[raftline::Command<'_>],
-        _: raftline::Mark,
-    ) -> raftline::Result<Vec<raftline::Result<Vec<u8>, String>>, raftline::BoxError> {
-        any()
-    }
-    fn query(self: &Self, _: &[u8]) -> raftline::Result<Vec<u8>, raftline::BoxError> {
-        any()
-    }
-    fn capture(self: &Self) -> raftline::Result<raftline::Capture, raftline::BoxError> {
-        any()
-    }
-    fn restore(
-        self: &mut Self,
-        _: &mut raftline::Snapshot,
-        _: raftline::Mark,
-    ) -> raftline::Result<(), raftline::BoxError> {
-        any()
-    }
-}
-
-#[derive(Debug)]
-struct DurableStore_whole<This>(This);
-impl<This> raftline::DurableStore for DurableStore_whole<This>
-where
-    This: Send + Sync + 'static + Sized,
-{
-    fn mark(self: &Self) -> raftline::Result<Option<raftline::Mark>, raftline::BoxError> {
-        any()
-    }
-    fn apply(
-        self: &mut Self,
-        _: &[raftline::Command<'_>],
-        _: raftline::Mark,
-    ) -> raftline::Result<Vec<raftline::Result<Vec<u8>, String>>, raftline::BoxError> {
-        any()
-    }
-    fn query(self: &Self, _: &[u8]) -> raftline::Result<Vec<u8>, raftline::BoxError> {
-        any()
-    }
-    fn capture(self: &Self) -> raftline::Result<raftline::Capture, raftline::BoxError> {
-        any()
-    }
-    fn restore(
-        self: &mut Self,
-        _: &mut raftline::Snapshot,
-        _: raftline::Mark,
-    ) -> raftline::Result<(), raftline::BoxError> {
-        any()
-    }
-    fn sync_through(
-        self: &mut Self,
-        _: raftline::Mark,
-    ) -> raftline::Result<bool, raftline::BoxError> {
-        any()
-    }
-    fn remembers_answers(self: &Self) -> bool {
-        any()
-    }
-    fn digest(self: &Self) -> raftline::Result<Option<raftline::DigestView>, raftline::BoxError> {
-        any()
-    }
-    fn replies_are_comparable(self: &Self) -> bool {
-        any()
-    }
-    fn allows_split_entries(self: &Self) -> bool {
-        any()
-    }
-    fn disk_path(self: &Self) -> Option<std::path::PathBuf> {
-        any()
-    }
-    fn check(_: &[u8]) -> raftline::Result<(), raftline::BoxError>
-    where
-        Self: Sized,
-    {
-        any()
-    }
-    fn check_snapshot(_: &mut raftline::Snapshot) -> raftline::Result<(), raftline::BoxError>
-    where
-        Self: Sized,
-    {
-        any()
-    }
-}
-
-fn DurableStore_traits<T, C>(
-    it: raftline::typed::Database<raftline::redb::Redb<T>, C>,
-) -> impl raftline::DurableStore
-where
-    T: raftline::redb::StateMachine,
-    C: raftline::typed::Codec,
-{
-    it
-}
-
-fn DurableStore_traits_2<T, C>(
-    it: raftline::typed::Database<raftline::sqlite::Sqlite<T>, C>,
-) -> impl raftline::DurableStore
-where
-    T: raftline::sqlite::StateMachine,
-    C: raftline::typed::Codec,
-{
-    it
-}
-
-fn Entry_size(a0: &raftline::Entry) -> Is<usize> {
-    <raftline::Entry>::size(a0).exactly()
-}
-
-fn Entry_traits(
-    it: raftline::Entry,
-) -> impl Clone
-+ Default
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
+    <This as raftline::StateMachine>::feed_digest(a0, a1).exactly()
 }

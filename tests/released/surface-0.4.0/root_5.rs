@@ -2,489 +2,381 @@
 
 use crate::*;
 
-fn Entry_traits_2(it: raftline::Entry) -> impl for<'any> From<&'any raft_rs::eraftpb::Entry> {
-    it
-}
-
-fn Entry_traits_3(it: raft_rs::eraftpb::Entry) -> impl From<raftline::Entry> {
-    it
-}
-
-fn Entry_fields(it: raftline::Entry) {
-    let _: Is<raftline::Term> = it.term.exactly();
-    let _: Is<raftline::Index> = it.index.exactly();
-    let _: Is<raftline::EntryKind> = it.kind.exactly();
-    let _: Is<bytes::Bytes> = it.data.exactly();
-    let _: Is<bytes::Bytes> = it.context.exactly();
-}
-
-fn Entry_literal() -> raftline::Entry {
-    raftline::Entry { term: any(), index: any(), kind: any(), data: any(), context: any() }
-}
-
-fn EntryKind_match(it: raftline::EntryKind) {
-    match it {
-        raftline::EntryKind::Normal { .. } => {}
-        raftline::EntryKind::ConfChange { .. } => {}
-        raftline::EntryKind::ConfChangeV2 { .. } => {}
-    }
-}
-
-fn EntryKind_variants() {
-    let _: raftline::EntryKind = raftline::EntryKind::Normal;
-    let _: raftline::EntryKind = raftline::EntryKind::ConfChange;
-    let _: raftline::EntryKind = raftline::EntryKind::ConfChangeV2;
-}
-
-fn EntryKind_traits(
-    it: raftline::EntryKind,
-) -> impl Clone
-+ Copy
-+ Default
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::hash::Hash
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Error_Rejected(it: raftline::Error) {
-    if let raftline::Error::Rejected { 0: a0, .. } = it {
-        let _: Is<String> = a0.exactly();
-    }
-}
-
-fn Error_Invalid(it: raftline::Error) {
-    if let raftline::Error::Invalid { 0: a0, .. } = it {
-        let _: Is<String> = a0.exactly();
-    }
-}
-
-fn Error_Fatal(it: raftline::Error) {
-    if let raftline::Error::Fatal { 0: a0, .. } = it {
-        let _: Is<Box<dyn std::error::Error + Send + Sync>> = a0.exactly();
-    }
-}
-
-fn Error_NotLeader(it: raftline::Error) {
-    if let raftline::Error::NotLeader { leader: a0, .. } = it {
-        let _: Is<Option<raftline::Leader>> = a0.exactly();
-    }
-}
-
-fn Error_NotReady(it: raftline::Error) {
-    if let raftline::Error::NotReady { reason: a0, .. } = it {
-        let _: Is<String> = a0.exactly();
-    }
-}
-
-fn Error_Overloaded(it: raftline::Error) {
-    if let raftline::Error::Overloaded { what: a0, bound: a1, .. } = it {
-        let _: Is<&'static str> = a0.exactly();
-        let _: Is<u64> = a1.exactly();
-    }
-}
-
-fn Error_TooLarge(it: raftline::Error) {
-    if let raftline::Error::TooLarge { size: a0, limit: a1, .. } = it {
-        let _: Is<u64> = a0.exactly();
-        let _: Is<u64> = a1.exactly();
-    }
-}
-
-fn Error_DiskFull(it: raftline::Error) {
-    if let raftline::Error::DiskFull { node: a0, free: a1, reserve: a2, .. } = it {
-        let _: Is<raftline::NodeId> = a0.exactly();
-        let _: Is<u64> = a1.exactly();
-        let _: Is<u64> = a2.exactly();
-    }
-}
-
-fn Error_Unknown(it: raftline::Error) {
-    if let raftline::Error::Unknown { reason: a0, .. } = it {
-        let _: Is<String> = a0.exactly();
-    }
-}
-
-fn Error_Membership(it: raftline::Error) {
-    if let raftline::Error::Membership { 0: a0, .. } = it {
-        let _: Is<String> = a0.exactly();
-    }
-}
-
-fn Error_NoSuchGroup(it: raftline::Error) {
-    if let raftline::Error::NoSuchGroup { name: a0, .. } = it {
-        let _: Is<String> = a0.exactly();
-    }
-}
-
-fn Error_NotHere(it: raftline::Error) {
-    if let raftline::Error::NotHere { name: a0, .. } = it {
-        let _: Is<String> = a0.exactly();
-    }
-}
-
-fn Error_Removed(it: raftline::Error) {
-    if let raftline::Error::Removed { node: a0, .. } = it {
-        let _: Is<raftline::NodeId> = a0.exactly();
-    }
-}
-
-fn Error_WrongCluster(it: raftline::Error) {
-    if let raftline::Error::WrongCluster { 0: a0, .. } = it {
-        let _: Is<String> = a0.exactly();
-    }
-}
-
-fn Error_ClusterExists(it: raftline::Error) {
-    if let raftline::Error::ClusterExists { addr: a0, cluster: a1, .. } = it {
-        let _: Is<String> = a0.exactly();
-        let _: Is<raftline::ClusterId> = a1.exactly();
-    }
-}
-
-fn Error_Config(it: raftline::Error) {
-    if let raftline::Error::Config { field: a0, reason: a1, .. } = it {
-        let _: Is<&'static str> = a0.exactly();
-        let _: Is<String> = a1.exactly();
-    }
-}
-
-fn Error_Listen(it: raftline::Error) {
-    if let raftline::Error::Listen { addr: a0, hint: a1, source: a2, .. } = it {
-        let _: Is<String> = a0.exactly();
-        let _: Is<&'static str> = a1.exactly();
-        let _: Is<std::io::Error> = a2.exactly();
-    }
-}
-
-fn Error_DataDir(it: raftline::Error) {
-    if let raftline::Error::DataDir { dir: a0, reason: a1, .. } = it {
-        let _: Is<std::path::PathBuf> = a0.exactly();
-        let _: Is<String> = a1.exactly();
-    }
-}
-
-fn Error_Storage(it: raftline::Error) {
-    if let raftline::Error::Storage { 0: a0, .. } = it {
-        let _: Is<raftline::StorageError> = a0.exactly();
-    }
-}
-
-fn Error_Unreachable(it: raftline::Error) {
-    if let raftline::Error::Unreachable { addr: a0, reason: a1, .. } = it {
-        let _: Is<String> = a0.exactly();
-        let _: Is<String> = a1.exactly();
-    }
-}
-
-fn Error_StoreFailed(it: raftline::Error) {
-    if let raftline::Error::StoreFailed { index: a0, reason: a1, remedy: a2, .. } = it {
-        let _: Is<raftline::Index> = a0.exactly();
-        let _: Is<String> = a1.exactly();
-        let _: Is<&'static str> = a2.exactly();
-    }
-}
-
-fn Error_Internal(it: raftline::Error) {
-    if let raftline::Error::Internal { part: a0, reason: a1, .. } = it {
-        let _: Is<&'static str> = a0.exactly();
-        let _: Is<String> = a1.exactly();
-    }
-}
-
-fn Error_PermissionDenied(it: raftline::Error) {
-    if let raftline::Error::PermissionDenied { 0: a0, .. } = it {
-        let _: Is<String> = a0.exactly();
-    }
-}
-
-fn Error_match(it: raftline::Error) {
-    match it {
-        raftline::Error::Rejected { .. } => {}
-        raftline::Error::Invalid { .. } => {}
-        raftline::Error::Fatal { .. } => {}
-        raftline::Error::NotLeader { .. } => {}
-        raftline::Error::NoLeader { .. } => {}
-        raftline::Error::NotReady { .. } => {}
-        raftline::Error::Dropped { .. } => {}
-        raftline::Error::Overloaded { .. } => {}
-        raftline::Error::TooLarge { .. } => {}
-        raftline::Error::DiskFull { .. } => {}
-        raftline::Error::ShuttingDown { .. } => {}
-        raftline::Error::Timeout { .. } => {}
-        raftline::Error::Unknown { .. } => {}
-        raftline::Error::ReplyLost { .. } => {}
-        raftline::Error::Reentrant { .. } => {}
-        raftline::Error::Membership { .. } => {}
-        raftline::Error::NoSuchGroup { .. } => {}
-        raftline::Error::NotHere { .. } => {}
-        raftline::Error::Removed { .. } => {}
-        raftline::Error::WrongCluster { .. } => {}
-        raftline::Error::ClusterExists { .. } => {}
-        raftline::Error::Config { .. } => {}
-        raftline::Error::Listen { .. } => {}
-        raftline::Error::DataDir { .. } => {}
-        raftline::Error::Storage { .. } => {}
-        raftline::Error::Unreachable { .. } => {}
-        raftline::Error::StoreFailed { .. } => {}
-        raftline::Error::Internal { .. } => {}
-        raftline::Error::PermissionDenied { .. } => {}
-        _ => {}
-    }
-}
-
-fn Error_variants() {
-    let _: raftline::Error = raftline::Error::Rejected(any());
-    let _: raftline::Error = raftline::Error::Invalid(any());
-    let _: raftline::Error = raftline::Error::Fatal(any());
-    let _: raftline::Error = raftline::Error::NotLeader { leader: any() };
-    let _: raftline::Error = raftline::Error::NoLeader;
-    let _: raftline::Error = raftline::Error::NotReady { reason: any() };
-    let _: raftline::Error = raftline::Error::Dropped;
-    let _: raftline::Error = raftline::Error::Overloaded { what: any(), bound: any() };
-    let _: raftline::Error = raftline::Error::TooLarge { size: any(), limit: any() };
-    let _: raftline::Error = raftline::Error::DiskFull { node: any(), free: any(), reserve: any() };
-    let _: raftline::Error = raftline::Error::ShuttingDown;
-    let _: raftline::Error = raftline::Error::Timeout;
-    let _: raftline::Error = raftline::Error::Unknown { reason: any() };
-    let _: raftline::Error = raftline::Error::ReplyLost;
-    let _: raftline::Error = raftline::Error::Reentrant;
-    let _: raftline::Error = raftline::Error::Membership(any());
-    let _: raftline::Error = raftline::Error::NoSuchGroup { name: any() };
-    let _: raftline::Error = raftline::Error::NotHere { name: any() };
-    let _: raftline::Error = raftline::Error::Removed { node: any() };
-    let _: raftline::Error = raftline::Error::WrongCluster(any());
-    let _: raftline::Error = raftline::Error::ClusterExists { addr: any(), cluster: any() };
-    let _: raftline::Error = raftline::Error::Config { field: any(), reason: any() };
-    let _: raftline::Error = raftline::Error::Listen { addr: any(), hint: any(), source: any() };
-    let _: raftline::Error = raftline::Error::DataDir { dir: any(), reason: any() };
-    let _: raftline::Error = raftline::Error::Storage(any());
-    let _: raftline::Error = raftline::Error::Unreachable { addr: any(), reason: any() };
-    let _: raftline::Error =
-        raftline::Error::StoreFailed { index: any(), reason: any(), remedy: any() };
-    let _: raftline::Error = raftline::Error::Internal { part: any(), reason: any() };
-    let _: raftline::Error = raftline::Error::PermissionDenied(any());
-}
-
-fn Error_http_status(a0: &raftline::Error) -> Is<u16> {
-    <raftline::Error>::http_status(a0).exactly()
-}
-
-fn Error_grpc_code(a0: &raftline::Error) -> Is<tonic::Code> {
-    <raftline::Error>::grpc_code(a0).exactly()
-}
-
-fn Error_rejected(a0: impl Into<String>) -> Is<raftline::Error> {
-    <raftline::Error>::rejected(a0).exactly()
-}
-
-fn Error_reject(a0: impl std::fmt::Display) -> Is<raftline::Error> {
-    <raftline::Error>::reject(a0).exactly()
-}
-
-fn Error_fatal(a0: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Is<raftline::Error> {
-    <raftline::Error>::fatal(a0).exactly()
-}
-
-fn Error_outcome(a0: &raftline::Error) -> Is<raftline::Outcome> {
-    <raftline::Error>::outcome(a0).exactly()
-}
-
-fn Error_outcome_unknown(a0: &raftline::Error) -> Is<bool> {
-    <raftline::Error>::outcome_unknown(a0).exactly()
-}
-
-fn Error_is_retryable(a0: &raftline::Error) -> Is<bool> {
-    <raftline::Error>::is_retryable(a0).exactly()
-}
-
-fn Error_leader<'this>(a0: &'this raftline::Error) -> Is<Option<&'this raftline::Leader>> {
-    <raftline::Error>::leader(a0).exactly()
-}
-
-fn Error_traits(
-    it: raftline::Error,
-) -> impl Send + Sync + Unpin + std::error::Error + std::fmt::Debug + std::fmt::Display {
-    it
-}
-
-fn Error_traits_2(it: raftline::Error) -> impl From<String> {
-    it
-}
-
-fn Error_traits_3(it: raftline::Error) -> impl for<'any> From<&'any str> {
-    it
-}
-
-fn Error_traits_4(it: raftline::Error) -> impl From<std::io::Error> {
-    it
-}
-
-fn Error_traits_5(it: raftline::Error) -> impl From<Box<dyn std::error::Error + Sync + Send>> {
-    it
-}
-
-fn Error_traits_6(it: raftline::Error) -> impl From<raftline::StorageError> {
-    it
-}
-
-fn Error_traits_7(it: raftline::Error) -> impl From<Box<bincode::ErrorKind>> {
-    it
-}
-
-fn Error_traits_8(it: raftline::Error) -> impl From<redb::Error> {
-    it
-}
-
-fn Error_traits_9(it: raftline::Error) -> impl From<redb::StorageError> {
-    it
-}
-
-fn Error_traits_10(it: raftline::Error) -> impl From<redb::TableError> {
-    it
-}
-
-fn Error_traits_11(it: raftline::Error) -> impl From<redb::CursorError> {
-    it
-}
-
-fn Error_traits_12(it: raftline::Error) -> impl From<rusqlite::Error> {
-    it
-}
-
-fn Finding_traits(
-    it: raftline::Finding,
-) -> impl Clone
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ serde::Serialize
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Finding_fields(it: raftline::Finding) {
-    let _: Is<raftline::Cause> = it.cause.exactly();
-    let _: Is<raftline::NodeId> = it.node.exactly();
-    let _: Is<String> = it.what.exactly();
-    let _: Is<String> = it.remedy.exactly();
-}
-
-fn Group_path<T>(it: Is<raftline::groups::Group<T>>) -> Is<raftline::Group<T>> {
-    it
-}
-
-fn Group_name<'this, T>(a0: &'this raftline::Group<T>) -> Is<&'this str> {
-    <raftline::Group<T>>::name(a0).exactly()
-}
-
-fn Group_id<T>(a0: &raftline::Group<T>) -> Is<u64> {
-    <raftline::Group<T>>::id(a0).exactly()
-}
-
-fn Group_cursor<T>(a0: &raftline::Group<T>, a1: raftline::Index) -> Is<raftline::Cursor> {
-    <raftline::Group<T>>::cursor(a0, a1).exactly()
-}
-
-fn Group_with_timeout<T>(
-    a0: &raftline::Group<T>,
-    a1: std::time::Duration,
-) -> Is<raftline::Group<T>> {
-    <raftline::Group<T>>::with_timeout(a0, a1).exactly()
-}
-
-fn Group_mailbox<T>(a0: &raftline::Group<T>) -> Is<raftline::Result<raftline::Mailbox>> {
-    <raftline::Group<T>>::mailbox(a0).exactly()
-}
-
-async fn Group_propose<M>(a0: &raftline::Group<M>, a1: M::Command) -> Is<raftline::Result<M::Reply>>
+#[derive(Debug)]
+struct StateMachine_whole<This, Command, Reply>(This, fn() -> Command, fn() -> Reply);
+impl<This, Command, Reply> raftline::StateMachine for StateMachine_whole<This, Command, Reply>
 where
-    M: raftline::typed::Queryable,
+    This: serde::Serialize + serde::de::DeserializeOwned + Send + Sync + 'static + Sized,
+    Command: serde::Serialize + serde::de::DeserializeOwned + Sized,
+    Reply: serde::Serialize + serde::de::DeserializeOwned + Sized,
+    Self: serde::Serialize + serde::de::DeserializeOwned + Send + Sync + 'static,
 {
-    <raftline::Group<M>>::propose(a0, a1).await.exactly()
+    type Command = Command;
+    type Reply = Reply;
+    fn apply(self: &mut Self, _: Self::Command, _: &raftline::Context) -> Self::Reply {
+        any()
+    }
+    fn needs(_: &Self::Command) -> u32 {
+        any()
+    }
+    fn next_wake(self: &Self) -> Option<std::time::SystemTime> {
+        any()
+    }
+    fn wake(self: &mut Self, _: &raftline::Context) -> Option<Self::Reply> {
+        any()
+    }
+    fn view(self: &Self) -> Option<Self> {
+        any()
+    }
+    fn feed_digest(
+        self: &Self,
+        _: &mut raftline::StateHasher<'_>,
+    ) -> raftline::Result<(), raftline::BoxError> {
+        any()
+    }
 }
 
-fn Group_propose_is_send<M>(a0: &raftline::Group<M>, a1: M::Command)
+fn Status_traits_2<'de>(it: raftline::Status) -> impl serde::de::Deserialize<'de>
 where
-    M: raftline::typed::Queryable + Send,
-    M::Command: Send,
+    raftline::Status: Default,
 {
-    send(<raftline::Group<M>>::propose(a0, a1))
+    it
 }
 
-async fn Group_propose_indexed<M>(
-    a0: &raftline::Group<M>,
-    a1: M::Command,
-) -> Is<raftline::Result<(M::Reply, raftline::Index)>>
+fn StoreState_traits_2<'de>(it: raftline::StoreState) -> impl serde::de::Deserialize<'de> {
+    it
+}
+
+fn TypedHandle_implies<This>(
+    it: This,
+) -> impl Clone + Send + Sync + 'static + raftline::TypedHandle + raftline::typed::TypedHandle
 where
-    M: raftline::typed::Queryable,
+    This: raftline::TypedHandle,
 {
-    <raftline::Group<M>>::propose_indexed(a0, a1).await.exactly()
+    it
 }
 
-fn Group_propose_indexed_is_send<M>(a0: &raftline::Group<M>, a1: M::Command)
+fn TypedHandle_State<This>(
+    it: This::State,
+) -> impl raftline::typed::Queryable<Command: Send, Reply: Send> + Sized
 where
-    M: raftline::typed::Queryable + Send,
-    M::Command: Send,
+    This: raftline::TypedHandle,
 {
-    send(<raftline::Group<M>>::propose_indexed(a0, a1))
+    it
 }
 
-async fn Group_propose_many<M>(
-    a0: &raftline::Group<M>,
-    a1: impl IntoIterator<Item = M::Command>,
-) -> Is<Vec<raftline::Result<M::Reply>>>
+fn TypedHandle_with_timeout<This>(a0: &This, a1: std::time::Duration) -> Is<This>
 where
-    M: raftline::typed::Queryable,
+    This: raftline::TypedHandle,
 {
-    <raftline::Group<M>>::propose_many(a0, a1).await.exactly()
+    <This as raftline::TypedHandle>::with_timeout(a0, a1).exactly()
 }
 
-fn Group_propose_many_is_send<M>(
-    a0: &raftline::Group<M>,
-    a1: impl IntoIterator<Item = M::Command> + Send,
-) where
-    M: raftline::typed::Queryable + Send,
-    M::Command: Send,
-{
-    send(<raftline::Group<M>>::propose_many(a0, a1))
-}
-
-async fn Group_propose_once<M>(
-    a0: &raftline::Group<M>,
-    a1: impl AsRef<[u8]>,
-    a2: M::Command,
-) -> Is<raftline::Result<M::Reply>>
+fn TypedHandle_propose<This>(
+    a0: &This,
+    a1: <<This as raftline::TypedHandle>::State as raftline::typed::Replicated>::Command,
+) -> Is<
+    impl Future<
+        Output = raftline::Result<
+            <<This as raftline::TypedHandle>::State as raftline::typed::Replicated>::Reply,
+        >,
+    > + Send,
+>
 where
-    M: raftline::typed::Queryable,
+    This: raftline::TypedHandle,
 {
-    <raftline::Group<M>>::propose_once(a0, a1, a2).await.exactly()
+    <This as raftline::TypedHandle>::propose(a0, a1).exactly()
 }
 
-fn Group_propose_once_is_send<M>(
-    a0: &raftline::Group<M>,
+fn TypedHandle_propose_once<This>(
+    a0: &This,
     a1: impl AsRef<[u8]> + Send,
-    a2: M::Command,
-) where
-    M: raftline::typed::Queryable + Send,
-    M::Command: Send,
+    a2: <<This as raftline::TypedHandle>::State as raftline::typed::Replicated>::Command,
+) -> Is<
+    impl Future<
+        Output = raftline::Result<
+            <<This as raftline::TypedHandle>::State as raftline::typed::Replicated>::Reply,
+        >,
+    > + Send,
+>
+where
+    This: raftline::TypedHandle,
 {
-    send(<raftline::Group<M>>::propose_once(a0, a1, a2))
+    <This as raftline::TypedHandle>::propose_once(a0, a1, a2).exactly()
 }
 
-async fn Group_query<M>(a0: &raftline::Group<M>, a1: M::Query) -> Is<raftline::Result<M::Answer>>
+fn TypedHandle_propose_indexed<This>(
+    a0: &This,
+    a1: <<This as raftline::TypedHandle>::State as raftline::typed::Replicated>::Command,
+) -> Is<
+    impl Future<
+        Output = raftline::Result<(
+            <<This as raftline::TypedHandle>::State as raftline::typed::Replicated>::Reply,
+            raftline::Index,
+        )>,
+    > + Send,
+>
 where
-    M: raftline::typed::Queryable,
+    This: raftline::TypedHandle,
 {
-    <raftline::Group<M>>::query(a0, a1).await.exactly()
+    <This as raftline::TypedHandle>::propose_indexed(a0, a1).exactly()
+}
+
+fn TypedHandle_propose_many<This>(
+    a0: &This,
+    a1: Vec<<<This as raftline::TypedHandle>::State as raftline::typed::Replicated>::Command>,
+) -> Is<
+    impl Future<
+        Output = Vec<
+            raftline::Result<
+                <<This as raftline::TypedHandle>::State as raftline::typed::Replicated>::Reply,
+            >,
+        >,
+    > + Send,
+>
+where
+    This: raftline::TypedHandle,
+{
+    <This as raftline::TypedHandle>::propose_many(a0, a1).exactly()
+}
+
+fn TypedHandle_query<This>(
+    a0: &This,
+    a1: <<This as raftline::TypedHandle>::State as raftline::typed::Queryable>::Query,
+) -> Is<
+    impl Future<
+        Output = raftline::Result<
+            <<This as raftline::TypedHandle>::State as raftline::typed::Queryable>::Answer,
+        >,
+    > + Send,
+>
+where
+    This: raftline::TypedHandle,
+{
+    <This as raftline::TypedHandle>::query(a0, a1).exactly()
+}
+
+fn TypedHandle_query_with<This>(
+    a0: &This,
+    a1: <<This as raftline::TypedHandle>::State as raftline::typed::Queryable>::Query,
+    a2: raftline::Consistency,
+) -> Is<
+    impl Future<
+        Output = raftline::Result<(
+            <<This as raftline::TypedHandle>::State as raftline::typed::Queryable>::Answer,
+            raftline::Index,
+        )>,
+    > + Send,
+>
+where
+    This: raftline::TypedHandle,
+{
+    <This as raftline::TypedHandle>::query_with(a0, a1, a2).exactly()
+}
+
+fn TypedHandle_cursor<This>(a0: &This, a1: raftline::Index) -> Is<raftline::Cursor>
+where
+    This: raftline::TypedHandle,
+{
+    <This as raftline::TypedHandle>::cursor(a0, a1).exactly()
+}
+
+fn TypedHandle_changes<This>(
+    a0: &This,
+    a1: impl Into<raftline::Cursor>,
+) -> Is<
+    futures::stream::BoxStream<
+        'static,
+        raftline::Result<raftline::typed::Change<This::State>, raftline::ChangesError>,
+    >,
+>
+where
+    This: raftline::TypedHandle,
+{
+    <This as raftline::TypedHandle>::changes(a0, a1).exactly()
+}
+
+#[derive(Debug)]
+struct TypedHandle_required<This, State>(This, fn() -> State);
+impl<This, State> raftline::TypedHandle for TypedHandle_required<This, State>
+where
+    This: Clone + Send + Sync + 'static + Sized,
+    State: raftline::typed::Queryable<Command: Send, Reply: Send> + Sized,
+    Self: Clone + Send + Sync + 'static,
+{
+    type State = State;
+    fn with_timeout(self: &Self, _: std::time::Duration) -> Self {
+        any()
+    }
+    fn propose(
+        self: &Self,
+        _: <<Self as raftline::TypedHandle>::State as raftline::typed::Replicated>::Command,
+    ) -> impl Future<
+        Output = raftline::Result<
+            <<Self as raftline::TypedHandle>::State as raftline::typed::Replicated>::Reply,
+        >,
+    > + Send {
+        async { any() }
+    }
+    fn propose_once(
+        self: &Self,
+        _: impl AsRef<[u8]> + Send,
+        _: <<Self as raftline::TypedHandle>::State as raftline::typed::Replicated>::Command,
+    ) -> impl Future<
+        Output = raftline::Result<
+            <<Self as raftline::TypedHandle>::State as raftline::typed::Replicated>::Reply,
+        >,
+    > + Send {
+        async { any() }
+    }
+    fn propose_indexed(
+        self: &Self,
+        _: <<Self as raftline::TypedHandle>::State as raftline::typed::Replicated>::Command,
+    ) -> impl Future<
+        Output = raftline::Result<(
+            <<Self as raftline::TypedHandle>::State as raftline::typed::Replicated>::Reply,
+            raftline::Index,
+        )>,
+    > + Send {
+        async { any() }
+    }
+    fn propose_many(
+        self: &Self,
+        _: Vec<<<Self as raftline::TypedHandle>::State as raftline::typed::Replicated>::Command>,
+    ) -> impl Future<
+        Output = Vec<
+            raftline::Result<
+                <<Self as raftline::TypedHandle>::State as raftline::typed::Replicated>::Reply,
+            >,
+        >,
+    > + Send {
+        async { any() }
+    }
+    fn query(
+        self: &Self,
+        _: <<Self as raftline::TypedHandle>::State as raftline::typed::Queryable>::Query,
+    ) -> impl Future<
+        Output = raftline::Result<
+            <<Self as raftline::TypedHandle>::State as raftline::typed::Queryable>::Answer,
+        >,
+    > + Send {
+        async { any() }
+    }
+    fn query_with(
+        self: &Self,
+        _: <<Self as raftline::TypedHandle>::State as raftline::typed::Queryable>::Query,
+        _: raftline::Consistency,
+    ) -> impl Future<
+        Output = raftline::Result<(
+            <<Self as raftline::TypedHandle>::State as raftline::typed::Queryable>::Answer,
+            raftline::Index,
+        )>,
+    > + Send {
+        async { any() }
+    }
+    fn changes(
+        self: &Self,
+        _: impl Into<raftline::Cursor>,
+    ) -> futures::stream::BoxStream<
+        'static,
+        raftline::Result<raftline::typed::Change<Self::State>, raftline::ChangesError>,
+    > {
+        any()
+    }
+}
+
+#[derive(Debug)]
+struct TypedHandle_whole<This, State>(This, fn() -> State);
+impl<This, State> raftline::TypedHandle for TypedHandle_whole<This, State>
+where
+    This: Clone + Send + Sync + 'static + Sized,
+    State: raftline::typed::Queryable<Command: Send, Reply: Send> + Sized,
+    Self: Clone + Send + Sync + 'static,
+{
+    type State = State;
+    fn with_timeout(self: &Self, _: std::time::Duration) -> Self {
+        any()
+    }
+    fn propose(
+        self: &Self,
+        _: <<Self as raftline::TypedHandle>::State as raftline::typed::Replicated>::Command,
+    ) -> impl Future<
+        Output = raftline::Result<
+            <<Self as raftline::TypedHandle>::State as raftline::typed::Replicated>::Reply,
+        >,
+    > + Send {
+        async { any() }
+    }
+    fn propose_once(
+        self: &Self,
+        _: impl AsRef<[u8]> + Send,
+        _: <<Self as raftline::TypedHandle>::State as raftline::typed::Replicated>::Command,
+    ) -> impl Future<
+        Output = raftline::Result<
+            <<Self as raftline::TypedHandle>::State as raftline::typed::Replicated>::Reply,
+        >,
+    > + Send {
+        async { any() }
+    }
+    fn propose_indexed(
+        self: &Self,
+        _: <<Self as raftline::TypedHandle>::State as raftline::typed::Replicated>::Command,
+    ) -> impl Future<
+        Output = raftline::Result<(
+            <<Self as raftline::TypedHandle>::State as raftline::typed::Replicated>::Reply,
+            raftline::Index,
+        )>,
+    > + Send {
+        async { any() }
+    }
+    fn propose_many(
+        self: &Self,
+        _: Vec<<<Self as raftline::TypedHandle>::State as raftline::typed::Replicated>::Command>,
+    ) -> impl Future<
+        Output = Vec<
+            raftline::Result<
+                <<Self as raftline::TypedHandle>::State as raftline::typed::Replicated>::Reply,
+            >,
+        >,
+    > + Send {
+        async { any() }
+    }
+    fn query(
+        self: &Self,
+        _: <<Self as raftline::TypedHandle>::State as raftline::typed::Queryable>::Query,
+    ) -> impl Future<
+        Output = raftline::Result<
+            <<Self as raftline::TypedHandle>::State as raftline::typed::Queryable>::Answer,
+        >,
+    > + Send {
+        async { any() }
+    }
+    fn query_with(
+        self: &Self,
+        _: <<Self as raftline::TypedHandle>::State as raftline::typed::Queryable>::Query,
+        _: raftline::Consistency,
+    ) -> impl Future<
+        Output = raftline::Result<(
+            <<Self as raftline::TypedHandle>::State as raftline::typed::Queryable>::Answer,
+            raftline::Index,
+        )>,
+    > + Send {
+        async { any() }
+    }
+    fn changes(
+        self: &Self,
+        _: impl Into<raftline::Cursor>,
+    ) -> futures::stream::BoxStream<
+        'static,
+        raftline::Result<raftline::typed::Change<Self::State>, raftline::ChangesError>,
+    > {
+        any()
+    }
+    fn cursor(self: &Self, _: raftline::Index) -> raftline::Cursor {
+        any()
+    }
+}
+
+fn VotingRole_traits_2<'de>(it: raftline::VotingRole) -> impl serde::de::Deserialize<'de> {
+    it
 }

@@ -97,17 +97,6 @@ where
     <raftline::testing::cluster::Cluster<S, H>>::with_archive(a0, a1, a2).exactly()
 }
 
-fn Cluster_new<S>(
-    a0: u64,
-    a1: raftline::Config,
-    a2: impl Fn(raftline::NodeId) -> S + Send + Sync + 'static,
-) -> Is<raftline::testing::cluster::Cluster<S>>
-where
-    S: raftline::Store,
-{
-    <raftline::testing::cluster::Cluster<S>>::new(a0, a1, a2).exactly()
-}
-
 fn Cluster_with_logger<S, H>(
     a0: raftline::testing::cluster::Cluster<S, H>,
     a1: slog::Logger,
@@ -307,8 +296,4 @@ fn Cluster_traits_3<S, H>(
     it: raftline::testing::cluster::Cluster<S, H>,
 ) -> impl Unpin + std::fmt::Debug {
     it
-}
-
-fn addr_call(a0: raftline::NodeId) -> Is<String> {
-    raftline::testing::cluster::addr(a0).exactly()
 }

@@ -87,252 +87,6 @@ fn AlarmKind_variants() {
     let _: raftline::AlarmKind = raftline::AlarmKind::ReplayDiffers;
 }
 
-fn AlarmKind_traits(
-    it: raftline::AlarmKind,
-) -> impl Clone
-+ Copy
-+ Eq
-+ Ord
-+ PartialEq
-+ PartialOrd
-+ Send
-+ Sync
-+ Unpin
-+ serde::Serialize
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Answer_traits(
-    it: raftline::Answer,
-) -> impl Clone
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Answer_fields(it: raftline::Answer) {
-    let _: Is<Vec<u8>> = it.data.exactly();
-    let _: Is<raftline::Index> = it.index.exactly();
-}
-
-fn Answer_literal() -> raftline::Answer {
-    raftline::Answer { data: any(), index: any() }
-}
-
-fn Archive_path(it: Is<raftline::archive::Archive>) -> Is<raftline::Archive> {
-    it
-}
-
-async fn Archive_verify(
-    a0: &raftline::Archive,
-    a1: impl Fn(String) + Sync,
-) -> Is<raftline::Result<Vec<raftline::archive::Verified>>> {
-    <raftline::Archive>::verify(a0, a1).await.exactly()
-}
-
-fn Archive_verify_is_send(a0: &raftline::Archive, a1: impl Fn(String) + Sync + Send) {
-    send(<raftline::Archive>::verify(a0, a1))
-}
-
-fn Archive_new(
-    a0: impl AsRef<str>,
-    a1: std::time::Duration,
-) -> Is<raftline::Result<raftline::Archive>> {
-    <raftline::Archive>::new(a0, a1).exactly()
-}
-
-fn Archive_interval(a0: raftline::Archive, a1: std::time::Duration) -> Is<raftline::Archive> {
-    <raftline::Archive>::interval(a0, a1).exactly()
-}
-
-fn Archive_max_backlog(a0: raftline::Archive, a1: usize) -> Is<raftline::Archive> {
-    <raftline::Archive>::max_backlog(a0, a1).exactly()
-}
-
-fn Archive_traits(it: raftline::Archive) -> impl Clone + Send + Sync + Unpin + std::fmt::Debug {
-    it
-}
-
-fn BoxError_alias(
-    it: Is<Box<raftline::BoxError>>,
-) -> Is<Box<Box<dyn std::error::Error + Send + Sync>>> {
-    it
-}
-
-fn Capture_new(
-    a0: impl FnOnce(&mut dyn std::io::Write) -> raftline::Result<(), raftline::BoxError>
-    + Send
-    + 'static,
-) -> Is<raftline::Capture> {
-    <raftline::Capture>::new(a0).exactly()
-}
-
-fn Capture_write_to(
-    a0: raftline::Capture,
-    a1: &mut dyn std::io::Write,
-) -> Is<raftline::Result<(), raftline::BoxError>> {
-    <raftline::Capture>::write_to(a0, a1).exactly()
-}
-
-fn Capture_traits(it: raftline::Capture) -> impl Send + Unpin + std::fmt::Debug {
-    it
-}
-
-fn Capture_traits_2(it: raftline::DigestView) -> impl From<raftline::Capture> {
-    it
-}
-
-fn Capture_traits_3(it: raftline::Capture) -> impl From<Vec<u8>> {
-    it
-}
-
-fn Cause_Alarm(it: raftline::Cause) {
-    if let raftline::Cause::Alarm { 0: a0, .. } = it {
-        let _: Is<raftline::AlarmKind> = a0.exactly();
-    }
-}
-
-fn Cause_match(it: raftline::Cause) {
-    match it {
-        raftline::Cause::NoQuorum { .. } => {}
-        raftline::Cause::NoLeader { .. } => {}
-        raftline::Cause::FewVoters { .. } => {}
-        raftline::Cause::MemberSilent { .. } => {}
-        raftline::Cause::MemberRejects { .. } => {}
-        raftline::Cause::MemberJoining { .. } => {}
-        raftline::Cause::MemberBehind { .. } => {}
-        raftline::Cause::SharedAddress { .. } => {}
-        raftline::Cause::StoreBehind { .. } => {}
-        raftline::Cause::DiskFull { .. } => {}
-        raftline::Cause::DiskStalled { .. } => {}
-        raftline::Cause::SnapshotFailed { .. } => {}
-        raftline::Cause::Tls { .. } => {}
-        raftline::Cause::SecondCluster { .. } => {}
-        raftline::Cause::Removed { .. } => {}
-        raftline::Cause::Alarm { .. } => {}
-        _ => {}
-    }
-}
-
-fn Cause_variants() {
-    let _: raftline::Cause = raftline::Cause::NoQuorum;
-    let _: raftline::Cause = raftline::Cause::NoLeader;
-    let _: raftline::Cause = raftline::Cause::FewVoters;
-    let _: raftline::Cause = raftline::Cause::MemberSilent;
-    let _: raftline::Cause = raftline::Cause::MemberRejects;
-    let _: raftline::Cause = raftline::Cause::MemberJoining;
-    let _: raftline::Cause = raftline::Cause::MemberBehind;
-    let _: raftline::Cause = raftline::Cause::SharedAddress;
-    let _: raftline::Cause = raftline::Cause::StoreBehind;
-    let _: raftline::Cause = raftline::Cause::DiskFull;
-    let _: raftline::Cause = raftline::Cause::DiskStalled;
-    let _: raftline::Cause = raftline::Cause::SnapshotFailed;
-    let _: raftline::Cause = raftline::Cause::Tls;
-    let _: raftline::Cause = raftline::Cause::SecondCluster;
-    let _: raftline::Cause = raftline::Cause::Removed;
-    let _: raftline::Cause = raftline::Cause::Alarm(any());
-}
-
-fn Cause_traits(
-    it: raftline::Cause,
-) -> impl Clone
-+ Copy
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ serde::Serialize
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Change_traits(
-    it: raftline::Change,
-) -> impl Clone
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Change_fields(it: raftline::Change) {
-    let _: Is<Vec<u8>> = it.command.exactly();
-    let _: Is<raftline::Result<Vec<u8>, String>> = it.answer.exactly();
-    let _: Is<raftline::Context> = it.context.exactly();
-    let _: Is<Option<Vec<u8>>> = it.key.exactly();
-}
-
-fn ChangesError_Missed(it: raftline::ChangesError) {
-    if let raftline::ChangesError::Missed { 0: a0, .. } = it {
-        let _: Is<raftline::Missed> = a0.exactly();
-    }
-}
-
-fn ChangesError_Failed(it: raftline::ChangesError) {
-    if let raftline::ChangesError::Failed { 0: a0, .. } = it {
-        let _: Is<raftline::Error> = a0.exactly();
-    }
-}
-
-fn ChangesError_match(it: raftline::ChangesError) {
-    match it {
-        raftline::ChangesError::Missed { .. } => {}
-        raftline::ChangesError::Failed { .. } => {}
-        _ => {}
-    }
-}
-
-fn ChangesError_variants() {
-    let _: raftline::ChangesError = raftline::ChangesError::Missed(any());
-    let _: raftline::ChangesError = raftline::ChangesError::Failed(any());
-}
-
-fn ChangesError_traits(
-    it: raftline::ChangesError,
-) -> impl Send + Sync + Unpin + std::error::Error + std::fmt::Debug + std::fmt::Display {
-    it
-}
-
-fn ChangesError_traits_2(it: raftline::ChangesError) -> impl From<raftline::Missed> {
-    it
-}
-
-fn ChangesError_traits_3(it: raftline::ChangesError) -> impl From<raftline::Error> {
-    it
-}
-
-fn Checks_compare_every(
-    a0: raftline::Checks,
-    a1: impl Into<Option<std::time::Duration>>,
-) -> Is<raftline::Checks> {
-    <raftline::Checks>::compare_every(a0, a1).exactly()
-}
-
-fn Checks_compare_rate(a0: raftline::Checks, a1: u64) -> Is<raftline::Checks> {
-    <raftline::Checks>::compare_rate(a0, a1).exactly()
-}
-
-fn Checks_isolate_minority(a0: raftline::Checks, a1: bool) -> Is<raftline::Checks> {
-    <raftline::Checks>::isolate_minority(a0, a1).exactly()
-}
-
 fn Checks_reply_format(a0: raftline::Checks, a1: u32) -> Is<raftline::Checks> {
     <raftline::Checks>::reply_format(a0, a1).exactly()
 }
@@ -344,22 +98,305 @@ fn Checks_accept_changed_replay(
     <raftline::Checks>::accept_changed_replay(a0, a1).exactly()
 }
 
-fn Checks_scrub_every(
-    a0: raftline::Checks,
-    a1: impl Into<Option<std::time::Duration>>,
-) -> Is<raftline::Checks> {
-    <raftline::Checks>::scrub_every(a0, a1).exactly()
+fn ClientCall_name<'this>(a0: &'this raftline::ClientCall) -> Is<Option<&'this str>> {
+    <raftline::ClientCall>::name(a0).exactly()
 }
 
-fn Checks_scrub_rate(a0: raftline::Checks, a1: u64) -> Is<raftline::Checks> {
-    <raftline::Checks>::scrub_rate(a0, a1).exactly()
+fn Difference_fields(it: raftline::Difference) {
+    let _: Is<raftline::Index> = it.since.exactly();
+    let _: Is<bool> = it.in_replies.exactly();
+    let _: Is<raftline::Index> = it.equal_at.exactly();
+    let _: Is<Vec<raftline::NodeId>> = it.majority.exactly();
+    let _: Is<Vec<Vec<raftline::NodeId>>> = it.others.exactly();
+    let _: Is<Vec<raftline::NodeId>> = it.copies.exactly();
+    let _: Is<bool> = it.in_replay.exactly();
 }
 
-fn Checks_traits(
-    it: raftline::Checks,
+fn DurableStore_holds_no_data<This>(a0: &This) -> Is<raftline::Result<bool, raftline::BoxError>>
+where
+    This: raftline::DurableStore,
+{
+    <This as raftline::DurableStore>::holds_no_data(a0).exactly()
+}
+
+fn DurableStore_commits_each_command<This>(a0: &This) -> Is<bool>
+where
+    This: raftline::DurableStore,
+{
+    <This as raftline::DurableStore>::commits_each_command(a0).exactly()
+}
+
+fn DurableStore_frees_space<This>(a0: &[u8]) -> Is<bool>
+where
+    This: raftline::DurableStore,
+    This: Sized,
+{
+    <This as raftline::DurableStore>::frees_space(a0).exactly()
+}
+
+#[derive(Debug)]
+struct DurableStore_whole<This>(This);
+impl<This> raftline::DurableStore for DurableStore_whole<This>
+where
+    This: Send + Sync + 'static + Sized,
+{
+    fn mark(self: &Self) -> raftline::Result<Option<raftline::Mark>, raftline::BoxError> {
+        any()
+    }
+    fn apply(
+        self: &mut Self,
+        _: &[raftline::Command<'_>],
+        _: raftline::Mark,
+    ) -> raftline::Result<Vec<raftline::Result<Vec<u8>, String>>, raftline::BoxError> {
+        any()
+    }
+    fn query(self: &Self, _: &[u8]) -> raftline::Result<Vec<u8>, raftline::BoxError> {
+        any()
+    }
+    fn capture(self: &Self) -> raftline::Result<raftline::Capture, raftline::BoxError> {
+        any()
+    }
+    fn restore(
+        self: &mut Self,
+        _: &mut raftline::Snapshot,
+        _: raftline::Mark,
+    ) -> raftline::Result<(), raftline::BoxError> {
+        any()
+    }
+    fn sync_through(
+        self: &mut Self,
+        _: raftline::Mark,
+    ) -> raftline::Result<bool, raftline::BoxError> {
+        any()
+    }
+    fn remembers_answers(self: &Self) -> bool {
+        any()
+    }
+    fn digest(self: &Self) -> raftline::Result<Option<raftline::DigestView>, raftline::BoxError> {
+        any()
+    }
+    fn holds_no_data(self: &Self) -> raftline::Result<bool, raftline::BoxError> {
+        any()
+    }
+    fn replies_are_comparable(self: &Self) -> bool {
+        any()
+    }
+    fn allows_split_entries(self: &Self) -> bool {
+        any()
+    }
+    fn commits_each_command(self: &Self) -> bool {
+        any()
+    }
+    fn disk_path(self: &Self) -> Option<std::path::PathBuf> {
+        any()
+    }
+    fn frees_space(_: &[u8]) -> bool
+    where
+        Self: Sized,
+    {
+        any()
+    }
+    fn check(_: &[u8]) -> raftline::Result<(), raftline::BoxError>
+    where
+        Self: Sized,
+    {
+        any()
+    }
+    fn check_snapshot(_: &mut raftline::Snapshot) -> raftline::Result<(), raftline::BoxError>
+    where
+        Self: Sized,
+    {
+        any()
+    }
+}
+
+fn Error_traits(
+    it: raftline::Error,
+) -> impl Send
++ Sync
++ Unpin
++ axum::response::IntoResponse
++ std::error::Error
++ std::fmt::Debug
++ std::fmt::Display {
+    it
+}
+
+fn Error_traits_13(it: raftline::Error) -> impl From<raftline::OutOfSpace> {
+    it
+}
+
+fn Groups_mounted(
+    a0: slog::Logger,
+    a1: raftline::Config,
+) -> Is<
+    raftline::Result<(
+        raftline::Groups,
+        raftline::pb::raft_server::RaftServer<raftline::transport::grpc::RaftService>,
+    )>,
+> {
+    <raftline::Groups>::mounted(a0, a1).exactly()
+}
+
+fn Groups_traits_2(it: raftline::service::Node) -> impl From<raftline::Groups> {
+    it
+}
+
+fn Handle_traits<M, C>(it: raftline::Handle<M, C>) -> impl Send
+where
+    C: Send,
+    M: Send + Sync,
+{
+    it
+}
+
+fn Handle_traits_2<M, C>(it: raftline::Handle<M, C>) -> impl Sync
+where
+    C: Sync,
+    M: Send + Sync,
+{
+    it
+}
+
+async fn Kind_restore_foreign_from<T>(
+    a0: &raftline::Kind<T>,
+    a1: &str,
+    a2: impl std::io::Read + Send + 'static,
+) -> Is<raftline::Result<raftline::Group<T>>> {
+    <raftline::Kind<T>>::restore_foreign_from(a0, a1, a2).await.exactly()
+}
+
+fn Kind_restore_foreign_from_is_send<T>(
+    a0: &raftline::Kind<T>,
+    a1: &str,
+    a2: impl std::io::Read + Send + 'static,
+) where
+    T: Send,
+{
+    send(<raftline::Kind<T>>::restore_foreign_from(a0, a1, a2))
+}
+
+async fn Mailbox_may_stop(
+    a0: &raftline::Mailbox,
+    a1: raftline::NodeId,
+) -> Is<raftline::Result<()>> {
+    <raftline::Mailbox>::may_stop(a0, a1).await.exactly()
+}
+
+fn Mailbox_may_stop_is_send(a0: &raftline::Mailbox, a1: raftline::NodeId) {
+    send(<raftline::Mailbox>::may_stop(a0, a1))
+}
+
+async fn Mailbox_may_restart(
+    a0: &raftline::Mailbox,
+    a1: raftline::NodeId,
+) -> Is<raftline::Result<()>> {
+    <raftline::Mailbox>::may_restart(a0, a1).await.exactly()
+}
+
+fn Mailbox_may_restart_is_send(a0: &raftline::Mailbox, a1: raftline::NodeId) {
+    send(<raftline::Mailbox>::may_restart(a0, a1))
+}
+
+fn Mailbox_set_peer_header(a0: &raftline::Mailbox, a1: &str, a2: &str) -> Is<raftline::Result<()>> {
+    <raftline::Mailbox>::set_peer_header(a0, a1, a2).exactly()
+}
+
+fn Mailbox_publish(a0: &raftline::Mailbox, a1: &str, a2: &str) -> Is<raftline::Result<()>> {
+    <raftline::Mailbox>::publish(a0, a1, a2).exactly()
+}
+
+fn Mailbox_published(
+    a0: &raftline::Mailbox,
+    a1: &str,
+) -> Is<std::collections::BTreeMap<raftline::NodeId, String>> {
+    <raftline::Mailbox>::published(a0, a1).exactly()
+}
+
+fn Member_fields(it: raftline::Member) {
+    let _: Is<raftline::NodeId> = it.node_id.exactly();
+    let _: Is<raftline::engine::RaftId> = it.raft_id.exactly();
+    let _: Is<raftline::engine::Incarnation> = it.incarnation.exactly();
+    let _: Is<String> = it.addr.exactly();
+    let _: Is<bytes::Bytes> = it.metadata.exactly();
+    let _: Is<bool> = it.learner_only.exactly();
+}
+
+fn OutOfSpace_needing(a0: u64) -> Is<raftline::OutOfSpace> {
+    <raftline::OutOfSpace>::needing(a0).exactly()
+}
+
+fn OutOfSpace_traits(
+    it: raftline::OutOfSpace,
 ) -> impl Clone
-+ Copy
 + Default
++ Send
++ Sync
++ Unpin
++ std::error::Error
++ std::fmt::Debug
++ std::fmt::Display
++ std::panic::RefUnwindSafe
++ std::panic::UnwindSafe {
+    it
+}
+
+fn Queries_runs_on_view<This>(a0: &This::Query) -> Is<bool>
+where
+    This: raftline::Queries,
+{
+    <This as raftline::Queries>::runs_on_view(a0).exactly()
+}
+
+#[derive(Debug)]
+struct Queries_whole<This, Query, Answer>(This, fn() -> Query, fn() -> Answer);
+impl<This, Query, Answer> raftline::Queries for Queries_whole<This, Query, Answer>
+where
+    This: raftline::StateMachine + Sized,
+    Query: serde::Serialize + serde::de::DeserializeOwned + Send + 'static + Sized,
+    Answer: serde::Serialize + serde::de::DeserializeOwned + Send + 'static + Sized,
+    Self: raftline::StateMachine,
+{
+    type Query = Query;
+    type Answer = Answer;
+    fn query(self: &Self, _: Self::Query) -> Self::Answer {
+        any()
+    }
+    fn runs_on_view(_: &Self::Query) -> bool {
+        any()
+    }
+}
+
+fn Raft_traits_3<S>(it: raftline::service::Node) -> impl From<raftline::Raft<S>>
+where
+    S: raftline::Store,
+{
+    it
+}
+
+fn Secret_generate() -> Is<raftline::Result<raftline::Secret>> {
+    <raftline::Secret>::generate().exactly()
+}
+
+fn Secret_read(a0: impl AsRef<std::path::Path>) -> Is<raftline::Result<raftline::Secret>> {
+    <raftline::Secret>::read(a0).exactly()
+}
+
+fn Secret_expose(a0: &raftline::Secret) -> Is<String> {
+    <raftline::Secret>::expose(a0).exactly()
+}
+
+fn Secret_occurs_in(a0: &str) -> Is<bool> {
+    <raftline::Secret>::occurs_in(a0).exactly()
+}
+
+fn Secret_for_client(a0: &raftline::Secret, a1: &str) -> Is<raftline::Result<raftline::Secret>> {
+    <raftline::Secret>::for_client(a0, a1).exactly()
+}
+
+fn Secret_traits(
+    it: raftline::Secret,
+) -> impl Clone
 + Eq
 + PartialEq
 + Send
@@ -371,119 +408,54 @@ fn Checks_traits(
     it
 }
 
-fn Checks_traits_2<'de>(it: raftline::Checks) -> impl serde::de::Deserialize<'de>
-where
-    raftline::Checks: Default,
-{
+fn Secret_traits_2(it: raftline::Secret) -> impl std::str::FromStr<Err = raftline::Error> {
     it
 }
 
-fn Client_defaults<M>(
-    it: Is<raftline::Client<M>>,
-) -> Is<raftline::Client<M, raftline::typed::MessagePack>> {
+fn Secret_traits_3<'de>(it: raftline::Secret) -> impl serde::de::Deserialize<'de> {
     it
 }
 
-fn Client_kind<T>(
-    a0: &raftline::Client<raftline::Groups>,
-    a1: &str,
-) -> Is<raftline::ClientKind<T>> {
-    <raftline::Client<raftline::Groups>>::kind::<T>(a0, a1).exactly()
-}
-
-fn Client_set_metadata<M, C>(
-    a0: &raftline::Client<M, C>,
-    a1: &str,
-    a2: &str,
-) -> Is<raftline::Result<()>> {
-    <raftline::Client<M, C>>::set_metadata(a0, a1, a2).exactly()
-}
-
-fn Client_new<M, C, A>(
-    a0: impl IntoIterator<Item = A>,
-    a1: Option<raftline::Tls>,
-) -> Is<raftline::Result<raftline::Client<M, C>>>
+fn ServeOptions_authorize_commands<T>(
+    a0: raftline::ServeOptions,
+    a1: impl Fn(&raftline::ClientCall, &mut T) -> raftline::Result<(), String> + Send + Sync + 'static,
+) -> Is<raftline::ServeOptions>
 where
-    A: Into<String>,
+    T: 'static,
 {
-    <raftline::Client<M, C>>::new::<A>(a0, a1).exactly()
+    <raftline::ServeOptions>::authorize_commands::<T>(a0, a1).exactly()
 }
 
-fn Client_with_timeout<M, C>(
-    a0: &raftline::Client<M, C>,
-    a1: std::time::Duration,
-) -> Is<raftline::Client<M, C>> {
-    <raftline::Client<M, C>>::with_timeout(a0, a1).exactly()
-}
-
-fn Client_for_cluster<M, C>(
-    a0: &raftline::Client<M, C>,
-    a1: impl Into<String>,
-) -> Is<raftline::Client<M, C>> {
-    <raftline::Client<M, C>>::for_cluster(a0, a1).exactly()
-}
-
-async fn Client_members<M, C>(
-    a0: &raftline::Client<M, C>,
-) -> Is<raftline::Result<Vec<(raftline::NodeId, String)>>> {
-    <raftline::Client<M, C>>::members(a0).await.exactly()
-}
-
-fn Client_members_is_send<M, C>(a0: &raftline::Client<M, C>)
+fn ServeOptions_authorize_queries<T>(
+    a0: raftline::ServeOptions,
+    a1: impl Fn(&raftline::ClientCall, &mut T) -> raftline::Result<(), String> + Send + Sync + 'static,
+) -> Is<raftline::ServeOptions>
 where
-    M: Send,
-    C: Send,
+    T: 'static,
 {
-    send(<raftline::Client<M, C>>::members(a0))
+    <raftline::ServeOptions>::authorize_queries::<T>(a0, a1).exactly()
 }
 
-async fn Client_propose<M, C>(
-    a0: &raftline::Client<M, C>,
-    a1: M::Command,
-) -> Is<raftline::Result<M::Reply>>
+fn ServeOptions_filter_changes<T>(
+    a0: raftline::ServeOptions,
+    a1: impl Fn(&raftline::ClientCall, &T) -> bool + Send + Sync + 'static,
+) -> Is<raftline::ServeOptions>
 where
-    M: raftline::typed::Replicated,
-    C: raftline::typed::Codec,
+    T: 'static,
 {
-    <raftline::Client<M, C>>::propose(a0, a1).await.exactly()
+    <raftline::ServeOptions>::filter_changes::<T>(a0, a1).exactly()
 }
 
-fn Client_propose_is_send<M, C>(a0: &raftline::Client<M, C>, a1: M::Command)
+fn StateMachine_REFUSES_REUSED_KEYS<This>() -> Is<bool>
 where
-    M: raftline::typed::Replicated + Send,
-    C: raftline::typed::Codec + Send,
-    M::Command: Send,
+    This: raftline::StateMachine,
 {
-    send(<raftline::Client<M, C>>::propose(a0, a1))
+    const { <This as raftline::StateMachine>::REFUSES_REUSED_KEYS }.exactly()
 }
 
-async fn Client_propose_indexed<M, C>(
-    a0: &raftline::Client<M, C>,
-    a1: M::Command,
-) -> Is<raftline::Result<(M::Reply, raftline::Index)>>
+fn StateMachine_frees_space<This>(a0: &This::Command) -> Is<bool>
 where
-    M: raftline::typed::Replicated,
-    C: raftline::typed::Codec,
+    This: raftline::StateMachine,
 {
-    <raftline::Client<M, C>>::propose_indexed(a0, a1).await.exactly()
-}
-
-fn Client_propose_indexed_is_send<M, C>(a0: &raftline::Client<M, C>, a1: M::Command)
-where
-    M: raftline::typed::Replicated + Send,
-    C: raftline::typed::Codec + Send,
-    M::Command: Send,
-{
-    send(<raftline::Client<M, C>>::propose_indexed(a0, a1))
-}
-
-async fn Client_propose_many<M, C>(
-    a0: &raftline::Client<M, C>,
-    a1: impl IntoIterator<Item = M::Command>,
-) -> Is<Vec<raftline::Result<M::Reply>>>
-where
-    M: raftline::typed::Replicated,
-    C: raftline::typed::Codec,
-{
-    <raftline::Client<M, C>>::propose_many(a0, a1).await.exactly()
+    <This as raftline::StateMachine>::frees_space(a0).exactly()
 }

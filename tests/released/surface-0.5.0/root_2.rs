@@ -2,493 +2,283 @@
 
 use crate::*;
 
-fn Client_propose_many_is_send<M, C>(
-    a0: &raftline::Client<M, C>,
-    a1: impl IntoIterator<Item = M::Command> + Send,
-) where
-    M: raftline::typed::Replicated + Send,
-    C: raftline::typed::Codec + Send,
-    M::Command: Send,
-{
-    send(<raftline::Client<M, C>>::propose_many(a0, a1))
-}
-
-async fn Client_propose_once<M, C>(
-    a0: &raftline::Client<M, C>,
-    a1: impl AsRef<[u8]>,
-    a2: M::Command,
-) -> Is<raftline::Result<M::Reply>>
+#[derive(Debug)]
+struct StateMachine_whole<This, Command, Reply>(This, fn() -> Command, fn() -> Reply);
+impl<This, Command, Reply> raftline::StateMachine for StateMachine_whole<This, Command, Reply>
 where
-    M: raftline::typed::Replicated,
-    C: raftline::typed::Codec,
+    This: serde::Serialize + serde::de::DeserializeOwned + Send + Sync + 'static + Sized,
+    Command: serde::Serialize + serde::de::DeserializeOwned + Sized,
+    Reply: serde::Serialize + serde::de::DeserializeOwned + Sized,
+    Self: serde::Serialize + serde::de::DeserializeOwned + Send + Sync + 'static,
 {
-    <raftline::Client<M, C>>::propose_once(a0, a1, a2).await.exactly()
+    type Command = Command;
+    type Reply = Reply;
+    fn apply(self: &mut Self, _: Self::Command, _: &raftline::Context) -> Self::Reply {
+        any()
+    }
+    const REFUSES_REUSED_KEYS: bool = loop {};
+    fn needs(_: &Self::Command) -> u32 {
+        any()
+    }
+    fn frees_space(_: &Self::Command) -> bool {
+        any()
+    }
+    fn next_wake(self: &Self) -> Option<std::time::SystemTime> {
+        any()
+    }
+    fn wake(self: &mut Self, _: &raftline::Context) -> Option<Self::Reply> {
+        any()
+    }
+    fn view(self: &Self) -> Option<Self> {
+        any()
+    }
+    fn feed_digest(
+        self: &Self,
+        _: &mut raftline::StateHasher<'_>,
+    ) -> raftline::Result<(), raftline::BoxError> {
+        any()
+    }
 }
 
-fn Client_propose_once_is_send<M, C>(
-    a0: &raftline::Client<M, C>,
-    a1: impl AsRef<[u8]> + Send,
-    a2: M::Command,
-) where
-    M: raftline::typed::Replicated + Send,
-    C: raftline::typed::Codec + Send,
-    M::Command: Send,
-{
-    send(<raftline::Client<M, C>>::propose_once(a0, a1, a2))
-}
-
-fn Client_last_index<M, C>(a0: &raftline::Client<M, C>) -> Is<raftline::Index>
+fn Store_holds_no_data<'life0, 'async_trait, This>(
+    a0: &'life0 This,
+) -> Is<std::pin::Pin<Box<dyn Future<Output = raftline::Result<bool>> + Send + 'async_trait>>>
 where
-    M: raftline::typed::Replicated,
-    C: raftline::typed::Codec,
+    This: raftline::Store,
+    This: 'async_trait,
+    'life0: 'async_trait,
 {
-    <raftline::Client<M, C>>::last_index(a0).exactly()
+    <This as raftline::Store>::holds_no_data(a0).exactly()
 }
 
-fn Client_changes<M, C, P>(
-    a0: &raftline::Client<M, C>,
-    a1: P,
-) -> Is<
-    impl futures::stream::Stream<
-        Item = raftline::Result<raftline::typed::Change<M>, raftline::ChangesError>,
-    > + Send
-    + Unpin
-    + use<M, C, P>,
->
+fn Store_belongs_to<'life0, 'async_trait, This>(
+    a0: &'life0 mut This,
+    a1: raftline::engine::Incarnation,
+) -> Is<std::pin::Pin<Box<dyn Future<Output = raftline::Result<()>> + Send + 'async_trait>>>
 where
-    M: raftline::typed::Replicated,
-    C: raftline::typed::Codec,
-    P: Into<raftline::Cursor>,
+    This: raftline::Store,
+    This: 'async_trait,
+    'life0: 'async_trait,
 {
-    <raftline::Client<M, C>>::changes::<P>(a0, a1).exactly()
+    <This as raftline::Store>::belongs_to(a0, a1).exactly()
 }
 
-async fn Client_query<M, C>(
-    a0: &raftline::Client<M, C>,
-    a1: M::Query,
-) -> Is<raftline::Result<M::Answer>>
+fn Store_frees_space<This>(a0: &This) -> Is<fn(&[u8]) -> bool>
 where
-    M: raftline::typed::Queryable,
-    C: raftline::typed::Codec,
+    This: raftline::Store,
 {
-    <raftline::Client<M, C>>::query(a0, a1).await.exactly()
+    <This as raftline::Store>::frees_space(a0).exactly()
 }
 
-fn Client_query_is_send<M, C>(a0: &raftline::Client<M, C>, a1: M::Query)
+#[derive(Debug)]
+struct Store_whole<This>(This);
+impl<This> raftline::Store for Store_whole<This>
 where
-    M: raftline::typed::Queryable + Send,
-    C: raftline::typed::Codec + Send,
-    M::Command: Send,
+    This: Send + Sync + 'static + Sized,
 {
-    send(<raftline::Client<M, C>>::query(a0, a1))
+    fn query<'life0, 'life1, 'async_trait>(
+        self: &'life0 Self,
+        _: &'life1 [u8],
+    ) -> std::pin::Pin<Box<dyn Future<Output = raftline::Result<Vec<u8>>> + Send + 'async_trait>>
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+        'life1: 'async_trait,
+    {
+        any()
+    }
+    fn apply<'life0, 'life1, 'async_trait>(
+        self: &'life0 mut Self,
+        _: &'life1 [u8],
+    ) -> std::pin::Pin<Box<dyn Future<Output = raftline::Result<Vec<u8>>> + Send + 'async_trait>>
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+        'life1: 'async_trait,
+    {
+        any()
+    }
+    fn snapshot<'life0, 'async_trait>(
+        self: &'life0 Self,
+    ) -> std::pin::Pin<Box<dyn Future<Output = raftline::Result<Vec<u8>>> + Send + 'async_trait>>
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+    {
+        any()
+    }
+    fn restore<'life0, 'life1, 'async_trait>(
+        self: &'life0 mut Self,
+        _: &'life1 [u8],
+    ) -> std::pin::Pin<Box<dyn Future<Output = raftline::Result<()>> + Send + 'async_trait>>
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+        'life1: 'async_trait,
+    {
+        any()
+    }
+    fn capture<'life0, 'async_trait>(
+        self: &'life0 Self,
+    ) -> std::pin::Pin<
+        Box<dyn Future<Output = raftline::Result<raftline::Capture>> + Send + 'async_trait>,
+    >
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+    {
+        any()
+    }
+    fn restore_from<'life0, 'life1, 'async_trait>(
+        self: &'life0 mut Self,
+        _: &'life1 mut raftline::Snapshot,
+    ) -> std::pin::Pin<Box<dyn Future<Output = raftline::Result<()>> + Send + 'async_trait>>
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+        'life1: 'async_trait,
+    {
+        any()
+    }
+    fn digest<'life0, 'async_trait>(
+        self: &'life0 Self,
+    ) -> std::pin::Pin<
+        Box<
+            dyn Future<Output = raftline::Result<Option<raftline::DigestView>>>
+                + Send
+                + 'async_trait,
+        >,
+    >
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+    {
+        any()
+    }
+    fn holds_no_data<'life0, 'async_trait>(
+        self: &'life0 Self,
+    ) -> std::pin::Pin<Box<dyn Future<Output = raftline::Result<bool>> + Send + 'async_trait>>
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+    {
+        any()
+    }
+    fn replies_are_comparable(self: &Self) -> bool {
+        any()
+    }
+    fn allows_split_entries(self: &Self) -> bool {
+        any()
+    }
+    fn apply_commands<'life0, 'life1, 'life2, 'async_trait>(
+        self: &'life0 mut Self,
+        _: &'life1 [raftline::Command<'life2>],
+    ) -> std::pin::Pin<Box<dyn Future<Output = Vec<raftline::Result<Vec<u8>>>> + Send + 'async_trait>>
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+        'life1: 'async_trait,
+        'life2: 'async_trait,
+    {
+        any()
+    }
+    fn apply_batch<'life0, 'life1, 'life2, 'async_trait>(
+        self: &'life0 mut Self,
+        _: &'life1 [raftline::Committed<'life2>],
+    ) -> std::pin::Pin<Box<dyn Future<Output = Vec<raftline::Result<Vec<u8>>>> + Send + 'async_trait>>
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+        'life1: 'async_trait,
+        'life2: 'async_trait,
+    {
+        any()
+    }
+    fn applied(self: &Self) -> Option<raftline::Index> {
+        any()
+    }
+    fn sync_through<'life0, 'async_trait>(
+        self: &'life0 mut Self,
+        _: raftline::Index,
+    ) -> std::pin::Pin<Box<dyn Future<Output = raftline::Result<bool>> + Send + 'async_trait>>
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+    {
+        any()
+    }
+    fn restores_at_any_index(self: &Self) -> bool {
+        any()
+    }
+    fn remembers_answers(self: &Self) -> bool {
+        any()
+    }
+    fn repeats_are_equal(self: &Self) -> bool {
+        any()
+    }
+    fn belongs_to<'life0, 'async_trait>(
+        self: &'life0 mut Self,
+        _: raftline::engine::Incarnation,
+    ) -> std::pin::Pin<Box<dyn Future<Output = raftline::Result<()>> + Send + 'async_trait>>
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+    {
+        any()
+    }
+    fn blocks(self: &Self) -> bool {
+        any()
+    }
+    fn disk_path(self: &Self) -> Option<std::path::PathBuf> {
+        any()
+    }
+    fn frees_space(self: &Self) -> fn(&[u8]) -> bool {
+        any()
+    }
+    fn check(_: &[u8]) -> raftline::Result<()>
+    where
+        Self: Sized,
+    {
+        any()
+    }
+    fn check_snapshot(_: &mut raftline::Snapshot) -> raftline::Result<()>
+    where
+        Self: Sized,
+    {
+        any()
+    }
 }
 
-async fn Client_query_with<M, C>(
-    a0: &raftline::Client<M, C>,
-    a1: M::Query,
-    a2: raftline::Consistency,
-) -> Is<raftline::Result<(M::Answer, raftline::Index)>>
+fn Tls_from_secret(a0: raftline::Secret) -> Is<raftline::Tls> {
+    <raftline::Tls>::from_secret(a0).exactly()
+}
+
+fn Tls_from_secret_file(a0: impl Into<std::path::PathBuf>) -> Is<raftline::Tls> {
+    <raftline::Tls>::from_secret_file(a0).exactly()
+}
+
+fn Tls_fields(it: raftline::Tls) {
+    let _: Is<std::path::PathBuf> = it.cert.exactly();
+    let _: Is<std::path::PathBuf> = it.key.exactly();
+    let _: Is<std::path::PathBuf> = it.ca.exactly();
+    let _: Is<bool> = it.allow_plain.exactly();
+    let _: Is<std::collections::BTreeMap<raftline::NodeId, String>> = it.names.exactly();
+    let _: Is<Vec<String>> = it.operators.exactly();
+    let _: Is<Option<std::path::PathBuf>> = it.client_ca.exactly();
+    let _: Is<Option<raftline::Secret>> = it.secret.exactly();
+    let _: Is<Option<std::path::PathBuf>> = it.secret_file.exactly();
+}
+
+async fn import_call<S>(a0: &S, a1: impl AsRef<std::path::Path>) -> Is<raftline::Result<()>>
 where
-    M: raftline::typed::Queryable,
-    C: raftline::typed::Codec,
+    S: raftline::Store,
 {
-    <raftline::Client<M, C>>::query_with(a0, a1, a2).await.exactly()
+    raftline::import::<S>(a0, a1).await.exactly()
 }
 
-fn Client_query_with_is_send<M, C>(
-    a0: &raftline::Client<M, C>,
-    a1: M::Query,
-    a2: raftline::Consistency,
-) where
-    M: raftline::typed::Queryable + Send,
-    C: raftline::typed::Codec + Send,
-    M::Command: Send,
-{
-    send(<raftline::Client<M, C>>::query_with(a0, a1, a2))
-}
-
-fn Client_traits<M, C>(
-    it: raftline::Client<M, C>,
-) -> impl Clone + Send + Sync + Unpin + std::fmt::Debug {
-    it
-}
-
-fn Client_traits_2<M, C>(it: raftline::Client<M, C>) -> impl raftline::TypedHandle<State = M>
+fn import_call_is_send<S>(a0: &S, a1: impl AsRef<std::path::Path> + Send)
 where
-    M: raftline::typed::Queryable<Command: Send, Reply: Send>,
-    C: raftline::typed::Codec,
+    S: raftline::Store + Send,
 {
-    it
-}
-
-fn Client_traits_3<M, C>(
-    it: raftline::Client<M, C>,
-) -> impl raftline::Locator<Handle = raftline::Client<M, C>>
-where
-    M: raftline::typed::Queryable<Command: Send, Reply: Send>,
-    C: raftline::typed::Codec,
-{
-    it
-}
-
-fn ClientCall_name<'this>(a0: &'this raftline::ClientCall) -> Is<Option<&'this str>> {
-    <raftline::ClientCall>::name(a0).exactly()
-}
-
-fn ClientCall_traits(
-    it: raftline::ClientCall,
-) -> impl Clone
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn ClientCall_fields(it: raftline::ClientCall) {
-    let _: Is<Option<std::sync::Arc<raftline::ClientIdentity>>> = it.identity.exactly();
-    let _: Is<tonic::metadata::MetadataMap> = it.metadata.exactly();
-    let _: Is<raftline::ClientOperation> = it.operation.exactly();
-    let _: Is<Option<String>> = it.kind.exactly();
-    let _: Is<Option<String>> = it.group.exactly();
-}
-
-fn ClientGroup_name<'this, T>(a0: &'this raftline::ClientGroup<T>) -> Is<&'this str> {
-    <raftline::ClientGroup<T>>::name(a0).exactly()
-}
-
-fn ClientGroup_id<T>(a0: &raftline::ClientGroup<T>) -> Is<u64> {
-    <raftline::ClientGroup<T>>::id(a0).exactly()
-}
-
-fn ClientGroup_cursor<T>(
-    a0: &raftline::ClientGroup<T>,
-    a1: raftline::Index,
-) -> Is<raftline::Cursor> {
-    <raftline::ClientGroup<T>>::cursor(a0, a1).exactly()
-}
-
-fn ClientGroup_with_timeout<T>(
-    a0: &raftline::ClientGroup<T>,
-    a1: std::time::Duration,
-) -> Is<raftline::ClientGroup<T>> {
-    <raftline::ClientGroup<T>>::with_timeout(a0, a1).exactly()
-}
-
-async fn ClientGroup_propose<M>(
-    a0: &raftline::ClientGroup<M>,
-    a1: M::Command,
-) -> Is<raftline::Result<M::Reply>>
-where
-    M: raftline::typed::Queryable,
-{
-    <raftline::ClientGroup<M>>::propose(a0, a1).await.exactly()
-}
-
-fn ClientGroup_propose_is_send<M>(a0: &raftline::ClientGroup<M>, a1: M::Command)
-where
-    M: raftline::typed::Queryable + Send,
-    M::Command: Send,
-{
-    send(<raftline::ClientGroup<M>>::propose(a0, a1))
-}
-
-async fn ClientGroup_propose_once<M>(
-    a0: &raftline::ClientGroup<M>,
-    a1: impl AsRef<[u8]>,
-    a2: M::Command,
-) -> Is<raftline::Result<M::Reply>>
-where
-    M: raftline::typed::Queryable,
-{
-    <raftline::ClientGroup<M>>::propose_once(a0, a1, a2).await.exactly()
-}
-
-fn ClientGroup_propose_once_is_send<M>(
-    a0: &raftline::ClientGroup<M>,
-    a1: impl AsRef<[u8]> + Send,
-    a2: M::Command,
-) where
-    M: raftline::typed::Queryable + Send,
-    M::Command: Send,
-{
-    send(<raftline::ClientGroup<M>>::propose_once(a0, a1, a2))
-}
-
-async fn ClientGroup_propose_indexed<M>(
-    a0: &raftline::ClientGroup<M>,
-    a1: M::Command,
-) -> Is<raftline::Result<(M::Reply, raftline::Index)>>
-where
-    M: raftline::typed::Queryable,
-{
-    <raftline::ClientGroup<M>>::propose_indexed(a0, a1).await.exactly()
-}
-
-fn ClientGroup_propose_indexed_is_send<M>(a0: &raftline::ClientGroup<M>, a1: M::Command)
-where
-    M: raftline::typed::Queryable + Send,
-    M::Command: Send,
-{
-    send(<raftline::ClientGroup<M>>::propose_indexed(a0, a1))
-}
-
-async fn ClientGroup_propose_many<M>(
-    a0: &raftline::ClientGroup<M>,
-    a1: impl IntoIterator<Item = M::Command>,
-) -> Is<Vec<raftline::Result<M::Reply>>>
-where
-    M: raftline::typed::Queryable,
-{
-    <raftline::ClientGroup<M>>::propose_many(a0, a1).await.exactly()
-}
-
-fn ClientGroup_propose_many_is_send<M>(
-    a0: &raftline::ClientGroup<M>,
-    a1: impl IntoIterator<Item = M::Command> + Send,
-) where
-    M: raftline::typed::Queryable + Send,
-    M::Command: Send,
-{
-    send(<raftline::ClientGroup<M>>::propose_many(a0, a1))
-}
-
-async fn ClientGroup_query<M>(
-    a0: &raftline::ClientGroup<M>,
-    a1: M::Query,
-) -> Is<raftline::Result<M::Answer>>
-where
-    M: raftline::typed::Queryable,
-{
-    <raftline::ClientGroup<M>>::query(a0, a1).await.exactly()
-}
-
-fn ClientGroup_query_is_send<M>(a0: &raftline::ClientGroup<M>, a1: M::Query)
-where
-    M: raftline::typed::Queryable + Send,
-    M::Command: Send,
-{
-    send(<raftline::ClientGroup<M>>::query(a0, a1))
-}
-
-async fn ClientGroup_query_with<M>(
-    a0: &raftline::ClientGroup<M>,
-    a1: M::Query,
-    a2: raftline::Consistency,
-) -> Is<raftline::Result<(M::Answer, raftline::Index)>>
-where
-    M: raftline::typed::Queryable,
-{
-    <raftline::ClientGroup<M>>::query_with(a0, a1, a2).await.exactly()
-}
-
-fn ClientGroup_query_with_is_send<M>(
-    a0: &raftline::ClientGroup<M>,
-    a1: M::Query,
-    a2: raftline::Consistency,
-) where
-    M: raftline::typed::Queryable + Send,
-    M::Command: Send,
-{
-    send(<raftline::ClientGroup<M>>::query_with(a0, a1, a2))
-}
-
-fn ClientGroup_changes<M, P>(
-    a0: &raftline::ClientGroup<M>,
-    a1: P,
-) -> Is<
-    impl futures::stream::Stream<
-        Item = raftline::Result<raftline::typed::Change<M>, raftline::ChangesError>,
-    > + Send
-    + Unpin
-    + use<M, P>,
->
-where
-    M: raftline::typed::Queryable,
-    P: Into<raftline::Cursor>,
-{
-    <raftline::ClientGroup<M>>::changes::<P>(a0, a1).exactly()
-}
-
-async fn ClientGroup_propose_2(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
-    a1: impl Into<Vec<u8>>,
-) -> Is<raftline::Result<Vec<u8>>> {
-    <raftline::ClientGroup<raftline::groups::Raw>>::propose(a0, a1).await.exactly()
-}
-
-fn ClientGroup_propose_is_send_2(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
-    a1: impl Into<Vec<u8>> + Send,
-) {
-    send(<raftline::ClientGroup<raftline::groups::Raw>>::propose(a0, a1))
-}
-
-async fn ClientGroup_propose_once_2(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
-    a1: impl AsRef<[u8]>,
-    a2: impl Into<Vec<u8>>,
-) -> Is<raftline::Result<Vec<u8>>> {
-    <raftline::ClientGroup<raftline::groups::Raw>>::propose_once(a0, a1, a2).await.exactly()
-}
-
-fn ClientGroup_propose_once_is_send_2(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
-    a1: impl AsRef<[u8]> + Send,
-    a2: impl Into<Vec<u8>> + Send,
-) {
-    send(<raftline::ClientGroup<raftline::groups::Raw>>::propose_once(a0, a1, a2))
-}
-
-async fn ClientGroup_propose_indexed_2(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
-    a1: impl Into<Vec<u8>>,
-) -> Is<raftline::Result<raftline::Answer>> {
-    <raftline::ClientGroup<raftline::groups::Raw>>::propose_indexed(a0, a1).await.exactly()
-}
-
-fn ClientGroup_propose_indexed_is_send_2(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
-    a1: impl Into<Vec<u8>> + Send,
-) {
-    send(<raftline::ClientGroup<raftline::groups::Raw>>::propose_indexed(a0, a1))
-}
-
-async fn ClientGroup_propose_many_2(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
-    a1: impl IntoIterator<Item = impl Into<Vec<u8>>>,
-) -> Is<Vec<raftline::Result<Vec<u8>>>> {
-    <raftline::ClientGroup<raftline::groups::Raw>>::propose_many(a0, a1).await.exactly()
-}
-
-fn ClientGroup_propose_many_is_send_2(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
-    a1: impl IntoIterator<Item = impl Into<Vec<u8>> + Send> + Send,
-) {
-    send(<raftline::ClientGroup<raftline::groups::Raw>>::propose_many(a0, a1))
-}
-
-async fn ClientGroup_query_2(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
-    a1: impl Into<Vec<u8>>,
-) -> Is<raftline::Result<Vec<u8>>> {
-    <raftline::ClientGroup<raftline::groups::Raw>>::query(a0, a1).await.exactly()
-}
-
-fn ClientGroup_query_is_send_2(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
-    a1: impl Into<Vec<u8>> + Send,
-) {
-    send(<raftline::ClientGroup<raftline::groups::Raw>>::query(a0, a1))
-}
-
-async fn ClientGroup_query_with_2(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
-    a1: impl Into<Vec<u8>>,
-    a2: raftline::Consistency,
-) -> Is<raftline::Result<raftline::Answer>> {
-    <raftline::ClientGroup<raftline::groups::Raw>>::query_with(a0, a1, a2).await.exactly()
-}
-
-fn ClientGroup_query_with_is_send_2(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
-    a1: impl Into<Vec<u8>> + Send,
-    a2: raftline::Consistency,
-) {
-    send(<raftline::ClientGroup<raftline::groups::Raw>>::query_with(a0, a1, a2))
-}
-
-fn ClientGroup_changes_2<P>(
-    a0: &raftline::ClientGroup<raftline::groups::Raw>,
-    a1: P,
-) -> Is<
-    impl futures::stream::Stream<Item = raftline::Result<raftline::Change, raftline::ChangesError>>
-    + Send
-    + Unpin
-    + use<P>,
->
-where
-    P: Into<raftline::Cursor>,
-{
-    <raftline::ClientGroup<raftline::groups::Raw>>::changes::<P>(a0, a1).exactly()
-}
-
-fn ClientGroup_traits<T>(
-    it: raftline::ClientGroup<T>,
-) -> impl Clone + Send + Sync + Unpin + std::fmt::Debug {
-    it
-}
-
-fn ClientGroup_traits_2<M>(it: raftline::ClientGroup<M>) -> impl raftline::TypedHandle<State = M>
-where
-    M: raftline::typed::Queryable<Command: Send, Reply: Send>,
-{
-    it
-}
-
-fn ClientIdentity_traits(
-    it: raftline::ClientIdentity,
-) -> impl Clone
-+ Default
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn ClientIdentity_fields(it: raftline::ClientIdentity) {
-    let _: Is<Vec<String>> = it.common_names.exactly();
-    let _: Is<Vec<String>> = it.dns_names.exactly();
-    let _: Is<Vec<String>> = it.ip_addresses.exactly();
-    let _: Is<Vec<String>> = it.uris.exactly();
-}
-
-async fn ClientKind_open<T>(
-    a0: &raftline::ClientKind<T>,
-    a1: &str,
-) -> Is<raftline::Result<raftline::ClientGroup<T>>> {
-    <raftline::ClientKind<T>>::open(a0, a1).await.exactly()
-}
-
-fn ClientKind_open_is_send<T>(a0: &raftline::ClientKind<T>, a1: &str)
-where
-    T: Send,
-{
-    send(<raftline::ClientKind<T>>::open(a0, a1))
-}
-
-async fn ClientKind_get<T>(
-    a0: &raftline::ClientKind<T>,
-    a1: &str,
-) -> Is<raftline::Result<Option<raftline::ClientGroup<T>>>> {
-    <raftline::ClientKind<T>>::get(a0, a1).await.exactly()
-}
-
-fn ClientKind_get_is_send<T>(a0: &raftline::ClientKind<T>, a1: &str)
-where
-    T: Send,
-{
-    send(<raftline::ClientKind<T>>::get(a0, a1))
-}
-
-async fn ClientKind_list<T>(a0: &raftline::ClientKind<T>) -> Is<raftline::Result<Vec<String>>> {
-    <raftline::ClientKind<T>>::list(a0).await.exactly()
-}
-
-fn ClientKind_list_is_send<T>(a0: &raftline::ClientKind<T>)
-where
-    T: Send,
-{
-    send(<raftline::ClientKind<T>>::list(a0))
-}
-
-async fn ClientKind_delete<T>(a0: &raftline::ClientKind<T>, a1: &str) -> Is<raftline::Result<()>> {
-    <raftline::ClientKind<T>>::delete(a0, a1).await.exactly()
+    send(raftline::import::<S>(a0, a1))
 }

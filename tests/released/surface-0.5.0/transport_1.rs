@@ -2,41 +2,6 @@
 
 use crate::*;
 
-fn Handler_implies<This>(it: This) -> impl Send + Sync + 'static + raftline::transport::Handler
-where
-    This: raftline::transport::Handler,
-{
-    it
-}
-
-fn Handler_object<This>(it: &This) -> &dyn raftline::transport::Handler
-where
-    This: raftline::transport::Handler,
-{
-    it
-}
-
-fn Handler_admit<This>(
-    a0: &This,
-    a1: &raftline::pb::Hello,
-) -> Is<std::result::Result<raftline::pb::Hello, raftline::transport::Refusal>>
-where
-    This: raftline::transport::Handler,
-{
-    <This as raftline::transport::Handler>::admit(a0, a1).exactly()
-}
-
-fn Handler_hello<This>(
-    a0: &This,
-    a1: &raftline::transport::Peers,
-    a2: &raftline::transport::Peer,
-) -> Is<raftline::pb::Hello>
-where
-    This: raftline::transport::Handler,
-{
-    <This as raftline::transport::Handler>::hello(a0, a1, a2).exactly()
-}
-
 fn Handler_messages<This>(
     a0: &This,
     a1: raftline::engine::RaftId,
@@ -111,18 +76,6 @@ where
     This: raftline::transport::Handler,
 {
     <This as raftline::transport::Handler>::snapshot_held(a0, a1, a2).exactly()
-}
-
-fn Handler_call<'life0, 'async_trait, This>(
-    a0: &'life0 This,
-    a1: raftline::pb::Request,
-) -> Is<std::pin::Pin<Box<dyn Future<Output = raftline::pb::Response> + Send + 'async_trait>>>
-where
-    This: raftline::transport::Handler,
-    This: 'async_trait,
-    'life0: 'async_trait,
-{
-    <This as raftline::transport::Handler>::call(a0, a1).exactly()
 }
 
 #[derive(Debug)]
@@ -247,79 +200,11 @@ where
     }
 }
 
-fn Held_traits(
-    it: raftline::transport::Held,
-) -> impl Clone
-+ Copy
-+ Default
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Held_fields(it: raftline::transport::Held) {
-    let _: Is<u64> = it.bytes.exactly();
-    let _: Is<u32> = it.crc32.exactly();
-}
-
-fn Held_literal() -> raftline::transport::Held {
-    raftline::transport::Held { bytes: any(), crc32: any() }
-}
-
-fn PROTOCOL_value() -> Is<u32> {
-    const { raftline::transport::PROTOCOL }.exactly()
-}
-
-fn Peer_traits(
-    it: raftline::transport::Peer,
-) -> impl Clone
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
 fn Peer_fields(it: raftline::transport::Peer) {
     let _: Is<raftline::engine::RaftId> = it.raft_id.exactly();
     let _: Is<raftline::NodeId> = it.node_id.exactly();
     let _: Is<raftline::engine::Incarnation> = it.incarnation.exactly();
     let _: Is<String> = it.addr.exactly();
-}
-
-fn Peer_literal() -> raftline::transport::Peer {
-    raftline::transport::Peer { raft_id: any(), node_id: any(), incarnation: any(), addr: any() }
-}
-
-fn Peers_hello(
-    a0: &raftline::transport::Peers,
-    a1: &raftline::transport::Peer,
-) -> Is<raftline::pb::Hello> {
-    <raftline::transport::Peers>::hello(a0, a1).exactly()
-}
-
-fn Peers_traits(
-    it: raftline::transport::Peers,
-) -> impl Clone
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::fmt::Debug
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
 }
 
 fn Peers_fields(it: raftline::transport::Peers) {
@@ -328,59 +213,6 @@ fn Peers_fields(it: raftline::transport::Peers) {
     let _: Is<raftline::engine::Identity> = it.identity.exactly();
     let _: Is<String> = it.addr.exactly();
     let _: Is<Vec<raftline::transport::Peer>> = it.others.exactly();
-}
-
-fn Peers_literal() -> raftline::transport::Peers {
-    raftline::transport::Peers {
-        cluster_id: any(),
-        raft_id: any(),
-        identity: any(),
-        addr: any(),
-        others: any(),
-    }
-}
-
-fn Refusal_Protocol(it: raftline::transport::Refusal) {
-    if let raftline::transport::Refusal::Protocol { theirs: a0, .. } = it {
-        let _: Is<u32> = a0.exactly();
-    }
-}
-
-fn Refusal_Cluster(it: raftline::transport::Refusal) {
-    if let raftline::transport::Refusal::Cluster { ours: a0, theirs: a1, .. } = it {
-        let _: Is<String> = a0.exactly();
-        let _: Is<String> = a1.exactly();
-    }
-}
-
-fn Refusal_Receiver(it: raftline::transport::Refusal) {
-    if let raftline::transport::Refusal::Receiver { 0: a0, .. } = it {
-        let _: Is<String> = a0.exactly();
-    }
-}
-
-fn Refusal_Removed(it: raftline::transport::Refusal) {
-    if let raftline::transport::Refusal::Removed { 0: a0, .. } = it {
-        let _: Is<raftline::NodeId> = a0.exactly();
-    }
-}
-
-fn Refusal_Sender(it: raftline::transport::Refusal) {
-    if let raftline::transport::Refusal::Sender { 0: a0, .. } = it {
-        let _: Is<String> = a0.exactly();
-    }
-}
-
-fn Refusal_Busy(it: raftline::transport::Refusal) {
-    if let raftline::transport::Refusal::Busy { 0: a0, .. } = it {
-        let _: Is<String> = a0.exactly();
-    }
-}
-
-fn Refusal_Malformed(it: raftline::transport::Refusal) {
-    if let raftline::transport::Refusal::Malformed { 0: a0, .. } = it {
-        let _: Is<String> = a0.exactly();
-    }
 }
 
 fn Refusal_Rejected(it: raftline::transport::Refusal) {
@@ -415,76 +247,135 @@ fn Refusal_variants() {
     let _: raftline::transport::Refusal = raftline::transport::Refusal::Rejected(any());
 }
 
-fn Refusal_traits(
-    it: raftline::transport::Refusal,
-) -> impl Clone
-+ Eq
-+ PartialEq
-+ Send
-+ Sync
-+ Unpin
-+ std::error::Error
-+ std::fmt::Debug
-+ std::fmt::Display
-+ std::panic::RefUnwindSafe
-+ std::panic::UnwindSafe {
-    it
-}
-
-fn Refusal_traits_2(
-    it: raftline::transport::Refusal,
-) -> impl From<raftline::transport::wire::DecodeError> {
-    it
-}
-
-fn Refusal_traits_3(
-    it: raftline::transport::TransportError,
-) -> impl From<raftline::transport::Refusal> {
-    it
-}
-
-fn SnapshotStream_alias(
-    it: Is<Box<raftline::transport::SnapshotStream>>,
-) -> Is<Box<futures::stream::BoxStream<'static, std::io::Result<bytes::Bytes>>>> {
-    it
-}
-
-fn Transport_implies<This>(
-    it: This,
-) -> impl std::fmt::Debug + Send + Sync + 'static + raftline::transport::Transport
-where
-    This: raftline::transport::Transport,
-{
-    it
-}
-
-fn Transport_object<This>(it: &This) -> &dyn raftline::transport::Transport
-where
-    This: raftline::transport::Transport,
-{
-    it
-}
-
-fn Transport_start<This>(
-    a0: &This,
-    a1: std::sync::Arc<dyn raftline::transport::Handler>,
-) -> Is<std::io::Result<()>>
-where
-    This: raftline::transport::Transport,
-{
-    <This as raftline::transport::Transport>::start(a0, a1).exactly()
-}
-
-fn Transport_set_peers<This>(a0: &This, a1: raftline::transport::Peers) -> Is<()>
-where
-    This: raftline::transport::Transport,
-{
-    <This as raftline::transport::Transport>::set_peers(a0, a1).exactly()
-}
-
 fn Transport_send<This>(a0: &This, a1: Vec<raftline::engine::Message>) -> Is<()>
 where
     This: raftline::transport::Transport,
 {
     <This as raftline::transport::Transport>::send(a0, a1).exactly()
+}
+
+fn Transport_set_peer_header<This>(
+    a0: &This,
+    a1: &str,
+    a2: &str,
+) -> Is<std::result::Result<(), String>>
+where
+    This: raftline::transport::Transport,
+{
+    <This as raftline::transport::Transport>::set_peer_header(a0, a1, a2).exactly()
+}
+
+fn Transport_send_snapshot<'life0, 'async_trait, This>(
+    a0: &'life0 This,
+    a1: raftline::engine::Message,
+    a2: raftline::transport::SnapshotStream,
+) -> Is<
+    std::pin::Pin<
+        Box<
+            dyn Future<Output = std::result::Result<(), raftline::transport::TransportError>>
+                + Send
+                + 'async_trait,
+        >,
+    >,
+>
+where
+    This: raftline::transport::Transport,
+    This: 'async_trait,
+    'life0: 'async_trait,
+{
+    <This as raftline::transport::Transport>::send_snapshot(a0, a1, a2).exactly()
+}
+
+fn Transport_snapshot_held<'life0, 'async_trait, This>(
+    a0: &'life0 This,
+    a1: raftline::engine::RaftId,
+    a2: u64,
+) -> Is<
+    std::pin::Pin<
+        Box<
+            dyn Future<
+                    Output = std::result::Result<
+                        raftline::transport::Held,
+                        raftline::transport::TransportError,
+                    >,
+                > + Send
+                + 'async_trait,
+        >,
+    >,
+>
+where
+    This: raftline::transport::Transport,
+    This: 'async_trait,
+    'life0: 'async_trait,
+{
+    <This as raftline::transport::Transport>::snapshot_held(a0, a1, a2).exactly()
+}
+
+#[derive(Debug)]
+struct Transport_required<This>(This);
+impl<This> raftline::transport::Transport for Transport_required<This>
+where
+    This: std::fmt::Debug + Send + Sync + 'static + Sized,
+{
+    fn start(
+        self: &Self,
+        _: std::sync::Arc<dyn raftline::transport::Handler>,
+    ) -> std::io::Result<()> {
+        any()
+    }
+    fn set_peers(self: &Self, _: raftline::transport::Peers) -> () {
+        any()
+    }
+    fn send(self: &Self, _: Vec<raftline::engine::Message>) -> () {
+        any()
+    }
+    fn send_snapshot<'life0, 'async_trait>(
+        self: &'life0 Self,
+        _: raftline::engine::Message,
+        _: raftline::transport::SnapshotStream,
+    ) -> std::pin::Pin<
+        Box<
+            dyn Future<Output = std::result::Result<(), raftline::transport::TransportError>>
+                + Send
+                + 'async_trait,
+        >,
+    >
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+    {
+        any()
+    }
+    fn call<'life0, 'life1, 'async_trait>(
+        self: &'life0 Self,
+        _: &'life1 str,
+        _: raftline::pb::Request,
+        _: std::time::Duration,
+    ) -> std::pin::Pin<
+        Box<
+            dyn Future<
+                    Output = std::result::Result<
+                        raftline::pb::Response,
+                        raftline::transport::TransportError,
+                    >,
+                > + Send
+                + 'async_trait,
+        >,
+    >
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+        'life1: 'async_trait,
+    {
+        any()
+    }
+    fn close<'life0, 'async_trait>(
+        self: &'life0 Self,
+    ) -> std::pin::Pin<Box<dyn Future<Output = ()> + Send + 'async_trait>>
+    where
+        Self: 'async_trait,
+        'life0: 'async_trait,
+    {
+        any()
+    }
 }
