@@ -5,8 +5,8 @@
 declare -A lanes=(
   [quick]='format scripts build kv-cluster tests clients lints'
   [faults]='optimised clusters found life operations statefulset autoscaling gate porcupine growth deploys full-disks released-builds upgrades simulations pauses guard'
-  [matrix]='main-job dependencies alerts workflows released-programs released-tests generated features docs lowest oldest-rust oldest-sqlite dependent platforms s3 full-sizes more-seeds short-simulations short-chaos manual'
-  [long]='shared-runtime all-sqlites fuzzers wine'
+  [matrix]='main-job dependencies alerts workflows released-programs released-tests generated features docs lowest oldest-rust oldest-sqlite dependent peers platforms s3 full-sizes more-seeds short-simulations short-chaos manual'
+  [long]='shared-runtime all-sqlites fresh-dependencies fuzzers wine'
 )
 
 # The order of the steps if whole lanes share a machine: builds run beside the steps that mostly wait. A build locks
@@ -25,7 +25,7 @@ schedule_full() {
   beside optimised platforms
   run format scripts dependencies alerts workflows main-job build kv-cluster clients short-chaos manual tests
   run short-simulations lints full-sizes more-seeds released-programs generated features docs lowest oldest-rust
-  run oldest-sqlite released-tests dependent s3 released-builds
+  run oldest-sqlite released-tests dependent peers s3 released-builds
   await
   beside simulations
   run clusters found life operations statefulset autoscaling gate porcupine growth deploys upgrades
@@ -325,6 +325,16 @@ step_oldest_sqlite() { .ci/sqlite-versions; }
 
 step_dependent() { .ci/dependent; }
 
+step_peers() {
+  local check=(env -u PROTOC cargo check --locked --target-dir "$target/peers")
+  install pkg-config pkg-config
+  pkg-config --exists openssl || install libssl-dev libssl-dev
+  # Some of the other libraries need protoc. Cargo reads the setting that names one only in this directory.
+  cd benches/peers || return
+  "${check[@]}" --all-targets
+  "${check[@]}" --manifest-path openraft/Cargo.toml
+}
+
 step_s3() {
   install openssl openssl
   install python3 python3
@@ -340,6 +350,8 @@ step_platforms() { .ci/platforms --check; }
 step_shared_runtime() { RAFTLINE_SHARED_RUNTIME=1 cargo test --locked --test it; }
 
 step_all_sqlites() { .ci/sqlite-versions --all; }
+
+step_fresh_dependencies() { .ci/dependent --fresh; }
 
 step_fuzzers() {
   # libFuzzer is C++. The fuzzers run for less time than a full optimisation would take.
