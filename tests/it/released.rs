@@ -164,7 +164,7 @@ impl Released {
         expected.push("newer".to_owned());
         assert_lines(&nodes, &expected).await;
         crash_all(nodes).await;
-        // From now on the release that wrote the directories refuses them.
+        // From now on a release with an older protocol version refuses the directories.
         assert!(self.dirs.keys().all(|id| self.needs(*id) == PROTOCOL));
         assert_lines(&self.start_all(place), &expected).await;
     }

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Puts the sources of a released commit into the target folder. The scripts beside this file source it.
 
-# The commits of releases 0.1.0 to 0.6.0.
+# The commits of releases 0.1.0 to 0.7.0.
 releases=(
   d4fb9b8b72524dc2f096ef4ac6947dddb8c292eb
   41bd29eab9866710cd12550c57563f9f809c7c2c
@@ -9,6 +9,7 @@ releases=(
   2abe80a0ae12c16c2318237c90304c5e4953c6e8
   b74ac40b6ec09783a977791cd0d6fb298cc3e7c9
   a6c79b3f8b6f9a29b8e2c89ade3f183ccc2c5752
+  685f72f43785e6d1a7864eb41bc31a35544e9c30
 )
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)

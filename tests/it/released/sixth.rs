@@ -6,7 +6,7 @@ use raftline::transport::PROTOCOL;
 use super::seats::{self, Rule};
 use super::third::small_segments;
 use super::{Released, books, each, posts};
-use crate::support::{Calls, assert_contains};
+use crate::support::Calls;
 
 /// The releases before 0.6.0.
 const EARLIER: &[&str] = &["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"];
@@ -40,8 +40,7 @@ async fn a_changed_replay_that_a_release_has_committed_is_still_reported() {
         let root = released.copy.path();
         let (node, handle) = seats::lead(Rule::New, root, small_segments()).unwrap();
         assert_eq!(handle.query(()).await.unwrap(), seats::after_replay());
-        let status = node.0.until(|status| status.protocol == PROTOCOL).await;
-        assert_contains(&status.health, &["[replay-differs 1]"]);
+        node.0.until(|s| s.protocol == PROTOCOL && s.health.contains("[replay-differs 1]")).await;
         node.crash().await.unwrap();
     })
     .await;

@@ -1,4 +1,5 @@
-//! The messages of a comparison as release 0.3.0 sends them, and the changed replays of 0.6.0.
+//! The messages of a comparison as release 0.3.0 sends them, the changed replays of 0.6.0, and
+//! the reply format of 0.7.0.
 
 use super::*;
 use crate::base::internal::{Answer, ChangedReplay, Origin, Question, Range, RoundId, Verdict};
@@ -69,4 +70,10 @@ fn changed_replays_have_the_released_bytes() {
     assert_messages(&[answer], "0e0a00620800000000000100006800");
     let verdict = Verdict { opposed_nodes: vec![BIG], ..Verdict::default() };
     assert_messages(&[verdict], "087a06808080808020");
+}
+
+#[test]
+fn a_reply_format_has_the_released_bytes() {
+    let origin = |format| Origin { reply_format: Some(format), ..Origin::default() };
+    assert_messages(&[origin(0), origin(3)], "023000023003");
 }
