@@ -1,7 +1,8 @@
 //! A rolling upgrade under load of groups whose states hold tokens, seeds and random values. The
 //! nodes run `tests/released/receipts.rs`.
 //!
-//! The protocol version rises while clients write. Then all nodes are killed, and replay their logs.
+//! While clients write, the protocol version rises, or the cluster goes back and is upgraded again.
+//! Then all nodes are killed, and replay their logs.
 //! Every node must have each row as its client got it, whichever release has computed it. The quiet
 //! groups have too few entries for a snapshot, so they replay those of the earlier release.
 
@@ -76,6 +77,9 @@ pub(crate) async fn run(old: &Path, new: &Path, dir: &Path, seed: u64) -> Result
                 clients.write(group).await?;
             }
             roll.wait_for(&clients.writes, WRITES).await?;
+        }
+        if roll.goes_back() {
+            clients.read_all().await?;
         }
         roll.lift_limit().await?;
         clients.read_all().await?;

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use crate::Failure;
 use crate::cluster::{Cluster, TIMEOUT};
 
-/// The flags that make a node compare states during every fault. Earlier releases reject them.
+/// The flags that make a node compare states during every fault. The first releases reject them.
 pub(crate) const FLAGS: [&str; 2] = ["--compare-every", "500ms"];
 /// A comparison wakes its group, so frequent ones would leave no moment at which all groups sleep.
 pub(crate) const FOR_GROUPS: [&str; 2] = ["--compare-every", "10s"];

@@ -1,7 +1,9 @@
 //! The steps of a rolling upgrade of three nodes, for `tenants`, `locks` and `receipts`.
 //!
 //! A follower is upgraded first, so that it meets an old leader. When all are new, one node is
-//! rolled back, and meets a new leader. It is upgraded again, and all nodes are killed.
+//! rolled back, and meets a new leader. If the earlier release has the current protocol version,
+//! the other nodes follow it back. Otherwise it is upgraded again. Then all nodes are killed, and
+//! start with the current build.
 
 use std::cell::Cell;
 use std::path::Path;
@@ -16,7 +18,7 @@ use crate::Failure;
 use crate::cluster::{Cluster, Place, TIMEOUT};
 
 pub(crate) const NODES: u64 = 3;
-/// How often a node is replaced.
+/// How often nodes are replaced.
 pub(crate) const STEPS: usize = 5;
 /// How long a call may take, with its retries.
 pub(crate) const CALL: Duration = Duration::from_secs(20);
@@ -37,7 +39,7 @@ pub(crate) struct Roll<'a> {
     old: &'a Path,
     new: &'a Path,
     flags: Flags<'a>,
-    /// The protocol version of the earlier release, at which the cluster is held.
+    /// The protocol version of the earlier release, at which the cluster is held if it is older.
     version: Option<u64>,
     /// The node of each step.
     order: Vec<u64>,
@@ -65,19 +67,38 @@ impl<'a> Roll<'a> {
         Ok(roll)
     }
 
-    /// Stops or sometimes kills the node of this step, and restarts it with the other release.
-    /// Returns when it has caught up.
+    /// Restarts the nodes of this step with the other release, one after the other.
     pub(crate) async fn replace(&mut self, step: usize) -> Result<(), Failure> {
         let id = self.order[step];
         if self.version.is_none() {
             let status = self.cluster.wait_until(id, "answering", |_| true).await?;
             self.version = Some(status["protocol"].as_u64().ok_or("no protocol version")?);
         }
+
+        if step == STEPS - 1 && self.goes_back() {
+            for other in self.cluster.ids().into_iter().filter(|other| *other != id) {
+                self.replace_node(other, self.old).await?;
+            }
+            println!("all nodes have gone back to {}", self.old.display());
+            return Ok(());
+        }
+        self.replace_node(id, if step == NODES as usize { self.old } else { self.new }).await
+    }
+
+    /// Whether the last step takes the whole cluster back to the earlier release. It is known from
+    /// the first step until the limit is lifted.
+    pub(crate) fn goes_back(&self) -> bool {
+        self.version == Some(PROTOCOL.into())
+    }
+
+    /// Stops or sometimes kills a node, and restarts it with this program. Returns when it has
+    /// caught up.
+    async fn replace_node(&mut self, id: u64, program: &Path) -> Result<(), Failure> {
         match self.rng.one_in(3) {
             true => self.cluster.kill(id)?,
             false => self.cluster.stop(id).await?,
         }
-        self.start_node(id, if step == NODES as usize { self.old } else { self.new })?;
+        self.start_node(id, program)?;
         self.cluster.wait_for_catch_up(id).await
     }
 
@@ -120,7 +141,9 @@ impl<'a> Roll<'a> {
     }
 
     fn start_node(&mut self, id: u64, program: &Path) -> Result<(), Failure> {
-        let flags = (self.flags)(&self.cluster.node(id)?.place, self.version)?;
+        // The way back to a release with the same version must need no setting.
+        let limit = self.version.filter(|_| !self.goes_back());
+        let flags = (self.flags)(&self.cluster.node(id)?.place, limit)?;
         self.cluster.equip(id, program, &flags.iter().map(String::as_str).collect::<Vec<_>>())?;
         self.cluster.start(id)
     }

@@ -104,7 +104,8 @@ enum What {
         #[arg(long)]
         groups: bool,
     },
-    /// Does a rolling upgrade from an earlier release under load, with a rollback of one node.
+    /// Does a rolling upgrade from an earlier release under load, with a rollback of one node. If
+    /// that release has the current protocol version, all nodes go back to it.
     Upgrade {
         #[arg(long, default_value = "kv")]
         example: Example,

@@ -1,6 +1,9 @@
 //! A rolling upgrade under load, from an earlier release to the current build. One node is rolled
 //! back, must agree in a comparison or be too old for it, and is upgraded again. Then the cluster
 //! raises its protocol version, after which a release with an older one must refuse to start.
+//!
+//! If the earlier release has the current protocol version, the whole cluster goes back to it
+//! instead, without `--max-protocol`, and is then upgraded again.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -72,7 +75,7 @@ pub(crate) async fn run(old: &Path, new: &Path, dir: &Path, seed: u64) -> Result
     let verdict = verify(&records)?;
     let end = match has_risen {
         true => go_back(&mut cluster, old, dir).await.map(|()| "does not start on newer data")?,
-        false => "has the current protocol version",
+        false => "has the current protocol version, and all nodes went back to it",
     };
     Ok(format!(
         "{} operations, {} writes acknowledged, none for {:.1} s at most; {verdict}; {} {end}",
@@ -115,10 +118,16 @@ async fn replace_all(
     // The protocol version of the earlier release. Release 0.1 does not report it.
     let status = cluster.wait_until(ids[0], "answering", |_| true).await?;
     let version = status["protocol"].as_u64().unwrap_or(1);
-    let is_older = version < PROTOCOL.into();
-    if !is_older && std::fs::read(old)? == std::fs::read(new)? {
-        return Err(format!("{} is the current build", old.display()).into());
+    if version == u64::from(PROTOCOL) {
+        if std::fs::read(old)? == std::fs::read(new)? {
+            return Err(format!("{} is the current build", old.display()).into());
+        }
+        for program in [new, old, new] {
+            roll_to(cluster, work, rng, program).await?;
+        }
+        return Ok(false);
     }
+
     let limit = version.to_string();
     let held: &[&str] = &[["--max-protocol", &limit], replicas::FLAGS].concat();
     for id in &ids {
@@ -141,7 +150,31 @@ async fn replace_all(
         cluster.wait_until(id, "at the newest protocol version", newest).await?;
     }
     write(work).await;
-    Ok(is_older)
+    Ok(true)
+}
+
+/// Replaces every node by a program with the same protocol version, and compares the replicas after
+/// each. Returns when all have written a snapshot, so that the next program must read it.
+async fn roll_to(
+    cluster: &mut Cluster,
+    work: &Workload,
+    rng: &mut Rng,
+    program: &Path,
+) -> Result<(), Failure> {
+    let mut ids = cluster.ids();
+    ids.rotate_left(usize::try_from(rng.below(NODES))?);
+    for id in &ids {
+        replace(cluster, work, rng, *id, (program, &replicas::FLAGS)).await?;
+        replicas::agree(cluster).await?;
+    }
+
+    let status = cluster.wait_until(ids[0], "answering", |_| true).await?;
+    let applied = status["applied"].as_u64().ok_or("no applied index")?;
+    for id in ids {
+        let is_newer = |s: &Value| s["snapshot"].as_u64().is_some_and(|at| at > applied);
+        cluster.wait_until(id, "past a new snapshot", is_newer).await?;
+    }
+    Ok(())
 }
 
 /// Waits for [`WRITES`] more acknowledged writes. [`never_stops`] provides the timeout.
