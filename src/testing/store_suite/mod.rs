@@ -50,6 +50,10 @@
 //! [`Context::program_version`](crate::Context::program_version) rises from 0 to `u32::MAX` within
 //! the log, so that old and new rules both run.
 //!
+//! The agreed time begins in 2025, at an odd millisecond. After the log, it moves on from deadline
+//! to deadline, so that late timers run too. Without a deadline, more commands follow after growing
+//! pauses. `docs/internals/test-kit.md` has the limits.
+//!
 //! States are compared by the queries and by [`Store::digest`]. Without a digest, the suite also
 //! compares snapshots, but ignores the order of their bytes, which may be that of a `HashMap`.
 //!
@@ -75,6 +79,9 @@ mod json;
 mod replica;
 mod script;
 mod suite;
+#[cfg(test)]
+pub(super) mod timed;
+pub(super) mod timetable;
 
 use std::fmt;
 use std::time::Duration;

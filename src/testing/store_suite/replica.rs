@@ -11,10 +11,11 @@ use super::super::text::{Answer, shown, shown_all};
 use super::super::watch::Calls;
 use super::Law;
 use super::script::Entry;
+use super::timetable::shown_entry;
 use crate::base::tasks::join_all;
-use crate::store::digest::DigestView;
+use crate::store::digest::{DigestView, of_last_batch};
 use crate::store::stream::{Capture, Snapshot};
-use crate::store::{Command, Store};
+use crate::store::{Command, Store, wake};
 use crate::types::{Incarnation, Index};
 
 /// A broken law, before the seed and the step are added.
@@ -96,9 +97,12 @@ impl<S: Store> Replica<S> {
         let call = self.progress.canonical.apply(&mut self.store, batch);
         let answers = contained(&self.progress, self.pace, "apply_batch", commands(), call).await?;
         let (given, asked) = (answers.len(), batch.len());
-        let answers: Vec<Answer> = answers.iter().map(Answer::from).collect();
-        for (answer, c) in answers.iter().zip(batch) {
-            check_answer(answer, c.data)?;
+        let mut answers: Vec<Answer> = answers.iter().map(Answer::from).collect();
+        for (answer, command) in answers.iter_mut().zip(batch) {
+            check_answer(answer, command)?;
+            if command.is_no_op {
+                *answer = self.reply_of_wake(command.context.index);
+            }
         }
         if given != asked {
             let batch = shown_all(commands());
@@ -109,10 +113,24 @@ impl<S: Store> Replica<S> {
         Ok(answers)
     }
 
+    /// Stands for the reply of the wake at this index in the last batch. Its no-op has none.
+    fn reply_of_wake(&self, index: Index) -> Answer {
+        let digest = of_last_batch(&self.store).iter().find(|(at, _)| *at == index);
+        let digest = digest.map_or(0, |(_, digest)| digest.to_bits());
+        Answer::Ok(format!("a reply with the digest {digest:016x}").into_bytes())
+    }
+
+    /// The deadline of a typed state that has applied the log up to `index`.
+    pub(super) fn deadline(&self, index: Index) -> Result<Option<u64>, Fault> {
+        let place = (self.progress.seed, self.progress.step.get() as u64);
+        let _under = self.progress.calls.enter(place, "next_wake", []);
+        wake::deadline(&self.store, index).map_err(|e| (Law::Total, e.to_string()))
+    }
+
     /// Applies an entry command by command if the Store is in memory. A durable Store gets the
     /// whole entry, because it remembers indices.
     pub(super) async fn one_by_one(&mut self, entry: &Entry) -> Result<Vec<Answer>, Fault> {
-        if self.durable {
+        if self.durable || entry.is_wake {
             return self.batch(std::slice::from_ref(entry)).await;
         }
         let mut answers = Vec::with_capacity(entry.commands.len());
@@ -123,7 +141,7 @@ impl<S: Store> Replica<S> {
                 contained(&self.progress, self.pace, "apply", [command.data], call).await?;
             let answer = applied.first().map(Answer::from);
             let answer = answer.unwrap_or_else(|| Answer::Failed("it gives no answer".to_owned()));
-            check_answer(&answer, command.data)?;
+            check_answer(&answer, &command)?;
             answers.push(answer);
         }
         Ok(answers)
@@ -258,10 +276,10 @@ async fn contained<'a, T>(
 }
 
 /// Fails on any error except a rejection, because such an error would stop the node.
-fn check_answer(answer: &Answer, command: &[u8]) -> Result<(), Fault> {
+fn check_answer(answer: &Answer, command: &Command<'_>) -> Result<(), Fault> {
     let Answer::Failed(reason) = answer else { return Ok(()) };
     // The default `apply_batch` has caught the panic.
     let place = last_place().map(|place| format!(" (at {place})")).unwrap_or_default();
-    let command = shown(command);
-    Err((Law::Total, format!("the command {command} makes the store fail: {reason}{place}")))
+    let command = shown_entry(command);
+    Err((Law::Total, format!("{command} makes the store fail: {reason}{place}")))
 }

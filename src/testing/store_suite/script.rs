@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::super::text::{note_command, shown};
+use super::timetable::START_MILLIS;
 use super::{Broken, Law};
 use crate::base::rng::Rng;
 use crate::store::{Command, Context, Store};
@@ -14,6 +15,8 @@ const ENTRIES: u64 = 24;
 const COMMANDS: u64 = 4;
 /// The number of queries that sample the state.
 const QUERIES: usize = 8;
+/// The number of commands for the entries after the log.
+const LATE_COMMANDS: usize = 16;
 /// Maximum number of attempts to generate a command that passes `check`.
 const DRAWS: usize = 1000;
 
@@ -30,22 +33,38 @@ pub(super) struct Proposal {
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub(super) index: Index,
+    /// The agreed time, in milliseconds since 1970.
+    pub(super) millis: u64,
     pub(super) commands: Vec<Proposal>,
+    /// Whether it is a no-op for a deadline. Its only command then has no data.
+    pub(super) is_wake: bool,
     /// The agreed version of the program.
     program: u32,
 }
 
 impl Entry {
-    /// The agreed time, since 1970.
-    pub(super) fn time(&self) -> Duration {
-        Duration::from_secs(self.index)
+    /// The agreed time since the log began.
+    pub(super) fn elapsed(&self) -> Duration {
+        Duration::from_millis(self.millis - START_MILLIS)
+    }
+
+    /// The next entry, with this agreed time. Without a command, it is a no-op.
+    pub(super) fn followed_by(&self, millis: u64, command: Option<&Vec<u8>>) -> Self {
+        let data = command.cloned().unwrap_or_default();
+        Self {
+            index: self.index + 1,
+            millis,
+            commands: vec![Proposal { data, key: None, offset: 1 }],
+            is_wake: command.is_none(),
+            program: self.program,
+        }
     }
 
     pub(super) fn committed(&self) -> impl Iterator<Item = Command<'_>> {
-        let context = Context::at(self.index, 1, self.time().as_millis() as u64)
-            .with_program_version(self.program);
+        let context = Context::at(self.index, 1, self.millis).with_program_version(self.program);
         self.commands.iter().map(move |p| Command {
             key: p.key.as_deref(),
+            is_no_op: self.is_wake,
             ..Command::new(&p.data, Context { offset: p.offset, ..context })
         })
     }
@@ -58,6 +77,8 @@ pub(super) struct Script {
     /// Entries of another history, which a restore must replace.
     pub(super) others: Vec<Entry>,
     pub(super) queries: Vec<Vec<u8>>,
+    /// The commands for late entries.
+    pub(super) late_commands: Vec<Vec<u8>>,
 }
 
 /// Generates the log and the queries.
@@ -70,7 +91,12 @@ pub(super) fn draw<S: Store>(
     let entries = draw_entries::<S>(rng, seed, command)?;
     let others = entries_below(draw_entries::<S>(rng, seed, command)?, &entries);
     let queries = (0..QUERIES).map(|_| query(rng)).collect();
-    Ok(Script { entries, others, queries })
+
+    // With a generator of their own, they do not change the other scenarios of a seed.
+    let mut late_rng = Rng::new(!seed);
+    let late_commands = (0..LATE_COMMANDS).map(|_| draw_command::<S>(&mut late_rng, seed, command));
+    let late_commands = late_commands.collect::<Result<_, _>>()?;
+    Ok(Script { entries, others, queries, late_commands })
 }
 
 fn draw_entries<S: Store>(
@@ -88,7 +114,9 @@ fn draw_entries<S: Store>(
             draw_command::<S>(rng, seed, command).map(|data| Proposal { data, key: None, offset })
         };
         let commands = (1..=count).map(draw).collect::<Result<_, _>>()?;
-        entries.push(Entry { index, commands, program: program_version(seed, position) });
+        let millis = START_MILLIS + index * 1000;
+        let program = program_version(seed, position);
+        entries.push(Entry { index, millis, commands, is_wake: false, program });
     }
     Ok(entries)
 }

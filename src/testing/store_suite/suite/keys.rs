@@ -51,7 +51,7 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
     /// Gives most commands a key. The other history gets the same keys, for other commands.
     fn add_keys(&mut self) {
         let script = &mut self.script;
-        script.entries.retain(|entry| entry.time() < MIN_KEY_LIFETIME);
+        script.entries.retain(|entry| entry.elapsed() < MIN_KEY_LIFETIME);
         let mut keys = Vec::new();
         for command in script.entries.iter_mut().flat_map(|entry| &mut entry.commands) {
             if keys.is_empty() || !self.rng.one_in(4) {

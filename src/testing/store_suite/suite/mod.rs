@@ -2,17 +2,19 @@
 
 mod crashes;
 mod keys;
+mod late;
 mod states;
 
 use std::cell::Cell;
 use std::rc::Rc;
 
 use super::super::canonical::{Canonical, is_typed};
-use super::super::text::{Answer, note_state_machine, shown, shown_command};
+use super::super::text::{Answer, note_state_machine, shown};
 use super::super::watch::Calls;
 use super::files::{Files, reads};
 use super::replica::{Fault, Progress, Replica, View};
 use super::script::{Entry, Script, draw};
+use super::timetable::shown_entry;
 use super::{Broken, Law};
 use crate::base::rng::Rng;
 use crate::store::Store;
@@ -100,6 +102,13 @@ impl Trace {
     fn answers(&self, from: usize, to: usize) -> Vec<Answer> {
         self.answers.iter().take(to).skip(from).flatten().cloned().collect()
     }
+
+    /// Keeps the results of this number of entries.
+    fn truncate(&mut self, entries: usize) {
+        self.answers.truncate(entries);
+        self.views.truncate(entries);
+        self.digests.truncate(entries + 1);
+    }
 }
 
 struct Suite<'a, F> {
@@ -174,10 +183,12 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
             self.same_snapshots(&snapshots).await?;
         }
         if self.durable {
-            return self.crashes_durable().await;
+            self.crashes_durable().await?;
+        } else {
+            self.crashes_in_memory(&snapshots).await?;
+            self.files.verdict().map_or(Ok(()), |text| Err((Law::AppliedIsTrue, text)))?;
         }
-        self.crashes_in_memory(&snapshots).await?;
-        self.files.verdict().map_or(Ok(()), |text| Err((Law::AppliedIsTrue, text)))
+        self.late().await
     }
 
     async fn fresh(&mut self) -> Result<Replica<S>, Fault> {
@@ -242,9 +253,8 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
             return Ok(());
         };
         let command = self.slice(from, to).iter().flat_map(Entry::committed).nth(at);
-        let command = command
-            .map_or_else(String::new, |c| format!("{} at {}", shown_command(&c), c.context.index));
-        Err((law, format!("the command {command} {text}")))
+        let command = command.map(|c| format!("{} at {}", shown_entry(&c), c.context.index));
+        Err((law, format!("{} {text}", command.as_deref().unwrap_or("a command"))))
     }
 
     /// The index of the state after this number of entries.

@@ -1,6 +1,7 @@
 //! A correct Store of each kind passes the suite. A Store with one flaw fails, with the right law.
 
 mod comparisons;
+mod timers;
 mod views;
 
 use std::collections::BTreeMap;
