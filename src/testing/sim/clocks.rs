@@ -6,11 +6,15 @@ use super::plan::Knob;
 use super::schedule::Time;
 use super::world::World;
 use crate::consensus::replica::Uptime;
+use crate::testing::store_suite::timetable::START_MILLIS;
 use crate::types::NodeId;
 
 /// How far the wrong clock is ahead or behind, in milliseconds. Keys last longer than this.
 const JUMP: u64 = 3_600_000;
-/// How long it stays ahead, correct or behind, in milliseconds.
+/// When a run with one of the simulator's own Stores begins, in milliseconds since 1970. The size
+/// of a message depends on its times, so another value would change what stored plans do.
+const OWN_START: u64 = 2 * JUMP;
+/// How long the wrong clock stays ahead, correct or behind, in milliseconds.
 const JUMP_INTERVAL: u64 = 7000;
 /// How far a correct clock, or a timestamp that a quorum accepts, may be ahead, in milliseconds.
 const MAX_AHEAD: u64 = 8000;
@@ -41,7 +45,8 @@ impl Clock {
 impl World {
     /// The true time, in milliseconds since 1970.
     pub(super) fn true_time(&self) -> u64 {
-        2 * JUMP + self.now() / 1000
+        let start = if self.subject.is_own { OWN_START } else { START_MILLIS };
+        start + self.now() / 1000
     }
 
     /// The monotonic clock of a node. It is zero while the node is down.
@@ -52,9 +57,8 @@ impl World {
 
     pub(super) fn wall_clock(&self, id: NodeId) -> u64 {
         let right = self.true_time() + id % 4 * 1000;
-        match (self.plan.get(Knob::WrongClock) == id)
-            .then_some(self.true_time() / JUMP_INTERVAL % 3)
-        {
+        let phase = (OWN_START + self.now() / 1000) / JUMP_INTERVAL % 3;
+        match (self.plan.get(Knob::WrongClock) == id).then_some(phase) {
             Some(0) => right + JUMP,
             Some(1) => right - JUMP,
             Some(_) | None => right,

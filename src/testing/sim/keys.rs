@@ -77,7 +77,7 @@ impl World {
         let queries: Vec<_> = (0..SAMPLES).map(|n| (self.subject.query)(&mut rng, n)).collect();
         let mut firsts = FirstAnswers::default();
         let mut apply = |store: &mut dyn Store, index, count: u64, flaw| {
-            let context = Context::at(index, 1, 1000);
+            let context = Context::at(index, 1, self.true_time());
             let keyed = commands.iter().take(count as usize);
             let batch: Vec<_> = keyed
                 .zip(1..)

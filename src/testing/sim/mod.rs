@@ -7,6 +7,10 @@
 //! acknowledged. Every answer to a client is compared with the log: if writes and reads are not
 //! linearizable, the run fails.
 //!
+//! The clocks that your Store sees begin in 2025, at an odd millisecond. After the run, the agreed
+//! time of all its replicas moves on from deadline to deadline, so that late timers run too.
+//! `docs/internals/test-kit.md` has the limits.
+//!
 //! The same [`Plan`] gives the same run on every machine. So a failure prints one line that repeats
 //! it:
 //!
@@ -95,6 +99,7 @@ mod disk_model;
 mod disk_space;
 mod exits;
 mod keys;
+mod late;
 mod ledger;
 mod life;
 // Its tests are in `tests/it`, so the unit tests need not compile it a second time.

@@ -33,7 +33,8 @@ impl World {
         self.demand_answers();
         self.mark_releases(&self.members_up());
         self.demand_rest();
-        self.verdict();
+        let mut replica = self.verdict();
+        self.run_late_timers(&mut *replica);
         self.demand_detection();
     }
 

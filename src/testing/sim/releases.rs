@@ -21,9 +21,12 @@ impl World {
     /// The protocol version with which the cluster is bootstrapped. No machine runs an earlier
     /// release.
     pub(super) fn first_protocol(&self) -> u32 {
+        // The oldest version has no agreed time. A user's Store would see 1970, and a periodic
+        // timer would have to catch up on decades after the upgrade.
+        let oldest = if self.subject.is_own { OLDEST } else { OLDEST + 1 };
         match self.plan.get(Knob::Old) {
             0 => NEWEST,
-            _ => self.plan.get(Knob::Oldest).clamp(OLDEST.into(), (NEWEST - 1).into()) as u32,
+            _ => self.plan.get(Knob::Oldest).clamp(oldest.into(), (NEWEST - 1).into()) as u32,
         }
     }
 

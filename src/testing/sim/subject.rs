@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex};
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
+use super::late::WakeReplies;
 use super::plan::{Knob, Plan};
 use crate::base::lock::lock;
 use crate::base::rng::Rng;
@@ -41,6 +42,9 @@ pub struct Subject {
     /// Whether this is the simulator's own Store, whose answers can also be checked without
     /// indices.
     pub(super) mixed: bool,
+    /// Whether this is one of the simulator's own Stores, which test the library and not a user's
+    /// code.
+    pub(super) is_own: bool,
     /// Whether the user has declared that the state is in memory.
     pub(super) in_memory: bool,
     pub(super) canonical: Arc<Canonical>,
@@ -95,7 +99,8 @@ impl Subject {
                 return as_on_a_node(store);
             }
             note_state_machine();
-            as_on_a_node(CanonicalMachine::new(Box::new(store), shared.clone()))
+            let machine = Box::new(WakeReplies(Box::new(store)));
+            as_on_a_node(CanonicalMachine::new(machine, shared.clone()))
         };
         let command = move |rng: &mut Rng, _| {
             let command = command(rng);
@@ -107,6 +112,7 @@ impl Subject {
             command: Box::new(command),
             query: Box::new(move |rng, _| query(rng)),
             mixed: false,
+            is_own: false,
             in_memory: false,
             canonical,
         }
@@ -140,6 +146,7 @@ pub(super) fn mixed(plan: &Plan) -> Subject {
         command: Box::new(move |rng, op| Op::draw(rng, keys, op).encode()),
         query: Box::new(move |rng, _| vec![rng.below(3) as u8, rng.below(keys) as u8]),
         mixed: true,
+        is_own: true,
         in_memory: lag == 0,
         canonical: Arc::default(),
     }

@@ -103,7 +103,8 @@ impl World {
 pub(super) fn own_subject(plan: &Plan) -> Subject {
     #[cfg(feature = "typed")]
     if plan.get(super::plan::Knob::Timers) > 0 {
-        return Subject::typed(leases::Leases::default, |rng| (rng.below(4), rng.below(3000)));
+        let leases = Subject::typed(leases::Leases::default, |rng| (rng.below(4), rng.below(3000)));
+        return Subject { is_own: true, ..leases };
     }
     subject::mixed(plan)
 }

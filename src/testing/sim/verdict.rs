@@ -37,7 +37,8 @@ struct Tally {
 }
 
 impl World {
-    pub(super) fn verdict(&mut self) {
+    /// Returns the reference replica, which has applied the whole log.
+    pub(super) fn verdict(&mut self) -> Box<dyn Store> {
         self.check_outcomes();
         self.check_order();
         // A read can time out on a node whose Store is blocked in its snapshots.
@@ -55,6 +56,7 @@ impl World {
         let mut replica = self.caller.make(&self.subject, 0, true);
         self.replay(&mut *replica);
         self.compare_nodes(&*replica);
+        replica
     }
 
     /// I10: compares the outcomes of writes with the log.
@@ -201,7 +203,7 @@ impl World {
     }
 
     /// I5: compares the Stores of all nodes at the end.
-    fn compare_nodes(&mut self, replica: &dyn Store) {
+    pub(super) fn compare_nodes(&mut self, replica: &dyn Store) {
         for n in 0..FINAL_QUERIES {
             let query = (self.subject.query)(&mut self.chance.client, n);
             let expected = self.answer(0, replica, &query);
