@@ -5,6 +5,7 @@
 //! 3. It replays the log, and gets the recorded replies and the states of step 2.
 //! 4. An older program only: the fields that it drops in step 2 never change.
 //! 5. It does step 3 from each snapshot.
+//! 6. It does steps 2 to 4 for the wakes that follow the log, also from its last snapshot.
 //!
 //! Steps 1 and 2 compare two programs, so the newer one may have more fields. Step 3 compares a
 //! program with itself, so its states must be equal: a node that replays the log and a node that
@@ -14,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::compare::{Difference, Path, compare, compare_exactly};
-use super::file::{Checkpoint, Data, Entry, Log, Recorded, Reply};
+use super::file::{Checkpoint, Data, Entry, Log, Recorded, Reply, Wakes};
 use super::program::{Fault, Part, Program, Replica, Session, View};
 use super::remedy::{Direction, FILLED_EARLY, LOSSY_RESTORE};
 use super::value::Value;
@@ -36,8 +37,12 @@ pub(super) fn run_own(program: &Program, recorded: Arc<Recorded>) -> Result<(), 
 fn run_as(program: &Program, recorded: Arc<Recorded>, direction: Direction) -> Result<(), Fault> {
     program.run(async move |session| {
         let takes_keys = session.open().await?.takes_keys();
+        let mut snapshots = recorded.logs.iter().flat_map(|log| &log.snapshots);
+        let has_types =
+            session.program.types.is_some() && snapshots.any(|s| s.state.value.is_some());
         for version in versions(session.program, &recorded, direction) {
-            let check = Check { session, queries: &recorded.queries, direction, version };
+            let check =
+                Check { session, queries: &recorded.queries, direction, version, has_types };
             let note = |f: Fault| f.and(format!("The cluster was at program version {version}"));
             // Before release 0.6 no program saw the version, so a log also stands for higher ones.
             let needs = recorded.version_up_to(version);
@@ -70,6 +75,8 @@ struct Check<'a> {
     direction: Direction,
     /// The agreed version of the program, with which the commands are applied.
     version: u32,
+    /// Whether both programs know their types. Only then are the replies of wakes compared.
+    has_types: bool,
 }
 
 /// A recorded snapshot, as this program sees it after a restore.
@@ -94,28 +101,58 @@ impl Check<'_> {
             let value = self.decode(Part::Command, entry.index, &entry.command)?;
             self.same_value(Part::Command, entry.index, &entry.command, value.as_ref())?;
         }
-        // The last snapshot comes first, because it shows best what a lost field held.
-        let mut states = Vec::new();
-        for snapshot in log.snapshots.iter().rev() {
-            states.push(self.restore(snapshot).await?);
-        }
-        states.reverse();
-        self.replay(self.initial(log).await?, None, log, &states).await?;
+        let mut states = self.restore_all(&log.snapshots).await?;
+        let mut replica = self.initial(log).await?;
+        self.replay(&mut replica, None, &log.entries, &states).await?;
         if self.is_older() {
             dropped_fields_are_constant(&states)?;
         }
         for snapshot in &log.snapshots {
-            let replica = self.session.restore(snapshot).await?;
-            let from = snapshot.index;
-            let replayed = self.replay(replica, Some(from), log, &states).await;
-            replayed.map_err(|fault| {
-                fault.and(format!(
-                    "This happens only after restoring the snapshot of entry {from}: apply depends \
-                     on something that the snapshot does not hold, or is not deterministic"
-                ))
-            })?;
+            self.replay_from(snapshot, &log.entries, &states).await?;
+        }
+
+        let Some((Wakes { entries, snapshots }, last)) =
+            log.wakes.as_ref().zip(log.snapshots.last())
+        else {
+            return Ok(());
+        };
+        let late = self.restore_all(snapshots).await?;
+        self.replay(&mut replica, None, entries, &late).await?;
+        // Only one snapshot is replayed, because a timer may take long to catch up.
+        self.replay_from(last, entries, &late).await?;
+        if self.is_older() {
+            states.extend(late);
+            dropped_fields_are_constant(&states)?;
         }
         Ok(())
+    }
+
+    async fn restore_all(&self, snapshots: &[Checkpoint]) -> Result<Vec<Restored>, Fault> {
+        // The last snapshot comes first, because it shows best what a lost field held.
+        let mut states = Vec::new();
+        for snapshot in snapshots.iter().rev() {
+            states.push(self.restore(snapshot).await?);
+        }
+        states.reverse();
+        Ok(states)
+    }
+
+    /// Restores a snapshot, and applies the entries after it.
+    async fn replay_from(
+        &self,
+        snapshot: &Checkpoint,
+        entries: &[(Entry, Reply)],
+        states: &[Restored],
+    ) -> Result<(), Fault> {
+        let mut replica = self.session.restore(snapshot).await?;
+        let from = snapshot.index;
+        let replayed = self.replay(&mut replica, Some(from), entries, states).await;
+        replayed.map_err(|fault| {
+            fault.and(format!(
+                "This happens only after restoring the snapshot of entry {from}: apply depends on \
+                 something that the snapshot does not hold, or is not deterministic"
+            ))
+        })
     }
 
     /// The Store before the first entry. A new SQLite database has all of today's migrations, but in
@@ -201,25 +238,25 @@ impl Check<'_> {
     /// only the next and the final state, which bounds the cost of a long log.
     async fn replay(
         &self,
-        mut replica: Replica<'_>,
+        replica: &mut Replica<'_>,
         from: Option<Index>,
-        log: &Log,
+        entries: &[(Entry, Reply)],
         states: &[Restored],
     ) -> Result<(), Fault> {
         // The last index at which the state was equal, and the number of entries since then.
         let (mut equal_at, mut unchecked) = (from.unwrap_or(0), 0);
-        let mut entries = log.entries.iter().filter(|(e, _)| Some(e.index) > from).peekable();
+        let mut entries = entries.iter().filter(|(e, _)| Some(e.index) > from).peekable();
         let later: Vec<_> = states.iter().filter(|state| Some(state.index) > from).collect();
         for (n, state) in later.iter().enumerate() {
             let mut last = None;
             while let Some((entry, reply)) = entries.next_if(|(e, _)| e.index <= state.index) {
-                self.apply(&mut replica, entry, reply).await?;
+                self.apply(replica, entry, reply).await?;
                 (last, unchecked) = (Some(entry), unchecked + 1);
             }
             if from.is_none() || n == 0 || n + 1 == later.len() {
                 let view = replica.view().await?;
                 let context = match (last, unchecked) {
-                    (Some(entry), 1) => format!("command: {}", show(&entry.command)),
+                    (Some(entry), 1) => cause(entry),
                     (Some(_), _) => format!("the states were equal after entry {equal_at}"),
                     (None, _) => "this is the initial state".to_owned(),
                 };
@@ -237,14 +274,16 @@ impl Check<'_> {
         recorded: &Reply,
     ) -> Result<(), Fault> {
         let index = entry.index;
-        let with_command = |fault: Fault| fault.and(format!("command: {}", show(&entry.command)));
+        let with_command = |fault: Fault| fault.and(cause(entry));
         let ours = replica.apply(entry, self.version).await.map_err(with_command);
         let ours = ours.map_err(|fault| match self.session.program.types {
             Some(_) => fault.and(fix(self.direction.changed_apply())),
             None => self.unreadable(Part::Command, fault),
         })?;
         // A reply may be decoded on another node than the one that encoded it.
-        if let Ok(recorded) = recorded {
+        if let Ok(recorded) = recorded
+            && (!entry.is_wake || recorded.value.is_some())
+        {
             let decoded = self.decode(Part::Reply, index, recorded)?;
             self.same_value(Part::Reply, index, recorded, decoded.as_ref())?;
         }
@@ -253,6 +292,7 @@ impl Check<'_> {
                 self.compare(Part::Reply, recorded, ours).err().map(|d| self.differs(index, d))
             }
             _ if self.session.program.ignored.iter().any(|f| f == Part::Reply.root()) => None,
+            _ if entry.is_wake && !self.has_types => None,
             _ => unequal(recorded, &ours).map(|(recorded, ours)| {
                 let both = format!("recorded:     {recorded}\n  this program: {ours}");
                 Fault::at(index, "the reply differs").and(both)
@@ -325,6 +365,14 @@ fn at_path(entry: Index, path: Path) -> Fault {
 
 fn fix(remedy: impl AsRef<str>) -> String {
     format!("Fix: {}", remedy.as_ref())
+}
+
+/// The line of a report that names an entry.
+fn cause(entry: &Entry) -> String {
+    match entry.is_wake {
+        true => "this entry is the wake for a timer that was pending after the last command".into(),
+        false => format!("command: {}", show(&entry.command)),
+    }
 }
 
 fn show(data: &Data) -> String {

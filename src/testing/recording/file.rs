@@ -11,6 +11,9 @@
 //!
 //! The body of format 1 is a [`Recorded`] in bincode, which stores no names: a change of the types
 //! in this file or of [`Value`] needs a new format, and a reader for the old one.
+//!
+//! If a log has wakes, the body continues with the `wakes` of all logs. Releases before 0.8 ignore
+//! these bytes, so an old version of a program can still check a new file.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -55,9 +58,21 @@ pub(super) struct Log {
     pub(super) entries: Vec<(Entry, Reply)>,
     /// Includes the initial and the final state.
     pub(super) snapshots: Vec<Checkpoint>,
+    /// None if no timer was pending after the last entry.
+    #[serde(skip)]
+    pub(super) wakes: Option<Wakes>,
 }
 
-/// A log entry with one command.
+/// The no-ops that follow a log, and run its late timers.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Wakes {
+    /// Each with the reply of its wake. That has no bytes if there is none, or if it is opaque.
+    pub(super) entries: Vec<(Entry, Reply)>,
+    /// Includes the final state.
+    pub(super) snapshots: Vec<Checkpoint>,
+}
+
+/// A log entry with one command, or a no-op in [`Wakes`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Entry {
     pub(super) index: Index,
@@ -66,10 +81,13 @@ pub(super) struct Entry {
     pub(super) millis: u64,
     pub(super) key: Option<Vec<u8>>,
     pub(super) command: Data,
+    /// Whether it is a no-op, whose command has no bytes.
+    #[serde(skip)]
+    pub(super) is_wake: bool,
 }
 
 /// Encoded bytes and, for a state machine, the value that they stand for.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Data {
     pub(super) bytes: Vec<u8>,
     pub(super) value: Option<Value>,
@@ -88,7 +106,7 @@ pub(super) struct Checkpoint {
 
 /// Writes a new file.
 pub(super) fn create(path: &Path, recorded: &Recorded) -> Result<(), RecordingError> {
-    let body = bincode::serialize(recorded).map_err(|e| invalid(e.to_string()))?;
+    let body = encode_body(recorded).map_err(|e| invalid(e.to_string()))?;
     let failed = |source| RecordingError::Io { path: path.to_owned(), source };
     if let Some(directory) = path.parent() {
         fs::create_dir_all(directory).map_err(failed)?;
@@ -104,6 +122,31 @@ pub(super) fn create(path: &Path, recorded: &Recorded) -> Result<(), RecordingEr
         _ = fs::remove_file(path);
         failed(error)
     })
+}
+
+fn encode_body(recorded: &Recorded) -> bincode::Result<Vec<u8>> {
+    let wakes: Vec<_> = recorded.logs.iter().map(|log| &log.wakes).collect();
+    match wakes.iter().any(|wakes| wakes.is_some()) {
+        true => bincode::serialize(&(recorded, wakes)),
+        false => bincode::serialize(recorded),
+    }
+}
+
+fn decode_body(body: &[u8]) -> bincode::Result<Recorded> {
+    let mut recorded: Recorded = bincode::deserialize(body)?;
+    let rest = body.get(bincode::serialized_size(&recorded)? as usize..).unwrap_or_default();
+    if rest.is_empty() {
+        return Ok(recorded);
+    }
+
+    let all: Vec<Option<Wakes>> = bincode::deserialize(rest)?;
+    for (log, wakes) in recorded.logs.iter_mut().zip(all) {
+        log.wakes = wakes;
+    }
+    let entries =
+        recorded.logs.iter_mut().flat_map(|log| &mut log.wakes).flat_map(|w| &mut w.entries);
+    entries.for_each(|(entry, _)| entry.is_wake = true);
+    Ok(recorded)
 }
 
 pub(super) fn frame(format: u32, body: &[u8]) -> Vec<u8> {
@@ -145,7 +188,7 @@ fn decode(bytes: &[u8]) -> Result<Recorded, String> {
         return Err(format!("has a wrong checksum: {restore}"));
     }
     match u32::from_le_bytes(*format) {
-        FORMAT => bincode::deserialize(body).map_err(|e| format!("is malformed ({e}): {restore}")),
+        FORMAT => decode_body(body).map_err(|e| format!("is malformed ({e}): {restore}")),
         format => Err(format!(
             "has format {format}, and this release of raftline reads format {FORMAT}: check it with \
              the release that wrote it, or a newer one"

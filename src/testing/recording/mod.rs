@@ -166,6 +166,9 @@ impl<C> Recording<C> {
     /// the exact entry; a longer log has about 50 snapshots. A database that
     /// [remembers answers](Store::remembers_answers) also gets the commands with keys.
     ///
+    /// If timers are pending after the last command, more entries follow, which move the agreed
+    /// time from deadline to deadline. So the file also holds what `wake` does a year later.
+    ///
     /// # Errors
     /// `Exists` if there is a file at `path`. `Invalid` if a command could not be proposed, or if
     /// the program fails the check of its own recording. No file is written then.

@@ -12,7 +12,7 @@ use crate::error::Error;
 #[cfg(feature = "typed")]
 use crate::state::typed::{Codec, StateMachine};
 use crate::store::stream::Snapshot;
-use crate::store::{Command, Context, Store};
+use crate::store::{Command, Context, Store, wake};
 use crate::testing::contain::{contained, contained_future, last_place};
 use crate::testing::watch::{Calls, patience, watched};
 use crate::types::{Incarnation, Index};
@@ -216,11 +216,23 @@ impl Replica<'_> {
         self.store.applied().is_some() && self.store.internals().is_some()
     }
 
+    /// The deadline of a typed state.
+    pub(super) async fn deadline(&self) -> Result<Option<u64>, Fault> {
+        let deadline = async { wake::deadline(&*self.store, self.index) };
+        self.session.call(self.index, "next_wake", deadline).await
+    }
+
+    /// Applies an entry. For a no-op, it returns the reply of the wake.
     pub(super) async fn apply(&mut self, entry: &Entry, version: u32) -> Result<Reply, Fault> {
+        if entry.is_wake && self.store.internals().is_none() {
+            let text = "the log wakes a state machine, and this Store is none";
+            return Err(Fault::at(entry.index, text));
+        }
+
         let context =
             Context::at(entry.index, entry.term, entry.millis).with_program_version(version);
-        let batch =
-            [Command { key: entry.key.as_deref(), ..Command::new(&entry.command.bytes, context) }];
+        let command = Command::new(&entry.command.bytes, context);
+        let batch = [Command { key: entry.key.as_deref(), is_no_op: entry.is_wake, ..command }];
         let applied = async {
             match self.store.apply_commands(&batch).await.pop() {
                 Some(Ok(bytes)) => Ok(Ok(bytes)),
@@ -229,11 +241,24 @@ impl Replica<'_> {
                 None => Err(Error::fatal("it returns no reply")),
             }
         };
-        let reply = self.session.call(entry.index, "apply", applied).await?;
+        let name = if entry.is_wake { "the wake" } else { "apply" };
+        let reply = self.session.call(entry.index, name, applied).await?;
         self.index = entry.index;
+
         match reply {
+            Ok(_) if entry.is_wake => self.reply_of_wake().map(Ok),
             Ok(bytes) => self.session.own(Part::Reply, entry.index, bytes).map(Ok),
             Err(reason) => Ok(Err(reason)),
+        }
+    }
+
+    /// The reply of the wake in the last entry. Without the program's types it is left out, because
+    /// its bytes may depend on the order of a `HashMap`.
+    fn reply_of_wake(&self) -> Result<Data, Fault> {
+        let typed = self.store.internals().filter(|_| self.session.program.types.is_some());
+        match typed.and_then(|typed| typed.journal().wakes.last()) {
+            Some((_, Ok(bytes))) => self.session.own(Part::Reply, self.index, bytes.clone()),
+            Some((_, Err(_))) | None => Ok(Data::default()),
         }
     }
 

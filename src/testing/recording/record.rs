@@ -3,18 +3,23 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::file::{Checkpoint, Entry, Log, Recorded};
+use super::file::{Checkpoint, Data, Entry, Log, Recorded, Wakes};
 use super::program::{Fault, Part, Program, Replica, Session};
 use super::{RecordingError, check, invalid};
+use crate::testing::store_suite::timetable::Timetable;
 use crate::types::Index;
 
 /// A log has at most this many snapshots after the initial one. A longer log has fewer than one for
 /// each entry.
 const MAX_SNAPSHOTS: usize = 50;
+/// There is a snapshot after each of this many first wakes, and then only after each such number of
+/// them.
+const WAKES_PER_SNAPSHOT: usize = 16;
 const ENTRIES_PER_TERM: u64 = 16;
 /// The agreed time before the first entry, in milliseconds: 2025-01-01.
 const START_MILLIS: u64 = 1_735_689_600_000;
-/// The milliseconds between entries, in turn, so that short and long timeouts both expire.
+/// The milliseconds between entries, in turn, so that short and long timeouts both expire. The
+/// first one is odd, so that rounding shows.
 const PAUSES: [u64; 7] = [1, 0, 250, 1_000, 30, 10_000, 60_000];
 
 /// An encoded command.
@@ -87,6 +92,7 @@ async fn log(
             millis,
             key: has_keys.then(|| format!("key-{}", proposal.index).into_bytes()),
             command: session.own(Part::Command, index, proposal.data.clone())?,
+            is_wake: false,
         };
         let reply = replica.apply(&entry, needs).await?;
         entries.push((entry, reply));
@@ -94,7 +100,51 @@ async fn log(
             snapshots.push(checkpoint(&replica, index).await?);
         }
     }
-    Ok(Log { needs, has_keys, entries, snapshots })
+
+    let wakes = match entries.last() {
+        Some((last, _)) => wakes(&mut replica, last, needs).await?,
+        None => None,
+    };
+    Ok(Log { needs, has_keys, entries, snapshots, wakes })
+}
+
+/// Runs the timers that are pending after the entry `last`. None if there are none.
+async fn wakes(
+    replica: &mut Replica<'_>,
+    last: &Entry,
+    version: u32,
+) -> Result<Option<Wakes>, Fault> {
+    let mut wakes = Wakes { entries: Vec::new(), snapshots: Vec::new() };
+    let mut timetable = Timetable::after(last.millis);
+    let mut index = last.index;
+    while let Some(late) = timetable.next(replica.deadline().await?).filter(|late| late.is_wake) {
+        index += 1;
+        let entry = Entry {
+            index,
+            term: last.term,
+            millis: late.millis,
+            key: None,
+            command: Data::default(),
+            is_wake: true,
+        };
+        let reply = replica.apply(&entry, version).await?;
+        wakes.entries.push((entry, reply));
+
+        let count = wakes.entries.len();
+        if late.is_jump || count < WAKES_PER_SNAPSHOT || count.is_multiple_of(WAKES_PER_SNAPSHOT) {
+            let snapshot = checkpoint(replica, index).await?;
+            if late.is_jump {
+                timetable.weigh(snapshot.state.bytes.len());
+            }
+            wakes.snapshots.push(snapshot);
+        }
+    }
+
+    let Some(newest) = wakes.snapshots.last() else { return Ok(None) };
+    if newest.index < index {
+        wakes.snapshots.push(checkpoint(replica, index).await?);
+    }
+    Ok(Some(wakes))
 }
 
 async fn checkpoint(replica: &Replica<'_>, index: Index) -> Result<Checkpoint, Fault> {

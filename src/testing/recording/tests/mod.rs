@@ -53,6 +53,7 @@ mod replies;
 mod rules;
 mod state;
 mod stores;
+mod timers;
 mod values;
 
 type Checked = Result<(), RecordingError>;
