@@ -11,9 +11,9 @@ use std::iter;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::Bytes;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 
-use crate::base::tasks;
+use crate::base::{system, tasks};
 use crate::error::{Error, Result, StorageError};
 use crate::storage::snapshot;
 use crate::store::panic_text;
@@ -30,7 +30,9 @@ impl Chunks {
     pub(super) fn read_ahead(
         chunks: impl Iterator<Item = Result<Bytes>> + Send + 'static,
     ) -> Result<Self> {
-        let (sender, receiver) = mpsc::channel(READ_AHEAD);
+        // A simulation waits until the thread has ended, so all chunks must fit.
+        let ahead = if system::is_simulated() { Semaphore::MAX_PERMITS } else { READ_AHEAD };
+        let (sender, receiver) = mpsc::channel(ahead);
         spawn(move || {
             for chunk in chunks.chain([Ok(Bytes::new())]) {
                 let failed = chunk.is_err();

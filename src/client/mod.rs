@@ -52,6 +52,7 @@ use crate::state::typed::{
 use crate::store::cursor::Cursor;
 use crate::store::feed::ChangesError;
 use crate::store::idempotency::generated::new_key;
+use crate::transport::grpc::require_sockets;
 use crate::types::{Index, NodeId};
 use indices::KnownIndex;
 use key::Key;
@@ -107,6 +108,7 @@ impl<M, C> Client<M, C> {
         addrs: impl IntoIterator<Item = A>,
         tls: Option<Tls>,
     ) -> Result<Self> {
+        require_sockets("a Client")?;
         let calls = Calls::new(addrs.into_iter().map(Into::into).collect(), tls)?;
         Ok(Self { calls, types: PhantomData })
     }

@@ -14,6 +14,7 @@ use std::time::Duration;
 use serde::Deserialize;
 
 use crate::base::protocol;
+use crate::base::system;
 use crate::types::Index;
 pub use checks::Checks;
 #[cfg(feature = "tls")]
@@ -315,6 +316,7 @@ impl Config {
             // A message always holds at least one entry, so a limit of 1 byte acts like one of 0.
             max_size_per_msg: self.append_size().max(1),
             max_inflight_msgs: self.max_inflight_msgs.min(MAX_INFLIGHT),
+            own_thread: self.own_thread && !system::is_simulated(),
             ..self
         }
     }

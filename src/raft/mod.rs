@@ -13,6 +13,8 @@ mod fingerprint;
 pub(crate) mod kept_state;
 mod late_log;
 mod opening;
+#[cfg(any(test, feature = "internal"))]
+pub(crate) mod simulated_ports;
 pub(crate) mod start;
 mod unstarted;
 

@@ -62,6 +62,7 @@ use crate::store::space::lacks_space;
 use crate::store::stream::Missing;
 use crate::store::{SnapshotCheck, Store, digest};
 use crate::transport::Transport;
+use crate::transport::grpc::require_sockets;
 use crate::transport::grpc::{GrpcOptions, GrpcTransport, RaftService};
 use crate::types::{Identity, NodeId};
 
@@ -137,6 +138,16 @@ impl Unstarted {
     /// A node that listens at the first of these addresses that it can bind.
     pub(super) fn listening(at: io::Result<Vec<SocketAddr>>, program: Program) -> Result<Self> {
         program.config.validate()?;
+        #[cfg(any(test, feature = "internal"))]
+        if let (Ok([addr]), None) = (at.as_deref(), &program.config.tls)
+            && let Some(transport) = super::simulated_ports::bind(*addr)
+        {
+            let listen = Some(transport.addr().to_owned());
+            let node = Self::new(Arc::new(transport), listen, true, program);
+            return Ok(Self { is_known: addr.port() != 0, ..node });
+        }
+
+        require_sockets("a node that listens")?;
         let (transport, is_known) = opening::listen(at, &program.grpc_options())?;
         let listen = transport.local_addr().filter(|a| !a.ip().is_unspecified());
         let listen = listen.map(|a| a.to_string());
@@ -150,6 +161,7 @@ impl Unstarted {
             return Err(opening::invalid("advertise_addr", reason));
         };
         program.config.validate()?;
+        require_sockets("a mounted node")?;
         let transport = GrpcTransport::mounted(program.grpc_options());
         transport.check_tls()?;
         let service = transport.service();

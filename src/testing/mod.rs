@@ -5,7 +5,7 @@
 //! | --- | --- |
 //! | [`store_suite`] | your `StateMachine` or `Store`: determinism, batches, snapshots, digests, keys, crashes between any two calls |
 //! | [`sim`] | your `StateMachine` or `Store` in simulated clusters: crashes, partitions, bad disks, membership changes |
-//! | [`cluster`] | your program on nodes in one process, with one group or many: typed handles, real threads, and a network that can be cut |
+//! | [`cluster`] | your program on nodes in one process, with one group or many: typed handles, real or simulated time, and a network that can be cut |
 //! | [`linearizability`] | the history of calls to any system |
 //! | [`Recording`] | a new version of your program against the log and the snapshots of the old one, and the reverse |
 //! | [`log_suite`] | your own `LogStorage` against its contract, with [`vfs`] to fail and crash it |
@@ -84,10 +84,10 @@ pub mod vfs;
 mod watch;
 #[cfg(any(test, feature = "internal"))]
 #[doc(hidden)]
-pub use crate::base::system::advance_wall_clock;
-#[cfg(any(test, feature = "internal"))]
-#[doc(hidden)]
-pub use hooks::{paced_bytes, set_free_space, time_out_by_tokio_clock};
+pub use hooks::{
+    advance_wall_clock, allow_open_files, listen_in_memory, paced_bytes, set_free_space,
+    time_out_by_tokio_clock, wall_clock,
+};
 pub use recording::{Recording, RecordingError};
 /// A small seeded generator: the same seed gives the same run everywhere.
 pub mod rng {

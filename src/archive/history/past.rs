@@ -19,6 +19,7 @@ use crate::config::Config;
 use crate::consensus::replica::batch::panicked;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
+use crate::runtime::driver::applier::thread::needs_thread;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::host::Host;
 use crate::state::typed::{Codec, Handle, MessagePack, Queryable, Replicated, StateMachine};
@@ -104,7 +105,7 @@ impl PastStore {
     pub async fn query(&self, query: impl Into<Vec<u8>>) -> Result<Vec<u8>> {
         let state = self.state.clone();
         let query = query.into();
-        let blocks = self.state.store.blocks();
+        let blocks = needs_thread(&self.state.store);
         let call = AssertUnwindSafe(async move { state.store.query(&query).await }).catch_unwind();
         let call = call
             .map(|answer| answer.map_err(|panic| Error::Invalid(panicked("query", &*panic)))?);

@@ -67,7 +67,7 @@ impl Slot {
         let remove = move || -> io::Result<()> {
             or_absent(remove_all(&*vfs, &dir, |_| true))?;
             // A Store writes real files, whatever the file layer is.
-            if system::is_simulated() { Ok(()) } else { or_absent(fs::remove_dir_all(&dir)) }
+            if system::is_scenario() { Ok(()) } else { or_absent(fs::remove_dir_all(&dir)) }
         };
         Ok(blocking(move || Ok(remove())).await?.map_err(StorageError::io("remove", &self.dir))?)
     }

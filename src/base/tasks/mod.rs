@@ -26,7 +26,7 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, mpsc};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -101,9 +101,18 @@ pub(crate) fn thread<T: Send + 'static>(
     name: &str,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<JoinHandle<T>> {
-    let thread = service_thread(name, work)?;
-    while system::is_simulated() && !thread.is_finished() {
-        std::thread::yield_now();
+    let (running, ended) = system::is_simulated().then(mpsc::channel::<()>).unzip();
+    let thread = service_thread(name, move || {
+        let _running = running;
+        work()
+    })?;
+
+    if let Some(ended) = ended {
+        // Nothing is ever sent. Once the sender is gone, the thread only has to store its result.
+        let _ = ended.recv();
+        while !thread.is_finished() {
+            std::thread::yield_now();
+        }
     }
     Ok(thread)
 }
@@ -455,6 +464,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "real threads"]
     async fn no_wake_up_from_another_thread_is_lost() {
         let set = TaskSet::new();
         let spawner = set.spawner().clone();

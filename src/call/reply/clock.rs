@@ -24,11 +24,42 @@ use slab::Slab;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::Notify;
 
-#[cfg(not(any(test, feature = "internal")))]
+#[cfg(not(any(test, feature = "testing")))]
 pub(crate) use std::time::Instant as Time;
-/// tokio's `Instant`, because the unit tests and the simulator pause tokio's clock.
-#[cfg(any(test, feature = "internal"))]
-pub(crate) use tokio::time::Instant as Time;
+
+/// An `Instant` of the clock that [`timeout`] uses. A test that pauses tokio's clock outside of a
+/// simulation has real nodes, so the deadlines of its calls must stay real.
+#[cfg(any(test, feature = "testing"))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Time(Instant);
+
+#[cfg(any(test, feature = "testing"))]
+impl Time {
+    pub(crate) fn now() -> Self {
+        Self(if is_paused() { tokio::time::Instant::now().into_std() } else { Instant::now() })
+    }
+
+    pub(crate) fn elapsed(&self) -> Duration {
+        Self::now().0.saturating_duration_since(self.0)
+    }
+
+    pub(crate) fn checked_add(&self, time: Duration) -> Option<Self> {
+        self.0.checked_add(time).map(Self)
+    }
+
+    pub(crate) fn saturating_duration_since(&self, earlier: Self) -> Duration {
+        self.0.saturating_duration_since(earlier.0)
+    }
+}
+
+#[cfg(any(test, feature = "testing"))]
+impl std::ops::Add<Duration> for Time {
+    type Output = Self;
+
+    fn add(self, time: Duration) -> Self {
+        Self(self.0 + time)
+    }
+}
 
 /// The longest wait. Longer ones are shortened to this.
 const LONGEST: Duration = Duration::from_secs(30 * 365 * 86_400);
@@ -54,7 +85,7 @@ fn is_paused() -> bool {
 /// # Cancel safety
 /// The same as for the future.
 pub(crate) async fn timeout<F: Future>(limit: Duration, future: F) -> Option<F::Output> {
-    #[cfg(any(test, feature = "internal"))]
+    #[cfg(any(test, feature = "testing"))]
     if is_paused() {
         return tokio::time::timeout(limit, future).await.ok();
     }

@@ -40,6 +40,7 @@ use crate::state::typed::{Codec, Handle, Queryable};
 use crate::store::panic_text;
 use crate::transport::grpc::GrpcOptions;
 use crate::transport::grpc::outside::{self, Listener};
+use crate::transport::grpc::require_sockets;
 pub use access::{ClientCall, ClientOperation};
 use limits::Limits;
 use routes::Routes;
@@ -165,6 +166,7 @@ fn start(
     options: ServeOptions,
 ) -> Result<SocketAddr> {
     options.validate()?;
+    require_sockets("serve_clients")?;
     let replica = mailbox.replica.clone();
     let advertised = options.advertise_addr.as_deref().map(outside::normalize).transpose();
     let advertised =

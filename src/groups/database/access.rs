@@ -19,7 +19,7 @@ use super::guard::{Called, Guard};
 use super::writer::{self, Job, Write};
 use super::{Replies, SharedDatabase};
 use crate::base::lock::lock;
-use crate::base::tasks;
+use crate::base::{system, tasks};
 use crate::error::{Error, Result};
 use crate::store::stream::BoxError;
 
@@ -116,6 +116,11 @@ impl Access {
 
     /// Queues a job for the writer. The first job starts the writer's thread.
     fn send(&self, job: Job) -> Result<()> {
+        if system::is_simulated() {
+            writer::run_here(&Arc::downgrade(&self.guard), job);
+            return Ok(());
+        }
+
         let mut jobs = lock(&self.jobs);
         let jobs = match &mut *jobs {
             Some(jobs) => jobs,

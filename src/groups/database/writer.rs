@@ -92,6 +92,15 @@ pub(super) fn start(guard: Weak<Guard>) -> io::Result<mpsc::Sender<Job>> {
     Ok(jobs)
 }
 
+/// Carries out one job on the caller's thread, for a simulation.
+pub(super) fn run_here(guard: &Weak<Guard>, job: Job) {
+    let (jobs, queue) = mpsc::channel();
+    // The send cannot fail, because the receiver is here.
+    drop(jobs.send(job));
+    drop(jobs);
+    run(guard, &queue);
+}
+
 fn run(guard: &Weak<Guard>, queue: &mpsc::Receiver<Job>) {
     let mut plan = Plan::new();
     loop {

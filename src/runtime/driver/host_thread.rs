@@ -195,6 +195,29 @@ impl HostState {
         contain(&self.host, "transport", close.boxed()).await;
     }
 
+    /// In a simulated test, lets a task do the second wait of [`Self::wait_for_parts`].
+    #[cfg(any(test, feature = "testing"))]
+    fn await_store_in_task(mut self) -> Self {
+        const POLL: Duration = Duration::from_millis(1);
+
+        let parts = self.parts.as_mut().filter(|_| system::simulation::runs_test());
+        let (Some((_, store_gone)), Ok(runtime)) = (parts, Handle::try_current()) else {
+            return self;
+        };
+        let store_gone = std::mem::replace(store_gone, mpsc::channel().1);
+        let gone = async move {
+            while store_gone.try_recv() == Err(mpsc::TryRecvError::Empty) {
+                tokio::time::sleep(POLL).await;
+            }
+        };
+
+        // The node has ended once the last `Lifetime` is dropped.
+        let lifetime = self.lifetime.clone();
+        let waited = tokio::time::timeout(super::shutdown_timeout(&self.host), gone);
+        runtime.spawn(waited.map(|_| drop(lifetime)).boxed());
+        self
+    }
+
     /// Blocks until the log thread is gone, and then up to `limit` until the Store is.
     fn wait_for_parts(mut self, limit: Duration) {
         // The user's runtime may have shut down before the `Launch` was received.
@@ -232,8 +255,10 @@ impl Drop for HostGuard {
             host.set_caller(None);
             host.fatal.report(needs_runtime("the runtime was shut down"));
         }
-        // In the simulator, do not wait for the Store to be dropped: its task runs on this thread,
-        // so it could not finish meanwhile.
+        #[cfg(any(test, feature = "testing"))]
+        let state = state.await_store_in_task();
+        // In a simulation, that thread must not wait for the Store to be dropped: its task runs on
+        // this thread, so it could not finish meanwhile.
         let limit =
             if system::is_simulated() { Duration::ZERO } else { super::shutdown_timeout(&host) };
         if let Err(error) = tasks::thread("raftline-end", move || state.wait_for_parts(limit)) {

@@ -56,6 +56,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, timeout};
 
 use crate::base::lock::lock;
+use crate::base::system;
 use crate::call::reply::{clock, reply};
 use crate::consensus::node::event::Event;
 use crate::consensus::replica::input::Stop;
@@ -315,7 +316,7 @@ impl Driver {
                 &status,
                 level,
                 replica.admission.in_flight(),
-                oldest_key.age(SystemTime::now()),
+                oldest_key.age(SystemTime::UNIX_EPOCH + system::wall_clock()),
             );
             let replicas = lock(&replica.replicas).clone();
             gauges.show_replicas(&status, &replicas);

@@ -16,6 +16,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, sleep_until};
 
 use crate::base::lock::lock;
+use crate::base::system;
 use crate::call::reply::clock;
 use crate::config::Config;
 use crate::transport::SnapshotStream;
@@ -143,13 +144,14 @@ impl Pace {
     }
 
     /// Reserves `bytes` of the rate, and returns how long the thread must sleep before it writes
-    /// them. Ignores a paused tokio clock.
+    /// them. Ignores a paused tokio clock. A simulation counts the bytes, and never sleeps.
     pub(crate) fn rest(&self, bytes: usize) -> Duration {
         if self.rate == 0 {
             return Duration::ZERO;
         }
         let now = Instant::from_std(std::time::Instant::now());
-        self.book(now, bytes).saturating_duration_since(now)
+        let rest = self.book(now, bytes).saturating_duration_since(now);
+        if system::is_simulated() { Duration::ZERO } else { rest }
     }
 
     /// Reserves `bytes`, and returns when they may be sent.

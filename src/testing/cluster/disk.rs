@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::PathBuf;
 
+use crate::base::system::real_random;
 use crate::error::{Result, StorageError};
-use crate::runtime::driver::data_dir::random_number;
 use crate::storage::log::memory::MemoryLog;
 use crate::storage::vfs::MemVfs;
 use crate::types::NodeId;
@@ -39,7 +39,9 @@ impl Root {
         if let Some(path) = path {
             return Ok(Self { path, is_temporary: false });
         }
-        let path = std::env::temp_dir().join(format!("raftline-test-{:016x}", random_number()?));
+        let parent = std::env::temp_dir();
+        let number = real_random().map_err(StorageError::io("create", &parent))?;
+        let path = parent.join(format!("raftline-test-{number:016x}"));
         fs::create_dir(&path).map_err(StorageError::io("create", &path))?;
         Ok(Self { path, is_temporary: true })
     }

@@ -8,10 +8,12 @@
 //! | `Cluster::groups` | what you have registered, such as a `Kind` | directories |
 //! | [`Cluster::new`] | the [`Mailbox`] of a [`Store`] | in memory |
 //!
-//! The nodes are real, with event loop, log thread, apply task and real time. A crashed node keeps
-//! what it had synced to a disk in memory, or written to a [directory](Cluster::on_disk), and finds
-//! that again when it is restarted. It then gets a new state from the closure, which is filled from
-//! the snapshot and the log.
+//! The nodes are real, with event loop, log and apply task. They run on their own threads and in
+//! real time, or inside [`simulate`] on one thread and in simulated time.
+//!
+//! A crashed node keeps what it had synced to a disk in memory, or written to a
+//! [directory](Cluster::on_disk), and finds that again when it is restarted. It then gets a new
+//! state from the closure, which is filled from the snapshot and the log.
 //!
 //! A fault lasts until it is ended: [`Cluster::partition`] until [`Cluster::heal`],
 //! [`Cluster::crash`] until [`Cluster::restart`]. Requests made before the fault are not cancelled:
@@ -21,6 +23,8 @@ mod disk;
 #[cfg(feature = "groups")]
 mod groups;
 mod launch;
+mod simulation;
+mod task;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -30,7 +34,6 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use slog::Logger;
-use tokio::task::JoinHandle;
 
 use crate::config::{Checks, Config};
 use crate::error::{Error, Result};
@@ -41,6 +44,8 @@ use crate::transport::memory::MemoryNetwork;
 use crate::types::NodeId;
 use disk::{Disk, Root};
 use launch::{Launch, Unstarted};
+pub use simulation::simulate;
+use task::NodeTask;
 
 /// A node of a [`Cluster`], which may be stopped.
 struct Slot<H> {
@@ -53,7 +58,7 @@ struct Running<H> {
     handle: H,
     #[cfg(feature = "groups")]
     groups: Option<crate::groups::Cluster>,
-    task: JoinHandle<Result<()>>,
+    task: NodeTask,
 }
 
 type Build<H> = dyn Fn(Launch) -> Result<Unstarted<H>> + Send + Sync;
@@ -231,8 +236,7 @@ impl<S, H> Cluster<S, H> {
             let _root = root;
             run.await
         };
-        // Boxed, so that the code of a task is not compiled again for each type of cluster.
-        let task = tokio::spawn(run.boxed());
+        let task = NodeTask::spawn(run.boxed());
         slot.running = Some(Running {
             mailbox: node.mailbox.clone(),
             handle: node.handle,
@@ -263,9 +267,7 @@ impl<S, H> Cluster<S, H> {
     /// If the node is not running.
     pub async fn crash(&mut self, id: NodeId) -> Result<()> {
         let running = self.take(id)?;
-        running.task.abort();
-        // An aborted task has no result.
-        let _ = running.task.await;
+        running.task.abort().await;
         running.mailbox.shutdown().await
     }
 
@@ -276,7 +278,7 @@ impl<S, H> Cluster<S, H> {
     pub async fn stop(&mut self, id: NodeId) -> Result<()> {
         let running = self.take(id)?;
         running.mailbox.shutdown().await?;
-        joined(running.task.await)
+        running.task.join().await
     }
 
     /// Waits until a node stops by itself, after a `leave` or a failure. Returns the result of its
@@ -286,7 +288,7 @@ impl<S, H> Cluster<S, H> {
     /// If the node is not running, or fails.
     pub async fn ended(&mut self, id: NodeId) -> Result<()> {
         let running = self.take(id)?;
-        joined(running.task.await)
+        running.task.join().await
     }
 
     /// The `Mailbox` of a running node.
@@ -387,11 +389,4 @@ pub fn addr(id: NodeId) -> String {
 
 fn unknown(id: NodeId) -> Error {
     Error::Membership(format!("node {id} does not run in this cluster"))
-}
-
-fn joined(ended: std::result::Result<Result<()>, tokio::task::JoinError>) -> Result<()> {
-    match ended {
-        Ok(result) => result,
-        Err(e) => Err(Error::Internal { part: "node task", reason: e.to_string() }),
-    }
 }

@@ -80,7 +80,7 @@ use crate::base::lock::lock;
 use crate::base::logger;
 use crate::base::pb;
 use crate::base::pb::raft_server::RaftServer;
-use crate::base::tasks;
+use crate::base::{system, tasks};
 use crate::config::LONGEST_TIMEOUT;
 use crate::error::Error;
 use crate::transport::{
@@ -493,4 +493,15 @@ fn report_unreachable(links: MutexGuard<'_, Links>, peers: Vec<RaftId>) {
     let Some(handler) = links.handler.clone() else { return };
     drop(links);
     peers.into_iter().for_each(|peer| handler.unreachable(peer));
+}
+
+/// Fails in a simulation, whose clock would not wait for a socket. `user` is what needs one.
+pub(crate) fn require_sockets(user: &str) -> Result<(), Error> {
+    if !system::is_simulated() {
+        return Ok(());
+    }
+    Err(Error::Invalid(format!(
+        "{user} needs sockets, and a simulation has none: call the nodes through the handles of a \
+         testing::cluster::Cluster, or run this test in real time"
+    )))
 }

@@ -164,7 +164,7 @@ impl Applier {
         origin: Origin,
         holds: mpsc::Sender<()>,
     ) -> JoinHandle<Option<S>> {
-        let blocks = store.blocks();
+        let blocks = thread::needs_thread(&store);
         let task = self.task(store, origin, holds.clone());
         if blocks { thread::spawn(task, &self.replica.fatal, holds) } else { tokio::spawn(task) }
     }
@@ -185,7 +185,7 @@ impl Applier {
 
         // The guard is created here, so that it also reports a runtime that never polls the task.
         let exit = ExitGuard { applier: self.clone(), finished: false };
-        let blocks = store.blocks();
+        let blocks = thread::needs_thread(&store);
         let task = Task {
             replay: replay::Replay::new(origin.held.floor, origin.last),
             applied: origin.applied,

@@ -24,7 +24,7 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use super::thread::internal;
+use super::thread::{internal, needs_thread};
 use super::{Applier, Origin};
 use crate::base::lock::lock;
 use crate::base::tasks::{self, Task as Work};
@@ -47,7 +47,7 @@ impl Applier {
         origin: Origin,
         holds: mpsc::Sender<()>,
     ) -> JoinHandle<()> {
-        let blocks = store.blocks();
+        let blocks = needs_thread(&store);
         self.is_pooled.store(blocks, Ordering::Relaxed);
         let work = self.task(store, origin, holds.clone()).map(|store| drop((store, holds)));
         if !blocks {
@@ -268,6 +268,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "real threads"]
     async fn slow_polls_add_threads_up_to_a_bound() {
         let slow = Duration::from_millis(1);
         assert_eq!(blocked(slow, 100, MAX_THREADS).await, (MAX_THREADS, 100 - MAX_THREADS));

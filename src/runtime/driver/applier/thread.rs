@@ -18,10 +18,16 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, block_in_place};
 
-use crate::base::tasks;
+use crate::base::{system, tasks};
 use crate::error::{Error, Result};
 use crate::runtime::host::fatal::FatalSink;
 use crate::store::Store;
+
+/// Whether the calls of this Store need a thread that may block. A simulation has only one thread,
+/// and its clock stands still during a call.
+pub(crate) fn needs_thread(store: &(impl Store + ?Sized)) -> bool {
+    store.blocks() && !system::is_simulated()
+}
 
 /// Runs the apply task on a new thread, which then drops the Store and `holds`, in that order. The
 /// returned handle resolves afterwards.
@@ -70,7 +76,7 @@ pub(crate) async fn lend<S: Store, T: Send + 'static>(
     holds: impl Send + 'static,
     calls: impl for<'a> FnOnce(&'a mut S) -> BoxFuture<'a, T> + Send + 'static,
 ) -> Result<(S, T)> {
-    let blocks = store.blocks();
+    let blocks = needs_thread(&store);
     let lent = async move {
         // Locals are dropped in reverse order, so the Store goes before `holds` if this future is
         // dropped during the calls.

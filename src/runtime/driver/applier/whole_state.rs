@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use super::failures::shortage::{Shortage, lack_in};
 use super::{Applier, Task, still_shared};
 use crate::base::lock::lock;
+use crate::base::system;
 use crate::base::tasks;
 use crate::consensus::node::event::Work;
 use crate::consensus::node::event::{Event, SnapshotEvent};
@@ -123,7 +124,7 @@ impl<S: Store> Task<S> {
     ) -> Result<Result<T>, Panic> {
         let store = self.store.clone();
         let call = AssertUnwindSafe(async move { call(&store).await }).catch_unwind();
-        if !is_slow {
+        if !is_slow || system::is_simulated() {
             return call.await;
         }
         let runtime = Handle::current();

@@ -165,6 +165,8 @@ impl EventLoop {
                 return Ok(Stop::Drain);
             }
 
+            #[cfg(any(test, feature = "testing"))]
+            system::simulation::count_turn();
             uptime = self.wait(&mut timer, uptime).await;
             self.handle.inbox.take(&mut self.input);
             if self.input.stop == Some(Stop::Now) {

@@ -507,7 +507,7 @@ fn volume(entries: &[Entry], cost: usize) -> u64 {
 /// # Errors
 /// If the thread cannot be spawned.
 pub(crate) fn spawn(queue: Arc<LogQueue>) -> std::io::Result<JoinHandle<()>> {
-    #[cfg(any(test, feature = "internal"))]
+    #[cfg(any(test, feature = "testing"))]
     if queue.inline_only && queue.replica.config.disk_reserve > 0 {
         tokio::spawn(poll_simulated(Arc::downgrade(&queue)));
     }
@@ -525,7 +525,7 @@ pub(crate) fn spawn(queue: Arc<LogQueue>) -> std::io::Result<JoinHandle<()>> {
 }
 
 /// Polls the free space in place of the log thread, which cannot follow a simulated clock.
-#[cfg(any(test, feature = "internal"))]
+#[cfg(any(test, feature = "testing"))]
 async fn poll_simulated(queue: std::sync::Weak<LogQueue>) {
     loop {
         tokio::time::sleep(gauge::BUSY_INTERVAL).await;

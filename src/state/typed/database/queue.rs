@@ -25,7 +25,7 @@ use tokio::sync::oneshot;
 
 use super::turns::{Interrupt, Turns};
 use crate::base::lock::lock;
-use crate::base::tasks;
+use crate::base::{system, tasks};
 use crate::call::reply::clock;
 use crate::error::{Error, Result};
 use crate::store::panic_text;
@@ -221,6 +221,7 @@ impl<S: Source> Queue<S> {
             last.finish(error);
         };
         match Handle::try_current() {
+            _ if system::is_simulated() => work(),
             Ok(runtime) => drop(runtime.spawn_blocking(work)),
             Err(_) => drop(tasks::service_thread("raftline-read", work)?),
         }

@@ -47,12 +47,10 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use tokio::runtime::Builder;
 use tokio::time::Instant;
 
 use super::trace::Trace;
-use crate::base::rng::Rng;
-use crate::base::system::Simulation;
+use crate::base::system::simulation::{Purpose, Simulation};
 use crate::base::tasks::TaskSet;
 use crate::testing::contain::contained;
 use crate::testing::crash_states::{Counts, Outcome, Report, run_cases};
@@ -118,14 +116,9 @@ fn trace_of<S: Scenario>(seed: u64) -> String {
 fn run<S: Scenario>(seed: u64, trace: Trace) -> (Outcome, u64) {
     let ran = watched(patience(), move |calls| {
         let _running = calls.enter((0, 0), "the run", []);
-        let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
-        let runtime = runtime.expect("a runtime without IO needs nothing of the system");
-        let mut world = runtime.block_on(async {
-            let (mut rng, began) = (Rng::new(!seed), Instant::now());
-            let random = Box::new(move || rng.next_u64());
-            Simulation { random, wall_clock: Box::new(move || EPOCH + began.elapsed()) }.install();
-            S::new(seed, trace.since(began))
-        });
+        let simulation = Simulation::begin(seed, EPOCH, Purpose::Scenario);
+        let runtime = &simulation.runtime;
+        let mut world = runtime.block_on(async { S::new(seed, trace.since(Instant::now())) });
         let ran = contained(|| runtime.block_on(TaskSet::new().run(world.play())));
         let failure = ran.err().map(|panicked| panicked.text);
         let (counts, digest) = world.end();
