@@ -222,6 +222,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "real sockets"]
     async fn a_node_that_ignores_its_settings_is_refused() {
         let raft = Raft::election("127.0.0.1:0", crate::tracing_logger(), Config::default());
         let node = Node::from(raft.unwrap());

@@ -347,6 +347,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "real sockets"]
     async fn during_the_stop_delay_the_node_is_not_ready_and_the_server_goes_on() {
         let (logger, text) = recorded();
         let config = Config { durability: Durability::Volatile, ..Config::default() };

@@ -207,6 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "real clock"]
     fn a_call_that_does_not_come_back_is_named() {
         let (end, hangs) = channel::<()>();
         let hang = watched(Duration::from_millis(50), move |calls| {

@@ -198,6 +198,7 @@ pub(in crate::archive) fn or_absent<T: Default>(result: io::Result<T>) -> io::Re
 }
 
 #[test]
+#[ignore = "real threads"]
 #[expect(clippy::unwrap_used, reason = "tests")]
 fn a_request_that_hangs_does_not_keep_the_runtime_alive() {
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();

@@ -202,6 +202,7 @@ impl Relay {
 }
 
 #[test]
+#[ignore = "real threads"]
 fn a_job_runs_on_the_active_thread_and_the_other_takes_over() -> io::Result<()> {
     use std::sync::mpsc::channel;
     use std::thread::current;

@@ -112,6 +112,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "real tls"]
     async fn clients_connect_beside_a_silent_one_and_through_a_renewal() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("api.pem");

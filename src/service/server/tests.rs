@@ -101,6 +101,7 @@ pub(super) async fn assert_closed(mut client: TcpStream) {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn only_a_connection_with_overdue_headers_times_out() {
     let (addr, _) = start(9).await;
     let silent = open(addr, "", "").await;
@@ -121,6 +122,7 @@ async fn only_a_connection_with_overdue_headers_times_out() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn at_the_limit_only_idle_connections_make_room() {
     let (addr, requests) = start(4).await;
     let mut upload = open(addr, UPLOAD, "\r\n\r\n").await;
@@ -142,6 +144,7 @@ async fn at_the_limit_only_idle_connections_make_room() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_slow_download_over_http2_keeps_its_slot_until_it_ends() {
     let (addr, _) = start(1).await;
     let (mut client, connection) = h2::client::handshake(open(addr, "", "").await).await.unwrap();
@@ -163,6 +166,7 @@ async fn a_slow_download_over_http2_keeps_its_slot_until_it_ends() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_response_ends_its_connection_if_another_waits_or_the_server_stops() {
     let (addr, requests) = start(1).await;
     let mut busy = open(addr, GET, ">").await;
@@ -177,6 +181,7 @@ async fn a_response_ends_its_connection_if_another_waits_or_the_server_stops() {
 /// Other systems may complete `connect` before the connection is in the backlog.
 #[cfg(target_os = "linux")]
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_closing_port_accepts_its_backlog() {
     let mut port = port(9, Arc::default(), ready(()).boxed()).await;
     let _client = open(port.local_addr().unwrap(), GET, "").await;
@@ -185,6 +190,7 @@ async fn a_closing_port_accepts_its_backlog() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_connection_has_tcp_keepalive() {
     let mut port = port(1, Arc::default(), pending().boxed()).await;
     let _client = open(port.local_addr().unwrap(), "", "").await;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::future::pending;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -17,6 +18,9 @@ use crate::types::{
     ClusterId, ConfState, Identity, Incarnation, Member, Membership, Message, Position, RaftId,
     Resume, SnapshotMeta,
 };
+
+/// Only a hang reaches this limit. It is above that of the suite, which names the broken rule.
+const MAX_WAIT: Duration = super::DEADLINE.saturating_mul(2);
 
 pub(crate) const CLUSTER: ClusterId = ClusterId::from_u128(0xc1);
 
@@ -132,17 +136,20 @@ pub(crate) fn snapshot(from: RaftId, to: RaftId, size: u64) -> Message {
     message(pb::Message { msg_type: 7, from, to, snapshot, ..pb::Message::default() })
 }
 
-/// Waits for the next event that `pick` accepts, and drops the others.
+/// Waits for the next event that `pick` accepts, and drops the others. Panics after [`MAX_WAIT`].
 pub(crate) async fn until<T>(
     events: &mut UnboundedReceiver<Event>,
     mut pick: impl FnMut(Event) -> Option<T>,
 ) -> T {
-    loop {
-        let event = events.recv().await.expect("the handler is alive");
-        if let Some(found) = pick(event) {
-            return found;
+    let picked = async {
+        loop {
+            let event = events.recv().await.expect("the handler is alive");
+            if let Some(found) = pick(event) {
+                return found;
+            }
         }
-    }
+    };
+    tokio::time::timeout(MAX_WAIT, picked).await.expect("the awaited event has not come")
 }
 
 /// Waits until `count` messages have arrived, and gives their `index` or `commit`.

@@ -140,6 +140,7 @@ async fn the_memory_transport_passes_and_each_defect_breaks_its_rule() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn the_grpc_transport_passes_with_and_without_bare_frames() {
     for bare_lanes in [true, false] {
         let mut options = GrpcOptions::default();

@@ -398,6 +398,7 @@ mod tests {
 
     /// Wine refuses the second bind in any case, so the option itself is checked too.
     #[test]
+    #[ignore = "real sockets"]
     fn a_port_in_use_cannot_be_bound_again() {
         let options = GrpcOptions::default();
         let first = bind("127.0.0.1:0".parse().unwrap(), &options).unwrap();
@@ -409,6 +410,7 @@ mod tests {
     /// While a write blocks, the HTTP stack does not read, so the read path cannot apply the
     /// timeout.
     #[tokio::test]
+    #[ignore = "real sockets"]
     async fn a_far_end_that_never_reads_is_hung_up_on() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let _far = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();

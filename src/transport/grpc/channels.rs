@@ -222,6 +222,7 @@ mod tests {
 
     /// The server never answers a ping, as behind a firewall that has dropped the connection.
     #[tokio::test]
+    #[ignore = "real sockets"]
     async fn a_channel_that_was_cut_in_silence_is_replaced() {
         let (channels, _listener, addr) = fixture().await;
         let (_, old) = get(&channels, &addr).await.unwrap();
@@ -234,6 +235,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "real sockets"]
     async fn a_channel_that_was_closed_does_not_count_as_a_connection() {
         let (channels, listener, addr) = fixture().await;
         let (dialled, _) = get(&channels, &addr).await.unwrap();
@@ -247,6 +249,7 @@ mod tests {
 
     /// Bootstrap asks its peers one last time, and must not get an earlier failure as the answer.
     #[tokio::test]
+    #[ignore = "real sockets"]
     async fn a_failure_that_nobody_waited_for_is_not_kept_for_the_next() {
         let (channels, _, addr) = fixture().await;
         assert!(get(&channels, &addr).now_or_never().is_none(), "under way");
@@ -261,6 +264,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "real sockets"]
     async fn a_channel_that_failed_takes_only_itself_along() {
         let (channels, _listener, addr) = fixture().await;
         let (_, old) = get(&channels, &addr).await.unwrap();
@@ -275,6 +279,7 @@ mod tests {
 
     /// The server sees the connection close. Each use postpones that.
     #[tokio::test]
+    #[ignore = "real sockets"]
     async fn a_channel_that_nobody_uses_is_closed() {
         let (channels, listener, addr) = fixture().await;
         let (_, old) = get(&channels, &addr).await.unwrap();
@@ -319,6 +324,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "real sockets"]
     async fn the_least_recently_used_channel_goes_first() {
         // One listener under many names: macOS allows a process only 256 files by default.
         let (channels, _listener, addr) = fixture().await;

@@ -300,6 +300,7 @@ mod tests {
     /// Linux drops connections while the backlog of a listener is full.
     #[cfg(target_os = "linux")]
     #[tokio::test]
+    #[ignore = "real sockets"]
     async fn a_silent_address_does_not_delay_the_next() {
         let full =
             socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();

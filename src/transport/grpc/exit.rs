@@ -49,6 +49,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
+    #[ignore = "real sockets"]
     async fn r40_a_process_has_exited_only_if_its_port_is_closed_and_no_stream_is_open() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         assert!(!probe(listener.local_addr().unwrap(), || false).await, "a reset");

@@ -456,6 +456,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "real sockets"]
     async fn a_shutdown_does_not_reset_a_client_that_still_sends() -> io::Result<()> {
         let listener =
             Listener::bind(([127, 0, 0, 1], 0).into(), GrpcOptions::default()).expect("a port");

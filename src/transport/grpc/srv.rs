@@ -318,6 +318,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "real sockets"]
     async fn a_failing_server_and_a_host_that_forges_text_are_passed_over() {
         let failing = server(Vec::new(), RCODE::ServerFailure).await;
         let hosts = ["KV-0.kv", "a\nb", "", "kv-1.kv"].map(str::to_owned).to_vec();
@@ -351,6 +352,7 @@ mod tests {
 
     /// The first server answers only once the second one was asked.
     #[tokio::test]
+    #[ignore = "real sockets"]
     async fn a_slow_server_is_still_heard_while_the_next_is_asked() {
         let slow = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let dead = UdpSocket::bind("127.0.0.1:0").await.unwrap();
@@ -368,6 +370,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "real sockets"]
     async fn after_a_failing_search_domain_only_the_given_name_is_asked() {
         let servers = vec![server(vec!["kv-0".to_owned()], RCODE::NoError).await];
         let resolver = || Resolver { servers: servers.clone(), timeout: LONG, attempts: 2 };
@@ -380,6 +383,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "real sockets"]
     async fn a_long_answer_comes_over_tcp_and_is_bounded() {
         let many = server((0..1000).map(|n| format!("kv-{n}")).collect(), RCODE::NoError).await;
         assert_eq!(search(&names(), &[many]).await.unwrap().len(), MAX_TARGETS);

@@ -129,6 +129,7 @@ fn what_is_much_is_written_and_told_in_groups() {
 }
 
 #[test]
+#[ignore = "real clock"]
 fn the_loop_writes_itself_what_nothing_waits_for() {
     let (world, queue) = World::new(0);
     assert!(!queue.write_inline(true).unwrap(), "nothing is queued");
@@ -154,6 +155,7 @@ fn the_loop_writes_itself_what_nothing_waits_for() {
 /// After a slow write, the log thread does all writes for a while. Jobs that it has taken are
 /// written before any others.
 #[test]
+#[ignore = "real clock"]
 fn the_loop_waits_for_no_slow_disk_and_overtakes_nobody() {
     let (world, queue) = World::new(0);
     queue.append(1, entry(1));

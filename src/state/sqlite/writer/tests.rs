@@ -242,12 +242,17 @@ fn a_database_works_with_the_index_of_its_wal_in_memory() {
 /// The limit belongs to the process, so the test runs itself in another one.
 #[cfg(unix)]
 #[test]
+#[ignore = "real processes"]
 fn a_new_connection_a_restore_and_a_sync_wait_for_a_descriptor() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     const ALONE: &str = "RAFTLINE_TEST_IS_ALONE";
     if std::env::var_os(ALONE).is_none() {
         let mut own = std::process::Command::new(std::env::current_exe().unwrap());
-        let output = own.arg("a_sync_wait_for_a_descriptor").env(ALONE, "1").output().unwrap();
+        let output = own
+            .args(["a_sync_wait_for_a_descriptor", "--ignored"])
+            .env(ALONE, "1")
+            .output()
+            .unwrap();
         let report = String::from_utf8_lossy(&output.stdout);
         assert!(report.contains("1 passed"), "{report}");
         return;

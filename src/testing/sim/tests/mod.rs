@@ -214,6 +214,7 @@ fn a_failing_plan_is_minimised() {
 }
 
 #[test]
+#[ignore = "real clock"]
 fn a_store_that_hangs_is_named() {
     let plan = Plan::calm(1);
     let subject = flawed(Flaw::Hangs);

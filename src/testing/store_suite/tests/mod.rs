@@ -308,6 +308,7 @@ fn every_flaw_of_a_durable_store_is_caught_by_its_law() {
 }
 
 #[test]
+#[ignore = "real clock"]
 fn a_call_that_does_not_come_back_breaks_a_law() {
     for flaw in [Flaw::NeverAnswers, Flaw::Blocks] {
         // The first call hangs, so that no other call can be the slow one.

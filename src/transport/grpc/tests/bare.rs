@@ -44,6 +44,7 @@ async fn relay(
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_lane_is_bare_only_if_both_ends_and_the_way_allow_it() {
     for (sender, receiver, way, expected) in [
         (true, true, Way::Passes, true),
@@ -68,6 +69,7 @@ async fn a_lane_is_bare_only_if_both_ends_and_the_way_allow_it() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_bare_lane_refuses_what_a_stream_refuses() {
     let two = node(2);
     let hello = batch(Some(hello()), &[]);
@@ -91,6 +93,7 @@ async fn a_bare_lane_refuses_what_a_stream_refuses() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn if_a_try_ends_the_stream_the_next_connection_makes_none() {
     let (mut one, mut two) = (node_with(1, GrpcOptions::default(), |_| {}), node(2));
     let addr = proxy(&two, |near, far| relay(near, far, Way::DropsAnswers, Arc::default())).await;

@@ -61,6 +61,7 @@ async fn end(answers: Result<Streaming<pb::Welcome>, Status>) -> Status {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn garbage_on_the_port_disturbs_nobody() {
     let mut two = node(2);
     let inputs = [
@@ -84,6 +85,7 @@ async fn garbage_on_the_port_disturbs_nobody() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn garbage_in_place_of_a_message_is_malformed() {
     let mut two = node(2);
     let mut client = tonic::client::Grpc::new(connect(&two).await);
@@ -101,6 +103,7 @@ async fn garbage_in_place_of_a_message_is_malformed() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_message_over_the_receivers_limit_ends_the_stream() {
     let mut two =
         node_with(2, GrpcOptions { message_size: 10_000, ..GrpcOptions::default() }, |_| {});
@@ -111,6 +114,7 @@ async fn a_message_over_the_receivers_limit_ends_the_stream() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn liars_are_cut_off_and_nothing_of_theirs_is_delivered() {
     let mut two = node(2);
     let good = convert::to_wire(append(1, 2, 5, 1));
@@ -135,6 +139,7 @@ async fn liars_are_cut_off_and_nothing_of_theirs_is_delivered() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_stream_without_a_hello_is_closed_on_a_good_connection_too() {
     let handshake_timeout = Duration::from_millis(250);
     let mut two = node_with(2, GrpcOptions { handshake_timeout, ..GrpcOptions::default() }, |_| {});
@@ -146,6 +151,7 @@ async fn a_stream_without_a_hello_is_closed_on_a_good_connection_too() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_newer_stream_of_a_lane_ends_the_older_one() {
     let mut two = node(2);
     let mut streams = Vec::new();
@@ -172,6 +178,7 @@ async fn a_newer_stream_of_a_lane_ends_the_older_one() {
 /// A peer holds one connection per lane. The client of the older one answers every ping, so only
 /// the newer stream can end it.
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_newer_stream_closes_the_connection_of_the_older_one() {
     let (handshake_timeout, idle_timeout) = (LONG * 100, LONG * 100);
     let options = GrpcOptions { max_connections: 2, handshake_timeout, idle_timeout, ..patient() };
@@ -191,6 +198,7 @@ async fn a_newer_stream_closes_the_connection_of_the_older_one() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_flood_of_half_open_connections_is_bounded_and_ends() {
     let handshake_timeout = Duration::from_millis(250);
     let options = GrpcOptions { max_connections: 4, handshake_timeout, ..GrpcOptions::default() };
@@ -211,11 +219,18 @@ async fn a_flood_of_half_open_connections_is_bounded_and_ends() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_used_connection_outlives_the_handshake_timeout() {
     let [handshake_timeout, idle_timeout] = [Duration::from_millis(250); 2];
     let options = GrpcOptions { handshake_timeout, idle_timeout, ..GrpcOptions::default() };
     let (one, mut two) = pair_with(patient(), options);
-    one.deliver(&mut two, 1).await;
+    // On a busy machine a handshake can miss that timeout, and the messages of its lane are lost.
+    loop {
+        two.drain();
+        if tokio::time::timeout(LONG / 10, one.open_lanes(&mut two)).await.is_ok() {
+            break;
+        }
+    }
     // Unknown clients connect and are disconnected one after the other, so several timeouts pass.
     for _ in 0..4 {
         let mut io = TcpStream::connect(&two.addr).await.unwrap();
@@ -232,6 +247,7 @@ async fn pong(io: &mut TcpStream) {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn connections_above_the_bound_wait_for_their_turn() {
     let two = node_with(2, GrpcOptions { max_connections: 3, ..GrpcOptions::default() }, |_| {});
     let mut served = Vec::new();

@@ -45,9 +45,15 @@ fn node(raft_id: RaftId) -> Node {
     node_with(raft_id, patient(), |_| {})
 }
 
-/// Options with which a lane switches to bare frames even on a busy machine.
+/// Options with which the first connection succeeds, and a lane switches to bare frames, even on a
+/// busy machine.
 fn patient() -> GrpcOptions {
-    GrpcOptions { frames_within: LONG, ..GrpcOptions::default() }
+    GrpcOptions {
+        connect_timeout: LONG,
+        handshake_timeout: LONG,
+        frames_within: LONG,
+        ..GrpcOptions::default()
+    }
 }
 
 fn node_with(raft_id: RaftId, options: GrpcOptions, adjust: impl FnOnce(&mut Recorder)) -> Node {
@@ -63,6 +69,7 @@ fn node_at(
     options: GrpcOptions,
     wrap: impl FnOnce(Recorder) -> Arc<dyn Handler>,
 ) -> Node {
+    crate::testing::allow_open_files();
     let transport = GrpcTransport::bind(addr.parse().unwrap(), options).unwrap();
     let (handler, events) = recorder(id);
     transport.start(wrap(handler.clone())).unwrap();

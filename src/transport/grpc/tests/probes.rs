@@ -33,6 +33,7 @@ async fn responding(with: impl Fn() -> Response + Clone + Send + Sync + 'static)
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn an_http_error_is_an_answer_unless_a_proxy_lacks_its_backend() {
     for code in [200, 302, 401, 403, 404, 429, 500, 502, 503, 504] {
         let expected = match code {
@@ -49,6 +50,7 @@ async fn an_http_error_is_an_answer_unless_a_proxy_lacks_its_backend() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_grpc_error_is_an_answer_unless_it_reports_silence() {
     for (code, expected) in [
         (Code::Unauthenticated, Heard::Rejection),
@@ -63,6 +65,7 @@ async fn a_grpc_error_is_an_answer_unless_it_reports_silence() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn another_protocol_is_an_answer_and_a_closed_connection_is_not() {
     use crate::transport::grpc::{answers, socket};
     for (bytes, expected) in [

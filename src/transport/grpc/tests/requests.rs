@@ -10,6 +10,7 @@ use crate::error::Error;
 const SHORT: Duration = Duration::from_millis(100);
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_kept_connection_that_broke_is_made_anew() {
     let (one, two) = (node(1), node(2));
     one.transport.call(&two.addr, info(), LONG).await.unwrap();
@@ -28,6 +29,7 @@ async fn a_kept_connection_that_broke_is_made_anew() {
 /// Requests to one node share a connection, even if none is open yet. The server allows only one
 /// connection and never responds, so a second one would wait forever.
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn many_requests_at_once_open_one_connection() {
     const REQUESTS: usize = 40;
     let one = node(1);
@@ -48,6 +50,7 @@ async fn many_requests_at_once_open_one_connection() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn an_address_that_does_not_resolve_says_so() {
     let one = node(1);
     for (addr, text) in [("no such host:80", "does not resolve"), ("nohost", "host:port")] {
@@ -68,6 +71,7 @@ async fn carry(mounted: &GrpcTransport) -> String {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn closing_a_mounted_node_ends_its_streams_and_requests() {
     let mounted = GrpcTransport::mounted(GrpcOptions::default());
     let (mut handler, mut events) = recorder(2);
@@ -88,6 +92,7 @@ async fn closing_a_mounted_node_ends_its_streams_and_requests() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn mounts_beside_other_routes_and_is_busy_while_the_node_does_not_run() {
     let (one, mounted) = (node(1), GrpcTransport::mounted(GrpcOptions::default()));
     assert_eq!(mounted.local_addr(), None);
@@ -112,6 +117,7 @@ async fn mounts_beside_other_routes_and_is_busy_while_the_node_does_not_run() {
 }
 
 #[test]
+#[ignore = "real sockets"]
 fn a_busy_port_says_what_to_do() {
     let addr = "127.0.0.1:0".parse().unwrap();
     let one = GrpcTransport::bind(addr, GrpcOptions::default()).unwrap();
@@ -140,6 +146,7 @@ fn received(told: Event) -> Option<Result<Vec<u8>, io::ErrorKind>> {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_snapshot_of_20_mb_arrives_whole() {
     let (one, mut two) = pair();
     for size in [20 << 20, 0] {
@@ -150,6 +157,7 @@ async fn a_snapshot_of_20_mb_arrives_whole() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_snapshot_of_another_length_fails_on_both_sides() {
     let (one, mut two) = pair();
     for (size, kind) in [(1000, io::ErrorKind::InvalidData), (3000, io::ErrorKind::UnexpectedEof)] {
@@ -160,6 +168,7 @@ async fn a_snapshot_of_another_length_fails_on_both_sides() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_snapshot_that_cannot_be_read_is_never_whole() {
     let (one, mut two) = pair();
     let parts = [Ok(Bytes::from_static(&[1; 1000])), Err(io::Error::other("disk"))];
@@ -174,6 +183,7 @@ async fn a_snapshot_that_cannot_be_read_is_never_whole() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn either_end_gives_a_stalled_snapshot_up() {
     let impatient = || GrpcOptions { stall_timeout: SHORT, ..GrpcOptions::default() };
     let stall = async |(one, mut two): (Node, Node)| {
@@ -188,6 +198,7 @@ async fn either_end_gives_a_stalled_snapshot_up() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn r24_a_snapshot_and_the_question_before_it_are_refused_by_their_receiver() {
     let one = node(1);
     let two = node_with(2, GrpcOptions::default(), |r| r.busy = true);

@@ -23,6 +23,7 @@ async fn resumes(transport: &dyn Transport, events: &mut UnboundedReceiver<Event
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn r24_exactly_the_rest_of_a_snapshot_is_taken() {
     let (one, mut two) = pair();
     resumes(&one.transport, &mut two.events).await;
@@ -41,6 +42,7 @@ async fn r24_the_network_in_memory_resumes_in_the_same_way() {
 
 /// The server treats a question without a file as release 0.1 treats every question.
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn r24_a_peer_that_does_not_know_the_question_holds_nothing() {
     let (one, _two) = pair();
     assert_eq!(one.transport.snapshot_held(2, 0).await, Ok(Held::default()));

@@ -24,6 +24,7 @@ async fn risen(newest_of_the_second: u32) -> (Node, Node) {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_link_stays_if_the_peer_speaks_the_new_version() {
     let (mut one, mut two) = risen(2).await;
     let next = two.events.recv().await.unwrap();
@@ -33,6 +34,7 @@ async fn a_link_stays_if_the_peer_speaks_the_new_version() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_peer_that_does_not_speak_the_new_version_gets_nothing_more() {
     let (mut one, mut two) = risen(1).await;
     one.expect(Event::Refused(2, Refusal::Protocol { theirs: 2 })).await;

@@ -30,6 +30,7 @@ fn script(addr: &'static str) -> impl Fn(&str) {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_connection_waits_for_a_look_up_beyond_its_own_timeout() {
     let one = node(1);
     let two = node(2);
@@ -43,6 +44,7 @@ async fn a_connection_waits_for_a_look_up_beyond_its_own_timeout() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn places_waits_for_the_look_up_and_the_call_after_it_does_not() {
     let one = node(1);
     let two = node(2);
@@ -56,6 +58,7 @@ async fn places_waits_for_the_look_up_and_the_call_after_it_does_not() {
 }
 
 #[tokio::test]
+#[ignore = "real threads"]
 async fn callers_share_one_look_up_whose_result_replaces_the_previous() {
     let addr = "shared.test:1";
     let answer = script("shared.test:1");

@@ -16,6 +16,7 @@ async fn both_lanes(node: &mut Node) {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn messages_arrive_in_order_and_large_queues_in_pieces() {
     let (one, mut two) = pair();
     let sizes = [1, 100, 70_000, 900_000];
@@ -26,6 +27,7 @@ async fn messages_arrive_in_order_and_large_queues_in_pieces() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn both_directions_work_at_once() {
     let (mut one, mut two) = pair();
     two.transport.set_peers(peers(2, &[(1, &one.addr)]));
@@ -36,6 +38,7 @@ async fn both_directions_work_at_once() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn an_outage_is_told_once_and_order_holds_behind_it() {
     let (mut one, mut two) = pair();
     one.transport.send((1..=10).map(|i| append(1, 2, i, 1)).collect());
@@ -60,6 +63,7 @@ async fn an_outage_is_told_once_and_order_holds_behind_it() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_peer_that_connects_to_us_is_tried_at_once() {
     let day = Duration::from_secs(86_400);
     let options = GrpcOptions { backoff_min: day, backoff_max: day, ..GrpcOptions::default() };
@@ -76,6 +80,7 @@ async fn a_peer_that_connects_to_us_is_tried_at_once() {
 
 /// If a process restarts at another IP address, nothing at the old one closes the connection.
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_lane_begins_anew_when_a_newer_start_of_the_peer_connects() {
     let [connect_timeout, handshake_timeout, keepalive_interval] = [LONG * 1000; 3];
     let options =
@@ -98,6 +103,7 @@ async fn a_lane_begins_anew_when_a_newer_start_of_the_peer_connects() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_lane_to_the_newest_start_of_a_peer_stays() {
     let (mut one, mut two) = pair();
     one.open_lanes(&mut two).await;
@@ -114,6 +120,7 @@ async fn a_lane_to_the_newest_start_of_a_peer_stays() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn an_overflow_is_told_once_and_the_rest_arrives() {
     let options = GrpcOptions { outbox_bytes: 10_000, ..GrpcOptions::default() };
     let (mut one, mut two) = pair_with(options, patient());
@@ -125,6 +132,7 @@ async fn an_overflow_is_told_once_and_the_rest_arrives() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_message_over_the_limit_is_told_and_others_go_on() {
     let options = GrpcOptions { message_size: 100_000, ..GrpcOptions::default() };
     let (mut one, mut two) = pair_with(options, patient());
@@ -134,6 +142,7 @@ async fn a_message_over_the_limit_is_told_and_others_go_on() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_message_to_nobody_is_told() {
     let mut one = node(1);
     one.transport.send(vec![append(1, 7, 1, 1), append(1, 7, 2, 1)]);
@@ -142,6 +151,7 @@ async fn a_message_to_nobody_is_told() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn refusals_arrive_typed() {
     const OTHER: ClusterId = ClusterId::from_u128(9);
     let other_cluster = Refusal::Cluster { ours: OTHER.to_string(), theirs: CLUSTER.to_string() };
@@ -166,6 +176,7 @@ async fn refusals_arrive_typed() {
 
 /// Its streams were opened before its removal, and its log may not contain the removal.
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn one_that_is_removed_while_it_is_connected_is_told_so_and_need_not_speak() {
     let (mut one, mut two) = pair();
     one.deliver(&mut two, 1).await;
@@ -180,6 +191,7 @@ async fn one_that_is_removed_while_it_is_connected_is_told_so_and_need_not_speak
 
 /// The peer admits this node, but responds with the identity of another data directory.
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn nothing_is_sent_to_an_impostor() {
     let mut two = altered(2, |sent| pb::Hello { from_incarnation: vec![1; 16].into(), ..sent });
     let mut one = node(1);
@@ -193,6 +205,7 @@ async fn nothing_is_sent_to_an_impostor() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn unchanged_peers_keep_their_connections() {
     let (one, mut two) = pair();
     let mut three = node(3);
@@ -221,6 +234,7 @@ async fn clog(near: TcpStream, far: TcpStream, stuck: watch::Sender<bool>) -> st
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_stuck_bulk_lane_does_not_delay_heartbeats() {
     for bare_lanes in [false, true] {
         let one =
@@ -239,6 +253,7 @@ async fn a_stuck_bulk_lane_does_not_delay_heartbeats() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn close_ends_everything_and_frees_the_port() {
     let (mut one, mut two) = pair();
     one.deliver(&mut two, 1).await;
@@ -266,6 +281,7 @@ async fn freeze(
 
 /// A keep-alive interval that would overflow the clock.
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_keepalive_without_end_stops_nobody() {
     let (keepalive_interval, keepalive_timeout) = (Duration::MAX, Duration::MAX);
     let options = GrpcOptions { keepalive_interval, keepalive_timeout, ..GrpcOptions::default() };
@@ -274,6 +290,7 @@ async fn a_keepalive_without_end_stops_nobody() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_peer_that_falls_silent_is_noticed_and_found_again() {
     let [keepalive_interval, keepalive_timeout] = [300, 700].map(Duration::from_millis);
     let options = GrpcOptions { keepalive_interval, keepalive_timeout, ..patient() };

@@ -38,6 +38,7 @@ async fn request(io: &mut TcpStream) -> u32 {
 /// A client does not know the stream limit before the server's settings arrive. This server accepts
 /// the connection, but starts serving only after the requests were sent.
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn more_requests_than_a_fresh_connection_takes_are_all_answered() {
     let one = node_with(1, GrpcOptions { keepalive_interval: LONG, ..patient() }, |_| {});
     let options = GrpcOptions { max_streams: 4, ..GrpcOptions::default() };
@@ -56,6 +57,7 @@ async fn more_requests_than_a_fresh_connection_takes_are_all_answered() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_stream_that_is_refused_again_and_again_is_known_to_be_undone() {
     let (one, (listener, addr)) = (node(1), listen().await);
     let refuse = async {
@@ -75,6 +77,7 @@ async fn a_stream_that_is_refused_again_and_again_is_known_to_be_undone() {
 
 /// Sends a GOAWAY with the last stream that it has processed.
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_request_that_an_end_goes_away_from_is_sent_again_or_unknown() {
     let (one, (listener, addr)) = (node(1), listen().await);
     let asked = AtomicUsize::new(0);
@@ -100,6 +103,7 @@ async fn a_request_that_an_end_goes_away_from_is_sent_again_or_unknown() {
 }
 
 #[tokio::test]
+#[ignore = "real sockets"]
 async fn a_request_on_a_kept_connection_that_has_ended_gets_a_new_one() {
     let (one, (listener, addr)) = (node(1), listen().await);
     let until = tokio::time::Instant::now() + LONG;

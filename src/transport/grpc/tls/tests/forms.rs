@@ -101,6 +101,7 @@ fn a_certificate_that_peers_would_refuse_is_refused_at_the_start() {
 }
 
 #[tokio::test]
+#[ignore = "real tls"]
 async fn a_program_that_only_asks_needs_no_certificate_of_a_node() {
     let ca = Ca::new();
     let tls = ca.issue_with("alice", |p| {

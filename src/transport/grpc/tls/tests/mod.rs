@@ -141,6 +141,7 @@ async fn meet(from: &Security, to: &Arc<Security>, host: &str) -> Result<PeerCer
 }
 
 #[tokio::test]
+#[ignore = "real tls"]
 async fn both_ends_show_a_certificate_of_one_ca() {
     let ca = Ca::new();
     let (one, two) = (with(&ca.node()), with(&ca.node()));
@@ -152,6 +153,7 @@ async fn both_ends_show_a_certificate_of_one_ca() {
 }
 
 #[tokio::test]
+#[ignore = "real tls"]
 async fn each_end_says_what_is_wrong_and_who_has_to_change_it() {
     let ca = Ca::new();
     let other = Ca::new();
@@ -173,6 +175,7 @@ async fn each_end_says_what_is_wrong_and_who_has_to_change_it() {
 }
 
 #[tokio::test]
+#[ignore = "real tls"]
 async fn a_plain_end_is_told_to_use_tls_unless_the_cluster_is_changing() {
     let ca = Ca::new();
     let (plain, required) = (Arc::<Security>::default(), with(&ca.node()));
@@ -195,6 +198,7 @@ async fn a_plain_end_is_told_to_use_tls_unless_the_cluster_is_changing() {
 }
 
 #[tokio::test]
+#[ignore = "real tls"]
 async fn names_are_bound_to_members_and_operators_are_none() {
     let ca = Ca::new();
     let names = [(1, "kv-1".to_owned()), (2, "kv-2".to_owned())].into();
@@ -228,6 +232,7 @@ async fn names_are_bound_to_members_and_operators_are_none() {
 }
 
 #[tokio::test]
+#[ignore = "real tls"]
 async fn new_files_are_used_and_broken_ones_are_reported() {
     let ca = Ca::new();
     let tls = ca.issue("own", &["kv-1"], 3000);
@@ -251,6 +256,7 @@ async fn new_files_are_used_and_broken_ones_are_reported() {
 
 /// With TLS 1.3 the refusal comes after the handshake, and races with the request.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real tls"]
 async fn a_call_with_a_refused_certificate_says_so_every_time() {
     let ca = Ca::new();
     let other = Ca::new();
@@ -288,6 +294,7 @@ fn files_that_cannot_be_used_are_named() {
 }
 
 #[tokio::test]
+#[ignore = "real tls"]
 async fn bare_frames_need_the_certificate_of_the_member() {
     let ca = Ca::new();
     let tls = Some(Tls { names: [(1, "kv-1".to_owned())].into(), ..ca.node() });
@@ -313,6 +320,7 @@ async fn bare_frames_need_the_certificate_of_the_member() {
 }
 
 #[tokio::test]
+#[ignore = "real tls"]
 async fn a_peer_that_hangs_up_during_the_handshake_is_no_failure() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     for (bytes, is_logged) in [(&[0x16, 3, 1][..], false), (&[0x16; 100], true)] {

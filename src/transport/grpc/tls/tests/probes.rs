@@ -26,6 +26,7 @@ async fn assert_probes(tls: Option<Tls>, at: SocketAddr, is_answer: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real tls"]
 async fn every_mismatch_of_tls_refuses_every_probe() {
     let ca = Ca::new();
     let other = Ca::new();
@@ -49,6 +50,7 @@ async fn every_mismatch_of_tls_refuses_every_probe() {
 /// connection. Other systems than Linux may discard the settings then.
 #[cfg_attr(not(target_os = "linux"), ignore = "a reset may discard the answer")]
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real tls"]
 async fn a_plain_grpc_server_refuses_a_probe_with_tls() {
     let (ca, listener) = (Ca::new(), TcpListener::bind("127.0.0.1:0").await.unwrap());
     let (at, two) = (listener.local_addr().unwrap(), GrpcTransport::mounted(options(None)));
@@ -57,6 +59,7 @@ async fn a_plain_grpc_server_refuses_a_probe_with_tls() {
 }
 
 #[tokio::test]
+#[ignore = "real tls"]
 async fn a_connection_that_is_closed_or_reset_in_the_handshake_is_silence() {
     for bytes_read in [1, 1 << 16] {
         let (ca, listener) = (Ca::new(), TcpListener::bind("127.0.0.1:0").await.unwrap());

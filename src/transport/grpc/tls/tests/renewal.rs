@@ -195,6 +195,7 @@ fn a_revocation_list_is_not_ignored_in_silence() {
 }
 
 #[tokio::test]
+#[ignore = "real tls"]
 async fn a_connection_outlives_a_renewal_and_ends_with_the_certificate_of_either_end() {
     let ca = Ca::new();
     let tls = ca.issue("short", &["localhost"], 2600);
@@ -216,6 +217,7 @@ async fn a_connection_outlives_a_renewal_and_ends_with_the_certificate_of_either
 }
 
 #[tokio::test]
+#[ignore = "real tls"]
 async fn a_connection_ends_with_an_intermediate_certificate_or_with_its_ca() {
     let (root, other) = (Ca::new(), Ca::new());
     let middle = root.intermediate(2600);

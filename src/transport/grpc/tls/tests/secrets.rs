@@ -21,6 +21,7 @@ fn in_roles(tls: Tls, roles: &'static [Role]) -> Arc<Security> {
 }
 
 #[tokio::test]
+#[ignore = "real tls"]
 async fn two_nodes_connect_if_they_share_a_secret_or_a_ca() {
     let ca = Ca::new();
     let other = Secret::generate().unwrap().expose();
@@ -48,6 +49,7 @@ async fn two_nodes_connect_if_they_share_a_secret_or_a_ca() {
 }
 
 #[tokio::test]
+#[ignore = "real tls"]
 async fn r67_the_secret_of_a_client_is_valid_only_under_its_name_and_at_its_port() {
     let node = with(&secret(CLUSTER));
     let port = in_roles(secret(CLUSTER), files::CLIENT_PORT);
@@ -75,6 +77,7 @@ async fn r67_the_secret_of_a_client_is_valid_only_under_its_name_and_at_its_port
 
 #[cfg(feature = "client")]
 #[tokio::test]
+#[ignore = "real tls"]
 async fn r39_a_secret_does_not_open_the_port_for_clients_to_the_ca_of_members() {
     let ca = Ca::new();
     let member = with(&ca.node());
@@ -85,6 +88,7 @@ async fn r39_a_secret_does_not_open_the_port_for_clients_to_the_ca_of_members() 
 }
 
 #[tokio::test]
+#[ignore = "real tls"]
 async fn a_connection_ends_with_its_secret_and_a_damaged_file_changes_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("secret");
