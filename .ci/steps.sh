@@ -3,9 +3,9 @@
 
 # shellcheck disable=SC2034 # .ci/run reads it.
 declare -A lanes=(
-  [quick]='format scripts build kv-cluster tests clients lints'
+  [quick]='format scripts build kv-cluster tests real-tests clients lints'
   [faults]='optimised clusters found life operations statefulset autoscaling gate porcupine growth deploys full-disks released-builds upgrades simulations pauses guard'
-  [matrix]='main-job dependencies alerts workflows released-programs released-tests generated features docs lowest oldest-rust oldest-sqlite dependent peers platforms s3 full-sizes more-seeds short-simulations short-chaos manual'
+  [matrix]='main-job dependencies alerts workflows released-programs released-tests generated features docs lowest oldest-rust oldest-sqlite dependent peers platforms s3 real-time full-sizes more-seeds short-simulations short-chaos manual'
   [long]='shared-runtime all-sqlites fresh-dependencies fuzzers wine'
 )
 
@@ -17,15 +17,15 @@ schedule_quick() {
   await
   # The lints come last, because they can use both cores up to their end.
   beside lints
-  run tests
+  run tests real-tests
   await
 }
 
 schedule_full() {
   beside optimised platforms
   run format scripts dependencies alerts workflows main-job build kv-cluster clients short-chaos manual tests
-  run short-simulations lints full-sizes more-seeds released-programs generated features docs lowest oldest-rust
-  run oldest-sqlite released-tests dependent peers s3 released-builds
+  run real-tests real-time short-simulations lints full-sizes more-seeds released-programs generated features docs
+  run lowest oldest-rust oldest-sqlite released-tests dependent peers s3 released-builds
   await
   beside simulations
   run clusters found life operations statefulset autoscaling gate porcupine growth deploys upgrades
@@ -84,6 +84,9 @@ step_build() { cargo test --locked --no-run; }
 step_kv_cluster() { cargo run --locked --example kv -- cluster; }
 
 step_tests() { cargo test --locked --no-fail-fast; }
+
+# `--tests` leaves out the doctests, where `ignore` marks code that does not compile.
+step_real_tests() { cargo test --locked --no-fail-fast --tests -- --ignored; }
 
 step_clients() {
   cargo build --locked --example={appends,locks,lockctl}
@@ -239,8 +242,13 @@ step_released_programs() { tests/released/programs; }
 
 step_released_tests() { tests/released/run-tests; }
 
-# The step `tests` runs the slowest tests at a small size.
-step_full_sizes() { RAFTLINE_FULL=1 cargo test --locked --no-fail-fast --lib --test={it,conformance}; }
+# The step `tests` simulates these, and a simulation does not cover the threads that a node has by default.
+step_real_time() { RAFTLINE_REAL_TIME=1 cargo test --locked --no-fail-fast --test={it,conformance}; }
+
+# The steps `tests` and `real-tests` run the slowest tests at a small size.
+step_full_sizes() {
+  RAFTLINE_FULL=1 cargo test --locked --no-fail-fast --lib --test={it,conformance} -- --include-ignored
+}
 
 # The step `tests` runs a sample of each. Unlike `simulations`, these have debug assertions.
 step_more_seeds() {
@@ -347,7 +355,9 @@ step_platforms() { .ci/platforms --check; }
 
 # The lane `long`: before a release.
 
-step_shared_runtime() { RAFTLINE_SHARED_RUNTIME=1 cargo test --locked --test it; }
+step_shared_runtime() {
+  RAFTLINE_SHARED_RUNTIME=1 RAFTLINE_REAL_TIME=1 cargo test --locked --test it -- --include-ignored
+}
 
 step_all_sqlites() { .ci/sqlite-versions --all; }
 

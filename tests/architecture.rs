@@ -5,6 +5,8 @@
 mod cycles;
 #[path = "architecture/messages.rs"]
 mod messages;
+#[path = "architecture/real_time.rs"]
+mod real_time;
 #[path = "architecture/rules.rs"]
 mod rules;
 #[path = "architecture/scan.rs"]
@@ -280,31 +282,23 @@ fn no_private_trait_uses_async_trait() {
 }
 
 #[test]
-fn no_test_waits_by_the_clock_or_is_skipped() {
-    let mut faults = Vec::new();
-    for source in tests().iter().chain(library()) {
-        for word in ["thread::sleep", "#[ignore]"] {
-            // A restore waits for the clock that numbers terms, Windows for a virus scanner, a
-            // digest for its rate limit, and a database for descriptors, its WAL or its readers.
-            // The recorder of metrics has a periodic task.
-            let waits = [
-                "base/system.rs",
-                "vfs/real/busy.rs",
-                "applier/digest.rs",
-                "database/budget.rs",
-                "database/calls.rs",
-                "database/reads.rs",
-                "redb/space/mod.rs",
-                "service/prometheus.rs",
-            ];
-            let is_exempt =
-                word == "thread::sleep" && waits.iter().any(|w| source.name.ends_with(w));
-            if source.all.names(word) && !is_exempt {
-                faults.push(format!("{}: {word}", source.name));
-            }
-        }
-    }
-    assert_clean(faults);
+fn no_test_waits_by_the_clock() {
+    // A restore waits for the clock that numbers terms, Windows for a virus scanner, a digest for
+    // its rate limit, and a database for descriptors, its WAL or its readers. The recorder of
+    // metrics has a periodic task.
+    let waits = [
+        "base/system/mod.rs",
+        "vfs/real/busy.rs",
+        "applier/digest.rs",
+        "database/budget.rs",
+        "database/calls.rs",
+        "database/reads.rs",
+        "redb/space/mod.rs",
+        "service/prometheus.rs",
+    ];
+    let sleepers = tests().iter().chain(library()).filter(|s| s.all.names("thread::sleep"));
+    let sleepers = sleepers.filter(|source| !waits.iter().any(|w| source.name.ends_with(w)));
+    assert_clean(sleepers.map(|source| format!("{}: thread::sleep", source.name)).collect());
 }
 
 /// Every rule fails on a text that breaks it: a rule that cannot fail is no rule.
@@ -369,12 +363,9 @@ mod rules_can_fail {
     }
 
     #[test]
-    fn sleeps_and_skipped_tests_are_found_in_test_code() {
-        let source =
-            file("raft", "#[cfg(test)] #[ignore = \"x\"] fn f() { std::thread::sleep(d) }");
-        for word in ["thread::sleep", "#[ignore]"] {
-            assert!(source.all.names(word) && !source.product.names(word), "{word}");
-        }
+    fn sleeps_are_found_in_test_code() {
+        let source = file("raft", "#[cfg(test)] fn f() { std::thread::sleep(d) }");
+        assert!(source.all.names("thread::sleep") && !source.product.names("thread::sleep"));
     }
 
     #[test]

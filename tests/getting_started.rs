@@ -10,6 +10,8 @@ use bincode::{deserialize, serialize};
 use hash_store::{HashStore, Message, Options, config, start};
 use raftline::{Config, Mailbox, Role};
 use slog::Logger;
+// The attribute of the test looks for `crate::support::harness`.
+extern crate support;
 
 struct Program {
     running: tokio::task::JoinHandle<raftline::Result<()>>,
@@ -24,7 +26,8 @@ async fn run(id: u64, addrs: &[String], dir: &std::path::Path) -> Program {
     let store = HashStore::default();
     // Only a hang reaches this deadline, even on a machine that is starved of processor time.
     let request_timeout = Duration::from_secs(120);
-    let cfg = Config { data_dir: Some(dir.join(id.to_string())), request_timeout, ..config() };
+    let data_dir = Some(dir.join(id.to_string()));
+    let cfg = Config { data_dir, request_timeout, election_tick: 50, ..config() };
     let logger = Logger::root(slog::Discard, slog::o!());
     let (running, mailbox) = start(&options, store.clone(), logger, cfg).await.unwrap();
     Program { running, mailbox, store }
@@ -41,7 +44,7 @@ async fn read(mailbox: &Mailbox, key: &str) -> Option<String> {
 
 /// A write through any of three nodes is read from each of them, also after one has left and
 /// after the rest was started again.
-#[tokio::test(flavor = "multi_thread")]
+#[test_attributes::real(sockets, multi_thread, always)]
 async fn the_getting_started_program_replicates_leaves_and_resumes() {
     let dir = tempfile::tempdir().unwrap();
     let addrs = support::ports::free_addrs(3).unwrap();

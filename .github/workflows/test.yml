@@ -60,5 +60,6 @@ jobs:
       - run: rustup toolchain install stable --profile minimal --no-self-update
       - uses: Swatinem/rust-cache@v2
       - run: cargo +stable test --locked --no-fail-fast
+      - run: cargo +stable test --locked --no-fail-fast --tests -- --ignored
       - run: cargo +stable run --locked --example kv -- cluster
       - run: cargo +stable run --locked --example jobs -- cluster --jobs 300

@@ -32,7 +32,7 @@ pub(crate) struct Code {
     pub(crate) types: Vec<String>,
     /// The names of the traits that have `#[async_trait]` and are not `pub`.
     pub(crate) private_async_traits: Vec<String>,
-    /// Identifiers, macros as `name!`, and attributes as `#[name]`.
+    /// Identifiers, and macros as `name!`.
     words: BTreeSet<String>,
     /// Each path of several segments, with the module in which it appears.
     paths: BTreeSet<(Segments, Segments)>,
@@ -86,7 +86,7 @@ impl Source {
 }
 
 impl Code {
-    /// Whether it names an identifier, a `macro!`, an `#[attribute]` or a part of a path.
+    /// Whether it names an identifier, a `macro!` or a part of a path.
     pub(crate) fn names(&self, what: &str) -> bool {
         let wanted: Vec<_> = what.split("::").collect();
         let mut parts = self.paths.iter().flat_map(|(_, path)| path.windows(wanted.len()));
@@ -258,7 +258,6 @@ impl Visit<'_> for Scanner {
     }
 
     fn visit_attribute(&mut self, attribute: &syn::Attribute) {
-        self.code.words.extend(attribute.path().get_ident().map(|name| format!("#[{name}]")));
         self.visit_path(attribute.path());
         if let syn::Meta::List(list) = &attribute.meta {
             self.tokens(&[], list.tokens.clone());

@@ -2,8 +2,11 @@
 //!
 //! A cell is named `state::way::case`, and `cargo test --test conformance -- sqlite::routed` runs
 //! those whose names contain that text. The cells of one state and way share a cluster, which the
-//! standard harness cannot arrange. `-- --bench` runs the cells that depend on elapsed time instead
-//! of the others.
+//! standard harness cannot arrange.
+//!
+//! A cell runs in simulated time, unless it needs sockets or threads. Such a real cell counts as
+//! ignored, so it takes `-- --ignored` or `-- --include-ignored`. `-- --bench` runs the cells that
+//! depend on elapsed time instead of the others.
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "a test")]
 
 mod calls;
@@ -21,6 +24,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
+use raftline::testing::cluster::simulate;
+use support::harness;
 
 use cases::{CASES, Case, Scope};
 use site::Site;
@@ -76,10 +81,11 @@ impl Way {
     }
 }
 
-/// The selected cells of one state and way, with their names.
+/// The selected cells of one state and way that run in the same sort of time, with their names.
 struct Row {
     state: State,
     way: Way,
+    is_simulated: bool,
     cells: Vec<(String, &'static Case)>,
 }
 
@@ -119,18 +125,31 @@ impl Selection {
     fn selects(&self, name: &str) -> bool {
         let fits = |text: &String| name == text || (!self.has("--exact") && name.contains(text));
         let is_wanted = self.wanted.is_empty() || self.wanted.iter().any(fits);
-        is_wanted && !self.skipped.iter().any(fits) && !self.has("--ignored")
+        is_wanted && !self.skipped.iter().any(fits)
+    }
+
+    fn selects_time(&self, is_real: bool) -> bool {
+        self.has("--bench") || self.has("--include-ignored") || self.has("--ignored") == is_real
     }
 
     fn rows(&self) -> Vec<Row> {
-        let row = |(state, state_name), (way, way_name)| {
+        let row = |(state, state_name), (way, way_name), is_real: bool| {
             let cases = CASES.iter().filter(|case| case.scope.has_cell(state, way));
+            let cases = cases.filter(|case| case.scope.is_real(way) == is_real);
             let cases = cases.filter(|case| case.scope.is_timed(state) == self.has("--bench"));
             let cells =
                 cases.map(|case| (format!("{state_name}::{way_name}::{}", case.name), case));
-            Row { state, way, cells: cells.filter(|(name, _)| self.selects(name)).collect() }
+            let cells = cells.filter(|(name, _)| self.selects(name)).collect();
+            Row { state, way, is_simulated: !is_real && !harness::wants_real_time(), cells }
         };
-        WAYS.into_iter().flat_map(|way| STATES.map(|state| row(state, way))).collect()
+
+        let mut rows = Vec::new();
+        for is_real in [true, false].into_iter().filter(|is_real| self.selects_time(*is_real)) {
+            for way in WAYS {
+                rows.extend(STATES.map(|state| row(state, way, is_real)));
+            }
+        }
+        rows
     }
 }
 
@@ -140,6 +159,8 @@ thread_local! {
 }
 
 const ROW_THREAD: &str = "row";
+
+static VERDICTS: Mutex<Vec<Verdict>> = Mutex::new(Vec::new());
 
 fn main() -> ExitCode {
     let selection = Selection::from_args();
@@ -153,12 +174,18 @@ fn main() -> ExitCode {
         Some(ROW_THREAD) => PANIC.set(Some(panic.to_string())),
         _ => print(panic),
     }));
-    let (began, rows, verdicts) = (Instant::now(), Mutex::new(rows.into_iter()), Mutex::default());
+    println!("RAFTLINE_FIRST_SEED={}", harness::seed());
+    let (began, rows) = (Instant::now(), Mutex::new(rows.into_iter()));
     let next = || rows.lock().unwrap().next();
     let work = || {
         while let Some(row) = next() {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-            runtime.unwrap().block_on(run_row(row, &verdicts));
+            harness::with_limit(move || {
+                if row.is_simulated {
+                    return simulate(harness::seed(), run_row(row));
+                }
+                let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+                runtime.unwrap().block_on(run_row(row));
+            });
         }
     };
     thread::scope(|scope| {
@@ -166,7 +193,7 @@ fn main() -> ExitCode {
             thread::Builder::new().name(ROW_THREAD.to_owned()).spawn_scoped(scope, work).unwrap();
         }
     });
-    let verdicts = verdicts.into_inner().unwrap();
+    let verdicts = VERDICTS.lock().unwrap();
     let count = |wanted| verdicts.iter().filter(|verdict| **verdict == wanted).count();
     let failed = count(Verdict::Failed);
     println!(
@@ -180,19 +207,19 @@ fn main() -> ExitCode {
     if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-async fn run_row(Row { state, way, cells }: Row, verdicts: &Mutex<Vec<Verdict>>) {
+async fn run_row(Row { state, way, is_simulated, cells }: Row) {
     let mut site = None;
     for (name, case) in cells {
         let (verdict, text) = match case.scope.exemption(state, way) {
             Some(reason) => (Verdict::NotApplicable, format!("not applicable: {reason}")),
             None => {
                 let began = Instant::now();
-                let result = run_cell(&mut site, state, way, case).await;
+                let result = run_cell(&mut site, state, way, is_simulated, case).await;
                 judge(result, began.elapsed())
             }
         };
         println!("test {name} ... {text}");
-        verdicts.lock().unwrap().push(verdict);
+        VERDICTS.lock().unwrap().push(verdict);
     }
     end(&mut site).await;
 }
@@ -201,6 +228,7 @@ async fn run_cell(
     site: &mut Option<Site>,
     state: State,
     way: Way,
+    is_simulated: bool,
     case: &Case,
 ) -> Result<(), String> {
     if matches!(case.scope, Scope::ShortLog | Scope::Files | Scope::Archive) {
@@ -208,7 +236,7 @@ async fn run_cell(
     }
     let run = async {
         if site.is_none() {
-            *site = Some(Site::start(state, way, case.scope).await);
+            *site = Some(Site::start(state, way, case.scope, is_simulated).await);
         }
         (case.run)(site.as_mut().unwrap()).await;
     };

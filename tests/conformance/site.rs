@@ -41,7 +41,7 @@ pub(crate) struct Site {
 }
 
 impl Site {
-    pub(crate) async fn start(state: State, way: Way, scope: Scope) -> Self {
+    pub(crate) async fn start(state: State, way: Way, scope: Scope, is_simulated: bool) -> Self {
         let mut config = Config {
             heartbeat: HEARTBEAT,
             election_tick: 20,
@@ -68,6 +68,7 @@ impl Site {
             archive,
             state,
             way,
+            is_simulated,
             config,
             checks,
             logger,

@@ -150,7 +150,7 @@ async fn add(words: &Handle<Words>, word: &str) -> Point {
     flush(words.mailbox()).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn raftctl_finds_a_mistake_goes_back_and_undoes_that() {
     let site = Site::new();
     let (node, words) = site.words("1").await;
@@ -188,7 +188,7 @@ async fn raftctl_finds_a_mistake_goes_back_and_undoes_that() {
     assert!(node.health().restorable_until_ms.is_some());
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn a_new_cluster_takes_the_history_of_a_lost_one_up_to_its_shutdown() {
     let site = Site::new();
     let (node, words) = site.words("1").await;
@@ -210,7 +210,7 @@ async fn a_new_cluster_takes_the_history_of_a_lost_one_up_to_its_shutdown() {
 }
 
 #[cfg(unix)]
-#[tokio::test]
+#[simulated]
 async fn r55_a_failing_destination_costs_a_recorded_gap_and_no_write() {
     use crate::monitoring::{names, sum};
     let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
@@ -244,7 +244,7 @@ async fn r55_a_failing_destination_costs_a_recorded_gap_and_no_write() {
 }
 
 #[cfg(unix)]
-#[tokio::test]
+#[simulated]
 async fn r55_a_start_before_the_mount_replaces_no_history() {
     let site = Site::new();
     for dir in ["mount", "bare"] {
@@ -263,7 +263,7 @@ async fn r55_a_start_before_the_mount_replaces_no_history() {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn r55_retention_deletes_only_its_own_expired_objects_and_replaces_lost_ones() {
     let site = Site::new();
     let config = Config { own_thread: false, ..site.config("1") };
@@ -286,7 +286,7 @@ async fn r55_retention_deletes_only_its_own_expired_objects_and_replaces_lost_on
     assert_eq!(past.query(()).await.unwrap(), "kept");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn more_groups_than_a_node_can_rebuild_at_a_time_come_back() {
     let site = Site::new();
     let word = |number: usize| number.to_string().repeat(if number == 3 { 600_000 } else { 1 });
@@ -304,7 +304,7 @@ async fn more_groups_than_a_node_can_rebuild_at_a_time_come_back() {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn nodes_that_do_not_share_the_directory_say_so() {
     let (one, other) = (Site::new(), Site::new());
     let (leader, _) = one.words("1").await;
@@ -313,7 +313,7 @@ async fn nodes_that_do_not_share_the_directory_say_so() {
     raft.spawn_join(2, &leader.addr).reports("a directory that they share").await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_panic_in_a_replay_ends_only_the_call_and_a_skip_is_replayed() {
     let site = Site::new();
     let (node, words) = site.words("1").await;
@@ -373,7 +373,7 @@ impl<const VERSION: usize> Seats<VERSION> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_history_crosses_a_migration_and_refuses_a_program_that_does_not_fit() {
     let site = Site::new();
     let (node, seats) = Seats::<1>(0).start(&site, "1").await;
@@ -398,7 +398,7 @@ async fn a_history_crosses_a_migration_and_refuses_a_program_that_does_not_fit()
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r55_a_replay_with_other_replies_needs_consent() {
     let site = Site::new();
     let config = || Config { program_version: 1, ..site.config("1") };

@@ -34,7 +34,7 @@ async fn backup_of(root: &Path, command: impl Into<Vec<u8>>) -> PathBuf {
 
 /// A follower writes the backup while the leader keeps running. The new cluster has the state of
 /// the backup, without later writes.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_new_cluster_has_what_the_backup_has() {
     let root = tempfile::tempdir().unwrap();
     let path = |name: &str| root.path().join(name);
@@ -68,7 +68,7 @@ async fn a_new_cluster_has_what_the_backup_has() {
     first.crash().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_snapshot_is_taken_when_it_is_asked_for() {
     let root = tempfile::tempdir().unwrap();
     let node = start(root.path());
@@ -99,7 +99,7 @@ impl Write for Broken {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_writer_that_fails_costs_the_backup_alone() {
     let root = tempfile::tempdir().unwrap();
     let node = start(root.path());
@@ -112,7 +112,7 @@ async fn a_writer_that_fails_costs_the_backup_alone() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_backup_that_is_damaged_restores_nothing() {
     let root = tempfile::tempdir().unwrap();
     let file = backup_of(root.path(), "a command of some length").await;
@@ -137,7 +137,7 @@ async fn a_backup_that_is_damaged_restores_nothing() {
 }
 
 /// No later write triggers a snapshot, so the backup itself must replace the damaged one.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_damaged_snapshot_is_replaced_before_anything_is_written() {
     let root = tempfile::tempdir().unwrap();
     let node = start(root.path());
@@ -174,7 +174,7 @@ impl Write for Held {
 }
 
 /// A cancelled backup must stop writing, because its caller may reuse the file for another one.
-#[tokio::test(flavor = "multi_thread")]
+#[real(threads, multi_thread)]
 async fn a_backup_that_is_given_up_writes_nothing_more() {
     let root = tempfile::tempdir().unwrap();
     let node = start(root.path());
@@ -192,7 +192,7 @@ async fn a_backup_that_is_given_up_writes_nothing_more() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn an_interrupted_restore_is_completed_by_the_next_one() {
     let root = tempfile::tempdir().unwrap();
     let file = backup_of(root.path(), "a").await;
@@ -208,7 +208,7 @@ async fn an_interrupted_restore_is_completed_by_the_next_one() {
     offline::restore_backup(&file, &dir, 1, "a:1").unwrap_err();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_restore_that_breaks_off_does_not_leave_an_empty_cluster() {
     let root = tempfile::tempdir().unwrap();
     let file = backup_of(root.path(), vec![7; 5000]).await;

@@ -4,7 +4,7 @@ use raftline::{Config, Error, Role};
 
 use crate::support::{Spawn, assert_err, config, listen, number, on_disk, volatile};
 
-#[tokio::test]
+#[simulated]
 async fn a_single_node_leads_applies_answers_and_stops() {
     let dir = tempfile::tempdir().unwrap();
     let node = listen(on_disk(dir.path().join("d"))).spawn_lead(1);
@@ -29,7 +29,7 @@ fn the_future_of_a_node_is_a_pointer() {
     assert_eq!(size_of_val(&raft.lead(1)), 2 * size_of::<usize>());
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_volatile_node_works_and_leaves_nothing_behind() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path().join("d");
@@ -39,7 +39,7 @@ async fn a_volatile_node_works_and_leaves_nothing_behind() {
     assert!(!dir.exists());
 }
 
-#[tokio::test]
+#[simulated]
 async fn what_the_store_does_not_accept_never_enters_the_log() {
     let root = tempfile::tempdir().unwrap();
     let node = listen(on_disk(root.path().join("d"))).spawn_lead(1);

@@ -57,7 +57,7 @@ impl Rack {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn three_nodes_bootstrap_one_cluster_and_resume_it_whatever_their_lists_are() {
     let mut rack = Rack::new();
     let nodes = rack.start_all(3);
@@ -71,7 +71,7 @@ async fn three_nodes_bootstrap_one_cluster_and_resume_it_whatever_their_lists_ar
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn while_an_initial_member_is_missing_the_others_wait_and_name_it() {
     let mut rack = Rack::new();
     // A node's own address may be left out of its list.
@@ -94,7 +94,7 @@ async fn while_an_initial_member_is_missing_the_others_wait_and_name_it() {
     assert_eq!(number(&fourth.put("x").await), 1);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_partition_delays_the_bootstrap_and_never_doubles_it() {
     let mut rack = Rack::new();
     rack.network.cut(&addr(1), &addr(3));
@@ -128,25 +128,25 @@ async fn members_find_each_other_after(exchange: &[(u64, u64)], of: u64, lagging
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn two_that_exchanged_their_addresses_find_each_other() {
     members_find_each_other_after(&[(1, 2), (2, 1)], 2, false).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn three_that_exchanged_their_addresses_in_a_circle_find_each_other() {
     members_find_each_other_after(&[(1, 2), (2, 3), (3, 1)], 3, false).await;
 }
 
 /// Of the three restarted nodes, the one that did not move lags and cannot win. Node 1 stays down.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn two_of_four_that_exchanged_their_addresses_elect_one_of_them() {
     members_find_each_other_after(&[(2, 3), (3, 2), (4, 4)], 4, true).await;
 }
 
 /// Only node 4 can win an election, and it needs the vote of node 3. Node 3 was down when node 4
 /// joined, so it does not know node 4, and it has moved since. Node 1 knows both.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn one_that_moved_is_found_by_one_that_joined_meanwhile() {
     let mut rack = Rack::new();
     let nodes = rack.start_all(3);
@@ -170,7 +170,7 @@ async fn one_that_moved_is_found_by_one_that_joined_meanwhile() {
 }
 
 /// If a node of another cluster runs at a member's address, the health of the leader reports it.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_stranger_at_the_address_of_a_member_is_named_in_the_health() {
     let mut rack = Rack::new();
     let mut nodes = rack.start_all(3);
@@ -186,7 +186,7 @@ async fn a_stranger_at_the_address_of_a_member_is_named_in_the_health() {
     nodes[leader as usize - 1].reports(&message).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn nodes_that_crash_during_the_bootstrap_continue_it() {
     let mut rack = Rack::new();
     let mut clusters = Vec::new();
@@ -207,7 +207,7 @@ async fn nodes_that_crash_during_the_bootstrap_continue_it() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn the_expected_number_of_nodes_bootstraps_although_a_seed_is_down() {
     let mut rack = Rack::new();
     rack.config.bootstrap_expect = Some(3);
@@ -221,7 +221,7 @@ async fn the_expected_number_of_nodes_bootstraps_although_a_seed_is_down() {
     assert_eq!(late.voters(4).await.cluster_id, cluster);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn those_that_were_given_different_lists_refuse_each_other() {
     let mut rack = Rack::new();
     let first = rack.start(1, &addrs(3));
@@ -242,7 +242,7 @@ async fn those_that_were_given_different_lists_refuse_each_other() {
     assert_contains(&error, &["name 3 to 5 seed addresses, not 1"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn two_nodes_with_one_id_are_refused_with_both_addresses() {
     let mut rack = Rack::new();
     let first = rack.start(1, &addrs(3));
@@ -253,7 +253,7 @@ async fn two_nodes_with_one_id_are_refused_with_both_addresses() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_node_that_lists_only_itself_bootstraps_alone() {
     let mut rack = Rack::new();
     for list in [vec![], vec![addr(1)]] {
@@ -267,7 +267,7 @@ async fn a_node_that_lists_only_itself_bootstraps_alone() {
 
 /// If one node calls `lead` while others wait to bootstrap, they join it. There is still only one
 /// cluster.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn lead_warns_of_peers_that_did_not_answer() {
     let mut rack = Rack::new();
     rack.config.peers = vec![addr(2), addr(3)];
@@ -305,7 +305,7 @@ async fn rack_with_an_agreement() -> Rack {
     rack
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn lead_continues_an_agreed_bootstrap_whose_members_it_knows() {
     let mut rack = rack_with_an_agreement().await;
     let mut nodes = Vec::from([1, 3, 4].map(|id| rack.start(id, &addrs(3))));
@@ -316,7 +316,7 @@ async fn lead_continues_an_agreed_bootstrap_whose_members_it_knows() {
 
 /// A node that agreed to a bootstrap may already count as a member, so it refuses `lead` and
 /// `join` if they do not know the other initial members.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_directory_that_agreed_to_a_bootstrap_is_bound_to_it() {
     let mut rack = rack_with_an_agreement().await;
     let joined = rack.node(2, logger()).join(2, addr(2), None, addr(1)).await;
@@ -330,7 +330,7 @@ async fn a_directory_that_agreed_to_a_bootstrap_is_bound_to_it() {
     assert_eq!(number(&nodes[1].put("x").await), 1);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn an_address_that_is_none_is_refused_at_once() {
     let form = "not a host:port address";
     for (bad, text) in [
@@ -345,7 +345,7 @@ async fn an_address_that_is_none_is_refused_at_once() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_node_that_cannot_join_reports_why_until_it_can() {
     let mut rack = Rack::new();
     let joining = rack.node(2, logger()).spawn_join(2, &addr(1));
@@ -358,7 +358,7 @@ async fn a_node_that_cannot_join_reports_why_until_it_can() {
     assert_eq!(joining.watch().borrow().waiting, "");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r17_a_new_id_at_the_address_of_a_dead_voter_is_ready_once_that_is_removed() {
     let mut rack = Rack::new();
     let mut nodes = rack.start_all(3);
@@ -385,7 +385,7 @@ async fn eventually(node: &Running, holds: impl Fn() -> bool) {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r47_lead_without_a_list_begins_alone_despite_bootstrap_expect() {
     let mut rack = Rack::new();
     rack.config.bootstrap_expect = Some(3);
@@ -394,7 +394,7 @@ async fn r47_lead_without_a_list_begins_alone_despite_bootstrap_expect() {
     one_cluster(&[first, second], 2).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn r47_another_service_among_the_peers_delays_lead_but_not_complete_initial_members() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let config = Config { peers: vec![listener.local_addr().unwrap().to_string()], ..volatile() };

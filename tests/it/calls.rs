@@ -70,7 +70,7 @@ async fn until(node: &Mailbox, wanted: impl FnMut(&Status) -> bool) -> Status {
     node.with_timeout(Duration::from_secs(120)).until(wanted).await
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn a_follower_whose_calls_fail_is_unavailable_and_gives_the_reason() {
     let ([leader, follower, _third], blocked) = cluster(config()).await;
     blocked.lock().unwrap().push((2, 1));
@@ -85,7 +85,7 @@ async fn a_follower_whose_calls_fail_is_unavailable_and_gives_the_reason() {
     assert_eq!(number(&follower.propose("a").await.unwrap()), 1);
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn a_leader_that_no_follower_can_call_steps_down() {
     let (nodes, blocked) = cluster(config()).await;
     blocked.lock().unwrap().extend([(2, 1), (3, 1)]);
@@ -95,7 +95,7 @@ async fn a_leader_that_no_follower_can_call_steps_down() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn propose_many_keeps_its_order_through_any_node_and_beyond_the_bounds() {
     let small = Config { max_entry_size: 256 << 10, max_size_per_msg: 256 << 10, ..config() };
     let (nodes, _) = cluster(Config { max_pending_requests: 32, ..small }).await;
@@ -107,7 +107,7 @@ async fn propose_many_keeps_its_order_through_any_node_and_beyond_the_bounds() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn reset_time_works_through_any_node_and_leaves_a_right_time_alone() {
     let (nodes, _) = cluster(config()).await;
     nodes[0].propose("a").await.unwrap();
@@ -118,7 +118,7 @@ async fn reset_time_works_through_any_node_and_leaves_a_right_time_alone() {
     assert_eq!(nodes[0].status().await.unwrap().last_index, last);
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn wait_for_checks_the_current_status_even_with_a_timeout_of_zero() {
     let (nodes, _) = cluster(config()).await;
     let hasty = nodes[0].with_timeout(Duration::ZERO);

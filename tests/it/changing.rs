@@ -53,7 +53,7 @@ async fn assert_drops_nothing(node: Running) {
     node.stop().await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_dropped_field_of_the_snapshot_shows_in_health_until_a_snapshot_lacks_it() {
     let dir = tempfile::tempdir().unwrap();
     let (dir, log) = (dir.path(), &Lines::default());
@@ -74,7 +74,7 @@ async fn a_dropped_field_of_the_snapshot_shows_in_health_until_a_snapshot_lacks_
     assert_drops_nothing(start(dir, log, Renamed::default(), 4).await).await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn the_error_for_a_changed_state_names_the_fix_and_the_shortcut_for_development() {
     let dir = tempfile::tempdir().unwrap();
     let (dir, log) = (dir.path(), &Lines::default());

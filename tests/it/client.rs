@@ -185,7 +185,7 @@ async fn commands(
     within_limit(changes.take(count).map(|change| change.unwrap().command.unwrap()).collect()).await
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_each_append_is_applied_and_watched_once_while_all_nodes_are_replaced() {
     let network = MemoryNetwork::new(1);
     let mut nodes = Node::trio(&network).await;
@@ -225,7 +225,7 @@ async fn r39_each_append_is_applied_and_watched_once_while_all_nodes_are_replace
     assert_eq!(replies, (1..=120).collect());
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_a_call_and_a_watcher_leave_a_node_that_falls_silent() {
     let (network, proxy) = (MemoryNetwork::new(1), Proxy::new().await);
     let first = Node::start(&network, 1, 1, volatile(), behind(&proxy));
@@ -281,7 +281,7 @@ async fn lose_a_reply(
     .await
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_an_unknown_outcome_stays_unknown() {
     let proxy = Proxy::new().await;
     let node = Node::alone(volatile(), behind(&proxy)).await;
@@ -294,7 +294,7 @@ async fn r39_an_unknown_outcome_stays_unknown() {
     assert_eq!(node.list().await, [7]);
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_a_retry_gets_its_reply_from_a_node_that_has_restored_a_snapshot() {
     let (dir, proxy) = (tempfile::tempdir().unwrap(), Proxy::new().await);
     let node = Node::alone(on_disk(&dir), behind(&proxy)).await;
@@ -318,7 +318,7 @@ async fn r39_a_retry_gets_its_reply_from_a_node_that_has_restored_a_snapshot() {
     assert!(changes.next().await.is_none());
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn a_watcher_asks_every_member_before_it_reports_a_gap() {
     let (network, dir) = (MemoryNetwork::new(1), tempfile::tempdir().unwrap());
     let start = || Node::start(&network, 1, 1, on_disk(&dir), ServeOptions::default());
@@ -336,7 +336,7 @@ async fn a_watcher_asks_every_member_before_it_reports_a_gap() {
     assert_eq!(commands(client.changes(index), 1).await, [7]);
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn a_watcher_gets_no_position_beyond_a_gap() {
     let dir = tempfile::tempdir().unwrap();
     let start = || Node::alone(Config { own_thread: false, ..on_disk(&dir) }, Default::default());
@@ -363,7 +363,7 @@ async fn a_watcher_gets_no_position_beyond_a_gap() {
     assert_err!(client_of(&node.addr).changes(0).next().await.unwrap(), ChangesError::Missed(_));
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn an_idle_watcher_moves_past_entries_without_changes() {
     let dir = tempfile::tempdir().unwrap();
     let start = || Node::alone(on_disk(&dir), ServeOptions::default());
@@ -384,7 +384,7 @@ async fn an_idle_watcher_moves_past_entries_without_changes() {
     within_limit(async { while position().await.parse::<Cursor>().unwrap() < applied {} }).await;
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn a_client_finds_the_members_from_one_name() {
     let mut nodes = Node::trio(&MemoryNetwork::new(1)).await;
     let client = client_of(&nodes[0].addr.replace("127.0.0.1", "localhost"));
@@ -395,7 +395,7 @@ async fn a_client_finds_the_members_from_one_name() {
     assert_eq!(client.propose(7).await.unwrap(), 1);
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn an_address_of_another_cluster_gets_no_command() {
     let ours = Node::alone(volatile(), ServeOptions::default()).await;
     let theirs = Node::alone(volatile(), ServeOptions::default()).await;
@@ -409,15 +409,23 @@ async fn an_address_of_another_cluster_gets_no_command() {
     assert_eq!(theirs.list().await, [0; 0]);
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn a_command_waits_for_its_version_whatever_the_client_claims() {
     let node = Node::alone(volatile(), ServeOptions::default()).await;
     let (client, mut raw) = (client_of(&node.addr), limits::connect(&node.addr).await);
     assert_eq!(client.propose(7).await.unwrap(), 1);
-    let understated = wire::ProposeRequest { timeout_ms: 20, ..limits::append(NEW) };
-    let ahead = wire::ProposeRequest { required_version: 2, timeout_ms: 20, ..limits::append(8) };
-    for request in [understated, ahead] {
-        let status = raw.propose(request).await.unwrap_err();
+    let understated = limits::append(NEW);
+    let ahead = wire::ProposeRequest { required_version: 2, ..limits::append(8) };
+    for mut request in [understated, ahead] {
+        // A starved node may reach the deadline before it has looked at the version.
+        request.timeout_ms = 20;
+        let status = loop {
+            let status = raw.propose(request.clone()).await.unwrap_err();
+            request.timeout_ms *= 2;
+            if status.message().contains("needs version") || request.timeout_ms > 60_000 {
+                break status;
+            }
+        };
         assert_eq!(status.code(), tonic::Code::Unavailable);
         assert_contains(status.message(), &["needs version 2 of the program"]);
     }

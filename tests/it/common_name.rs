@@ -50,7 +50,7 @@ impl Rack {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn initial_members_that_lost_their_disks_do_not_bootstrap_while_others_call_them() {
     let rack = Rack::new(Some(2));
     rack.name_leads_to(&[1, 2, 3, 4, 5]);
@@ -72,7 +72,7 @@ async fn initial_members_that_lost_their_disks_do_not_bootstrap_while_others_cal
 
 /// Until the name resolves to one of these nodes, it might belong to a single machine that is down
 /// and already has a cluster.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn nodes_bootstrap_only_when_the_name_resolves_to_them() {
     let mut rack = Rack::new(Some(4));
     rack.config.peers = addrs(4);
@@ -82,7 +82,7 @@ async fn nodes_bootstrap_only_when_the_name_resolves_to_them() {
     one_cluster([&nodes[0], &nodes[3]], 4).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn nodes_that_advertise_the_common_name_report_it_even_if_dns_is_late() {
     let mut rack = Rack::new(None);
     rack.config.advertise_addr = Some(NAME.to_owned());

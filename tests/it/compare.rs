@@ -120,7 +120,7 @@ fn sides(node: &Mailbox) -> (Vec<u64>, Vec<Vec<u64>>) {
     (majority, others)
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn a_reply_that_differs_names_its_node_and_entry_and_stops_nothing() {
     for (wrong, majority) in [(1, [2, 3]), (3, [1, 2])] {
         let (nodes, stores) = cluster(Checks::default().compare_every(None), [0; 3]).await;
@@ -147,7 +147,7 @@ async fn a_reply_that_differs_names_its_node_and_entry_and_stops_nothing() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn the_periodic_comparison_finds_what_no_reply_shows_and_appends_nothing() {
     let (nodes, stores) =
         cluster(Checks::default().compare_every(Duration::from_secs(2)), [0; 3]).await;
@@ -165,7 +165,7 @@ async fn the_periodic_comparison_finds_what_no_reply_shows_and_appends_nothing()
     assert_eq!(status.last_index, last);
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn a_member_that_was_away_decides_the_majority_when_it_is_back() {
     let network = MemoryNetwork::new(1);
     let (nodes, stores) = cluster_on(&network, Checks::default().compare_every(None), [0; 3]).await;
@@ -181,7 +181,7 @@ async fn a_member_that_was_away_decides_the_majority_when_it_is_back() {
     leader.wait_for(|_| sides(&leader) == (vec![1, 2], vec![vec![3]])).await.unwrap();
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn a_member_that_cannot_be_compared_is_left_out_with_the_reason() {
     let (nodes, stores) = cluster(Checks::default(), [1, 1, 2]).await;
     let left_out = async || nodes[1].compare().await.unwrap().left_out;
@@ -200,7 +200,7 @@ async fn a_member_that_cannot_be_compared_is_left_out_with_the_reason() {
     assert_eq!(nodes[0].difference(), None);
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn an_isolated_replica_refuses_reads_and_gives_up_leadership() {
     let (nodes, stores) = cluster(Checks::default().isolate_minority(true), [0; 3]).await;
     stores[0].change(|state| state.count += 1);
@@ -219,7 +219,7 @@ async fn an_isolated_replica_refuses_reads_and_gives_up_leadership() {
 }
 
 /// These Stores have no digest, so no later comparison corrects the verdict.
-#[tokio::test]
+#[simulated]
 async fn a_resynced_replica_counts_with_its_source_and_not_with_the_leader() {
     let (nodes, stores) = cluster(Checks::default(), [0; 3]).await;
     for (more, store) in (0..).zip(&stores) {
@@ -303,7 +303,7 @@ mod typed {
         comparison
     }
 
-    #[tokio::test(start_paused = true)]
+    #[simulated(only)]
     async fn the_order_of_a_hash_map_is_a_difference_only_once_it_is_stored() {
         let network = MemoryNetwork::new(1);
         let nodes = [1, 2, 3].map(|id| start::<Waiters>(&network, id));
@@ -312,7 +312,7 @@ mod typed {
         assert_eq!(nodes[1].mailbox().compare().await.unwrap().groups, [[1], [2], [3]]);
     }
 
-    #[tokio::test(start_paused = true)]
+    #[simulated(only)]
     async fn a_new_field_is_no_difference_even_without_a_new_program_version() {
         let network = MemoryNetwork::new(1);
         let old = [1, 2].map(|id| start::<Waiters>(&network, id));

@@ -151,7 +151,7 @@ impl Site {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r48_the_largest_database_wins_and_only_another_one_is_kept() {
     let site = Site::new();
     let start = |(id, rows)| site.node(id, &Rows::new(rows)).spawn_start(id, &addrs(4));
@@ -167,7 +167,7 @@ async fn r48_the_largest_database_wins_and_only_another_one_is_kept() {
     stop_all(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r48_the_rows_of_a_late_node_are_reported_until_their_backup_is_moved_and_can_be_restored()
 {
     let site = Site::new();
@@ -191,7 +191,7 @@ async fn r48_the_rows_of_a_late_node_are_reported_until_their_backup_is_moved_an
     stop_all([leader, late]).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r48_a_node_that_joins_with_data_bootstraps_in_place_of_an_empty_lead() {
     let site = Site::new();
     let old = site.node(2, &Rows::new("rows")).spawn_join(2, &addr(1));
@@ -204,7 +204,7 @@ async fn r48_a_node_that_joins_with_data_bootstraps_in_place_of_an_empty_lead() 
     stop_all(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r48_rows_that_cannot_be_kept_are_not_replaced() {
     let site = Site::new();
     let leader = site.leader().await;
@@ -219,7 +219,7 @@ async fn r48_rows_that_cannot_be_kept_are_not_replaced() {
     leader.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r48_a_log_is_replayed_only_on_top_of_the_initial_contents() {
     let site = Site::new();
     site.leader().await.stop().await;
@@ -232,7 +232,7 @@ async fn r48_a_log_is_replayed_only_on_top_of_the_initial_contents() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r48_a_database_that_is_put_beside_a_used_directory_is_kept() {
     let site = Site::new();
     let leader = site.leader().await;
@@ -246,7 +246,7 @@ async fn r48_a_database_that_is_put_beside_a_used_directory_is_kept() {
     stop_all([leader, second]).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r48_only_a_database_with_data_is_kept_when_it_joins_an_imported_cluster() {
     let site = Site::new();
     let backup = site.root.path().join("first.backup");
@@ -263,7 +263,7 @@ async fn r48_only_a_database_with_data_is_kept_when_it_joins_an_imported_cluster
     stop_all(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r48_an_empty_database_whose_snapshot_has_grown_joins_without_a_report() {
     let site = Site::new();
     let earlier = Headed { reports_empty: false, ..Headed::new("v1", "") };
@@ -276,7 +276,7 @@ async fn r48_an_empty_database_whose_snapshot_has_grown_joins_without_a_report()
     stop_all([leader, late]).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r48_a_log_is_replayed_after_the_program_has_added_holds_no_data() {
     let site = Site::new();
     let earlier = Headed { reports_empty: false, ..Headed::new("v1", "") };
@@ -288,7 +288,7 @@ async fn r48_a_log_is_replayed_after_the_program_has_added_holds_no_data() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_store_without_snapshot_joins() {
     struct Reader(Vec<u8>);
     #[async_trait]

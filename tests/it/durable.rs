@@ -127,7 +127,7 @@ async fn catch_up<S: Store>(cluster: &mut Cluster<S>) {
 }
 
 /// Node 4 joins an idle cluster: the leader takes a snapshot of an index that holds no command.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn an_idle_cluster_restarts_without_a_restore() {
     let (mut cluster, disks) = cluster(3, config()).await;
     let first = cluster.mailbox(1).unwrap();
@@ -201,7 +201,7 @@ impl Store for ByHand {
 }
 
 /// The log of node 4 begins above its Store's index, but the entries in between hold no commands.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_store_that_lacks_no_command_is_not_restored() {
     let stores: BTreeMap<u64, ByHand> = (1..=4).map(|id| (id, ByHand::default())).collect();
     let opened = stores.clone();
@@ -221,7 +221,7 @@ async fn a_store_that_lacks_no_command_is_not_restored() {
 }
 
 /// The state is larger than any buffer in the transfer.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_node_that_lost_its_disks_gets_a_large_state_back_and_votes() {
     let few = Config { snapshot_entries: 4, snapshot_trailing_entries: 1, ..config() };
     let (mut cluster, disks) = cluster(3, few).await;
@@ -242,7 +242,7 @@ async fn a_node_that_lost_its_disks_gets_a_large_state_back_and_votes() {
     assert_eq!(disks[&3].contents().journal, disks[&1].contents().journal);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_database_refuses_commands_and_queries_and_stops_the_node_when_it_fails() {
     let (mut cluster, _) = cluster(1, config()).await;
     let mailbox = cluster.mailbox(1).unwrap();
@@ -259,7 +259,7 @@ fn start(dir: &Path, store: impl Store) -> Running {
 
 /// Both logs contain the Store's applied index, so the index alone cannot reveal the mismatch. With
 /// the wrong Store, acknowledged writes would be lost.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r21_a_state_of_another_cluster_is_refused_and_nothing_is_lost() {
     let root = tempfile::tempdir().unwrap();
     let (old, new) = (Disk::default(), Disk::default());
@@ -282,7 +282,7 @@ async fn r21_a_state_of_another_cluster_is_refused_and_nothing_is_lost() {
 }
 
 /// Recovery creates a new cluster, but the Store must still recognise the directory as its own.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_state_goes_with_its_directory_into_a_recovered_cluster() {
     let root = tempfile::tempdir().unwrap();
     let disk = Disk::default();
@@ -310,7 +310,7 @@ impl Store for Speechless {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_store_without_snapshots_is_refused_at_the_first_start() {
     let root = tempfile::tempdir().unwrap();
     let error = start(root.path(), Speechless).error().await;
@@ -318,7 +318,7 @@ async fn a_store_without_snapshots_is_refused_at_the_first_start() {
 }
 
 /// If the idempotency key reached the log, it would stop every replica.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_key_is_refused_once_the_store_turns_out_to_be_durable() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(dir.path(), ByHand::hiding_index_below(1));
@@ -328,7 +328,7 @@ async fn a_key_is_refused_once_the_store_turns_out_to_be_durable() {
 }
 
 /// The database's `Mark` stays below the skipped entry, so a restart replays that entry.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_skipped_entry_stays_skipped_without_the_setting() {
     let (dir, disk) = (tempfile::tempdir().unwrap(), Disk::default());
     let node = start(dir.path(), disk.open());

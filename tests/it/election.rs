@@ -9,7 +9,7 @@ use raftline::{Config, Error, Outcome, Raft, Role};
 
 use crate::support::{
     Calls, Running, Spawn, addrs, assert_contains, assert_fails, cluster_of, config, in_memory,
-    insist, logger, on_disk, stop_all, volatile, within_limit,
+    insist, logger, on_disk, pause, steady, stop_all, volatile, within_limit,
 };
 
 #[expect(dead_code, reason = "its main is not called")]
@@ -34,7 +34,7 @@ fn over_grpc(root: &Path) -> Vec<Running> {
 
 /// Over gRPC, a leader is elected and resigns, and another one takes over in a higher term. All
 /// nodes refuse commands.
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn nodes_without_a_store_elect_a_leader_that_resigns() {
     let root = tempfile::tempdir().unwrap();
     let nodes = over_grpc(root.path());
@@ -70,10 +70,10 @@ async fn nodes_without_a_store_elect_a_leader_that_resigns() {
 }
 
 /// Membership changes and snapshots work without a Store, too.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn members_come_and_go_without_a_store() {
     let config = Config { snapshot_entries: 2, snapshot_trailing_entries: 1, ..config() };
-    let mut cluster = cluster_of(2, config, |_| ()).await;
+    let mut cluster = cluster_of(2, steady(config), |_| ()).await;
     let leader = cluster.leader().await.unwrap();
     let mailbox = cluster.mailbox(leader).unwrap();
     mailbox.until(|s| s.snapshot > 0).await;
@@ -81,11 +81,15 @@ async fn members_come_and_go_without_a_store() {
     mailbox.voters(3).await;
     insist(|| mailbox.remove(3 - leader)).await;
     mailbox.until(|s| s.members.len() == 2).await;
-    mailbox.resign().await.unwrap();
+    // A transfer is given up after an election timeout, which a starved node can miss.
+    while let Err(error) = mailbox.resign().await {
+        assert!(crate::support::harness::wants_real_time(), "{error}");
+        pause().await;
+    }
     cluster.mailbox(3).unwrap().until(|s| s.role == Role::Leader).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn no_leader_is_elected_before_enough_members_are_there() {
     let network = MemoryNetwork::new(7);
     let start = |id| node(&network, id, 3).spawn_start(id, &addrs(3));
@@ -102,7 +106,7 @@ async fn no_leader_is_elected_before_enough_members_are_there() {
     fourth.until(|s| s.leader_id != 0).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_bootstrap_with_too_few_members_fails_with_the_remedy() {
     let network = MemoryNetwork::new(7);
     let refused = node(&network, 1, 3).spawn_lead(1).error().await;
@@ -121,7 +125,7 @@ async fn a_bootstrap_with_too_few_members_fails_with_the_remedy() {
 }
 
 /// A node with a higher `min_members` than the bootstrapping node does not agree to the bootstrap.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_node_that_wants_more_members_does_not_agree() {
     let network = MemoryNetwork::new(7);
     let two = addrs(2);
@@ -135,7 +139,7 @@ async fn a_node_that_wants_more_members_does_not_agree() {
 }
 
 /// The example uses a custom transport, and shows that stale fencing tokens are refused.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn the_example_runs() {
     let dir = tempfile::tempdir().unwrap();
     let mut lines = Vec::new();

@@ -24,7 +24,7 @@ async fn faulty(config: Config) -> (Cluster<Faulty>, Arc<Semaphore>) {
     (cluster_of(1, config, move |_| store.clone()).await, go)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_store_that_fails_or_panics_ends_the_node_with_index_and_remedy() {
     for poison in ["fail", "panic"] {
         let (mut cluster, _) = faulty(config()).await;
@@ -40,7 +40,7 @@ async fn a_store_that_fails_or_panics_ends_the_node_with_index_and_remedy() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_store_that_hangs_fills_nothing_up_and_does_not_prevent_the_end() {
     let config = Config { max_pending_requests: 4, ..config() };
     let (mut cluster, go) = faulty(config).await;
@@ -54,7 +54,7 @@ async fn a_store_that_hangs_fills_nothing_up_and_does_not_prevent_the_end() {
     cluster.stop(1).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn shutdown_finishes_what_is_in_flight_and_refuses_the_rest() {
     let (mut cluster, go) = faulty(config()).await;
     let mailbox = cluster.mailbox(1).unwrap();
@@ -74,7 +74,7 @@ async fn shutdown_finishes_what_is_in_flight_and_refuses_the_rest() {
     cluster.ended(1).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn shutdown_without_a_quorum_does_not_wait_for_a_call_that_was_cancelled() {
     let config = Config { request_timeout: Duration::from_secs(600), ..steady(config()) };
     let mut cluster = journals(3, config).await;
@@ -88,7 +88,7 @@ async fn shutdown_without_a_quorum_does_not_wait_for_a_call_that_was_cancelled()
     within_limit(cluster.stop(leader)).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_leader_that_shuts_down_hands_over_first() {
     // The election timeout is longer than the test, so only a transfer can give a new leader.
     let config = Config { election_tick: 6000, ..config() };
@@ -99,7 +99,7 @@ async fn a_leader_that_shuts_down_hands_over_first() {
     cluster.mailbox(next).unwrap().propose("x").await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn dropping_the_future_frees_port_directory_and_callers() {
     let root = tempfile::tempdir().unwrap();
     let node = listen(on_disk(&root)).spawn_lead(1);
@@ -112,7 +112,7 @@ async fn dropping_the_future_frees_port_directory_and_callers() {
     again.stop().await;
 }
 
-#[test]
+#[real(sockets)]
 fn port_and_directory_are_free_as_soon_as_the_runtime_is_dropped() {
     let root = tempfile::tempdir().unwrap();
     let mut addr = ANY_PORT.to_owned();
@@ -128,7 +128,7 @@ fn port_and_directory_are_free_as_soon_as_the_runtime_is_dropped() {
     }
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn the_port_is_free_as_soon_as_a_start_has_failed_or_is_dropped() {
     for (own_thread, fails) in [(true, true), (true, false), (false, true), (false, false)] {
         let raft = listen(Config { own_thread, ..config() });
@@ -144,7 +144,7 @@ async fn the_port_is_free_as_soon_as_a_start_has_failed_or_is_dropped() {
 
 /// A durable Store must not be reopened while the old instance is still applying, or commands would
 /// be applied twice.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn after_a_dropped_future_the_node_has_not_ended_before_its_store() {
     let root = tempfile::tempdir().unwrap();
     let go = Arc::new(Semaphore::new(0));
@@ -162,7 +162,7 @@ async fn after_a_dropped_future_the_node_has_not_ended_before_its_store() {
     call.await.unwrap().unwrap();
 }
 
-#[tokio::test]
+#[simulated]
 async fn calls_before_the_start_wait_and_those_of_a_dropped_node_are_refused() {
     let raft = listen(config());
     let mailbox = raft.mailbox();
@@ -174,7 +174,7 @@ async fn calls_before_the_start_wait_and_those_of_a_dropped_node_are_refused() {
     mailbox.shutdown().await.unwrap();
 }
 
-#[test]
+#[real(sockets)]
 fn a_node_is_built_outside_a_runtime_and_bad_values_are_named() {
     let raft = listen(config());
     let busy = raft.listen_addr().unwrap().to_owned();
@@ -186,7 +186,7 @@ fn a_node_is_built_outside_a_runtime_and_bad_values_are_named() {
     assert_fails(raft.lead(1).now_or_never().unwrap(), "tokio runtime");
 }
 
-#[tokio::test]
+#[simulated]
 async fn an_empty_node_that_joins_through_itself_fails_at_once() {
     let root = tempfile::tempdir().unwrap();
     let raft = listen(on_disk(root.path().join("n")));
@@ -197,7 +197,7 @@ async fn an_empty_node_that_joins_through_itself_fails_at_once() {
     assert!(error.to_string().contains(&own), "{error}");
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_failure_that_ends_a_node_is_logged() {
     let root = tempfile::tempdir().unwrap();
     std::fs::write(root.path().join("notes.txt"), "mine").unwrap();
@@ -208,13 +208,13 @@ async fn a_failure_that_ends_a_node_is_logged() {
     assert!(lines.has(slog::Level::Error, "ended by a failure"), "{lines:?}");
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn a_wildcard_address_needs_an_advertised_one() {
     let raft = listen_at("0.0.0.0:0", config());
     assert_err!(raft.lead(1).await, Error::Config { field: "advertise_addr", .. });
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_call_on_a_node_whose_start_has_failed_points_to_the_cause() {
     let raft = listen(config());
     let mailbox = raft.mailbox();
@@ -230,9 +230,8 @@ fn paused(store: Faulty, lines: &Lines) -> Raft<Faulty> {
     Raft::with_transport(transport, addr(1), store, lines.logger(), config).unwrap()
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn shutdown_beside_a_future_that_is_not_polled_warns_and_stays_requested() {
-    let _clock = time_out_by_tokio_clock();
     let lines = Lines::default();
     let raft = paused(Faulty(Arc::new(Semaphore::new(0))), &lines);
     let mailbox = raft.mailbox();
@@ -246,7 +245,7 @@ async fn shutdown_beside_a_future_that_is_not_polled_warns_and_stays_requested()
     within_limit(node).await.unwrap();
 }
 
-#[tokio::test(start_paused = true)]
+#[real(threads, paused)]
 async fn shutdown_waits_for_the_store_however_long_if_the_future_is_polled_or_dropped() {
     let _clock = time_out_by_tokio_clock();
     for is_dropped in [false, true] {
@@ -298,7 +297,7 @@ impl LogStorage for SlowLog {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(threads, multi_thread)]
 async fn shutdown_waits_for_the_log_that_a_dropped_start_was_reading() {
     let (begun, (release, go)) = (Arc::new(Semaphore::new(0)), std::sync::mpsc::channel());
     let log = Box::new(SlowLog { begun: begun.clone(), go });

@@ -25,7 +25,7 @@ async fn start(addrs: &[String], root: &Path) -> Vec<Running> {
     nodes
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn r40_no_election_waits_for_the_timeout_when_processes_start_and_exit() {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = start(&vec![ANY_PORT.to_owned(); 3], root.path()).await;

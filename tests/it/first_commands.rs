@@ -22,7 +22,7 @@ fn paused(program_version: u32) -> Config {
     Config { program_version, own_thread: false, ..volatile() }
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn r22_initial_members_agree_before_the_first_command() {
     let network = MemoryNetwork::new(1);
     let nodes = [1, 2, 3].map(|id| raft(&network, id, 3, paused(2)));
@@ -31,7 +31,7 @@ async fn r22_initial_members_agree_before_the_first_command() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r22_a_backup_bootstraps_an_older_or_a_newer_program_at_its_own_version() {
     let root = tempfile::tempdir().unwrap();
     let backup = root.path().join("backup");
@@ -45,7 +45,7 @@ async fn r22_a_backup_bootstraps_an_older_or_a_newer_program_at_its_own_version(
     node.stop().await;
     for version in [1, 3] {
         let dir = root.path().join(version.to_string());
-        tokio::task::block_in_place(|| offline::restore_backup(&backup, dir, 1, &addr(1))).unwrap();
+        offline::restore_backup(&backup, dir, 1, &addr(1)).unwrap();
         let (node, stamps) = start(version, None);
         let first = stamps.propose(0).await.unwrap();
         assert_eq!((first.count, first.version), (2, version));
@@ -53,7 +53,7 @@ async fn r22_a_backup_bootstraps_an_older_or_a_newer_program_at_its_own_version(
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r51_a_group_has_the_version_of_the_catalogue_whatever_its_origin() {
     let dir = tempfile::tempdir().unwrap();
     let backup = dir.path().join("backup");
@@ -79,7 +79,7 @@ async fn r51_a_group_has_the_version_of_the_catalogue_whatever_its_origin() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r51_the_first_group_waits_for_the_version_of_a_late_node() {
     let config = Config { program_version: 0, election_tick: 6000, ..config() };
     let mut nodes = start(1, 1, config).await;

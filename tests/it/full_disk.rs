@@ -12,7 +12,7 @@ use raftline::{
 };
 
 use crate::support::{
-    Calls, Journal, Running, Spawn, assert_contains, isolated, number, on_disk, within_limit,
+    Calls, Journal, Running, Spawn, assert_contains, isolated, number, on_disk, pause, within_limit,
 };
 
 const DIR: &str = "/data";
@@ -51,22 +51,30 @@ async fn fill(node: &Mailbox) -> u64 {
 
 /// With 0 bytes free, the node uses the preallocated space in its log files, except for the
 /// reserve. It can still restart, and accepts proposals again by itself once space is freed.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_node_on_a_full_disk_refuses_in_time_restarts_and_continues_once_space_is_free() {
     let disk = FaultyVfs::new();
     let node = start(&disk);
     node.put("first").await;
     disk.leave_room(Some(0));
-    let taken = fill(&node).await;
+    // The node refuses by an estimate, which the next measurement may raise again.
+    let mut taken = 0;
+    let status = loop {
+        taken += fill(&node).await;
+        let status = node.status().await.unwrap();
+        if status.disk_short {
+            break status;
+        }
+        pause().await;
+    };
     assert!(taken > 20, "{taken} proposals although its segment had space");
-    let status = node.status().await.unwrap();
-    assert!(status.disk_short && !status.health().to_string().starts_with("healthy"));
+    assert!(!status.health().to_string().starts_with("healthy"));
     node.stop().await;
 
     let node = start(&disk);
     let refused = async {
         while !matches!(node.propose("more").await, Err(Error::DiskFull { .. })) {
-            tokio::task::yield_now().await;
+            pause().await;
         }
     };
     within_limit(refused).await;
@@ -76,7 +84,7 @@ async fn a_node_on_a_full_disk_refuses_in_time_restarts_and_continues_once_space
 }
 
 /// Without a reserve nothing is refused, as when another program fills the disk between two checks.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_write_waits_for_space_for_its_segment() {
     let disk = FaultyVfs::new();
     let node = start_with(&disk, Journal::default(), 0);
@@ -87,7 +95,7 @@ async fn a_write_waits_for_space_for_its_segment() {
     // More calls than one attempt makes.
     let retried = async {
         while disk.calls() < before + 8 {
-            tokio::task::yield_now().await;
+            pause().await;
         }
     };
     within_limit(retried).await;
@@ -99,14 +107,16 @@ async fn a_write_waits_for_space_for_its_segment() {
 /// Writes to a deleted file are lost when the node exits, so it must soon stop acknowledging them.
 /// Unix only: not every Windows file system can delete a directory with open files.
 #[cfg(unix)]
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_node_whose_directory_was_deleted_stops_with_the_cause() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path().join("data");
     let node = isolated(Journal::default(), on_disk(&dir)).spawn_lead(1);
     node.put("kept").await;
     std::fs::remove_dir_all(&dir).unwrap();
-    while node.propose("lost").await.is_ok() {}
+    while node.propose("lost").await.is_ok() {
+        pause().await;
+    }
     assert_contains(node.error().await, &["was deleted while the node ran"]);
 }
 
@@ -164,7 +174,7 @@ impl DurableStore for Database {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_database_that_fills_the_disk_stops_writes_and_not_the_node() {
     let disk = FaultyVfs::new();
     disk.leave_room(Some(1 << 20));
@@ -180,6 +190,7 @@ async fn a_database_that_fills_the_disk_stops_writes_and_not_the_node() {
             Ok(_) => taken += 1,
             Err(error) => break error,
         }
+        pause().await;
     };
     assert!(matches!(refused, Error::DiskFull { .. }), "{refused}");
     assert_eq!(node.count().await, taken);
@@ -192,7 +203,7 @@ async fn a_database_that_fills_the_disk_stops_writes_and_not_the_node() {
 }
 
 /// The database has lost its unsynced commits, so the start has entries to apply.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_database_on_a_full_disk_waits_with_committed_entries() {
     let disk = FaultyVfs::new();
     let node = start_database(&disk);
@@ -209,7 +220,7 @@ async fn a_database_on_a_full_disk_waits_with_committed_entries() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_node_without_file_descriptors_refuses_writes_and_recovers_by_itself() {
     let disk = FaultyVfs::new();
     let node = start(&disk);

@@ -38,7 +38,7 @@ async fn length(node: &Node, name: &str) -> u64 {
     number(&node.journals.open(name).await.unwrap().query("").await.unwrap())
 }
 
-#[tokio::test]
+#[simulated]
 async fn every_node_serves_every_group_also_after_all_have_crashed() {
     let (site, nodes) = Site::start(4, 3).await;
     let names: Vec<String> = (0..sized(4, 8)).map(|n| format!("shop {n}")).collect();
@@ -66,7 +66,7 @@ async fn every_node_serves_every_group_also_after_all_have_crashed() {
     stop(nodes).await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_small_typed_group_needs_no_file_also_when_it_replays_its_log() {
     #[derive(Default, serde::Serialize, serde::Deserialize)]
     struct Count(u64);
@@ -96,7 +96,7 @@ async fn a_small_typed_group_needs_no_file_also_when_it_replays_its_log() {
     assert!(!dir.path().join("groups").exists());
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_wiped_node_is_healthy_only_once_it_has_its_small_and_large_replicas_back() {
     let (site, mut nodes) = Site::start(3, 3).await;
     let sizes = [("small", 10), ("large", 300_000)];
@@ -117,7 +117,7 @@ async fn a_wiped_node_is_healthy_only_once_it_has_its_small_and_large_replicas_b
     stop(nodes.into_iter().chain([wiped])).await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_restarted_node_becomes_healthy_although_reads_keep_its_group_awake() {
     let (site, mut nodes) = Site::start(3, 3).await;
     let group = nodes[0].journals.open("read").await.unwrap();
@@ -141,7 +141,7 @@ async fn a_restarted_node_becomes_healthy_although_reads_keep_its_group_awake() 
     stop(nodes.into_iter().chain([restarted])).await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn an_empty_directory_does_not_replace_the_only_replica_of_a_group() {
     let (site, mut nodes) = Site::start(3, 1).await;
     for name in ["a", "b", "c"] {
@@ -162,7 +162,7 @@ async fn an_empty_directory_does_not_replace_the_only_replica_of_a_group() {
     stop(nodes).await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_store_that_hangs_or_panics_harms_only_its_own_callers() {
     let (site, nodes) = Site::start(1, 1).await;
     let node = &nodes[0];
@@ -188,7 +188,7 @@ async fn a_store_that_hangs_or_panics_harms_only_its_own_callers() {
     stop(nodes).await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn hanging_stores_share_the_apply_lag_of_their_node_and_leave_room_for_others() {
     const COMMAND: usize = 64 << 10;
     const COMMANDS: usize = 16;
@@ -228,7 +228,7 @@ async fn hanging_stores_share_the_apply_lag_of_their_node_and_leave_room_for_oth
     assert!((COMMANDS / 2..2 * COMMANDS).contains(&taken), "{taken}");
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_deleted_group_refuses_calls_and_its_name_begins_anew() {
     let (site, mut nodes) = Site::start(3, 3).await;
     let old = nodes[0].journals.open("shop").await.unwrap();
@@ -253,7 +253,7 @@ async fn a_deleted_group_refuses_calls_and_its_name_begins_anew() {
     stop(nodes).await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_damaged_record_of_a_quiet_group_does_not_keep_the_log_from_shrinking() {
     const MARKER: &[u8] = b"the only command of the quiet group";
     let (site, mut nodes) = Site::start(1, 1).await;
@@ -282,7 +282,7 @@ async fn a_damaged_record_of_a_quiet_group_does_not_keep_the_log_from_shrinking(
     stop([node]).await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn mistakes_get_an_error_that_says_what_to_do() {
     let (_site, nodes) = Site::start(1, 1).await;
     let Node { journals, running, .. } = &nodes[0];
@@ -305,7 +305,7 @@ async fn mistakes_get_an_error_that_says_what_to_do() {
     stop(nodes).await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_node_refuses_more_replicas_than_its_limit_and_a_kind_that_is_registered_twice() {
     let dir = TempDir::new().unwrap();
     let new = || Groups::new(ANY_PORT, logger(), on_disk(&dir)).unwrap().max_replicas(2);
@@ -326,7 +326,7 @@ async fn a_node_refuses_more_replicas_than_its_limit_and_a_kind_that_is_register
     assert_fails(node.start(1, [""; 0]).await, "registered twice");
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_raft_and_groups_share_neither_a_directory_nor_a_cluster() {
     let (site, mut nodes) = Site::start(1, 1).await;
     let dir = TempDir::new().unwrap();

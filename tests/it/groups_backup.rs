@@ -201,7 +201,7 @@ impl Site {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn the_backup_of_a_raft_becomes_a_group_with_its_keys_and_higher_indices() {
     let (site, nodes) = Site::start(4).await;
     let (raft, old) = Raft::typed(ANY_PORT, Account::default(), logger(), volatile()).unwrap();
@@ -235,7 +235,7 @@ async fn the_backup_of_a_raft_becomes_a_group_with_its_keys_and_higher_indices()
     assert_eq!(anew.query(()).await.unwrap(), 5);
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_new_group_survives_the_loss_of_its_founder_and_a_crash_of_all() {
     let (site, nodes) = Site::start(3).await;
     let sizes = [("small", 10), ("large", LARGE)];
@@ -252,7 +252,7 @@ async fn a_new_group_survives_the_loss_of_its_founder_and_a_crash_of_all() {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn the_only_replica_of_a_new_group_has_it_after_a_crash() {
     let (site, mut nodes) = Site::start(1).await;
     let sizes = [("small", 10), ("large", LARGE)];
@@ -266,7 +266,7 @@ async fn the_only_replica_of_a_new_group_has_it_after_a_crash() {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_damaged_or_foreign_backup_leaves_nothing_behind() {
     let (site, nodes) = Site::start(3).await;
     let (journal, node) = (site.journal_backup(LARGE).await, &nodes[1]);
@@ -296,7 +296,7 @@ async fn a_damaged_or_foreign_backup_leaves_nothing_behind() {
     node.journals.create_from("a", &journal).await.unwrap();
 }
 
-#[tokio::test]
+#[simulated]
 async fn an_unfinished_group_is_invisible_and_open_waits_for_it() {
     let (site, nodes) = Site::start(3).await;
     let call = nodes[0].begin_and_hold(&site.journal_backup(10).await).await;
@@ -314,7 +314,7 @@ async fn an_unfinished_group_is_invisible_and_open_waits_for_it() {
     nodes[1].assert_holds("a", 10).await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_dropped_call_frees_the_name() {
     let (site, nodes) = Site::start(3).await;
     nodes[0].begin_and_hold(&site.journal_backup(LARGE).await).await.abort();
@@ -326,7 +326,7 @@ async fn a_dropped_call_frees_the_name() {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn another_node_repeats_the_call_of_a_crashed_one() {
     let (site, mut nodes) = Site::start(3).await;
     let (crashed, backup) = (nodes.remove(0), site.journal_backup(LARGE).await);
@@ -341,7 +341,7 @@ async fn another_node_repeats_the_call_of_a_crashed_one() {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_restarted_founder_discards_its_unfinished_group() {
     let (site, mut nodes) = Site::start(1).await;
     let backup = site.journal_backup(LARGE).await;
@@ -355,7 +355,7 @@ async fn a_restarted_founder_discards_its_unfinished_group() {
     site.until_replicas(&node, 1).await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn no_group_appears_while_only_its_founder_has_the_state() {
     let (site, nodes) = Site::start(3).await;
     let backup = site.journal_backup(10).await;
@@ -366,14 +366,14 @@ async fn no_group_appears_while_only_its_founder_has_the_state() {
     assert!(nodes[1].journals.get("a").await.unwrap().is_none());
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_node_with_many_groups_has_no_backup_of_its_own() {
     let (_site, nodes) = Site::start(1).await;
     let refusal = nodes[0].running.backup(Vec::new()).await.unwrap_err();
     assert_contains(refusal, &["raftctl backup DIR", "Kind::create_from"]);
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_restore_that_loses_the_race_for_a_new_name_can_be_repeated() {
     let (site, nodes) = Site::start(1).await;
     let (journals, backup) = (&nodes[0].journals, site.journal_backup(20).await);

@@ -149,7 +149,7 @@ async fn until_list(node: &Node, name: &str, wanted: &[u64]) {
     within_limit(async { while list.query(()).await.unwrap() != wanted {} }).await;
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn a_client_calls_groups_with_and_without_a_replica_over_one_connection() {
     let mut setup = Setup::of(3, 1);
     setup.options.max_connections = 1;
@@ -182,7 +182,7 @@ async fn a_client_calls_groups_with_and_without_a_replica_over_one_connection() 
     assert!((1..names.len()).contains(&local), "both ways are covered: {local}");
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn a_client_finds_the_shards_that_the_nodes_find() {
     let nodes = Setup::of(1, 1).start().await;
     let lists = lists_at(&nodes[0].addr);
@@ -201,7 +201,7 @@ async fn a_client_finds_the_shards_that_the_nodes_find() {
     assert_err!(lists.open("").await, Error::Invalid(_));
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_neither_a_handle_nor_a_repeated_deletion_reaches_a_later_group() {
     let nodes = Setup::of(1, 1).start().await;
     let lists = lists_at(&nodes[0].addr);
@@ -223,7 +223,7 @@ async fn r39_neither_a_handle_nor_a_repeated_deletion_reaches_a_later_group() {
     assert!(matches!(next, Some(Err(raftline::ChangesError::Missed(_)))));
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_a_kind_that_is_not_served_is_out_of_reach() {
     let nodes = Setup::of(1, 1).start().await;
     let secret = nodes[0].secrets.open("a").await.unwrap();
@@ -248,7 +248,7 @@ async fn r39_a_kind_that_is_not_served_is_out_of_reach() {
     assert_eq!(secret.query(()).await.unwrap(), [0; 0]);
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn a_client_of_the_other_sort_of_cluster_is_refused_at_once() {
     let nodes = Setup::of(1, 1).start().await;
     let of_one = Client::<List>::new([&nodes[0].addr], None).unwrap();
@@ -263,7 +263,7 @@ async fn a_client_of_the_other_sort_of_cluster_is_refused_at_once() {
     assert_fails(lists_at(&served.to_string()).open("a").await, "runs one group");
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_the_log_of_a_group_gets_no_command_that_its_members_cannot_read() {
     let nodes = Setup::of(2, 1).start().await;
     for node in with_and_without(&nodes, "a").await {
@@ -280,7 +280,7 @@ async fn r39_the_log_of_a_group_gets_no_command_that_its_members_cannot_read() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn r39_each_command_is_applied_once_while_the_node_of_the_client_fails() {
     let mut nodes = Setup::of(4, 3).start().await;
     let client = Client::<Groups>::new(nodes.iter().map(|node| &node.addr), None).unwrap();
@@ -301,7 +301,7 @@ async fn r39_each_command_is_applied_once_while_the_node_of_the_client_fails() {
     tokio::join!(join_all((0..sized(3, 8)).map(fill)), crash);
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_a_lost_reply_is_recovered_unless_the_group_is_gone() {
     let proxy = Proxy::new().await;
     let nodes = Setup::of(2, 1).behind(&proxy).start().await;
@@ -337,7 +337,7 @@ async fn r39_a_lost_reply_is_recovered_unless_the_group_is_gone() {
     }
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_a_group_refuses_an_attempt_whose_key_it_may_have_forgotten() {
     let nodes = Setup::of(2, 1).on_this_thread().start().await;
     let [with, without] = with_and_without(&nodes, "a").await;
@@ -368,7 +368,7 @@ async fn r39_a_group_refuses_an_attempt_whose_key_it_may_have_forgotten() {
     assert_eq!(local.query(()).await.unwrap(), [7, 8, 8]);
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_a_hanging_group_leaves_half_of_the_calls_to_the_others() {
     let mut setup = Setup::of(1, 1);
     setup.options.max_calls = 16;
@@ -390,7 +390,7 @@ async fn r39_a_hanging_group_leaves_half_of_the_calls_to_the_others() {
     nodes[0].gate.add_permits(1);
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn the_program_keeps_a_client_from_the_groups_of_others() {
     let mut setup = Setup::of(1, 1);
     setup.options = setup.options.authorize(|call| async move {
@@ -425,7 +425,7 @@ async fn the_program_keeps_a_client_from_the_groups_of_others() {
     assert_eq!(nodes[0].lists.list().await.unwrap(), ["other", "own"]);
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r50_only_the_node_of_a_recent_lookup_repeats_it() {
     let nodes = Setup::of(1, 1).start().await;
     nodes[0].lists.open("a").await.unwrap();
@@ -444,7 +444,7 @@ async fn r50_only_the_node_of_a_recent_lookup_repeats_it() {
     }
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r66_each_kind_has_the_callbacks_for_its_types() {
     let mut setup = Setup::of(1, 1);
     setup.options = ServeOptions::default()
@@ -475,7 +475,7 @@ async fn r66_each_kind_has_the_callbacks_for_its_types() {
     assert_eq!((change.command, change.key), (b"shown in b".to_vec(), None));
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn a_lookup_without_a_quorum_ends_at_its_deadline_with_the_cause() {
     let mut nodes = Setup::of(2, 2).start().await;
     nodes[0].lists.open("a").await.unwrap();

@@ -129,7 +129,7 @@ fn stored(dir: &Path) -> Lists {
     Lists::open(&dir.join(FILE), Probe::default())
 }
 
-#[tokio::test]
+#[real(threads)]
 async fn groups_that_are_ready_share_a_transaction_and_get_their_own_replies() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::alone(dir.path());
@@ -149,7 +149,7 @@ async fn groups_that_are_ready_share_a_transaction_and_get_their_own_replies() {
     node.stop().await;
 }
 
-#[tokio::test]
+#[real(threads)]
 async fn one_sync_lets_many_groups_compact_their_logs_without_snapshots() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::alone(dir.path());
@@ -179,7 +179,7 @@ async fn one_sync_lets_many_groups_compact_their_logs_without_snapshots() {
     node.stop().await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_restart_replays_only_what_the_database_lacks() {
     let dir = tempfile::tempdir().unwrap();
     let (file, copy) = (dir.path().join(FILE), dir.path().join("copy"));
@@ -204,7 +204,7 @@ async fn a_restart_replays_only_what_the_database_lacks() {
     node.stop().await;
 }
 
-#[tokio::test]
+#[real(threads)]
 async fn a_group_whose_command_fails_or_panics_stops_alone() {
     for (poison, cause) in [("fail", "failed as asked"), ("panic", "panicked as asked")] {
         let dir = tempfile::tempdir().unwrap();
@@ -223,7 +223,7 @@ async fn a_group_whose_command_fails_or_panics_stops_alone() {
     }
 }
 
-#[tokio::test]
+#[real(threads)]
 async fn a_transaction_that_fails_after_its_commit_is_not_applied_again() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::alone(dir.path());
@@ -242,7 +242,7 @@ async fn a_transaction_that_fails_after_its_commit_is_not_applied_again() {
     node.stop().await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn r5_after_a_failed_sync_the_database_is_not_called_again() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::alone(dir.path());
@@ -260,7 +260,7 @@ async fn r5_after_a_failed_sync_the_database_is_not_called_again() {
     node.stop().await;
 }
 
-#[tokio::test]
+#[real(threads)]
 async fn a_deleted_group_leaves_no_rows_and_its_name_starts_empty() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::alone(dir.path());
@@ -285,7 +285,7 @@ async fn a_deleted_group_leaves_no_rows_and_its_name_starts_empty() {
     assert_eq!(lengths, [0, 2, 1]);
 }
 
-#[tokio::test]
+#[simulated]
 async fn r21_the_rows_of_another_directory_are_refused_and_kept() {
     for (foreign, own) in [(1, 5), (20, 1)] {
         let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
@@ -307,7 +307,7 @@ async fn r21_the_rows_of_another_directory_are_refused_and_kept() {
     }
 }
 
-#[tokio::test]
+#[real(threads)]
 async fn a_replica_behind_the_log_is_restored_while_the_other_groups_go_on() {
     let (network, dirs) = (MemoryNetwork::new(1), [(); 3].map(|()| tempfile::tempdir().unwrap()));
     let start =
@@ -345,7 +345,7 @@ async fn a_replica_behind_the_log_is_restored_while_the_other_groups_go_on() {
     assert_eq!(stored(dirs[2].path()).length(behind.id()).unwrap(), count + 1);
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_wiped_node_gets_the_rows_of_every_group_back() {
     let (network, dirs) = (MemoryNetwork::new(1), [(); 4].map(|()| tempfile::tempdir().unwrap()));
     let start =
@@ -366,7 +366,7 @@ async fn a_wiped_node_gets_the_rows_of_every_group_back() {
     assert_eq!(lengths, [1, 1, 2, 1, 1, 1]);
 }
 
-#[tokio::test]
+#[real(threads)]
 async fn a_removal_that_a_shutdown_interrupts_is_finished_at_the_next_start() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::alone(dir.path());

@@ -36,7 +36,7 @@ pub(crate) async fn three() -> (TempDir, Vec<Running>) {
     (root, nodes)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn every_node_of_three_proposes_and_reads_its_own_writes() {
     let (_root, nodes) = three().await;
     for (i, node) in nodes.iter().enumerate() {
@@ -52,7 +52,7 @@ async fn every_node_of_three_proposes_and_reads_its_own_writes() {
     stop_all(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn health_reports_why_a_member_cannot_be_reached() {
     let (_root, mut nodes) = three().await;
     nodes.pop().unwrap().crash().await;
@@ -67,7 +67,7 @@ async fn health_reports_why_a_member_cannot_be_reached() {
 }
 
 /// The node is asked to bootstrap alone, while the others still count it as a member.
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn a_member_that_lost_its_directory_bootstraps_no_second_cluster() {
     let (root, mut nodes) = three().await;
     let addr = nodes.pop().unwrap().crash().await;
@@ -80,7 +80,7 @@ async fn a_member_that_lost_its_directory_bootstraps_no_second_cluster() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn a_healthy_first_start_logs_no_warning() {
     let lines = Lines::default();
     // No disk and a long election timeout, so that a busy machine gives no reason to warn.

@@ -47,7 +47,7 @@ async fn every_call(mailbox: &Mailbox) {
     soon.add_voter(2, "n2:1").await.unwrap_err();
 }
 
-#[test]
+#[real(threads)]
 fn a_mailbox_works_outside_of_tokio_and_without_timers() {
     let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let ways: [fn(BoxFuture<'_, ()>); 2] =
@@ -62,7 +62,7 @@ fn a_mailbox_works_outside_of_tokio_and_without_timers() {
     }
 }
 
-#[test]
+#[real(threads)]
 fn a_node_that_is_started_without_timers_explains_how_to_build_the_runtime() {
     type Start = fn(Raft<Journal>) -> BoxFuture<'static, Result<()>>;
     let starts: [Start; 3] = [
@@ -82,7 +82,7 @@ fn a_node_that_is_started_without_timers_explains_how_to_build_the_runtime() {
     assert_eq!(found.unwrap(), None, "this one works everywhere");
 }
 
-#[test]
+#[real(sockets)]
 fn a_node_listens_at_the_first_address_that_it_can_have() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let addrs = [taken.local_addr().unwrap(), "127.0.0.1:0".parse().unwrap()];
@@ -95,7 +95,7 @@ fn a_node_listens_at_the_first_address_that_it_can_have() {
 }
 
 /// `ShuttingDown` must not be retryable, or a retry loop would outlive its node.
-#[test]
+#[real(sockets)]
 fn a_node_that_ends_is_not_asked_again() {
     let mailbox = single(logger()).mailbox();
     let error = block_on(mailbox.propose("a")).unwrap_err();
@@ -116,7 +116,7 @@ impl io::Write for Disk {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(threads, multi_thread)]
 async fn a_log_that_cannot_be_written_costs_lines_and_never_the_node() {
     for from_the_start in [true, false] {
         let full = Arc::new(AtomicBool::new(from_the_start));
@@ -136,7 +136,7 @@ async fn a_log_that_cannot_be_written_costs_lines_and_never_the_node() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn a_peer_that_is_lost_is_in_the_users_log() {
     let lines = Lines::default();
     let one = Raft::new(ANY_PORT, Journal::default(), lines.logger(), volatile()).unwrap();
@@ -154,7 +154,7 @@ fn without_own_thread(dir: &std::path::Path, logger: Logger) -> Raft<Journal> {
     Raft::new(ANY_PORT, Journal::default(), logger, config).unwrap()
 }
 
-#[tokio::test]
+#[real(threads)]
 async fn a_node_warns_if_the_callers_runtime_is_blocked_and_leaves_no_task_in_it() {
     let (dir, lines) = (tempfile::tempdir().unwrap(), Lines::default());
     let node = without_own_thread(dir.path(), lines.logger()).spawn_lead(1);
@@ -168,7 +168,7 @@ async fn a_node_warns_if_the_callers_runtime_is_blocked_and_leaves_no_task_in_it
     assert_eq!(tokio::runtime::Handle::current().metrics().num_alive_tasks(), 0);
 }
 
-#[test]
+#[real(threads)]
 fn a_runtime_that_is_dropped_under_its_node_frees_the_directory_and_loses_nothing() {
     let dir = tempfile::tempdir().unwrap();
     for count in 1..=3 {
@@ -182,7 +182,7 @@ fn a_runtime_that_is_dropped_under_its_node_frees_the_directory_and_loses_nothin
     }
 }
 
-#[test]
+#[real(sockets)]
 fn a_node_refuses_to_share_a_runtime_without_sockets() {
     let dir = tempfile::tempdir().unwrap();
     let runtime = Builder::new_current_thread().enable_time().build().unwrap();

@@ -54,7 +54,7 @@ async fn enqueue(jobs: &mut Queue, index: Index, text: &str) -> Vec<u8> {
     jobs.apply_commands(&[command.with_key(text.as_bytes())]).await.remove(0).unwrap()
 }
 
-#[tokio::test]
+#[simulated]
 async fn the_digest_covers_the_jobs_and_not_the_mark() {
     let dir = tempfile::tempdir().unwrap();
     let (mut a, mut b) = (open(&dir.path().join("a")).await, open(&dir.path().join("b")).await);
@@ -65,7 +65,7 @@ async fn the_digest_covers_the_jobs_and_not_the_mark() {
     assert_eq!(digest(&a).await, digest(&b).await);
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_resync_repairs_a_replica_that_has_handed_out_more_ids() {
     let dir = tempfile::tempdir().unwrap();
     let (mut wrong, mut right) =
@@ -81,7 +81,7 @@ async fn a_resync_repairs_a_replica_that_has_handed_out_more_ids() {
     assert_eq!(capture(&wrong).await, state);
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_restore_changes_jobs_answers_and_mark_together_or_not_at_all() {
     let dir = tempfile::tempdir().unwrap();
     let (mut from, mut to) = (open(&dir.path().join("a")).await, open(&dir.path().join("b")).await);
@@ -103,7 +103,7 @@ async fn a_restore_changes_jobs_answers_and_mark_together_or_not_at_all() {
 }
 
 /// It copies an open database. Windows forbids that, because its locks are mandatory.
-#[tokio::test]
+#[simulated]
 #[cfg(unix)]
 async fn a_kill_undoes_jobs_with_their_mark_and_nothing_that_was_synced() {
     let dir = tempfile::tempdir().unwrap();

@@ -102,7 +102,7 @@ async fn leader_after_snapshot(node: &Handle<Text>) -> u64 {
     status.leader_id
 }
 
-#[tokio::test(start_paused = true)]
+#[real(threads, paused)]
 async fn r41_writes_through_a_node_succeed_while_it_encodes_a_large_state() {
     for has_view in [false, true] {
         let (closed, open) = mpsc::channel();
@@ -117,7 +117,7 @@ async fn r41_writes_through_a_node_succeed_while_it_encodes_a_large_state() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn r41_the_leader_stays_if_the_state_is_small_or_the_handover_is_off() {
     for (bytes, handover) in [(7 << 20, true), (LARGE, false)] {
         let node = make_due(Text::default(), bytes, handover).await;
@@ -125,7 +125,7 @@ async fn r41_the_leader_stays_if_the_state_is_small_or_the_handover_is_off() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn r41_the_source_of_a_resync_takes_its_snapshot_as_a_follower() {
     let node = lead(Text::default(), true).await;
     node.propose(LARGE).await.unwrap();

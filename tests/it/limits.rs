@@ -31,18 +31,18 @@ async fn a_large_entry_reaches(again: fn(Config) -> Config, second: fn(Config) -
 }
 
 /// The limit applies only to proposals. Committed entries reach every member.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_member_takes_a_larger_entry_than_it_would_propose() {
     a_large_entry_reaches(identity, small).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_leader_sends_a_larger_entry_than_it_takes_since_its_limit_was_lowered() {
     a_large_entry_reaches(small, identity).await;
 }
 
 /// The leader's limit applies, and the error reports it.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_command_above_the_limit_of_the_leader_is_refused_with_that_limit() {
     let root = tempfile::tempdir().unwrap();
     let one = listen(small(config_of(root.path(), 1))).spawn_start(1, &[]);

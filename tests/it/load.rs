@@ -15,7 +15,7 @@ use crate::support::{
 
 const CLIENTS: u64 = 60;
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn every_write_of_many_clients_is_applied_once_on_every_node() {
     let (cluster, each) = (journals(3, config()).await, sized(5, 20));
     let mut clients = JoinSet::new();
@@ -40,7 +40,7 @@ async fn every_write_of_many_clients_is_applied_once_on_every_node() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn outcomes_stay_true_on_a_network_that_loses_and_reorders() {
     let seed = u64::from(std::process::id());
     let config = Config { request_timeout: Duration::from_secs(2), ..config() };
@@ -80,7 +80,7 @@ async fn outcomes_stay_true_on_a_network_that_loses_and_reorders() {
     assert!(sure > 0, "seed {seed}: nothing came through");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_command_over_the_limit_is_refused_and_the_cluster_goes_on() {
     let config = Config { max_entry_size: 1000, ..config() };
     let cluster = journals(3, config).await;
@@ -92,7 +92,7 @@ async fn a_command_over_the_limit_is_refused_and_the_cluster_goes_on() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn without_a_majority_a_proposal_times_out_and_a_stale_read_still_answers() {
     let (mut cluster, [leader, survivor, other]) = trio(config()).await;
     let follower = cluster.mailbox(survivor).unwrap();
@@ -111,7 +111,7 @@ async fn without_a_majority_a_proposal_times_out_and_a_stale_read_still_answers(
     assert_eq!(follower.count().await, 1, "it was not applied later");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn a_mounted_node_serves_through_the_users_own_server() {
     let root = tempfile::tempdir().unwrap();
     let incoming = TcpIncoming::bind("127.0.0.1:0".parse().unwrap()).unwrap();

@@ -1,6 +1,9 @@
 //! The whole node, through its public interface.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+#[macro_use]
+extern crate test_attributes;
+
 mod archive;
 mod backup;
 mod basics;
@@ -52,6 +55,7 @@ mod resume;
 mod resync;
 mod reused_keys;
 mod scrub;
+mod simulated_time;
 mod skip;
 mod slow_store;
 mod soundness;

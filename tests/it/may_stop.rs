@@ -29,7 +29,7 @@ async fn until_allowed(asked: &Running, id: u64) {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r62_a_broken_link_between_followers_or_a_stop_leaves_no_spare() {
     let root = tempfile::tempdir().unwrap();
     let network = MemoryNetwork::new(1);
@@ -54,7 +54,7 @@ async fn r62_a_broken_link_between_followers_or_a_stop_leaves_no_spare() {
     crash_all([one, two]).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r62_both_remedies_for_a_withheld_snapshot_work() {
     for comes_back in [true, false] {
         let root = tempfile::tempdir().unwrap();
@@ -116,7 +116,7 @@ impl Store for Plain {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_store_that_is_never_compared_says_so_and_stays_healthy() {
     let root = tempfile::tempdir().unwrap();
     let network = MemoryNetwork::new(1);

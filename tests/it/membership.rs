@@ -11,7 +11,7 @@ use crate::support::{
     journals, logger, number, steady, trio, volatile, within_limit,
 };
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_follower_leaves_and_the_rest_goes_on() {
     let (mut cluster, [leader, leaver, _]) = trio(config()).await;
     cluster.mailbox(leaver).unwrap().leave().await.unwrap();
@@ -23,7 +23,7 @@ async fn a_follower_leaves_and_the_rest_goes_on() {
     assert!(members.iter().all(|m| m.node_id != leaver));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_leader_hands_over_before_it_leaves() {
     let mut cluster = journals(3, steady(config())).await;
     let leader = cluster.leader().await.unwrap();
@@ -36,7 +36,7 @@ async fn a_leader_hands_over_before_it_leaves() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn the_last_voter_cannot_leave() {
     let cluster = journals(1, config()).await;
     let error = cluster.mailbox(1).unwrap().leave().await.unwrap_err();
@@ -44,7 +44,7 @@ async fn the_last_voter_cannot_leave() {
     cluster.mailbox(1).unwrap().put("still here").await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_removed_node_stops_with_the_cause() {
     let (mut cluster, [leader, removed, _]) = trio(config()).await;
     let led = cluster.mailbox(leader).unwrap();
@@ -54,7 +54,7 @@ async fn a_removed_node_stops_with_the_cause() {
 
 /// The node never receives its own removal. As a former leader, it already has open connections to
 /// the others.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_node_that_missed_its_removal_learns_of_it_when_it_sends() {
     let (mut cluster, [removed, leader, _]) = trio(config()).await;
     cluster.mailbox(removed).unwrap().transfer_leadership(leader).await.unwrap();
@@ -66,7 +66,7 @@ async fn a_node_that_missed_its_removal_learns_of_it_when_it_sends() {
     assert_err!(cluster.ended(removed).await, Error::Removed { node } if *node == removed);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn leadership_goes_where_it_is_sent() {
     let (cluster, [leader, to, third]) = trio(config()).await;
     let mut changes = cluster.mailbox(third).unwrap().leader_changes();
@@ -78,7 +78,7 @@ async fn leadership_goes_where_it_is_sent() {
     while changes.next().await.unwrap().leader_id != to {}
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_cut_off_leader_steps_down_and_the_majority_goes_on() {
     let (cluster, [leader, others @ ..]) = trio(config()).await;
     cluster.mailbox(leader).unwrap().put("before").await;
@@ -98,7 +98,7 @@ async fn a_cut_off_leader_steps_down_and_the_majority_goes_on() {
     assert_eq!(old.count().await, 2);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_crashed_follower_catches_up_from_a_snapshot() {
     let config =
         raftline::Config { snapshot_entries: 20, snapshot_trailing_entries: 5, ..config() };
@@ -131,7 +131,7 @@ async fn voters(mailbox: &Mailbox) -> Vec<u64> {
     status.members.iter().filter(|m| m.voter).map(|m| m.id).collect()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_voter_is_added_in_one_call_that_reports_its_progress() {
     let (mut cluster, [_, follower, _]) = trio(config()).await;
     let asked = cluster.mailbox(follower).unwrap();
@@ -153,7 +153,7 @@ async fn a_voter_is_added_in_one_call_that_reports_its_progress() {
     cluster.mailbox(4).unwrap().add_voter(4, addr(4)).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_learner_for_good_is_promoted_and_demoted_by_calls_alone() {
     let mut cluster = journals(1, config()).await;
     let mailbox = cluster.mailbox(1).unwrap();
@@ -174,7 +174,7 @@ async fn a_learner_for_good_is_promoted_and_demoted_by_calls_alone() {
     assert_contains(refusal(mailbox.demote(1).await), &["last voter"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn many_members_change_at_once_the_leader_among_them() {
     let mut cluster = journals(3, steady(config())).await;
     for id in [4, 5] {
@@ -198,7 +198,7 @@ async fn many_members_change_at_once_the_leader_among_them() {
     cluster.mailbox(third).unwrap().put("the rest goes on").await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_member_is_replaced_by_another_in_one_call() {
     let (mut cluster, [leader, old, _]) = trio(config()).await;
     let mailbox = cluster.mailbox(leader).unwrap();
@@ -211,7 +211,7 @@ async fn a_member_is_replaced_by_another_in_one_call() {
     insist(|| mailbox.replace(old, 4)).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_node_that_lost_its_disk_is_let_in_again() {
     let (mut cluster, [leader, lost, _]) = trio(config()).await;
     let mailbox = cluster.mailbox(leader).unwrap();
@@ -228,7 +228,7 @@ async fn a_node_that_lost_its_disk_is_let_in_again() {
     assert_eq!(voters(&mailbox).await, [1, 2, 3]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_second_node_under_the_id_of_a_healthy_one_is_refused() {
     let mut cluster = journals(2, steady(config())).await;
     let endpoint = std::sync::Arc::new(cluster.network().endpoint("elsewhere:1"));
@@ -241,7 +241,7 @@ async fn a_second_node_under_the_id_of_a_healthy_one_is_refused() {
     cluster.stop(2).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn each_refusal_has_a_reason_and_a_remedy() {
     let (mut cluster, [leader, down, third]) = trio(config()).await;
     // Make the calls on a follower.
@@ -273,7 +273,7 @@ async fn each_refusal_has_a_reason_and_a_remedy() {
     assert_eq!(voters(&asked).await, [1, 2, 3], "nothing was changed");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn address_and_metadata_of_a_member_are_replicated() {
     let mut cluster = journals(2, config()).await;
     let asked = cluster.mailbox(2).unwrap();
@@ -288,7 +288,7 @@ async fn address_and_metadata_of_a_member_are_replicated() {
 }
 
 /// Snapshots and responses carry the whole membership, so it must fit into one message.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn metadata_that_would_not_fit_into_a_message_is_refused() {
     let config = raftline::Config { max_entry_size: 64, max_size_per_msg: 64, ..config() };
     let cluster = journals(1, config).await;
@@ -303,7 +303,7 @@ async fn metadata_that_would_not_fit_into_a_message_is_refused() {
     mailbox.update_member(1, None, Some("rack 7".into())).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_voter_that_is_silent_for_long_is_removed_if_it_is_wanted() {
     let after = config().election_timeout() * 10;
     let config = raftline::Config { remove_dead_after: Some(after), ..config() };
@@ -316,7 +316,7 @@ async fn a_voter_that_is_silent_for_long_is_removed_if_it_is_wanted() {
     assert!(member(&mailbox, dead).await.is_none());
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_node_that_does_not_want_to_vote_stays_a_learner() {
     let config = raftline::Config { auto_promote: false, ..config() };
     let mut cluster = Cluster::new(7, config, |_| Journal::default()).with_logger(logger());
@@ -329,7 +329,7 @@ async fn a_node_that_does_not_want_to_vote_stays_a_learner() {
     assert_eq!(voters(&second).await, [1, 2]);
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn r62_empty_nodes_can_replace_the_voters_as_soon_as_each_is_ready() {
     // The promotion takes several heartbeats, so the probe meets a learner that has caught up.
     let config = raftline::Config { own_thread: false, heartbeat_tick: 3, ..volatile() };

@@ -42,7 +42,7 @@ pub(crate) fn names(text: &str) -> BTreeSet<&str> {
 }
 
 /// The runtime has one thread, so the nodes register with the recorder of this test.
-#[tokio::test]
+#[simulated]
 async fn metrics_follow_the_calls_and_a_leader_that_ends() {
     let recorder = PrometheusBuilder::new().set_buckets(&[1.0]).unwrap().build_recorder();
     let (exporter, _installed) =
@@ -86,7 +86,7 @@ async fn metrics_follow_the_calls_and_a_leader_that_ends() {
     assert!(names(dashboard).is_subset(&(&names(&page) | &of_archive)));
 }
 
-#[tokio::test]
+#[simulated]
 async fn metrics_name_the_replica_that_differs_and_follow_the_leader() {
     let recorder = PrometheusBuilder::new().build_recorder();
     let (exporter, _installed) =
@@ -167,7 +167,7 @@ fn a_line_becomes_an_event_of_tracing_with_its_fields() {
 
 /// The subscriber is global, because the leader's span begins on its own thread. No other test has
 /// these node ids.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_proposal_has_a_span_on_the_follower_and_on_the_leader() {
     let (dir, (events, seen)) = (tempfile::tempdir().unwrap(), mpsc::channel());
     let leader = crate::raftctl::start(71, dir.path(), false, None);

@@ -70,7 +70,7 @@ async fn until_published(mailbox: &Mailbox, wanted: &BTreeMap<u64, String>) {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn groups_share_a_port_with_axum_behind_its_authentication() {
     let root = tempfile::tempdir().unwrap();
     let one = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -93,7 +93,7 @@ async fn groups_share_a_port_with_axum_behind_its_authentication() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_published_value_returns_when_it_is_lost_and_keeps_the_other_metadata() {
     let cluster = journals(1, config()).await;
     let mailbox = cluster.mailbox(1).unwrap();

@@ -129,7 +129,7 @@ async fn move_in<S: Store>(existing: S, open: impl Fn(Disk) -> S, order: [u64; 3
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_database_reaches_three_nodes_in_every_order_of_starts() {
     // These bytes would be taken for idempotency keys if they were not escaped.
     let mut bytes = 0x9d3a_e17c_05b8_4fd2_61f6_8e13_ca27_905b_u128.to_be_bytes().to_vec();
@@ -140,7 +140,7 @@ async fn a_database_reaches_three_nodes_in_every_order_of_starts() {
     assert_eq!((number(&existing.len()), existing.mark().unwrap()), (1000, None));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_store_in_memory_and_one_with_its_own_index_move_in() {
     tokio::join!(
         move_in(Journal { commands: vec![vec![7]; 1000] }, |_| Journal::default(), [3, 1, 2]),
@@ -166,7 +166,7 @@ impl<F: Fn() -> Result<Capture> + Send + Sync + 'static> Store for Viewed<F> {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_store_that_fails_or_panics_leaves_no_file() {
     type View = fn() -> Result<Capture>;
     let cases: [(View, &str); 5] = [
@@ -190,7 +190,7 @@ async fn a_store_that_fails_or_panics_leaves_no_file() {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn no_file_is_replaced_even_if_it_appears_during_the_import() {
     let dir = tempfile::tempdir().unwrap();
     let [backup, same] = [(); 2].map(|()| dir.path().join("backup"));

@@ -67,7 +67,7 @@ async fn crashed(root: &Path) -> Vec<(u64, String, PathBuf)> {
     left
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn one_of_three_goes_on_alone_with_its_state_and_others_join_it() {
     let root = tempfile::tempdir().unwrap();
     let left = crashed(root.path()).await;
@@ -111,7 +111,7 @@ async fn one_of_three_goes_on_alone_with_its_state_and_others_join_it() {
     again.crash().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn the_example_program_shows_plans_and_does_it() {
     let root = tempfile::tempdir().unwrap();
     let left = crashed(root.path()).await;
@@ -129,7 +129,7 @@ async fn the_example_program_shows_plans_and_does_it() {
 }
 
 /// The newest snapshot is damaged and the identity file is lost. Everything else is intact.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_recovery_uses_what_is_intact_and_a_person_names_the_node() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path().join("n1");
@@ -197,7 +197,7 @@ async fn crash_at_once(nodes: Vec<Running>) {
     crash_all(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_cluster_whose_every_address_changed_finds_itself_by_what_was_noted() {
     let root = tempfile::tempdir().unwrap();
     let network = MemoryNetwork::new(3);

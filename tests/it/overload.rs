@@ -7,7 +7,6 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::join_all;
 use raftline::testing::cluster::Cluster;
-use raftline::testing::time_out_by_tokio_clock;
 use raftline::{Config, Error, Mailbox, Result, Store, StoreState, async_trait};
 use tokio::time::sleep;
 
@@ -88,9 +87,8 @@ async fn offer<T>(count: u32, interval: Duration, call: impl AsyncFn(u32) -> T) 
     join_all((1..=count).map(delayed)).await
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn r69_at_twice_its_capacity_a_cluster_serves_reads_and_refuses_writes_cleanly() {
-    let _clock = time_out_by_tokio_clock();
     let (_cluster, nodes, applied) = measured(default_times(), 1).await;
     let writes = offer(1500, COST / 2, async |n| nodes[n as usize % 3].propose(command(n)).await);
     let reads = offer(60, COST * 12, async |n| {
@@ -108,9 +106,8 @@ async fn r69_at_twice_its_capacity_a_cluster_serves_reads_and_refuses_writes_cle
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn r69_callers_that_always_need_nearly_their_whole_timeout_are_served() {
-    let _clock = time_out_by_tokio_clock();
     // The Stores have seen a lone command, so the first batches are too large. The followers are a
     // little faster than the leader, so its own backlog grows.
     let cost = |id| if id == 1 { COST } else { COST * 19 / 20 };
@@ -126,9 +123,8 @@ async fn r69_callers_that_always_need_nearly_their_whole_timeout_are_served() {
     join_all((0..235).map(caller)).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn r69_a_list_of_several_parts_that_is_shed_has_no_hole() {
-    let _clock = time_out_by_tokio_clock();
     let config = Config { max_pending_requests: 4 * 300, ..default_times() };
     let (_cluster, nodes, applied) = measured(config, 1).await;
     let outcomes = nodes[1].propose_many((1..=700).map(command)).await;
@@ -139,9 +135,8 @@ async fn r69_a_list_of_several_parts_that_is_shed_has_no_hole() {
     assert_eq!(applied.lock().unwrap().last(), Some(&(served as u32)));
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn r69_a_leader_that_stops_loses_no_held_command_whose_future_was_dropped() {
-    let _clock = time_out_by_tokio_clock();
     let (mut cluster, nodes, applied) = measured(default_times(), 1).await;
     fire_and_forget(&nodes[0], 150);
     sleep(COST).await;
@@ -150,9 +145,8 @@ async fn r69_a_leader_that_stops_loses_no_held_command_whose_future_was_dropped(
     assert_eq!(*applied.lock().unwrap(), BTreeSet::from_iter(0..=150));
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn r69_a_transfer_loses_no_held_command_whose_future_was_dropped_on_a_follower() {
-    let _clock = time_out_by_tokio_clock();
     let (_cluster, nodes, applied) = measured(default_times(), 1).await;
     fire_and_forget(&nodes[2], 150);
     sleep(COST * 15).await;
@@ -161,10 +155,9 @@ async fn r69_a_transfer_loses_no_held_command_whose_future_was_dropped_on_a_foll
     assert_eq!(*applied.lock().unwrap(), BTreeSet::from_iter(0..=150));
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn r69_reads_do_not_wait_for_an_import_after_a_request_to_transfer() {
     for target in [1, 2] {
-        let _clock = time_out_by_tokio_clock();
         let (_cluster, nodes, _) = measured(default_times(), 1).await;
         let patient = nodes[0].with_timeout(Duration::from_secs(60));
         let import = patient.propose_many((1..=600).map(command));
@@ -179,9 +172,8 @@ async fn r69_reads_do_not_wait_for_an_import_after_a_request_to_transfer() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn r69_a_follower_stays_ready_while_its_callers_leave_their_commands_in_a_long_queue() {
-    let _clock = time_out_by_tokio_clock();
     let (_cluster, nodes, _) = measured(default_times(), 1).await;
     let patient = nodes[1].with_timeout(Duration::from_secs(60));
     let backlog = nodes[0].with_timeout(Duration::from_secs(60));
@@ -194,9 +186,8 @@ async fn r69_a_follower_stays_ready_while_its_callers_leave_their_commands_in_a_
     assert!(readiness.iter().all(Result::is_ok), "{readiness:?}");
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn a_slower_follower_is_unready_only_while_its_reads_time_out() {
-    let _clock = time_out_by_tokio_clock();
     let (_cluster, [leader, _, slow], _) = measured(default_times(), 4).await;
     let writes = offer(600, COST * 2, async |n| leader.propose(command(n)).await);
     let reads = offer(60, COST * 25, async |_| (slow.ready(), slow.query(Vec::new()).await));

@@ -19,12 +19,12 @@ const NODE_DIR: &str = "RAFTLINE_TEST_NODE_DIR";
 const ANSWER: &str = "answer: ";
 const LONG: Duration = Duration::from_secs(120);
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn the_tcp_transport_passes_the_suite() {
     transport_suite::run(Tcp::bind).await;
 }
 
-#[test]
+#[real(processes)]
 fn three_processes_replicate_over_the_tcp_transport() {
     if let Some(dir) = std::env::var_os(NODE_DIR) {
         return run_node(Path::new(&dir));
@@ -84,7 +84,7 @@ impl Node {
     fn spawn(dir: &Path) -> Self {
         let test = "own_transport::three_processes_replicate_over_the_tcp_transport";
         let mut command = ::support::programs::this();
-        command.args(["--exact", test, "--nocapture"]).env(NODE_DIR, dir);
+        command.args(["--exact", test, "--include-ignored", "--nocapture"]).env(NODE_DIR, dir);
         let mut node = Self { child: Process::piped(&mut command).unwrap(), addr: String::new() };
         node.addr = node.ask("addr");
         node

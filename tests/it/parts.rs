@@ -108,7 +108,7 @@ async fn with_fault(fault: u8, local: bool, config: Config) -> (Running, Switch)
     (node, log)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_log_that_fails_ends_the_node_and_acknowledges_nothing() {
     for local in EVERYWHERE {
         let (node, _) = with_fault(FAIL, local, config()).await;
@@ -121,7 +121,7 @@ async fn a_log_that_fails_ends_the_node_and_acknowledges_nothing() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_panic_of_the_log_is_contained_and_named() {
     for local in EVERYWHERE {
         let (node, _) = with_fault(PANIC, local, config()).await;
@@ -132,7 +132,7 @@ async fn a_panic_of_the_log_is_contained_and_named() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(threads, multi_thread)]
 async fn a_log_that_hangs_is_reported_on_whichever_thread_it_is_written() {
     for local in EVERYWHERE {
         let (node, log) = with_fault(HANG, local, config()).await;
@@ -146,7 +146,7 @@ async fn a_log_that_hangs_is_reported_on_whichever_thread_it_is_written() {
     }
 }
 
-#[tokio::test]
+#[real(threads)]
 async fn the_callers_runtime_writes_no_durable_log_however_quick_it_is() {
     let config = Config { own_thread: false, ..config() };
     let (node, _) = with_fault(PANIC_IN_A_RUNTIME, true, config).await;
@@ -156,7 +156,7 @@ async fn the_callers_runtime_writes_no_durable_log_however_quick_it_is() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_panic_of_the_event_loop_is_contained_and_named() {
     let transport = Switch::default();
     transport.set(PANIC);
@@ -168,7 +168,7 @@ async fn a_panic_of_the_event_loop_is_contained_and_named() {
 }
 
 /// The node joined, but crashed before it received its first snapshot.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_directory_that_has_joined_and_holds_nothing_reports_which_peers_it_needs() {
     let cluster = ClusterId::from_u128(9);
     let joined = |known: &str| {

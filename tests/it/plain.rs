@@ -56,7 +56,7 @@ impl Store for Value {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r47_nodes_that_all_find_no_leader_form_one_cluster() {
     let (network, mut rafts) = (MemoryNetwork::new(1), Vec::new());
     for id in 1..=5 {
@@ -68,7 +68,7 @@ async fn r47_nodes_that_all_find_no_leader_form_one_cluster() {
     one_cluster(&nodes, 5).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn r47_an_empty_node_waits_for_a_peer_that_has_not_opened_its_directory() {
     let (root, at) = (tempfile::tempdir().unwrap(), free_addrs(2).unwrap());
     let node = |id: usize| listen_at(&at[id - 1], on_disk(root.path().join(id.to_string())));
@@ -92,7 +92,7 @@ async fn r47_an_empty_node_waits_for_a_peer_that_has_not_opened_its_directory() 
     stop_all(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn r47_join_waits_for_a_silent_node_that_was_about_to_bootstrap() {
     let (root, at) = (tempfile::tempdir().unwrap(), free_addrs(2).unwrap());
     let node = |id: usize| listen_at(&at[id - 1], on_disk(root.path().join(id.to_string())));
@@ -116,7 +116,7 @@ async fn r47_join_waits_for_a_silent_node_that_was_about_to_bootstrap() {
     stop_all(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn r47_a_node_that_may_hold_data_finds_the_node_that_is_meant_to_lead() {
     let (root, at) = (tempfile::tempdir().unwrap(), free_addrs(1).unwrap());
     // So does the default directory of another node, in the same working directory.
@@ -130,7 +130,7 @@ async fn r47_a_node_that_may_hold_data_finds_the_node_that_is_meant_to_lead() {
     assert_eq!(joiner.find_leader_info(at.clone()).await.unwrap(), Some((1, at[0].clone())));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r56_a_voter_with_read_replicas_stops_once_its_real_cluster_has_a_leader() {
     let (network, dir) = (MemoryNetwork::new(1), tempfile::tempdir().unwrap());
     let node = |id, config| in_memory(&network, id, Journal::default(), config);
@@ -169,7 +169,7 @@ async fn r56_a_voter_with_read_replicas_stops_once_its_real_cluster_has_a_leader
     real[0].put("e").await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn two_clusters_both_report_the_other_although_only_one_lists_it() {
     let network = MemoryNetwork::new(1);
     network.cut(&addr(1), &addr(2));
@@ -188,7 +188,7 @@ async fn two_clusters_both_report_the_other_although_only_one_lists_it() {
     nodes[1].reports("n1:1, from the list of peers").await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn every_way_to_start_refuses_a_malformed_peer() {
     for bad in ["http://127.0.0.1:1", " 127.0.0.1:1", "127.0.0.1:1,127.0.0.1:2", "127.0.0.1"] {
         let listed = || listen(Config { peers: vec![bad.to_owned()], ..volatile() });
@@ -208,7 +208,7 @@ async fn every_way_to_start_refuses_a_malformed_peer() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn no_node_joins_at_the_address_of_a_running_member() {
     let (network, config) = (MemoryNetwork::new(1), steady(volatile()));
     let node = |id, config| in_memory(&network, id, Journal::default(), config);
@@ -221,7 +221,7 @@ async fn no_node_joins_at_the_address_of_a_running_member() {
     assert_eq!(first.voters(2).await.members.len(), 2);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r17_a_joiner_gets_no_vote_before_its_store_has_restored() {
     let network = MemoryNetwork::new(1);
     let first = in_memory(&network, 1, Value::new(""), volatile()).spawn_lead(1);
@@ -240,7 +240,7 @@ fn is_for_its_store(error: Error) -> bool {
     error.to_string().contains("its Store has applied the log up to index")
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r48_the_contents_with_which_one_initial_member_begins_reach_all() {
     let network = MemoryNetwork::new(1);
     let config = Config { min_members: 3, ..volatile() };
@@ -252,7 +252,7 @@ async fn r48_the_contents_with_which_one_initial_member_begins_reach_all() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r48_no_write_is_acknowledged_while_only_the_source_of_the_state_votes() {
     let network = MemoryNetwork::new(1);
     let stores = ["contents", "", ""].map(|value| Value { restores: false, ..Value::new(value) });
@@ -267,7 +267,7 @@ async fn r48_no_write_is_acknowledged_while_only_the_source_of_the_state_votes()
     assert_eq!(leader.query(Vec::new()).await.unwrap(), b"contents");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn volatile_nodes_that_are_all_empty_bootstrap_again() {
     let network = MemoryNetwork::new(1);
     let start =
@@ -285,7 +285,7 @@ async fn volatile_nodes_that_are_all_empty_bootstrap_again() {
     assert_ne!(one_cluster(&nodes, 3).await, old);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r47_lead_waits_for_the_initial_members_that_its_settings_require() {
     let expects = Config { bootstrap_expect: Some(3), ..volatile() };
     for config in [expects, Config { min_members: 3, ..volatile() }] {
@@ -297,7 +297,7 @@ async fn r47_lead_waits_for_the_initial_members_that_its_settings_require() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r47_a_read_replica_on_the_list_of_start_gets_the_state_and_no_vote() {
     let network = MemoryNetwork::new(1);
     let config = |id| Config { auto_promote: id != 1, min_members: 3, ..volatile() };
@@ -309,7 +309,7 @@ async fn r47_a_read_replica_on_the_list_of_start_gets_the_state_and_no_vote() {
     assert_eq!(Vec::from_iter(members.iter().map(|member| member.voter)), [false, true, true]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn lead_announces_its_name_from_the_list() {
     let at = free_addrs(2).unwrap();
     let names: Vec<_> = at.iter().map(|addr| addr.replace("127.0.0.1", "localhost")).collect();
@@ -318,7 +318,7 @@ async fn lead_announces_its_name_from_the_list() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r47_nodes_that_join_take_part_in_the_bootstrap_that_expects_them() {
     let network = MemoryNetwork::new(1);
     let config = Config { bootstrap_expect: Some(3), peers: addrs(3), ..volatile() };

@@ -42,7 +42,7 @@ where
     spawnable(raft.start_with(1, ["a:1"], async { Ok(()) }));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_spawned_task_finds_the_leader_and_joins() {
     let network = MemoryNetwork::new(1);
     let one = start(&network, 1, (), &[]);
@@ -58,7 +58,7 @@ async fn a_spawned_task_finds_the_leader_and_joins() {
     assert_eq!((status.leader_id, status.is_leader()), (1, false));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_cluster_runs_with_the_special_values_of_raft_rs() {
     for size in [0, u64::MAX] {
         let config = Config {
@@ -146,7 +146,7 @@ impl Store for Calling {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_call_that_would_wait_for_the_calling_store_fails_and_others_work() {
     for blocks in [false, true] {
         let network = MemoryNetwork::new(1);
@@ -173,7 +173,7 @@ async fn a_call_that_would_wait_for_the_calling_store_fails_and_others_work() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(threads, multi_thread)]
 async fn a_state_machine_that_blocks_on_its_own_handle_gets_an_error() {
     static OWN: OnceLock<Handle<Nested>> = OnceLock::new();
     #[derive(serde::Serialize, serde::Deserialize)]
@@ -194,7 +194,7 @@ async fn a_state_machine_that_blocks_on_its_own_handle_gets_an_error() {
     assert!(handle.propose(true).await.unwrap());
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn after_two_of_three_restart_empty_every_node_has_the_remedy() {
     let network = MemoryNetwork::new(1);
     let run = |id| start(&network, id, Journal::default(), &[1, 2, 3]);
@@ -218,7 +218,7 @@ async fn after_two_of_three_restart_empty_every_node_has_the_remedy() {
     assert_eq!(number(&nodes[0].put("x").await), 1);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_node_that_joins_through_an_empty_one_has_the_remedy() {
     let network = MemoryNetwork::new(1);
     let _waiting = start(&network, 1, (), &[1, 3]);
@@ -226,7 +226,7 @@ async fn a_node_that_joins_through_an_empty_one_has_the_remedy() {
     two.reports("not in a cluster either. If no node is, stop all nodes").await;
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn a_node_that_the_leader_cannot_reach_has_the_remedy() {
     let (network, lines) = (MemoryNetwork::new(1), Lines::default());
     let config = Config { own_thread: false, ..volatile() };
@@ -242,7 +242,7 @@ async fn a_node_that_the_leader_cannot_reach_has_the_remedy() {
 }
 
 /// To raftline, an rmqtt-raft node is a gRPC server without its service.
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn a_peer_that_is_another_program_is_reported_with_the_cause() {
     let incoming = tonic::transport::server::TcpIncoming::bind(([127, 0, 0, 1], 0).into()).unwrap();
     let peer = incoming.local_addr().unwrap().to_string();
@@ -257,7 +257,7 @@ async fn a_peer_that_is_another_program_is_reported_with_the_cause() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn a_peer_that_has_not_started_is_not_taken_for_another_program() {
     let peers = support::ports::free_addrs(1).unwrap();
     let raft = Raft::election(ANY_PORT, logger(), volatile()).unwrap();

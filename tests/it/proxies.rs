@@ -201,7 +201,7 @@ impl Balancer {
     }
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn the_authority_is_the_name_that_was_given() {
     let (balancer, _) = Balancer::start(|_, _, _| Act::After(0)).await;
     let name = balancer.addr.replace("127.0.0.1", "localhost");
@@ -209,13 +209,13 @@ async fn the_authority_is_the_name_that_was_given() {
     assert_eq!(balancer.requests.lock().unwrap()[0].authority().unwrap().as_str(), name);
 }
 
-#[tokio::test(start_paused = true)]
+#[real(sockets, paused)]
 async fn the_error_page_of_a_proxy_is_named() {
     let (_, client) = Balancer::start(|_, _, _| Act::ErrorPage(404)).await;
     assert_contains(client.query(()).await.unwrap_err(), &["routes this host name", "404"]);
 }
 
-#[tokio::test(start_paused = true)]
+#[real(sockets, paused)]
 async fn r39_a_slow_query_runs_once() {
     let script: Script = |method, _, _| Act::After(if method == "Query" { 8 } else { 0 });
     let (balancer, client) = Balancer::start(script).await;
@@ -223,7 +223,7 @@ async fn r39_a_slow_query_runs_once() {
     assert_err!(client.with_timeout(TIMEOUT / 2).query(()).await, Error::Timeout);
 }
 
-#[tokio::test(start_paused = true)]
+#[real(sockets, paused)]
 async fn r39_a_query_leaves_a_node_that_is_silent_or_has_no_leader_or_is_behind() {
     let script: Script = |method, connection, request| match (method, connection, request) {
         (_, 0, 1..) | ("Query", 1 | 2, _) => Act::After(NEVER),
@@ -235,7 +235,7 @@ async fn r39_a_query_leaves_a_node_that_is_silent_or_has_no_leader_or_is_behind(
     assert_eq!(client.with_timeout(3 * TIMEOUT).query(()).await.unwrap(), 7);
 }
 
-#[tokio::test(start_paused = true)]
+#[real(sockets, paused)]
 async fn an_error_of_the_store_ends_a_query_and_leaves_a_command_unknown() {
     let script: Script = |method, _, _| match method {
         "Describe" => Act::After(0),
@@ -247,7 +247,7 @@ async fn an_error_of_the_store_ends_a_query_and_leaves_a_command_unknown() {
     assert_err!(client.with_timeout(TIMEOUT / 10).propose(1).await, Error::Unknown { .. });
 }
 
-#[tokio::test(start_paused = true)]
+#[real(sockets, paused)]
 async fn unreachable_members_do_not_delay_the_balancer() {
     let script: Script = |method, connection, _| match (method, connection) {
         ("Query", 0) | (_, 1) => Act::Fails(Kind::NotReady, Code::Unavailable),
@@ -257,7 +257,7 @@ async fn unreachable_members_do_not_delay_the_balancer() {
     assert_eq!(client.with_timeout(TIMEOUT / 10).query(()).await.unwrap(), 7);
 }
 
-#[tokio::test(start_paused = true)]
+#[real(sockets, paused)]
 async fn a_watcher_asks_a_balancer_again_before_it_reports_a_gap() {
     let script: Script = |method, connection, _| match (method, connection) {
         ("Describe", _) | (_, 6) => Act::After(0),
@@ -268,7 +268,7 @@ async fn a_watcher_asks_a_balancer_again_before_it_reports_a_gap() {
     assert_err!(client.changes(0).next().await.unwrap().map(drop), ChangesError::Missed(_));
 }
 
-#[tokio::test(start_paused = true)]
+#[real(sockets, paused)]
 async fn a_suspended_watcher_tries_again() {
     let (_, client) = Balancer::start(|_, _, _| Act::After(0)).await;
     let mut changes = client.changes(0);
@@ -280,7 +280,7 @@ async fn a_suspended_watcher_tries_again() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[real(sockets, paused)]
 async fn concurrent_commands_share_a_request_unless_its_method_is_unknown() {
     fn batches_get(act: Act, method: &str) -> Act {
         if method == "ProposeBatch" { act } else { Act::After(0) }

@@ -4,13 +4,16 @@ mod backups;
 pub(crate) mod replicas;
 
 use std::path::Path;
+use std::process::Output;
+use std::time::Instant;
 
 use ::support::certificates::certificates;
 use raftline::{Config, Error, Secret, StatusPage, Tls, offline};
 use serde_json::Value;
 
 use crate::support::{
-    Calls, Journal, Running, Spawn, alone, assert_contains, config, listen, on_disk,
+    Calls, DEADLINE, Journal, Running, Spawn, alone, assert_contains, config, listen, on_disk,
+    within_limit,
 };
 
 pub(crate) fn start(id: u64, root: &Path, admin: bool, via: Option<&Running>) -> Running {
@@ -33,14 +36,27 @@ fn for_people(dir: &Path, at: &str, line: &str) -> tokio::process::Command {
     program
 }
 
+/// Whether `raftctl` has done nothing, because the node has missed its fixed time for connecting.
+fn was_starved(output: &Output) -> bool {
+    let text = String::from_utf8_lossy(&output.stdout);
+    let has_timed_out = text.contains("no answer within") || text.contains("timed out");
+    output.status.code() == Some(1) && has_timed_out && text.contains("the cluster")
+}
+
 /// Runs `raftctl` in `dir`, checks its exit code, and returns its JSON output.
 pub(crate) async fn raftctl(dir: &Path, at: &str, line: &str, code: i32) -> Value {
-    let output = program(dir, at, line).output().await.unwrap();
+    let began = Instant::now();
+    let output = loop {
+        let output = program(dir, at, line).output().await.unwrap();
+        if !was_starved(&output) || began.elapsed() > DEADLINE {
+            break output;
+        }
+    };
     assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(tls, multi_thread)]
 async fn without_tls_a_node_only_shows_its_status() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(1, dir.path(), false, None);
@@ -57,7 +73,7 @@ async fn without_tls_a_node_only_shows_its_status() {
     assert_contains(&survey["text"], &["Only their files were checked", "raftctl compare"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn a_follower_shows_the_view_of_the_leader_and_takes_orders() {
     let dir = tempfile::tempdir().unwrap();
     let first = start(1, dir.path(), false, None);
@@ -90,7 +106,7 @@ async fn a_follower_shows_the_view_of_the_leader_and_takes_orders() {
     second.crash().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn the_only_given_node_is_removed_whether_it_follows_or_leads() {
     let dir = tempfile::tempdir().unwrap();
     let first = start(1, dir.path(), true, None);
@@ -107,7 +123,7 @@ async fn the_only_given_node_is_removed_whether_it_follows_or_leads() {
 }
 
 #[cfg(unix)]
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn files_that_root_leaves_in_the_directory_of_another_user_come_with_a_chown() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(1, dir.path(), false, None);
@@ -121,7 +137,7 @@ async fn files_that_root_leaves_in_the_directory_of_another_user_come_with_a_cho
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn the_status_shows_what_only_a_follower_knows() {
     let dir = tempfile::tempdir().unwrap();
     let first = start(1, dir.path(), false, None);
@@ -132,12 +148,22 @@ async fn the_status_shows_what_only_a_follower_knows() {
     std::fs::rename(dir.path().join("2/snapshots"), dir.path().join("gone")).unwrap();
     second.snapshot_now().await.unwrap_err();
     second.reports("no snapshot").await;
-    assert_eq!(raftctl(dir.path(), &first.addr, "status", 3).await["others"][0]["status"]["id"], 2);
+    // raftctl leaves out a member that does not answer within a few seconds.
+    let shown = async {
+        loop {
+            let status =
+                &raftctl(dir.path(), &first.addr, "status", 3).await["others"][0]["status"];
+            if !status.is_null() {
+                break status["id"].clone();
+            }
+        }
+    };
+    assert_eq!(within_limit(shown).await, 2);
     first.crash().await;
     second.crash().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(tls, multi_thread)]
 async fn with_tls_only_a_certificate_of_the_ca_gives_orders() {
     let dir = tempfile::tempdir().unwrap();
     let [tls, _] = ["own", "other"].map(|ca| certificates(&dir.path().join(ca), "127.0.0.1"));
@@ -155,7 +181,7 @@ async fn with_tls_only_a_certificate_of_the_ca_gives_orders() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(tls, multi_thread)]
 async fn r67_only_the_secret_of_the_cluster_gives_orders() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
@@ -184,7 +210,7 @@ async fn r67_only_the_secret_of_the_cluster_gives_orders() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn a_node_without_a_leader_is_passed_over_and_its_view_is_marked() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
@@ -214,7 +240,7 @@ async fn a_node_without_a_leader_is_passed_over_and_its_view_is_marked() {
     other.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn an_empty_variable_is_unset_and_a_wrong_address_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(1, dir.path(), true, None);
@@ -228,7 +254,7 @@ async fn an_empty_variable_is_unset_and_a_wrong_address_is_named() {
     node.stop().await;
 }
 
-#[tokio::test]
+#[real(processes)]
 async fn a_wrong_path_or_range_is_explained() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("backup"), "anything").unwrap();

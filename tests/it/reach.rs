@@ -14,7 +14,7 @@ use slog::{Level, Logger};
 use crate::durable::ByHand;
 use crate::support::{
     Calls, Hooks, Journal, Lines, Running, Spawn, addrs, assert_contains, crash_all, hooked,
-    logger, number, on_disk, sized, within_limit,
+    logger, number, on_disk, pause, sized, within_limit,
 };
 
 /// An address that accepts every call, and never answers.
@@ -133,7 +133,7 @@ async fn compacted(rack: &Rack) {
         node.put("command").await;
     }
     while image(&rack.dir(1)).keys().any(|path| is_bootstrap(path)) {
-        tokio::task::yield_now().await;
+        pause().await;
     }
     node.stop().await;
     let report = raftline::offline::inspect(rack.dir(1)).unwrap();
@@ -142,7 +142,7 @@ async fn compacted(rack: &Rack) {
 
 /// First the snapshot that the log refers to is truncated, then all snapshots are removed. The node
 /// recovers because the log is complete, even after an earlier start that restored a snapshot.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_node_that_is_alone_starts_from_what_is_intact_and_takes_a_new_snapshot() {
     let rack = Rack::new();
     let count = written(&rack, 2).await;
@@ -169,7 +169,7 @@ async fn a_node_that_is_alone_starts_from_what_is_intact_and_takes_a_new_snapsho
 }
 
 /// A supervisor would restart a failing node again and again.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_start_that_is_refused_a_hundred_times_leaves_the_directory_as_it_was() {
     let rack = Rack::new();
     compacted(&rack).await;
@@ -207,7 +207,7 @@ async fn a_start_that_is_refused_a_hundred_times_leaves_the_directory_as_it_was(
 }
 
 /// A refused start leaves no trace in an empty directory, so the node can still join any cluster.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn an_empty_directory_stays_empty_until_its_node_belongs_somewhere() {
     let rack = Rack::new();
     let node = rack.single();
@@ -222,7 +222,7 @@ async fn an_empty_directory_stays_empty_until_its_node_belongs_somewhere() {
 }
 
 /// At one start, the volume of the data directory is not mounted, but that of the Store is.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_store_without_its_directory_is_refused_before_the_cluster_hears_of_it() {
     let rack = Rack::new();
     let stores: [ByHand; 3] = Default::default();
@@ -252,7 +252,7 @@ async fn a_store_without_its_directory_is_refused_before_the_cluster_hears_of_it
 }
 
 /// The whole log is replayed, so without a reset its commands would be applied to the Store twice.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_store_that_keeps_its_state_without_applied_is_reset_with_a_warning() {
     let rack = Rack::new();
     let store = ByHand::hiding_index_below(u64::MAX);
@@ -269,7 +269,7 @@ async fn a_store_that_keeps_its_state_without_applied_is_reset_with_a_warning() 
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_start_warns_if_the_snapshot_of_the_initial_state_is_damaged() {
     let rack = Rack::new();
     let file = rack.dir(1).join("snapshots/snapshot-00000000000000000001-1.snap");
@@ -287,7 +287,7 @@ async fn a_start_warns_if_the_snapshot_of_the_initial_state_is_damaged() {
 }
 
 /// A new node must not wait for the unresponsive member, whose calls never return.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_member_that_is_silent_keeps_no_newcomer_waiting() {
     let rack = Rack::new();
     let node = rack.single();

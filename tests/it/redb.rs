@@ -220,7 +220,7 @@ impl Replica {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_refused_command_is_undone_alone() {
     let mut bank = Replica::new().await;
     let entry = [
@@ -246,7 +246,7 @@ async fn a_refused_command_is_undone_alone() {
     assert_eq!(bank.balances().await, [(1, 6), (3, 4)]);
 }
 
-#[tokio::test]
+#[simulated]
 async fn r38_a_refused_wake_is_undone_and_runs_again() {
     let mut bank = Replica::new().await;
     let bonus = |account| ("", Command::Bonus { account, after_ms: 0 });
@@ -258,7 +258,7 @@ async fn r38_a_refused_wake_is_undone_and_runs_again() {
     assert_eq!(bank.balances().await, [(1, 2), (2, 10), (3, u64::MAX - 5)]);
 }
 
-#[tokio::test]
+#[simulated]
 async fn an_unknown_command_or_table_is_fatal_and_its_batch_is_not_committed() {
     let mut bank = Replica::new().await;
     let mut replies = bank.entry(&[("", Command::Deposit(1, 1)), ("", Command::Stray)]).await;
@@ -273,7 +273,7 @@ async fn an_unknown_command_or_table_is_fatal_and_its_batch_is_not_committed() {
     assert_err!(reply, Error::StoreFailed { index: 7, .. });
 }
 
-#[tokio::test]
+#[simulated]
 async fn rows_in_a_table_that_is_not_listed_with_its_types_are_refused() {
     let mut bank = Replica::new().await;
     bank.count("").await;
@@ -298,7 +298,7 @@ async fn rows_in_a_table_that_is_not_listed_with_its_types_are_refused() {
     assert_fails(opened, "\"blobs\" is not in StateMachine::TABLES");
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_key_counts_for_a_day_and_is_then_removed() {
     let mut bank = Replica::new().await;
     let long = "k".repeat(1000);
@@ -314,7 +314,7 @@ async fn a_key_counts_for_a_day_and_is_then_removed() {
     assert_eq!(bank.capture().await.len(), size);
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_key_counts_from_the_moment_at_which_the_time_was_set_back() {
     let mut bank = Replica::new().await;
     bank.time = 1000 * HOUR;
@@ -325,7 +325,7 @@ async fn a_key_counts_from_the_moment_at_which_the_time_was_set_back() {
     assert_eq!(bank.count("future").await, 3);
 }
 
-#[tokio::test]
+#[simulated]
 async fn the_digest_covers_rows_and_keys_but_not_the_order_in_a_stored_reply() {
     let (mut a, mut b) = (Replica::new().await, Replica::new().await);
     for bank in [&mut a, &mut b] {
@@ -341,7 +341,7 @@ async fn the_digest_covers_rows_and_keys_but_not_the_order_in_a_stored_reply() {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_restore_replaces_everything_or_nothing() {
     let (mut from, mut to) = (Replica::new().await, Replica::new().await);
     // The rows need several transactions.

@@ -54,7 +54,7 @@ async fn leave(node: Running) {
 }
 
 /// With an empty directory, the empty peer list would bootstrap a second cluster.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r25_a_node_that_left_comes_back_with_its_database_and_founds_nothing() {
     let (rack, disk) = (Rack::new(), Disk::default());
     let first = rack.after_a_leave([Disk::default().open(), disk.open()]).await;
@@ -71,7 +71,7 @@ async fn r25_a_node_that_left_comes_back_with_its_database_and_founds_nothing() 
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_node_that_was_removed_while_it_was_down_comes_back() {
     let rack = Rack::new();
     let start = |id, machine| rack.start(id, machine, Journal::default(), &["a", "b", "c"]);
@@ -87,7 +87,7 @@ async fn a_node_that_was_removed_while_it_was_down_comes_back() {
     assert_eq!(third.count().await, 2);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r25_the_log_stays_if_the_cluster_refuses_the_node() {
     let rack = Rack::new();
     let first = rack.after_a_leave([Journal::default(), Journal::default()]).await;
@@ -100,7 +100,7 @@ async fn r25_the_log_stays_if_the_cluster_refuses_the_node() {
 }
 
 /// The node crashed just after it had written its new identity. Then all others were lost.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_recovery_keeps_the_log_that_was_about_to_be_deleted() {
     let rack = Rack::new();
     let start = |id, machine| rack.start(id, machine, Journal::default(), &["a", "b"]);

@@ -186,7 +186,7 @@ async fn lines(node: &Running) -> Vec<String> {
     text.lines().map(str::to_owned).collect()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_node_goes_on_where_a_release_was_closed_or_killed() {
     for state in ["closed", "killed", "snapshot"] {
         each(Released::all(state), async |released| {
@@ -200,7 +200,7 @@ async fn a_node_goes_on_where_a_release_was_closed_or_killed() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_snapshot_that_a_release_had_not_restored_is_restored() {
     each(Released::all("installing"), async |released| {
         assert!(released.report(2).log.snapshot.unwrap().installing);
@@ -211,7 +211,7 @@ async fn a_snapshot_that_a_release_had_not_restored_is_restored() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn nodes_that_agreed_to_bootstrap_under_a_release_wait_for_the_last_one() {
     each(Released::all("founding"), async |released| {
         let agreed = released.report(1).agreed.unwrap();
@@ -231,7 +231,7 @@ async fn nodes_that_agreed_to_bootstrap_under_a_release_wait_for_the_last_one() 
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_node_that_was_removed_under_a_release_is_refused_again() {
     each(Released::all("removed"), async |released| {
         let stays = released.start(1, addr);
@@ -242,7 +242,7 @@ async fn a_node_that_was_removed_under_a_release_is_refused_again() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn nodes_find_each_other_where_a_release_noted_that_they_moved() {
     each(Released::all("moved"), async |released| {
         assert_eq!(released.report(1).moved.len(), 2);
@@ -259,7 +259,7 @@ async fn nodes_find_each_other_where_a_release_noted_that_they_moved() {
 }
 
 /// Two nodes whose Store, transport, log and file system were all written for the first release.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn parts_that_were_written_for_the_first_release_still_do() {
     let network = MemoryNetwork::new(1);
     let start = |id: u64| {

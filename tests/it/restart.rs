@@ -14,7 +14,7 @@ use crate::support::{
     assert_fails, config, listen, listen_at, number, on_disk, stop_all, within_limit,
 };
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_crashed_leader_is_replaced_and_comes_back_with_everything() {
     let (root, mut nodes) = three().await;
     for i in 0..50 {
@@ -35,7 +35,7 @@ async fn a_crashed_leader_is_replaced_and_comes_back_with_everything() {
     stop_all(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_node_with_data_does_not_wait_for_a_leader_that_needs_it() {
     let (root, mut nodes) = three().await;
     let down = nodes.pop().unwrap().crash().await;
@@ -50,7 +50,7 @@ async fn a_node_with_data_does_not_wait_for_a_leader_that_needs_it() {
     left.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn all_three_crash_and_resume_with_everything_acknowledged() {
     let (root, nodes) = three().await;
     for i in 0..30 {
@@ -64,7 +64,7 @@ async fn all_three_crash_and_resume_with_everything_acknowledged() {
 }
 
 /// A cache reads the state once, and then follows the change feed.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_cache_follows_what_any_node_applies() {
     let (_root, nodes) = three().await;
     nodes[0].put("before").await;
@@ -88,7 +88,7 @@ async fn a_cache_follows_what_any_node_applies() {
 }
 
 /// Some nodes restore the answers from a snapshot, others apply the log again.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_key_gives_the_same_answer_on_any_node_after_any_crash() {
     let (root, mut nodes) = three().await;
     nodes[0].put("first").await;
@@ -120,7 +120,7 @@ async fn crash_and_resume(nodes: Vec<Running>, root: &Path) -> Vec<Running> {
     crashed.iter().map(|(id, addr)| resume(*id, addr, root)).collect()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_changed_address_is_announced_to_the_others() {
     let (root, mut nodes) = three().await;
     let (id, old) = (3, nodes.pop().unwrap().crash().await);
@@ -134,7 +134,7 @@ async fn a_changed_address_is_announced_to_the_others() {
     assert_eq!(number(&moved.put("from there").await), 1);
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_directory_of_another_node_is_refused_by_name() {
     let root = tempfile::tempdir().unwrap();
     let node = resume(1, ANY_PORT, root.path());
@@ -146,7 +146,7 @@ async fn a_directory_of_another_node_is_refused_by_name() {
     assert_contains(&error, &["belongs to node 1, not 2"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn an_empty_node_does_not_bootstrap_a_second_cluster() {
     let root = tempfile::tempdir().unwrap();
     let node = resume(1, ANY_PORT, root.path());
@@ -155,7 +155,7 @@ async fn an_empty_node_does_not_bootstrap_a_second_cluster() {
     assert_err!(other.lead(2).await, Error::ClusterExists { addr, .. } if *addr == node.addr);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_node_with_data_warns_when_it_is_sent_to_another_cluster() {
     let root = tempfile::tempdir().unwrap();
     let elsewhere = tempfile::tempdir().unwrap();
@@ -179,7 +179,7 @@ async fn a_node_with_data_warns_when_it_is_sent_to_another_cluster() {
     other.crash().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_node_that_lost_its_directory_is_let_in_again_and_votes() {
     let (root, mut nodes) = three().await;
     nodes[0].put("kept").await;
@@ -218,7 +218,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Store for Counter<
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_program_whose_state_got_a_field_starts_on_its_log() {
     let dir = tempfile::tempdir().unwrap();
     let first = alone(dir.path(), Counter::<()>::default(), config());
@@ -230,7 +230,7 @@ async fn a_program_whose_state_got_a_field_starts_on_its_log() {
     second.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn a_directory_lets_one_node_in_at_a_time_from_the_start() {
     let root = tempfile::tempdir().unwrap();
     let raft = || listen(config_of(root.path(), 1));
@@ -245,7 +245,7 @@ async fn a_directory_lets_one_node_in_at_a_time_from_the_start() {
 
 /// Release 0.1 reads only version 1, and must refuse newer data. So segment headers record the
 /// version.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn the_files_record_which_protocol_version_a_reader_needs() {
     for (max_protocol, version) in
         [(None, raftline::transport::PROTOCOL), (Some(2), 2), (Some(1), 1)]

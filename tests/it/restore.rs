@@ -66,14 +66,14 @@ async fn goes_back<S: Store>(store: impl Fn(u64) -> S + Send + Sync + 'static) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r27_every_member_goes_back_also_after_a_crash_and_a_later_one_too() {
     goes_back(|_| Journal::default()).await;
     let disks: [Disk; 5] = std::array::from_fn(|_| Disk::syncing());
     goes_back(move |id| disks[id as usize].open()).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_backup_that_cannot_be_restored_changes_nothing() {
     let (mut cluster, mailbox) = running(3, |_| Journal::default()).await;
     let backup = back_up(&mailbox).await;
@@ -97,13 +97,13 @@ async fn a_backup_that_cannot_be_restored_changes_nothing() {
     refused(backup.path(), "node 9 has not joined").await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_store_with_an_index_of_its_own_refuses_a_backup() {
     let (_cluster, mailbox) = running(1, |_| ByHand::default()).await;
     assert_fails(mailbox.restore(back_up(&mailbox).await).await, "restores_at_any_index");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn the_old_state_outlives_a_backup_that_the_store_cannot_read() {
     let (_other, stranger) = running(1, |_| ByHand::default()).await;
     stranger.put("a").await;

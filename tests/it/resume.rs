@@ -23,7 +23,7 @@ impl Hooks for Brittle {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn r24_a_node_joins_although_every_transfer_breaks_off() {
     let (network, transfers) = (MemoryNetwork::new(1), Arc::<AtomicUsize>::default());
     let node = |id| {

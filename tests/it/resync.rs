@@ -22,7 +22,8 @@ use tokio::sync::{Notify, RwLock};
 
 use crate::support::{
     Calls, Journal, Running, Spawn, addrs, assert_contains, assert_err, assert_fails, cluster_of,
-    config, crash_all, in_memory, listen, on_disk, one_cluster, steady, volatile, within_limit,
+    config, crash_all, in_memory, listen, on_disk, one_cluster, pause, steady, volatile,
+    within_limit,
 };
 
 #[derive(Debug, Default)]
@@ -195,17 +196,17 @@ async fn repairs<S: Store>(open: impl Fn(&Shared) -> S) {
     crash_all(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r34_a_store_in_memory_is_repaired_under_load() {
     repairs(Shared::emptied).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r34_a_database_is_repaired_under_load() {
     repairs(|store| Durable::new(store.clone()).unwrap()).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn an_idle_pair_takes_the_named_source_with_the_answers_to_its_keys() {
     let stores: [Shared; 2] = Default::default();
     let shared = stores.clone();
@@ -243,7 +244,7 @@ async fn pair<S: Store>(open: fn(&Shared) -> S) -> ([Running; 2], [Shared; 2], F
     (nodes, stores, disks[1].clone())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn nothing_is_replaced_without_a_backup() {
     let (nodes, stores, disk) = pair(Shared::clone).await;
     stores[1].0.lock().unwrap().captures_fail = true;
@@ -259,7 +260,7 @@ async fn nothing_is_replaced_without_a_backup() {
     crash_all(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_snapshot_that_the_store_cannot_read_stops_no_node_and_leaves_no_backup() {
     let (nodes, stores, disk) = pair(|store| Durable::new(store.clone()).unwrap()).await;
     stores[0].spoil(b"newer");
@@ -275,7 +276,7 @@ fn has_backup(disk: &FaultyVfs) -> bool {
     files.iter().any(|name| name.starts_with("before-resync"))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_cancelled_resync_ends_its_pause_and_removes_its_backup() {
     for caller in [0, 1] {
         let (nodes, stores, disk) = pair(Shared::clone).await;
@@ -291,7 +292,7 @@ async fn a_cancelled_resync_ends_its_pause_and_removes_its_backup() {
         // The target would notice the missing polls only after more than two request timeouts.
         let removed = async {
             while has_backup(&disk) {
-                tokio::task::yield_now().await;
+                pause().await;
             }
         };
         tokio::time::timeout(config().request_timeout, removed).await.unwrap();
@@ -302,7 +303,7 @@ async fn a_cancelled_resync_ends_its_pause_and_removes_its_backup() {
 }
 
 /// The only voter cannot hand leadership over, so the error shows which step came first.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn the_source_must_answer_before_leadership_moves() {
     let mut cluster = cluster_of(2, volatile(), |_| Shared::default()).await;
     let first = cluster.mailbox(1).unwrap();
@@ -313,12 +314,12 @@ async fn the_source_must_answer_before_leadership_moves() {
     assert_contains(error, &["was not replaced", "the source does not answer (node 2: "]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_follower_with_a_stale_hint_reaches_another_follower() {
     reaches_another_follower(|follower, _| vec![(follower, addr(9))]).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_follower_reaches_another_follower_although_the_leader_answers_at_its_hint() {
     reaches_another_follower(|follower, leader| {
         vec![(follower, addr(leader)), (leader, addr(follower))]
@@ -353,7 +354,7 @@ async fn reaches_another_follower(hints: fn(u64, u64) -> Vec<(u64, String)>) {
     crash_all([one, two, three]).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(tls, multi_thread)]
 async fn with_tls_a_step_needs_a_certificate_of_the_ca_and_names_its_receiver() {
     let root = tempfile::tempdir().unwrap();
     let tls = certificates(&root.path().join("own"), "127.0.0.1");
@@ -387,7 +388,7 @@ async fn with_tls_a_step_needs_a_certificate_of_the_ca_and_names_its_receiver() 
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn an_earlier_release_refuses() {
     let config = Config { max_protocol: Some(2), ..config() };
     let cluster = cluster_of(2, config, |_| Shared::default()).await;

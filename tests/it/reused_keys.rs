@@ -44,7 +44,7 @@ async fn assert_compares(total: &impl TypedHandle<State = Total>) {
     assert_eq!(total.query(()).await.unwrap(), 20);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn a_handle_and_a_client_refuse_a_reused_key_also_after_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     for _ in 0..2 {
@@ -59,7 +59,7 @@ async fn a_handle_and_a_client_refuse_a_reused_key_also_after_a_restart() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn a_group_and_its_client_refuse_a_reused_key() {
     let dir = tempfile::tempdir().unwrap();
     let mut node = Groups::new(ANY_PORT, logger(), on_disk(&dir)).unwrap();

@@ -120,7 +120,7 @@ async fn survives<S: Store>(damage: Damage, store: impl Fn() -> S) {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r36_a_cluster_of_one_replaces_each_kind_of_file() {
     use Damage as D;
     let log = [D::Identity, D::OpenSegment, D::ClosedSegment];
@@ -129,7 +129,7 @@ async fn r36_a_cluster_of_one_replaces_each_kind_of_file() {
     join_all(all.map(|damage| survives(damage, Journal::default))).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r36_a_store_in_a_database_replaces_its_files() {
     let cases = [
         (Damage::Identity, Disk::syncing()),
@@ -184,7 +184,7 @@ async fn three_survive(is_snapshot: bool) {
     crash_all(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r36_a_leader_and_a_follower_replace_their_files_while_a_member_is_down() {
     join_all([false, true].map(three_survive)).await;
 }
@@ -215,7 +215,7 @@ impl Store for Failing {
 }
 
 /// The runtime has one thread, so the node registers with the recorder of this test.
-#[tokio::test]
+#[simulated]
 async fn r36_health_reports_damage_until_the_repair_succeeds() {
     let recorder = PrometheusBuilder::new().build_recorder();
     let _installed = metrics::set_default_local_recorder(&recorder);
@@ -237,7 +237,7 @@ async fn r36_health_reports_damage_until_the_repair_succeeds() {
 }
 
 /// At the low rate, most files are reused or deleted while they are read.
-#[tokio::test(flavor = "multi_thread")]
+#[real(threads, multi_thread)]
 async fn r36_a_busy_node_reports_no_damage() {
     let run = |rate| async move {
         let (dir, disk) = (tempfile::tempdir().unwrap(), Disk::default());

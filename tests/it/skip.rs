@@ -21,7 +21,7 @@ use tempfile::TempDir;
 
 use crate::support::{
     Calls, Lines, Running, Spawn, addrs, assert_contains, config, crash_all, in_memory, listen,
-    on_disk, sized, volatile, within_limit,
+    on_disk, pause, sized, volatile, within_limit,
 };
 
 /// The words and the mark.
@@ -204,7 +204,7 @@ async fn read(mailbox: &raftline::Mailbox) -> String {
     loop {
         match mailbox.query(Vec::new()).await {
             Ok(words) => return String::from_utf8(words).unwrap(),
-            Err(_) => tokio::task::yield_now().await,
+            Err(_) => pause().await,
         }
     }
 }
@@ -251,7 +251,7 @@ fn assert_refused(error: Error, why: &str) {
     assert_contains(error, &[why]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_restart_names_the_command_and_a_fixed_database_resumes_behind_the_earlier_ones() {
     let mut site = Site::new(1, true);
     let (index, error) = poison(site.bootstrap().await).await;
@@ -271,7 +271,7 @@ async fn a_restart_names_the_command_and_a_fixed_database_resumes_behind_the_ear
     assert_refused(end_of(site.start(1)).await, "the state of this node includes it");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn raftctl_shows_the_entry() {
     let site = Site::new(1, false);
     let (index, _) = poison(site.bootstrap().await).await;
@@ -290,7 +290,7 @@ async fn raftctl_shows_the_entry() {
     assert_contains(raftctl(index + 1, &[]), &[&format!("indices 2 to {index}")]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn every_replica_skips_only_the_command_also_one_that_was_down() {
     for is_durable in [false, true] {
         let mut site = Site::new(3, is_durable);
@@ -309,7 +309,7 @@ async fn every_replica_skips_only_the_command_also_one_that_was_down() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn one_restart_is_enough_if_all_nodes_are_stopped_when_the_leader_fails() {
     for is_durable in [false, true] {
         let mut site = Site::new(3, is_durable);
@@ -337,7 +337,7 @@ async fn one_restart_is_enough_if_all_nodes_are_stopped_when_the_leader_fails() 
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn an_entry_that_release_0_2_reads_is_skipped_whole() {
     let mut site = Site { max_protocol: 2, ..Site::new(1, true) };
     let (index, error) = poison(site.bootstrap().await).await;
@@ -348,7 +348,7 @@ async fn an_entry_that_release_0_2_reads_is_skipped_whole() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn the_setting_is_refused_if_only_one_node_has_failed() {
     for is_durable in [false, true] {
         let mut site = Site { fixed: vec![1, 2], ..Site::new(3, is_durable) };
@@ -372,7 +372,7 @@ async fn the_setting_is_refused_if_only_one_node_has_failed() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_retry_with_the_key_is_rejected_also_after_a_snapshot() {
     for is_durable in [false, true] {
         let mut site = Site::new(1, is_durable);
@@ -403,7 +403,7 @@ async fn a_retry_with_the_key_is_rejected_also_after_a_snapshot() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_store_that_forbids_splits_skips_the_whole_entry() {
     let mut site = Site::new(1, true);
     site.databases = Some([(1, Words { forbids_splits: true, ..Words::default() })].into());
@@ -413,7 +413,7 @@ async fn a_store_that_forbids_splits_skips_the_whole_entry() {
     crash_all(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_fixed_node_that_has_failed_waits_for_a_member_that_is_down() {
     let (site, lines) = (Site::new(3, false), Lines::default());
     let mut nodes = site.bootstrap().await;
@@ -440,7 +440,7 @@ fn r35_simulated_members_skip_the_same_commands_in_any_order_of_restarts() {
     assert!(with_skips > sized(70, 500), "{with_skips}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn a_member_answers_no_question_that_is_meant_for_another() {
     let node = listen(volatile()).spawn_lead(1);
     node.put("a").await;

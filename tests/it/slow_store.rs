@@ -10,7 +10,7 @@ use tokio::sync::Semaphore;
 
 use crate::support::{Calls, Faulty, Lines, cluster_of, config, steady, volatile};
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_leader_whose_store_hangs_leads_no_more_and_is_not_healthy() {
     let gates: Vec<_> = (0..3).map(|_| Arc::new(Semaphore::new(1))).collect();
     let stores = gates.clone();
@@ -31,7 +31,7 @@ async fn a_leader_whose_store_hangs_leads_no_more_and_is_not_healthy() {
     waits.abort();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[real(threads, multi_thread)]
 async fn a_store_that_blocks_its_thread_is_warned_about_while_it_does() {
     let go = Arc::new(Semaphore::new(0));
     let store = Faulty(go.clone());
@@ -47,7 +47,7 @@ async fn a_store_that_blocks_its_thread_is_warned_about_while_it_does() {
     waits.await.unwrap().unwrap();
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn writes_that_take_most_of_their_timeout_succeed_on_every_node() {
     let release = Arc::new(Semaphore::new(0));
     let store = Faulty(release.clone());

@@ -79,7 +79,7 @@ pub(crate) async fn until_outvoted(node: &Mailbox) {
     node.until(|status| node.difference().is_some_and(|d| d.is_in_minority(status.id))).await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn r49_an_isolated_replica_gives_no_reply_peek_or_change() {
     let [leader, _, wrong] = tallies(Checks::default().isolate_minority(true)).await;
     wrong.peek(|tally| tally.count.store(100, Relaxed)).unwrap();
@@ -102,7 +102,7 @@ async fn r49_an_isolated_replica_gives_no_reply_peek_or_change() {
     assert_eq!(wrong.peek(|tally| tally.query(())).unwrap(), 19);
 }
 
-#[tokio::test(start_paused = true)]
+#[simulated(only)]
 async fn r49_an_isolation_ends_by_itself_if_only_the_replies_have_differed() {
     let checks = Checks::default().isolate_minority(true).compare_every(None);
     let [leader, _, odd] = tallies(checks).await;
@@ -115,7 +115,7 @@ async fn r49_an_isolation_ends_by_itself_if_only_the_replies_have_differed() {
     assert_eq!((node.difference(), odd.query(()).await.unwrap()), (None, 2));
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r49_a_client_leaves_a_node_that_differs_and_its_watcher_gets_a_gap() {
     let nodes = tallies(Checks::default()).await;
     let served = nodes.each_ref().map(|n| n.serve_clients(ANY_PORT, <_>::default()).unwrap());

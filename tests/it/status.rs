@@ -9,7 +9,7 @@ fn about(s: &Status, id: u64) -> &MemberStatus {
     s.members.iter().find(|m| m.id == id).unwrap()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_leader_reports_every_member_and_a_follower_its_leader() {
     let (cluster, [leader, follower, third]) = trio(config()).await;
     let mailbox = cluster.mailbox(leader).unwrap();
@@ -38,7 +38,7 @@ async fn a_leader_reports_every_member_and_a_follower_its_leader() {
     assert_eq!((about(&status, third).reachable, about(&status, third).lag), (None, None));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_crashed_member_is_named_until_it_is_back() {
     let (mut cluster, [leader, down, _]) = trio(config()).await;
     let mailbox = cluster.mailbox(leader).unwrap();
@@ -65,7 +65,7 @@ async fn a_crashed_member_is_named_until_it_is_back() {
     assert_eq!(status.health().level, Level::AtRisk, "{}", status.health);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_follower_is_not_healthy_while_its_leader_finds_the_cluster_at_risk() {
     let (mut cluster, [_, others @ ..]) = trio(config()).await;
     cluster.crash(others[0]).await.unwrap();
@@ -76,7 +76,7 @@ async fn a_follower_is_not_healthy_while_its_leader_finds_the_cluster_at_risk() 
     follower.until(|s| s.health().level == Level::Healthy).await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_node_has_a_reason_from_its_first_moment() {
     let raft = listen(config());
     let status = raft.mailbox().watch().borrow().clone();
@@ -84,7 +84,7 @@ async fn a_node_has_a_reason_from_its_first_moment() {
     assert_eq!(status.health().level, Level::Unavailable);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_node_that_is_cut_off_reports_the_unreachable_voters() {
     let (cluster, [leader, others @ ..]) = trio(config()).await;
     cluster.partition(&[&[leader], &others]);
@@ -100,7 +100,7 @@ async fn a_node_that_is_cut_off_reports_the_unreachable_voters() {
     cut.until(|s| s.health().level == Level::Healthy).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_stopped_node_reports_that_it_has_stopped() {
     let mut cluster = journals(1, config()).await;
     let watch = cluster.mailbox(1).unwrap().watch();
@@ -108,7 +108,7 @@ async fn a_stopped_node_reports_that_it_has_stopped() {
     assert_eq!(watch.borrow().health, "unavailable: stopped");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn the_members_are_listed_with_their_protocol_versions() {
     for (max_protocol, version) in [(Some(1), 1), (None, raftline::transport::PROTOCOL)] {
         let dir = tempfile::tempdir().unwrap();

@@ -32,7 +32,7 @@ fn without_certificate(tls: &Tls) -> Arc<ClientConfig> {
 
 /// With hundreds of such clients connected, the cluster still accepts writes and a new member. The
 /// node then disconnects them.
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn strangers_take_only_places_and_not_for_long() {
     let root = tempfile::tempdir().unwrap();
     let root = root.path();

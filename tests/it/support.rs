@@ -3,6 +3,7 @@
 mod asserts;
 mod hooks;
 mod nodes;
+mod real_restart;
 mod simulation;
 
 use std::fmt::Debug;
@@ -13,10 +14,11 @@ use std::time::Duration;
 use raftline::{Config, Durability, Error, Result, Store, async_trait};
 use tokio::sync::{Notify, Semaphore};
 
-pub(crate) use ::support::sized;
+pub(crate) use ::support::{harness, sized};
 pub(crate) use asserts::{assert_contains, assert_err, assert_fails};
 pub(crate) use hooks::{Hooks, hooked};
 pub(crate) use nodes::*;
+pub(crate) use real_restart::across_a_real_restart;
 pub(crate) use simulation::simulate_database;
 
 /// A Store that appends every command to a list. An empty query returns the length, and a decimal
@@ -108,6 +110,12 @@ pub(crate) async fn within_limit<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(2 * DEADLINE, future).await.expect("no result in time")
 }
 
+/// Lets time pass between two polls of a condition. A loop that only yields would stop a simulated
+/// clock.
+pub(crate) async fn pause() {
+    tokio::time::sleep(Duration::from_millis(1)).await;
+}
+
 /// Asserts that a call runs into its deadline, with an error whose message contains `part`, and
 /// returns that error. A starved node may not get that far in time, so after any other error the
 /// call is repeated with twice the timeout.
@@ -133,7 +141,7 @@ pub(crate) async fn insist<F: Future<Output = Result<()>>>(ask: impl Fn() -> F) 
         loop {
             match ask().await {
                 Err(Error::Membership(reason)) if reason.contains("would lose the quorum") => {
-                    tokio::task::yield_now().await;
+                    pause().await;
                 }
                 end => return end,
             }
@@ -145,8 +153,6 @@ pub(crate) async fn insist<F: Future<Output = Result<()>>>(ask: impl Fn() -> F) 
 /// A configuration with short ticks and a long request timeout. If `RAFTLINE_SHARED_RUNTIME` is
 /// set, the nodes run in the runtime of the test.
 pub(crate) fn config() -> Config {
-    #[cfg(unix)]
-    allow_open_files();
     // A sync takes about 20 ms on macOS, and the timers of Windows have steps of about 16 ms.
     // Shorter ticks cost CPU time while a test waits.
     let millis = if cfg!(target_os = "linux") { sized(20, 10) } else { 50 };
@@ -172,18 +178,6 @@ pub(crate) fn on_disk(dir: impl AsRef<Path>) -> Config {
 
 pub(crate) fn volatile() -> Config {
     Config { durability: Durability::Volatile, ..config() }
-}
-
-/// Raises the open file limit. Both ends of hundreds of connections are in this process, and the
-/// default on macOS is 256.
-#[cfg(unix)]
-fn allow_open_files() {
-    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    let enough = Some(4096.min(maximum.unwrap_or(4096)));
-    if current.is_some_and(|current| Some(current) < enough) {
-        setrlimit(Resource::Nofile, Rlimit { current: enough, maximum }).unwrap();
-    }
 }
 
 pub(crate) fn logger() -> slog::Logger {

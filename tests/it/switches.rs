@@ -91,7 +91,7 @@ fn version(program_version: u32, dir: &Path) -> Config {
     Config { program_version, ..on_disk(dir.join("node")) }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn a_switch_holds_after_a_cluster_is_restored_to_a_point_before_it() {
     let dir = tempfile::tempdir().unwrap();
     let backup = dir.path().join("backup");
@@ -120,7 +120,7 @@ async fn a_switch_holds_after_a_cluster_is_restored_to_a_point_before_it() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn a_switch_holds_in_a_restored_an_unused_and_a_new_group() {
     let dir = tempfile::tempdir().unwrap();
     let backup = dir.path().join("backup");

@@ -5,7 +5,7 @@ use std::path::Path;
 use raftline::{Config, Mailbox, offline};
 
 use crate::durable::Disk;
-use crate::support::{Calls, alone, assert_contains, cluster_of, config, within_limit};
+use crate::support::{Calls, alone, assert_contains, cluster_of, config, pause, within_limit};
 
 /// Waits until the name of every file in the snapshot directory satisfies `wanted`.
 pub(crate) async fn files_are(mailbox: &Mailbox, dir: &Path, wanted: impl Fn(&str) -> bool) {
@@ -13,6 +13,7 @@ pub(crate) async fn files_are(mailbox: &Mailbox, dir: &Path, wanted: impl Fn(&st
     let reached = async {
         while !files().all(|file| wanted(file.unwrap().file_name().to_str().unwrap())) {
             mailbox.read_index().await.unwrap();
+            pause().await;
         }
     };
     within_limit(reached).await;
@@ -29,7 +30,7 @@ async fn write_ten(mailbox: &Mailbox) {
     mailbox.until(|s| s.snapshot > 8).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r26_the_log_is_cut_without_a_copy_and_a_lost_store_is_refused() {
     let (dir, disk) = (tempfile::tempdir().unwrap(), Disk::syncing());
     let node = alone(dir.path(), disk.open(), short_log());
@@ -53,7 +54,7 @@ async fn r26_the_log_is_cut_without_a_copy_and_a_lost_store_is_refused() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_member_that_is_behind_the_log_gets_a_copy() {
     let disks: [Disk; 4] = std::array::from_fn(|_| Disk::syncing());
     let third = disks[3].clone();

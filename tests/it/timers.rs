@@ -97,7 +97,7 @@ async fn let_tick(mailbox: &Mailbox) {
     mailbox.until(|s| s.up_ms >= end).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r38_a_lease_ends_without_a_call_also_if_its_leader_crashes() {
     let (mut cluster, mut handles) = three().await;
     let leader = cluster.leader().await.unwrap();
@@ -118,7 +118,7 @@ async fn r38_a_lease_ends_without_a_call_also_if_its_leader_crashes() {
     assert!(replies[0].0 == ["a"] && replies[0].1 > granted, "{replies:?}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r38_one_entry_serves_a_deadline_and_an_idle_node_appends_none() {
     let dir = tempfile::tempdir().unwrap();
     let (node, handle) = single::<false>(on_disk(&dir));
@@ -136,7 +136,7 @@ async fn r38_one_entry_serves_a_deadline_and_an_idle_node_appends_none() {
     assert!(kinds.ends_with(&["commands", "commands", "wake"]), "{kinds:?}");
 }
 
-#[tokio::test]
+#[simulated]
 async fn r38_wakes_once_before_an_entry_however_entries_are_batched() {
     let log = [(2, 0, "a", 10), (3, 9, "b", 1), (4, 10, "c", 0), (4, 10, "d", 5), (5, 10, "e", 5)];
     let data = log.map(|(_, _, name, millis)| MessagePack::encode(&lease(name, millis)).unwrap());
@@ -155,7 +155,7 @@ async fn r38_wakes_once_before_an_entry_however_entries_are_batched() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r38_a_deadline_that_stays_in_the_past_is_reported_and_does_not_flood_the_log() {
     let (node, handle) = single::<false>(volatile());
     node.until(|s| s.protocol >= 3).await;
@@ -170,7 +170,7 @@ async fn r38_a_deadline_that_stays_in_the_past_is_reported_and_does_not_flood_th
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r38_nothing_wakes_while_release_0_2_could_read_the_log() {
     let (node, handle) = single::<false>(Config { max_protocol: Some(2), ..volatile() });
     node.until(|s| s.protocol == 2).await;
@@ -181,7 +181,7 @@ async fn r38_nothing_wakes_while_release_0_2_could_read_the_log() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_panic_in_wake_stops_the_node_and_a_fixed_program_continues() {
     let dir = tempfile::tempdir().unwrap();
     let (node, handle) = single::<false>(on_disk(&dir));
@@ -194,7 +194,7 @@ async fn a_panic_in_wake_stops_the_node_and_a_fixed_program_continues() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r35_a_skipped_wake_stays_skipped_until_the_version_of_the_program_rises() {
     let dir = tempfile::tempdir().unwrap();
     let (node, handle) = single::<false>(on_disk(&dir));
@@ -226,7 +226,7 @@ async fn propose_together(mailbox: &Mailbox, names: &[&str]) -> Vec<raftline::Re
     mailbox.propose_many(names.iter().map(encode).collect::<Vec<_>>()).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_panic_in_next_wake_names_the_command_and_a_skip_keeps_the_others() {
     let dir = tempfile::tempdir().unwrap();
     let (node, handle) = single::<false>(on_disk(&dir));
@@ -245,7 +245,7 @@ async fn a_panic_in_next_wake_names_the_command_and_a_skip_keeps_the_others() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r37_tokens_grow_across_restores() {
     let [dir, founded] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let backup = tempfile::NamedTempFile::new().unwrap();
@@ -291,7 +291,7 @@ impl Drop for Duty {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_task_runs_once_in_each_term_that_its_node_leads() {
     let (mut cluster, _) = three().await;
     let (first, second) = (cluster.mailbox(1).unwrap(), cluster.mailbox(2).unwrap());

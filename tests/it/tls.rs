@@ -26,7 +26,7 @@ pub(crate) async fn pair(root: &Path, tls: Option<&Tls>) -> [Running; 2] {
     [one, two]
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(tls, multi_thread)]
 async fn nodes_with_certificates_are_a_cluster_and_others_stay_out() {
     let root = tempfile::tempdir().unwrap();
     let root = root.path();
@@ -51,7 +51,7 @@ async fn nodes_with_certificates_are_a_cluster_and_others_stay_out() {
 }
 
 /// A rolling change: first to TLS with `allow_plain`, then to TLS only. The cluster keeps serving.
-#[tokio::test(flavor = "multi_thread")]
+#[real(tls, multi_thread)]
 async fn a_running_cluster_changes_to_tls() {
     let root = tempfile::tempdir().unwrap();
     let root = root.path();
@@ -81,7 +81,7 @@ async fn a_running_cluster_changes_to_tls() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(tls, multi_thread)]
 async fn a_node_reports_that_its_certificate_is_for_another_host() {
     let root = tempfile::tempdir().unwrap();
     let root = root.path();
@@ -93,7 +93,7 @@ async fn a_node_reports_that_its_certificate_is_for_another_host() {
     assert!(status.health.contains(words), "{}", status.health);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(tls, multi_thread)]
 async fn a_leader_whose_ca_is_removed_is_replaced_and_gets_no_more_writes() {
     let root = tempfile::tempdir().unwrap();
     let root = root.path();

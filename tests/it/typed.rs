@@ -94,7 +94,7 @@ fn put(what: &str, count: u64) -> Command {
     Command::Put { what: what.to_owned(), count }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn commands_replies_and_state_keep_their_types_through_restarts() {
     let dir = tempfile::tempdir().unwrap();
     let (stock, node) = start::<Stock>(dir.path());
@@ -110,7 +110,7 @@ async fn commands_replies_and_state_keep_their_types_through_restarts() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn bytes_that_are_no_command_never_enter_the_log() {
     let dir = tempfile::tempdir().unwrap();
     let (stock, node) = start::<Stock>(dir.path());
@@ -121,7 +121,7 @@ async fn bytes_that_are_no_command_never_enter_the_log() {
 }
 
 /// The older program must not skip the command: its state would differ from that of the others.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn an_older_program_stops_at_a_command_that_it_does_not_know() {
     let dir = tempfile::tempdir().unwrap();
     let (stock, node) = start::<NextStock>(dir.path());
@@ -138,7 +138,7 @@ async fn an_older_program_stops_at_a_command_that_it_does_not_know() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_node_runs_beside_a_program_and_ends_with_it() {
     let dir = tempfile::tempdir().unwrap();
     let raft = || Raft::typed(ANY_PORT, Stock::default(), logger(), on_disk(&dir)).unwrap();
@@ -179,7 +179,7 @@ impl Version {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_new_command_waits_until_every_member_knows_it() {
     let dir = tempfile::tempdir().unwrap();
     let one = start_version(1, dir.path(), ANY_PORT, "", 1);
@@ -201,7 +201,7 @@ async fn a_new_command_waits_until_every_member_knows_it() {
     two.node.task.abort();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_command_that_a_member_does_not_know_is_refused_at_the_deadline() {
     let dir = tempfile::tempdir().unwrap();
     let (stock, node) = with_short_timeout::<NextStock>(on_disk(&dir)).await;
@@ -211,7 +211,7 @@ async fn a_command_that_a_member_does_not_know_is_refused_at_the_deadline() {
 }
 
 /// A `Machine` works with any constructor of [`Raft`], not only with `typed`.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_machine_is_a_store_like_any_other() {
     let machine = Machine::<Stock, MessagePack>::new(Stock::default());
     let node = isolated(machine.clone(), volatile()).spawn_lead(1);
@@ -235,7 +235,7 @@ impl StateMachine for Patches {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn nested_options_arrive_unchanged_in_commands_and_replies() {
     let dir = tempfile::tempdir().unwrap();
     let (patches, node) = start::<Patches>(dir.path());
@@ -247,7 +247,7 @@ async fn nested_options_arrive_unchanged_in_commands_and_replies() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_repeated_command_counts_once_in_whatever_order_its_map_is_encoded() {
     let dir = tempfile::tempdir().unwrap();
     for _ in 0..3 {
@@ -260,7 +260,7 @@ async fn a_repeated_command_counts_once_in_whatever_order_its_map_is_encoded() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn changes_go_on_where_a_read_has_ended() {
     let dir = tempfile::tempdir().unwrap();
     let (stock, node) = start::<Stock>(dir.path());
@@ -312,7 +312,7 @@ impl StateMachine for Hosts {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_tagged_address_travels_in_commands_replies_and_snapshots() {
     let dir = tempfile::tempdir().unwrap();
     let up = Host::Up { ip: [10, 0, 0, 1].into() };
@@ -325,7 +325,7 @@ async fn a_tagged_address_travels_in_commands_replies_and_snapshots() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r20_the_log_stays_if_the_state_cannot_be_read_back() {
     let ip: IpAddr = [10, 0, 0, 1].into();
     let cases = [(None, Add::Id(1), "u128"), (Some(2), Add::Ip(ip), "needs protocol version 3")];
@@ -348,7 +348,7 @@ async fn r20_the_log_stays_if_the_state_cannot_be_read_back() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_command_in_format_2_waits_for_protocol_version_3() {
     let dir = tempfile::tempdir().unwrap();
     let config = Config { max_protocol: Some(2), ..on_disk(&dir) };
@@ -358,7 +358,7 @@ async fn a_command_in_format_2_waits_for_protocol_version_3() {
     node.stop().await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn no_reader_sees_an_entry_that_ends_at_an_undecodable_command() {
     let (mut machine, good) = (Machine::<Stock>::new(Stock::default()), put("tea", 1));
     let raft = Raft::new(ANY_PORT, machine.clone(), logger(), volatile()).unwrap();
@@ -382,7 +382,7 @@ impl StateMachine for Edits {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn raw_bytes_in_format_4_need_protocol_version_5() {
     // `Some(None)`, as `Mailbox::changes` of a newer cluster has it.
     let bytes = || vec![0xc1_u8, 4, 0, 0, 0, 1, 1, 0xc0];
@@ -414,7 +414,7 @@ impl raftline::Queries for Edits {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_routed_command_in_format_4_needs_protocol_version_5() {
     let config = Config { max_protocol: Some(4), ..crate::support::config() };
     let mut cluster = Cluster::groups(1, config, |_, mut node| {

@@ -6,6 +6,7 @@ pub mod certificates;
 pub mod client;
 #[path = "../../examples/common/deadline.rs"]
 pub mod deadline;
+pub mod harness;
 /// The Store of `examples/jobs`.
 #[path = "../../examples/jobs"]
 pub mod jobs {

@@ -11,7 +11,7 @@ pub fn this() -> Command {
 }
 
 /// A call of the `raftctl` at `path`, which [`raftctl!`](crate::raftctl) gives, with the words of
-/// `line`.
+/// `line`. A path may hold spaces, so it is a further argument, or relative to the working directory.
 pub fn raftctl(path: &str, at: &str, line: &str) -> tokio::process::Command {
     let mut program = tokio::process::Command::new(path);
     // Not `env_clear`: Windows opens no socket without `SystemRoot`.

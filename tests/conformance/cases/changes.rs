@@ -104,6 +104,20 @@ pub(super) async fn timers(site: &mut Site) {
     assert_eq!(next(&mut site.calls.changes(wake.position)).await.command, Some(Push(1)));
 }
 
+/// A timer of a day runs once the clock has jumped past it, and not before. A group sleeps meanwhile.
+pub(super) async fn late_timers(site: &mut Site) {
+    const HOUR: Duration = Duration::from_secs(3600);
+    site.write(WakeIn(24 * HOUR)).await;
+    let before = site.items().await.len();
+    for (jump, expected) in [(23 * HOUR, &[][..]), (HOUR, &[WOKE])] {
+        tokio::time::sleep(Duration::from_secs(20)).await;
+        site.nodes.advance(jump).await;
+        // A stale read wakes no group.
+        let calls = site.nodes.node(site.replicas[0]).calls().await.unwrap();
+        assert_eq!(calls.query_with(Consistency::Stale).await.unwrap().0[before..], *expected);
+    }
+}
+
 /// The feed has no gap and no repeat when the node that serves it crashes. A handle on that node
 /// ends with it, and its consumer resumes on another node.
 pub(super) async fn changes_across_crashes(site: &mut Site) {

@@ -29,7 +29,11 @@ pub(crate) struct Case {
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Scope {
     All,
+    /// As `All`, but the case blocks a thread of a node.
+    Blocking,
     Typed,
+    /// As `Typed`, but the case lets the clock jump, which only a simulation can.
+    Jump,
     Operation,
     /// An operation whose result depends on elapsed time for these states. Their cells are
     /// benchmarks, which run only with `--bench`.
@@ -65,7 +69,7 @@ pub(crate) const CASES: &[Case] = cases![
     changes::reads_then_changes: Scope::All,
     changes::unreached_index: Scope::All,
     changes::timers: Scope::Typed,
-    state::slow_query: Scope::All,
+    state::slow_query: Scope::Blocking,
     state::nested_option: Scope::Operation,
     state::changed_replay: Scope::ShortLog,
     pauses::slow_digests: Scope::Timed(&[State::Sqlite, State::Redb]),
@@ -81,27 +85,37 @@ pub(crate) const CASES: &[Case] = cases![
     operations::restore: Scope::Operation,
     versions::program_version: Scope::All,
     versions::replayed_versions: Scope::ShortLog,
+    changes::late_timers: Scope::Jump,
     operations::damaged_snapshot: Scope::Files,
     archive::past_states: Scope::Archive,
 ];
 
 impl Scope {
     pub(crate) fn has_cell(self, state: State, way: Way) -> bool {
-        let Self::Once(ways) = self else {
-            return self != Self::Archive || matches!(way, Way::Raft | Way::Routed);
-        };
-        state == State::Machine && ways.contains(&way)
+        match self {
+            Self::Once(ways) => state == State::Machine && ways.contains(&way),
+            Self::Archive => matches!(way, Way::Raft | Way::Routed),
+            Self::Jump => !way.has_client() && !support::harness::wants_real_time(),
+            _ => true,
+        }
     }
 
     pub(crate) fn is_timed(self, state: State) -> bool {
         matches!(self, Self::Timed(states) if states.contains(&state))
     }
 
+    /// Whether the cell needs sockets or threads, and so cannot be simulated.
+    pub(crate) fn is_real(self, way: Way) -> bool {
+        way.has_client() || matches!(self, Self::Blocking | Self::Timed(_))
+    }
+
     /// Why the case does not apply, if so.
     pub(crate) fn exemption(self, state: State, way: Way) -> Option<&'static str> {
         match (self, state, way) {
             (_, State::Store, Way::Client) => Some("a Store on one Raft has no Client"),
-            (Self::Typed, State::Store, _) => Some("a Store has neither timers nor `needs`"),
+            (Self::Typed | Self::Jump, State::Store, _) => {
+                Some("a Store has neither timers nor `needs`")
+            }
             (
                 Self::Operation | Self::Timed(_) | Self::ShortLog | Self::Files,
                 _,

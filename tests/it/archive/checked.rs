@@ -30,7 +30,7 @@ impl Store for Rigid {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn r59_a_store_that_would_refuse_a_restore_is_reported_before_any_write() {
     let site = Site::new();
     let raft = isolated(Rigid, site.config("1"));
@@ -40,7 +40,7 @@ async fn r59_a_store_that_would_refuse_a_restore_is_reported_before_any_write() 
     assert_contains(problems.concat(), &["restores_at_any_index"]);
 }
 
-#[tokio::test]
+#[simulated]
 async fn r59_damage_gets_a_new_base_without_any_call() {
     let cut = |file: &Path| fs::write(file, fs::read(file).unwrap().split_last().unwrap().1);
     let make_unreadable = |file: &Path| fs::remove_file(file).and_then(|()| fs::create_dir(file));
@@ -64,7 +64,7 @@ async fn r59_damage_gets_a_new_base_without_any_call() {
 }
 
 #[cfg(unix)]
-#[tokio::test]
+#[simulated]
 async fn r59_each_time_of_a_group_in_an_outage_is_restorable_or_in_a_gap() {
     let site = Site::new();
     fs::create_dir(site.path("mount")).unwrap();
@@ -78,7 +78,7 @@ async fn r59_each_time_of_a_group_in_an_outage_is_restorable_or_in_a_gap() {
         write(name).await.unwrap();
     }
     node.reports("Not a directory").await;
-    let time = std::time::SystemTime::now();
+    let time = raftline::testing::wall_clock();
     write("new").await.unwrap();
     tokio::try_join!(kind.delete("old"), kind.delete("brief")).unwrap();
     site.mount("mount");
@@ -97,7 +97,7 @@ async fn r59_each_time_of_a_group_in_an_outage_is_restorable_or_in_a_gap() {
 }
 
 #[cfg(unix)]
-#[tokio::test]
+#[simulated]
 async fn r59_a_full_destination_gives_up_its_reserve_and_never_its_newest_state() {
     let site = Site::new();
     let (node, words) = site.words("1").await;
@@ -125,7 +125,7 @@ async fn r59_a_full_destination_gives_up_its_reserve_and_never_its_newest_state(
     assert_eq!(past.query(()).await.unwrap(), "word");
 }
 
-#[tokio::test]
+#[simulated]
 async fn an_original_says_that_a_copy_has_taken_over_its_history() {
     let site = Site::new();
     let first = site.counter(1, &Counter::default(), None);
@@ -158,7 +158,7 @@ async fn an_original_says_that_a_copy_has_taken_over_its_history() {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn r59_a_new_leader_waits_for_a_segment_that_it_cannot_read() {
     let site = Site::new();
     let (node, words) = site.words("1").await;
@@ -191,7 +191,7 @@ fn copy_disk(site: &Site) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r59_a_copy_that_is_behind_the_archive_is_refused_in_a_higher_term() {
     for has_groups in [false, true] {
         let site = Site::new();

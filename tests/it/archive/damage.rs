@@ -2,7 +2,7 @@
 
 use super::*;
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn r55_a_missing_or_damaged_object_is_named_before_any_group_is_replaced() {
     let site = Site::new();
     let (old, kind) = site.groups("1");
@@ -45,7 +45,7 @@ async fn r55_a_missing_or_damaged_object_is_named_before_any_group_is_replaced()
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn r55_damage_that_a_check_or_a_restore_finds_leads_to_a_new_base() {
     for (text, verifies) in
         [("RAFTSNAP", true), ("word", true), ("RAFTSNAP", false), ("word", false)]
@@ -65,7 +65,7 @@ async fn r55_damage_that_a_check_or_a_restore_finds_leads_to_a_new_base() {
     }
 }
 
-#[tokio::test]
+#[real(processes)]
 async fn r55_bases_without_their_segments_are_not_intact() {
     let site = Site::new();
     let (node, words) = site.words("1").await;
@@ -84,7 +84,7 @@ async fn r55_bases_without_their_segments_are_not_intact() {
     assert_contains(found, &["nothing can be restored"]);
 }
 
-#[tokio::test]
+#[simulated]
 async fn r55_lost_ledgers_cost_no_base_and_the_history_goes_on() {
     let site = Site::new();
     let (node, words) = site.words("1").await;
@@ -103,7 +103,7 @@ async fn r55_lost_ledgers_cost_no_base_and_the_history_goes_on() {
     assert_eq!(past.query(()).await.unwrap(), "old new");
 }
 
-#[tokio::test]
+#[simulated]
 async fn r55_lost_contents_cost_only_the_groups_with_commands_in_them() {
     let (site, mut lost) = (Site::new(), Vec::new());
     for name in ["early", "late"] {

@@ -97,14 +97,14 @@ async fn start_at(site: &Site, place: &str) -> Running {
     start::<false>(site.config("1"), archive).await.0
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_unix_time_that_was_read_as_an_index_is_explained() {
     let site = Site::new();
     let (node, _) = site.words("1").await;
     assert_fails(node.history().restore(Point::Index(1_709_210_040)).await, "write @1709210040");
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_file_url_is_decoded_unless_an_archive_has_its_literal_name() {
     let site = Site::new();
     let url = |name| format!("file://{}", site.path(name).display());
@@ -115,7 +115,7 @@ async fn a_file_url_is_decoded_unless_an_archive_has_its_literal_name() {
     assert!(!site.path("c d").exists());
 }
 
-#[tokio::test]
+#[simulated]
 async fn an_archive_inside_the_data_directory_is_reported() {
     let site = Site::new();
     let node = start_at(&site, site.path("1/backups").to_str().unwrap()).await;
@@ -123,7 +123,7 @@ async fn an_archive_inside_the_data_directory_is_reported() {
 }
 
 #[cfg(unix)]
-#[tokio::test]
+#[simulated]
 async fn objects_take_the_group_permissions_of_the_prepared_folder() {
     use std::os::unix::fs::PermissionsExt;
     let mode = |path: &Path| path.metadata().unwrap().permissions().mode() & 0o777;

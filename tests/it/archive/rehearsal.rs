@@ -31,7 +31,7 @@ impl Store for Forgetful {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn a_rehearsal_replaces_nothing() {
     let site = Site::new();
     let (node, words) = site.words("1").await;
@@ -42,7 +42,7 @@ async fn a_rehearsal_replaces_nothing() {
     assert_eq!(words.query(()).await.unwrap(), "old new");
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_rehearsal_finds_a_state_that_does_not_survive_its_backup() {
     let site = Site::new();
     let raft = Raft::new(ANY_PORT, Forgetful(0), logger(), site.config("1")).unwrap();
@@ -53,7 +53,7 @@ async fn a_rehearsal_finds_a_state_that_does_not_survive_its_backup() {
     assert!(found.to_string().contains("another digest"), "{found}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn an_unreadable_base_costs_only_its_group() {
     let site = Site::new();
     let (old, kind) = site.groups("1");

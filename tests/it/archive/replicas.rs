@@ -15,7 +15,7 @@ async fn count_at(node: &Mailbox, point: Point) -> Result<u64> {
     Ok(number(&node.history().open_store(point).await?.query([]).await?))
 }
 
-#[tokio::test]
+#[simulated]
 async fn r55_the_base_of_an_idle_replica_that_differs_is_replaced() {
     // Of two replicas, neither is the minority.
     for size in [3, 2] {
@@ -42,7 +42,7 @@ async fn r55_the_base_of_an_idle_replica_that_differs_is_replaced() {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn r55_the_next_archiver_knows_of_damage() {
     let (site, store) = (Site::new(), Counter::default());
     let node = site.counter(1, &store, None);
@@ -63,7 +63,7 @@ fn with_clock(ahead: Duration) -> Runtime {
     builder.enable_all().build().unwrap()
 }
 
-#[test]
+#[real(threads)]
 fn r55_a_fast_and_a_slow_clock_move_no_command_across_a_point() {
     let (site, mut nodes) = (Site::new(), Vec::new());
     let runtimes = [HOUR, Duration::ZERO, 2 * HOUR].map(with_clock);
@@ -101,7 +101,7 @@ fn r55_a_fast_and_a_slow_clock_move_no_command_across_a_point() {
     });
 }
 
-#[tokio::test]
+#[real(threads)]
 async fn r55_a_reader_that_hangs_keeps_history_for_a_day() {
     let (site, (_hold, held)) = (Site::new(), mpsc::channel::<()>());
     let (held, config) = (Mutex::new(held), Config { own_thread: false, ..site.config("1") });

@@ -94,7 +94,7 @@ impl Shop {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r55_times_before_and_after_a_gated_rule_are_restored_without_consent() {
     for has_groups in [false, true] {
         let shop = Shop { site: Site::new(), has_groups };
@@ -110,7 +110,7 @@ async fn r55_times_before_and_after_a_gated_rule_are_restored_without_consent() 
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn r55_other_replies_of_a_later_version_need_their_own_consent() {
     for has_groups in [false, true] {
         let shop = Shop { site: Site::new(), has_groups };

@@ -6,7 +6,7 @@ use raftline::testing::advance_wall_clock;
 
 use super::*;
 
-#[tokio::test]
+#[simulated]
 async fn an_undo_keeps_the_writes_to_groups_that_were_replaced_later() {
     let site = Site::new();
     let (node, kind) = site.groups("1");
@@ -21,7 +21,7 @@ async fn an_undo_keeps_the_writes_to_groups_that_were_replaced_later() {
     assert_eq!(late.query(()).await.unwrap(), "meanwhile");
 }
 
-#[tokio::test]
+#[simulated]
 async fn r60_a_replay_that_fails_is_found_before_any_group_is_replaced() {
     let site = Site::new();
     let (old, kind) = site.groups("1");
@@ -49,7 +49,7 @@ async fn r60_a_replay_that_fails_is_found_before_any_group_is_replaced() {
     assert_eq!(group.query(()).await.unwrap(), "live");
 }
 
-#[tokio::test]
+#[simulated]
 async fn r55_a_state_without_a_base_is_replaced_only_with_consent() {
     let (site, store) = (Site::new(), Counter::default());
     let node = site.counter(1, &store, None);
@@ -67,7 +67,7 @@ async fn r55_a_state_without_a_base_is_replaced_only_with_consent() {
     assert_eq!(node.history().ranges().await.unwrap().len(), 3);
 }
 
-#[tokio::test]
+#[simulated]
 async fn r55_an_undo_does_not_rely_on_the_base_before_a_damaged_one() {
     let (site, store) = (Site::new(), Counter::default());
     let config = Config { own_thread: false, ..site.config("1") };
@@ -91,7 +91,7 @@ async fn r55_an_undo_does_not_rely_on_the_base_before_a_damaged_one() {
         .await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn r55_a_state_after_a_lost_segment_is_not_replaced_until_it_has_a_base() {
     for is_latest in [false, true] {
         let site = Site::new();

@@ -148,7 +148,7 @@ impl Scene {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn r60_a_restore_that_a_crash_has_stopped_is_reported_and_resumed() {
     for (from_files, resume) in [(false, "--resume"), (true, "all --replace --resume")] {
         let (scene, source) = Scene::new(from_files).await;
@@ -188,7 +188,7 @@ async fn r60_a_restore_that_a_crash_has_stopped_is_reported_and_resumed() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn r60_half_a_restore_is_undone_or_abandoned() {
     for (from_files, flag, text) in [
         (false, "--undo", "new"),
@@ -212,7 +212,7 @@ async fn r60_half_a_restore_is_undone_or_abandoned() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn r60_a_new_cluster_shows_the_unfinished_restore_of_a_lost_one_and_names_the_way_on() {
     let scene = Scene::halfway(false).await;
     flush(&scene.node).await;
@@ -228,7 +228,7 @@ async fn r60_a_new_cluster_shows_the_unfinished_restore_of_a_lost_one_and_names_
 }
 
 #[cfg(unix)]
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn r60_a_restore_goes_on_after_ctrl_c_and_raftctl_says_so() {
     for from_files in [false, true] {
         let (scene, source) = Scene::new(from_files).await;
@@ -249,7 +249,7 @@ async fn r60_a_restore_goes_on_after_ctrl_c_and_raftctl_says_so() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn r60_a_failed_replica_or_a_bad_backup_is_found_before_anything_is_replaced() {
     let (scene, to) = Scene::new(false).await;
     let late = scene.kind.open("late").await.unwrap();
@@ -274,7 +274,7 @@ async fn r60_a_failed_replica_or_a_bad_backup_is_found_before_anything_is_replac
     scene.until_finished().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn r60_an_empty_cluster_names_the_former_history_even_after_a_write() {
     let site = Site::new();
     let (node, words) = site.words("1").await;
@@ -295,7 +295,7 @@ async fn r60_an_empty_cluster_names_the_former_history_even_after_a_write() {
     assert_eq!(words.query(()).await.unwrap(), "kept");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn r60_a_resume_that_can_restore_no_group_keeps_the_record() {
     let scene = Scene::halfway(false).await;
     assert_eq!(scene.ctl("backup mixed", 0).await["restore_unfinished"], true);
@@ -307,7 +307,7 @@ async fn r60_a_resume_that_can_restore_no_group_keeps_the_record() {
     assert!(scene.node.history().unfinished().await.unwrap().is_some());
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn r60_a_forced_restore_leaves_out_a_group_with_a_failed_replica() {
     let (scene, to) = Scene::new(false).await;
     let point: Point = to.trim_start_matches("--to ").parse().unwrap();
@@ -324,7 +324,7 @@ async fn r60_a_forced_restore_leaves_out_a_group_with_a_failed_replica() {
     scene.until_finished().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn r60_raftctl_calls_the_outcome_unknown_if_the_node_has_forgotten_its_task() {
     let (scene, source) = Scene::new(false).await;
     scene.gate.set(Gate::Closed);

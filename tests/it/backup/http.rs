@@ -23,7 +23,7 @@ async fn request(addr: SocketAddr, method: &str, body: &[u8]) -> (String, Vec<u8
     (String::from_utf8(response).unwrap(), body)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn a_backup_has_a_length_and_a_failed_one_has_an_error_status() {
     let dir = tempfile::tempdir().unwrap();
     let node = alone(dir.path(), Kv::default(), config());

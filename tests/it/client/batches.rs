@@ -32,21 +32,23 @@ async fn outcomes(
     first.into_iter().map(kind).collect()
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn each_of_many_concurrent_commands_gets_its_own_reply() {
     let mut small = ServeOptions::default();
     small.max_message_size = 1024;
     for (options, count) in [(ServeOptions::default(), 3000), (small, 300)] {
         let node = Node::alone(volatile(), options).await;
-        let client = client_of(&node.addr);
+        // All calls begin at once, so the last one waits for all others.
+        let client = client_of(&node.addr).with_timeout(4 * DEADLINE);
         let lengths = join_all((0..count).map(|number| client.propose(number))).await;
+        let lengths: Vec<_> = lengths.into_iter().map(Result::unwrap).collect();
         let list = node.list().await;
         assert_eq!(list.len() as u64, count);
-        assert!(lengths.into_iter().map(|length| list[length.unwrap() - 1]).eq(0..count));
+        assert!(lengths.into_iter().map(|length| list[length - 1]).eq(0..count));
     }
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_a_waiting_or_bad_command_does_not_affect_the_rest_of_its_batch() {
     let config = Config { request_timeout: 4 * DEADLINE, ..volatile() };
     let node = Node::alone(config, ServeOptions::default()).await;
@@ -66,7 +68,7 @@ async fn r39_a_waiting_or_bad_command_does_not_affect_the_rest_of_its_batch() {
     assert_eq!(node.list().await, [1]);
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_each_command_of_a_batch_is_authorized_and_counted() {
     let asked = Mutex::new(0);
     let mut options = ServeOptions::default().authorize(move |_| {
@@ -80,7 +82,7 @@ async fn r39_each_command_of_a_batch_is_authorized_and_counted() {
     assert_eq!(node.list().await, [0, 2]);
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn concurrent_commands_go_to_the_leader_unless_that_bypasses_a_proxy() {
     static SEEN: Mutex<Vec<(u64, Operation, bool)>> = Mutex::new(Vec::new());
     let (network, proxy) = (MemoryNetwork::new(1), Proxy::new().await);
@@ -109,7 +111,7 @@ async fn concurrent_commands_go_to_the_leader_unless_that_bypasses_a_proxy() {
     assert!(has_seen((2, Operation::Query, false)) && !has_seen((1, Operation::Propose, true)));
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r68_many_commands_are_applied_once_and_in_order_although_replies_are_lost() {
     let proxy = Proxy::new().await;
     let node = Node::alone(volatile(), behind(&proxy)).await;
@@ -130,7 +132,7 @@ async fn r68_many_commands_are_applied_once_and_in_order_although_replies_are_lo
     assert_eq!(node.list().await, Vec::from_iter(0..300));
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r68_many_commands_go_one_by_one_below_protocol_version_5() {
     let config = Config { max_protocol: Some(4), ..volatile() };
     let node = Node::alone(config, ServeOptions::default()).await;

@@ -37,7 +37,7 @@ async fn pair(config: &Config, options: impl Fn() -> ServeOptions) -> [Node; 2] 
     nodes
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_a_slow_command_is_sent_once_while_its_node_responds() {
     let attempts = Arc::new(AtomicUsize::new(0));
     // With a long election timeout, the client hardly calls `Describe` except to probe.
@@ -56,7 +56,7 @@ async fn r39_a_slow_command_is_sent_once_while_its_node_responds() {
     panic!("the client has repeated commands on a responsive node");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn r39_only_writes_leave_a_node_that_stands_still_while_another_advances() {
     let probes = watch::Sender::new(0);
     let counting = || {
@@ -98,7 +98,7 @@ async fn r39_only_writes_leave_a_node_that_stands_still_while_another_advances()
     assert_eq!(nodes[1].list().await.len(), 4);
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_a_command_leaves_a_partitioned_leader_for_a_node_with_a_quorum() {
     let network = MemoryNetwork::new(1);
     let nodes = Node::trio(&network).await;
@@ -111,7 +111,7 @@ async fn r39_a_command_leaves_a_partitioned_leader_for_a_node_with_a_quorum() {
     assert_eq!(client.query(Query::All).await.unwrap(), [7]);
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_without_any_leader_a_command_ends_as_not_applied() {
     let network = MemoryNetwork::new(1);
     let nodes = [1, 2].map(|id| Node::member(&network, id, 1));
@@ -135,7 +135,7 @@ async fn r39_without_any_leader_a_command_ends_as_not_applied() {
 }
 
 /// As behind a proxy that passes some requests of a busy connection to a frozen node.
-#[tokio::test]
+#[real(sockets)]
 async fn r39_a_command_is_retried_if_a_probe_is_lost_among_other_responses() {
     let lost = AtomicUsize::new(0);
     let options = ServeOptions::default().authorize(move |call| {
@@ -182,7 +182,7 @@ fn new_client(nodes: [&Node; 2]) -> Client<List> {
     Client::new(addrs, None).unwrap().with_timeout(Duration::from_secs(60))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn r39_a_new_client_leaves_a_node_that_replays_its_log() {
     let network = MemoryNetwork::new(1);
     let dir = tempfile::tempdir().unwrap();
@@ -240,7 +240,7 @@ impl Hooks for Firewall {
     }
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_a_client_leaves_a_node_that_hears_the_leader_but_cannot_call_it() {
     let network = MemoryNetwork::new(1);
     let leader = Node::start(&network, 1, 1, steady(volatile()), ServeOptions::default());

@@ -36,7 +36,7 @@ async fn forget_a_key(running: &Running, addr: &str) -> u64 {
     since
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_every_replica_refuses_an_attempt_whose_key_may_be_forgotten() {
     let (network, dir) = (MemoryNetwork::new(1), tempfile::tempdir().unwrap());
     let start = |id, config| Node::start(&network, id, 1, on_this_thread(config), <_>::default());
@@ -69,7 +69,7 @@ async fn r39_every_replica_refuses_an_attempt_whose_key_may_be_forgotten() {
     assert_eq!(changes.next().await.unwrap().unwrap().reply, Ok(3));
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_a_call_whose_key_is_forgotten_ends_as_unknown() {
     let proxy = Proxy::new().await;
     let node = Node::alone(on_this_thread(volatile()), behind(&proxy)).await;
@@ -87,7 +87,7 @@ async fn r39_a_call_whose_key_is_forgotten_ends_as_unknown() {
 }
 
 /// The lost reply may be the refusal of a forgotten key, so `ReplyLost` would claim too much.
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn r39_an_attempt_whose_entry_arrives_in_a_snapshot_is_retried() {
     let (network, root) = (MemoryNetwork::new(1), tempfile::tempdir().unwrap());
     let [one, two, three] = [1, 2, 3].map(|id: u64| {
@@ -117,7 +117,7 @@ async fn r39_an_attempt_whose_entry_arrives_in_a_snapshot_is_retried() {
     panic!("no reply was lost");
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_the_horizon_in_a_backup_of_a_longer_log_refuses_nothing() {
     let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let start = |dir| Node::alone(on_this_thread(on_disk(dir)), ServeOptions::default());
@@ -137,7 +137,7 @@ async fn r39_the_horizon_in_a_backup_of_a_longer_log_refuses_nothing() {
     assert_eq!(attempt(&node.addr, 8, node.running.read_index().await.unwrap()).await, Ok(54));
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_no_command_with_since_enters_a_log_that_release_0_2_reads() {
     let config = Config { max_protocol: Some(2), ..volatile() };
     let node = Node::alone(config, ServeOptions::default()).await;
@@ -171,7 +171,7 @@ impl sqlite::Queries for Table {
     }
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_a_database_refuses_an_attempt_whose_key_may_be_forgotten() {
     let dir = tempfile::tempdir().unwrap();
     let start = async || {

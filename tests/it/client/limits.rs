@@ -95,7 +95,7 @@ pub(super) fn framed(length: usize, bytes: &[u8]) -> Vec<u8> {
     [&[0][..], &(length as u32).to_be_bytes(), bytes].concat()
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn malformed_and_oversized_requests_are_refused_and_change_nothing() {
     let node = limited(|options| options.max_message_size = 4096).await;
     let mut raw = connect(&node.addr).await;
@@ -127,7 +127,7 @@ async fn malformed_and_oversized_requests_are_refused_and_change_nothing() {
     assert_fails(Client::<List>::new([""; 0], None), "at least one node");
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_connections_and_watchers_over_the_limit_are_refused() {
     let node = limited(|options| (options.max_connections, options.max_watchers) = (2, 1)).await;
     let mut raw = connect(&node.addr).await;
@@ -138,13 +138,13 @@ async fn r39_connections_and_watchers_over_the_limit_are_refused() {
     assert_eq!(raw.propose(append(7)).await.unwrap().into_inner().reply, [1][..]);
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn a_silent_connection_is_closed() {
     let node = limited(|options| options.handshake_timeout = Duration::from_millis(50)).await;
     closed(TcpStream::connect(&node.addr).await.unwrap()).await;
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_clients_get_only_a_share_of_the_calls_of_a_node() {
     let mut options = ServeOptions::default();
     options.handshake_timeout = Duration::from_secs(600);
@@ -163,7 +163,7 @@ async fn r39_clients_get_only_a_share_of_the_calls_of_a_node() {
     until_refused(&mut raw, None).await;
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r69_the_commands_of_many_clients_leave_room_for_a_query() {
     let node = limited(|options| options.max_calls = 64).await;
     let mut raw = connect(&node.addr).await;
@@ -213,7 +213,7 @@ async fn leaves_half<F: Future<Output = ()> + Send>(
     }
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_queries_that_have_timed_out_stay_within_the_share() {
     let query = |mut raw: ClusterClient<Channel>| async move {
         raw.query(wire::QueryRequest { timeout_ms: 1, ..ask(&Query::All) }).await.unwrap_err();
@@ -221,7 +221,7 @@ async fn r39_queries_that_have_timed_out_stay_within_the_share() {
     leaves_half(query, 8).await;
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_commands_that_have_timed_out_stay_within_the_share() {
     let propose = |mut raw: ClusterClient<Channel>| async move {
         let key = vec![7; 1000].into();
@@ -230,14 +230,14 @@ async fn r39_commands_that_have_timed_out_stay_within_the_share() {
     leaves_half(propose, 1000).await;
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_watchers_stay_within_the_share() {
     // The node checks with a read barrier whether the cluster has reached the position.
     let watch = |mut raw: ClusterClient<Channel>| async move { drop(raw.watch(watch(999)).await) };
     leaves_half(watch, 8).await;
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_bytes_count_while_they_arrive() {
     let node = limited(|o| o.max_request_bytes = 1000).await;
     let mut raw = connect(&node.addr).await;
@@ -252,7 +252,7 @@ async fn r39_bytes_count_while_they_arrive() {
     until_refused(&mut raw, None).await;
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_an_unread_answer_refuses_only_large_ones_and_costs_its_connection() {
     let day = Duration::from_secs(86_400);
     let node = limited(|o| (o.max_response_bytes, o.idle_timeout) = (100_000, day)).await;
@@ -267,7 +267,7 @@ async fn r39_an_unread_answer_refuses_only_large_ones_and_costs_its_connection()
     within_limit(connection).await.unwrap();
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_a_watcher_gets_every_change_beside_a_stalled_one() {
     let day = Duration::from_secs(86_400);
     let node = limited(|o| (o.max_response_bytes, o.idle_timeout) = (1000, day)).await;
@@ -289,7 +289,7 @@ async fn r39_a_watcher_gets_every_change_beside_a_stalled_one() {
     }
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_one_client_leaves_watchers_to_the_others() {
     let node = limited(|options| options.max_watchers = 8).await;
     node.handle.propose(7).await.unwrap();
@@ -303,7 +303,7 @@ async fn r39_one_client_leaves_watchers_to_the_others() {
     assert_eq!(commands(client_of(&node.addr).changes(0), 1).await, [7]);
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r39_one_connection_leaves_calls_and_watchers_to_the_others() {
     let node = limited(|o| (o.max_calls, o.max_watchers) = (16, 16)).await;
     let (mut flooding, mut other) = (connect(&node.addr).await, connect(&node.addr).await);
@@ -319,7 +319,7 @@ async fn r39_one_connection_leaves_calls_and_watchers_to_the_others() {
     other.propose(append(1)).await.unwrap();
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn a_watcher_that_does_not_read_is_disconnected() {
     let node = limited(|options| options.idle_timeout = Duration::from_millis(50)).await;
     let propose = |number: u8| node.handle.propose_once([number; 1000], number.into());

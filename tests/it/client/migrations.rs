@@ -32,7 +32,7 @@ impl sqlite::Queries for Versions {
 }
 
 /// A client in another language may leave `required_version` out.
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn a_command_that_has_waited_for_the_last_member_follows_its_migration() {
     let (root, network) = (tempfile::tempdir().unwrap(), MemoryNetwork::new(1));
     let start = |id: u64, program_version| {

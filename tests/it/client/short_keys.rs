@@ -52,19 +52,19 @@ async fn node_at(protocol: u32, options: ServeOptions) -> Node {
     node
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r65_only_the_own_keys_of_ordinary_calls_are_short_lived() {
     let node = node_at(PROTOCOL, ServeOptions::default()).await;
     assert_eq!(expired_keys(&client_of(&node.addr)).await, OWN_KEYS_EXPIRE);
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r65_no_key_is_short_lived_while_release_0_5_may_be_a_member() {
     let node = node_at(5, ServeOptions::default()).await;
     assert_eq!(expired_keys(&client_of(&node.addr)).await, [0_u64; 0]);
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r65_sqlite_forgets_only_short_lived_keys_early() {
     let dir = tempfile::tempdir().unwrap();
     let config = on_this_thread(on_disk(&dir));
@@ -102,7 +102,7 @@ impl redb::Queries for Length {
     }
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r65_redb_forgets_only_short_lived_keys_early() {
     let dir = tempfile::tempdir().unwrap();
     let config = on_this_thread(on_disk(&dir));
@@ -113,7 +113,7 @@ async fn r65_redb_forgets_only_short_lived_keys_early() {
     assert_eq!(expired_keys(&client_of(&addr)).await, OWN_KEYS_EXPIRE);
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn r65_a_late_retry_ends_as_unknown_only_if_its_key_is_short_lived() {
     for (timeout, expected) in [(10 * MINUTE, Err(Outcome::Unknown)), (60 * MINUTE, Ok(1))] {
         let proxy = Proxy::new().await;
@@ -137,7 +137,7 @@ async fn r65_a_late_retry_ends_as_unknown_only_if_its_key_is_short_lived() {
 }
 
 /// If the first attempt were refused and its response lost, the call would end as `Unknown`.
-#[tokio::test]
+#[real(sockets)]
 async fn r39_an_idle_client_renews_its_index_before_a_short_lived_key() {
     let node = node_at(PROTOCOL, ServeOptions::default()).await;
     let idle = client_of(&node.addr);

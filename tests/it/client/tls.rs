@@ -27,7 +27,7 @@ async fn is_admitted(tls: &Tls, addr: &str) -> bool {
     transport.call(addr, raftline::pb::Request::default(), limit).await.is_ok()
 }
 
-#[tokio::test]
+#[real(tls)]
 async fn r39_each_port_accepts_only_its_own_certificates() {
     let dir = tempfile::tempdir().unwrap();
     let [member, mut outsider] =
@@ -59,7 +59,7 @@ async fn r39_each_port_accepts_only_its_own_certificates() {
     assert_eq!(handle.query(Query::All).await.unwrap(), [7]);
 }
 
-#[tokio::test]
+#[real(tls)]
 async fn a_client_changes_its_secret_without_a_failed_write() {
     let dir = tempfile::tempdir().unwrap();
     let [of_node, of_client] = ["node", "client"].map(|name| dir.path().join(name));

@@ -55,7 +55,7 @@ async fn start() -> (Cluster<Groups, Kind<Raw>>, watch::Sender<NodeId>) {
     (cluster, hang)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_subscriber_gets_the_changes_of_another_replica_if_its_own_hangs() {
     let (mut cluster, hang) = start().await;
     let first = cluster.handle(1).unwrap().open("a").await.unwrap();

@@ -122,7 +122,7 @@ fn without_trailing_entries(dir: &TempDir) -> Config {
     Config { snapshot_trailing_entries: 0, ..on_disk(dir) }
 }
 
-#[tokio::test]
+#[real(processes)]
 async fn inspect_names_the_group_whose_snapshot_is_damaged_or_missing() {
     let dir = TempDir::new().unwrap();
     let node = Node::start(without_trailing_entries(&dir), |node| node);
@@ -148,7 +148,7 @@ async fn inspect_names_the_group_whose_snapshot_is_damaged_or_missing() {
     }
 }
 
-#[tokio::test]
+#[real(processes)]
 async fn entries_prints_the_log_of_the_group_that_has_the_name_now() {
     let dir = TempDir::new().unwrap();
     let node = Node::start(on_disk(&dir), |node| node);
@@ -165,7 +165,7 @@ async fn entries_prints_the_log_of_the_group_that_has_the_name_now() {
     assert_fails(offline::entries(&dir, ..), "--group");
 }
 
-#[tokio::test]
+#[simulated]
 async fn r36_a_sleeping_group_replaces_its_snapshot_and_only_damage_wakes_it() {
     let remove_file = |dir: &Path| {
         fs::remove_file(with_secret(&dir.join("groups")).into_iter().max().unwrap()).unwrap();
@@ -194,7 +194,7 @@ async fn r36_a_sleeping_group_replaces_its_snapshot_and_only_damage_wakes_it() {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_deleted_group_leaves_every_file_of_an_idle_node_also_after_a_crash() {
     let soon: fn(Groups) -> Groups = |node| node.erase_within(Duration::from_secs(2));
     for crashes in [false, true] {
@@ -227,7 +227,7 @@ async fn a_deleted_group_leaves_every_file_of_an_idle_node_also_after_a_crash() 
     }
 }
 
-#[tokio::test]
+#[real(processes)]
 async fn reset_time_sets_the_time_of_one_group_or_of_all_back() {
     const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
     let times = async |node: &Node| {
@@ -288,7 +288,7 @@ impl Store for Viewed {
     }
 }
 
-#[tokio::test]
+#[real(threads)]
 async fn all_groups_of_a_node_share_its_capture_rate_and_wait_for_it_without_a_view() {
     let (dir, store, count) = (TempDir::new().unwrap(), Viewed::default(), 40);
     let config = Config { capture_rate: 8 << 20, ..on_disk(&dir) };
@@ -318,7 +318,7 @@ async fn all_groups_of_a_node_share_its_capture_rate_and_wait_for_it_without_a_v
     node.start_with(1, [""; 0], program).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn all_groups_of_a_node_share_its_snapshot_rate() {
     let (count, size, snapshot_rate) = (sized(6, 20), 2000, 1 << 20);
     let config = Config { snapshot_rate, ..config() };

@@ -86,7 +86,7 @@ pub(super) async fn placement(nodes: &Nodes, group: &str) -> (Vec<NodeId>, NodeI
     (holders, outside)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r50_groups_share_no_token_and_no_seed() {
     let (nodes, mut tokens, mut seeds) =
         (start(1, 1, config()).await, BTreeSet::new(), BTreeSet::new());
@@ -100,7 +100,7 @@ async fn r50_groups_share_no_token_and_no_seed() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r50_a_name_that_is_opened_again_has_higher_tokens() {
     let mut nodes = start(1, 1, config()).await;
     let mut last = Token::default();
@@ -115,7 +115,7 @@ async fn r50_a_name_that_is_opened_again_has_higher_tokens() {
     assert!(first.count == 1 && first.token > last, "{first:?} follows {last}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r50_the_cursor_of_another_group_misses_changes() {
     let nodes = start(1, 1, config()).await;
     let (a, b) =
@@ -129,7 +129,7 @@ async fn r50_the_cursor_of_another_group_misses_changes() {
     assert!(matches!(next, Err(ChangesError::Missed(_))));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r50_an_older_group_keeps_its_tokens_and_changes_over_with_the_cluster() {
     let mut nodes = start(1, 1, Config { max_protocol: Some(3), ..config() }).await;
     let old = stamp(&kind(&nodes, 1).open("a").await.unwrap(), "1").await;
@@ -145,7 +145,7 @@ async fn r50_an_older_group_keeps_its_tokens_and_changes_over_with_the_cluster()
     assert!(!new.token.to_string().starts_with("00000000"), "{new:?}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r50_a_lookup_on_a_node_that_has_missed_the_delete_follows_the_name() {
     let nodes = start(3, 3, config()).await;
     let (current, behind) = (kind(&nodes, 1), kind(&nodes, 3));
@@ -171,7 +171,7 @@ async fn r50_a_lookup_on_a_node_that_has_missed_the_delete_follows_the_name() {
     assert_eq!(stamp(&new, "2").await.count, 1);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r50_an_unused_handle_from_before_the_delete_does_not_bring_the_group_back() {
     let nodes = start(1, 1, config()).await;
     kind(&nodes, 1).open("a").await.unwrap();
@@ -180,7 +180,7 @@ async fn r50_an_unused_handle_from_before_the_delete_does_not_bring_the_group_ba
     assert_err!(unused.propose(0).await, Error::NoSuchGroup { .. });
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r50_a_group_is_not_gone_before_its_delete_is_complete() {
     let nodes = start(3, 1, config()).await;
     stamp(&kind(&nodes, 1).open("a").await.unwrap(), "1").await;
@@ -199,7 +199,7 @@ async fn r50_a_group_is_not_gone_before_its_delete_is_complete() {
     assert!(kind.list().await.unwrap().is_empty());
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r50_the_cursor_of_a_read_is_valid_only_until_its_group_is_deleted() {
     let nodes = start(1, 1, config()).await;
     let old = kind(&nodes, 1).open("a").await.unwrap();

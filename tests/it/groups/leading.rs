@@ -84,7 +84,7 @@ async fn counting(count: u64) -> (Site, Vec<Node>, Tasks) {
     (site, nodes, tasks)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_task_follows_a_move_and_ends_with_a_delete() {
     let (_site, nodes, tasks) = counting(4).await;
     let (first, cluster) = (tasks.only(|_| true).await, &nodes[0].cluster);
@@ -103,7 +103,7 @@ async fn a_task_follows_a_move_and_ends_with_a_delete() {
     stop(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_task_leaves_a_replica_that_fails() {
     let (_site, nodes, tasks) = counting(3).await;
     let first = tasks.only(|_| true).await;
@@ -114,7 +114,7 @@ async fn a_task_leaves_a_replica_that_fails() {
     stop(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r49_a_task_leaves_a_replica_that_differs() {
     let (_site, nodes, tasks) = counting(3).await;
     let first = tasks.only(|_| true).await;
@@ -126,7 +126,7 @@ async fn r49_a_task_leaves_a_replica_that_differs() {
     stop(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_draft_gets_its_task_only_once_it_is_published() {
     let (site, nodes, _) = counting(3).await;
     let (kind, path) = (&nodes[0].journals, site.root().join("backup"));
@@ -206,7 +206,7 @@ async fn asleep(cluster: &Bells, id: NodeId) {
         .await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn the_task_of_a_sleeping_group_survives_a_partition_and_a_restart_without_a_call() {
     let (mut cluster, tasks) = bells(3).await;
     let first = tasks.only(|_| true).await;
@@ -225,7 +225,7 @@ async fn the_task_of_a_sleeping_group_survives_a_partition_and_a_restart_without
     tasks.only(|_| true).await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_waiting_task_lets_its_group_sleep_and_sees_a_silent_timer_and_a_restore() {
     let (cluster, _) = bells(1).await;
     let ((kind, _), (seen, mut rung)) = (cluster.handle(1).unwrap(), watch::channel(None));
@@ -256,7 +256,7 @@ async fn a_waiting_task_lets_its_group_sleep_and_sees_a_silent_timer_and_a_resto
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_task_that_panics_starts_again_and_one_that_finishes_does_not() {
     let (cluster, _) = bells(1).await;
     let ((kind, _), (ran, mut runs)) = (cluster.handle(1).unwrap(), watch::channel(Vec::new()));

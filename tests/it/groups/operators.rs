@@ -80,7 +80,7 @@ fn held_by(groups: &[GroupStatus], node: u64) -> usize {
     groups.iter().filter(|group| holders(group).contains(&node)).count()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn a_new_node_gets_its_share_and_a_removed_one_leaves_no_data() {
     let (site, mut nodes) = Site::start(3, 3).await;
     let (count, share) = sized((4, 3), (8, 6));
@@ -106,7 +106,7 @@ async fn a_new_node_gets_its_share_and_a_removed_one_leaves_no_data() {
     stop(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn groups_are_moved_and_resized_by_hand_and_listed() {
     let (site, nodes) = Site::start(3, 1).await;
     let node = &nodes[0];
@@ -173,7 +173,7 @@ fn problem<'a>(summary: &'a Value, group: &str) -> &'a Value {
     problems.find(|problem| problem["group"] == group).unwrap_or_else(|| panic!("{summary}"))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn a_group_that_differs_is_found_among_all_and_repaired_by_its_name() {
     let (site, nodes) = Site::start(4, 3).await;
     for name in ["a", "b"] {
@@ -205,7 +205,7 @@ async fn a_group_that_differs_is_found_among_all_and_repaired_by_its_name() {
     stop(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn a_command_about_the_state_covers_every_group_or_names_those_that_it_missed() {
     let (site, mut nodes) = Site::start(3, 1).await;
     let names = fill(&nodes[0], 3).await;
@@ -238,7 +238,7 @@ async fn a_command_about_the_state_covers_every_group_or_names_those_that_it_mis
     stop(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn a_poisoned_group_is_repaired_without_a_restart() {
     let (site, nodes) = Site::start(3, 3).await;
     let group = nodes[0].faulty.open("poisoned").await.unwrap();
@@ -276,7 +276,7 @@ async fn a_poisoned_group_is_repaired_without_a_restart() {
     stop(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn a_group_that_has_lost_its_majority_is_recovered_from_the_survivor() {
     let (site, mut nodes) = Site::start(5, 3).await;
     let names = fill(&nodes[0], sized(3, 5)).await;
@@ -319,7 +319,7 @@ async fn a_group_that_has_lost_its_majority_is_recovered_from_the_survivor() {
     stop(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn all_groups_are_backed_up_and_restored_also_after_most_nodes_are_lost() {
     let (old, mut nodes) = Site::start(3, 3).await;
     let mut names = fill(&nodes[0], 4).await;
@@ -353,10 +353,10 @@ async fn all_groups_are_backed_up_and_restored_also_after_most_nodes_are_lost() 
     nodes.remove(0).running.crash().await;
 
     for dir in ["whole", "rest"] {
-        let (new, nodes) = Site::start(3, 3).await;
-        let line = format!("restore {}", old.root().join(dir).display());
+        let (_new, nodes) = Site::start(3, 3).await;
+        let line = format!("restore {dir}");
         for _ in 0..2 {
-            ctl(&new, &nodes[0], &line, 0).await;
+            ctl(&old, &nodes[0], &line, 0).await;
         }
         assert_eq!(join_all(names.iter().map(|name| length(&nodes[1], name))).await, [1; 5]);
         assert_eq!(
@@ -369,13 +369,13 @@ async fn all_groups_are_backed_up_and_restored_also_after_most_nodes_are_lost() 
         let cut = whole.trim_end().rsplit_once('\n').unwrap().0.to_owned();
         for damaged in [cut, String::new(), whole.replace(r#""file":""#, r#""file":"../"#)] {
             fs::write(&index, damaged).unwrap();
-            assert_contains(ctl(&new, &nodes[0], &line, 1).await, &["is damaged"]);
+            assert_contains(ctl(&old, &nodes[0], &line, 1).await, &["is damaged"]);
         }
         stop(nodes).await;
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn a_backup_without_a_quorum_names_the_entries_that_it_lacks_and_can_include_them() {
     let (site, mut nodes) = Site::start(2, 2).await;
     let group = nodes[0].journals.open("g").await.unwrap();
@@ -403,9 +403,8 @@ async fn a_backup_without_a_quorum_names_the_entries_that_it_lacks_and_can_inclu
     ctl(&site, &survivor, "backup whole --survivors --whole-logs", 0).await;
     survivor.running.crash().await;
     for (dir, writes) in [("short", 1), ("whole", 2)] {
-        let (new, nodes) = Site::start(1, 1).await;
-        let line = format!("restore {}", site.root().join(dir).display());
-        let restored = ctl(&new, &nodes[0], &line, 0).await;
+        let (_new, nodes) = Site::start(1, 1).await;
+        let restored = ctl(&site, &nodes[0], &format!("restore {dir}"), 0).await;
         assert_eq!(restored["unapplied"][0] == "journal/g", dir == "short");
         assert_eq!(length(&nodes[0], "g").await, writes);
         stop(nodes).await;

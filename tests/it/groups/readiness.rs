@@ -12,7 +12,7 @@ use super::append;
 use super::nodes::{Node, Site, stop};
 use super::operators::{ctl, have, until};
 use crate::support::{
-    ANY_PORT, Journal, assert_contains, assert_err, logger, on_disk, within_limit,
+    ANY_PORT, Journal, assert_contains, assert_err, logger, on_disk, pause, within_limit,
 };
 
 /// Waits until `Mailbox::ready` has this result.
@@ -23,7 +23,7 @@ async fn until_ready(node: &Node, is_ready: bool) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_node_is_ready_with_a_failed_group_but_not_alone_or_stopped() {
     let (_site, mut nodes) = Site::start(3, 3).await;
     let poisoned = nodes[0].faulty.open("poisoned").await.unwrap();
@@ -35,9 +35,18 @@ async fn a_node_is_ready_with_a_failed_group_but_not_alone_or_stopped() {
         within_limit(until_ready(node, true)).await;
     }
     // R62: the fix can be rolled out, but no disk may be wiped.
-    within_limit(async { while nodes[0].cluster.may_restart(2).await.is_err() {} }).await;
-    let refusal = assert_err!(nodes[0].cluster.may_stop(2).await, Error::NotReady { .. });
-    assert_contains(refusal, &["poisoned is already down", "--restart"]);
+    let refused = async {
+        // On a busy machine, a node may miss the pulses of another for a moment.
+        loop {
+            let may_restart = nodes[0].cluster.may_restart(2).await.is_ok();
+            let refusal = assert_err!(nodes[0].cluster.may_stop(2).await, Error::NotReady { .. });
+            if may_restart && refusal.to_string().contains("poisoned is already down") {
+                break refusal;
+            }
+            pause().await;
+        }
+    };
+    assert_contains(within_limit(refused).await, &["--restart"]);
 
     let stopped = nodes[2].running.mailbox.clone();
     stop(nodes.split_off(1)).await;
@@ -46,7 +55,7 @@ async fn a_node_is_ready_with_a_failed_group_but_not_alone_or_stopped() {
     stop(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn a_node_may_stop_only_if_every_group_keeps_its_quorum() {
     let (site, mut nodes) = Site::start(5, 3).await;
     append(&nodes[0].journals.open("a").await.unwrap(), "k", "x").await;
@@ -78,7 +87,7 @@ async fn a_node_may_stop_only_if_every_group_keeps_its_quorum() {
     stop(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_group_whose_store_never_opens_is_not_healthy() {
     struct Hangs(Arc<Semaphore>);
 
@@ -114,7 +123,7 @@ async fn a_group_whose_store_never_opens_is_not_healthy() {
     node.start_with(1, [""; 0], program).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn a_repeated_restore_says_that_it_has_changed_nothing() {
     let (site, nodes) = Site::start(1, 1).await;
     let node = &nodes[0];
@@ -129,7 +138,7 @@ async fn a_repeated_restore_says_that_it_has_changed_nothing() {
     stop(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_group_is_not_reported_as_gone_while_it_is_being_deleted() {
     let (site, mut nodes) = Site::start(3, 1).await;
     append(&nodes[0].journals.open("a").await.unwrap(), "k", "x").await;

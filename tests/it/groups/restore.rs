@@ -16,7 +16,7 @@ async fn back_up(nodes: &Nodes, node: NodeId, name: &str, path: &Path) {
     group.mailbox().unwrap().backup(File::create(path).unwrap()).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r52_a_node_without_a_replica_restores_a_shard_and_the_handles_stay() {
     let (mut nodes, dir) = (start(3, 2, config()).await, tempfile::tempdir().unwrap());
     let (shard, path) = (kind(&nodes, 1).shards(2).shard(0).await.unwrap(), dir.path().join("b"));
@@ -36,7 +36,7 @@ async fn r52_a_node_without_a_replica_restores_a_shard_and_the_handles_stay() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r52_the_backup_of_another_group_is_foreign_and_its_tokens_are_passed() {
     let (nodes, dir) = (start(1, 1, config()).await, tempfile::tempdir().unwrap());
     let (stamps, path) = (kind(&nodes, 1), dir.path().join("b"));
@@ -51,7 +51,7 @@ async fn r52_the_backup_of_another_group_is_foreign_and_its_tokens_are_passed() 
     assert!(next.count == 2 && next.token > theirs.token, "{next:?}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r52_a_shard_is_refilled_only_when_its_nodes_are_removed() {
     let (mut nodes, dir) = (start(3, 1, config()).await, tempfile::tempdir().unwrap());
     stamp(&kind(&nodes, 1).shards(2).shard(0).await.unwrap(), "1").await;
@@ -69,7 +69,7 @@ async fn r52_a_shard_is_refilled_only_when_its_nodes_are_removed() {
     assert!(next.count == 2 && next.token > lost.token, "{next:?}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn raftctl_replaces_a_group_only_with_the_flag_and_a_confirmation() {
     let (site, nodes) = Site::start(1, 1).await;
     let group = nodes[0].journals.open("a").await.unwrap();
@@ -86,7 +86,7 @@ async fn raftctl_replaces_a_group_only_with_the_flag_and_a_confirmation() {
     stop(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn r52_a_restore_drops_failed_replicas_only_on_request() {
     let (site, nodes) = Site::start(1, 1).await;
     let (group, path) = (nodes[0].faulty.open("a").await.unwrap(), site.root().join("b"));
@@ -99,7 +99,7 @@ async fn r52_a_restore_drops_failed_replicas_only_on_request() {
     stop(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn the_remedy_for_a_failed_replica_names_its_group_as_a_shell_reads_it() {
     let (_site, nodes) = Site::start(1, 1).await;
     let group = nodes[0].faulty.open("zoe's shop").await.unwrap();

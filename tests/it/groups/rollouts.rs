@@ -23,7 +23,7 @@ async fn restart<H>(nodes: &mut Cluster<Groups, H>, id: NodeId) {
     nodes.restart(id).unwrap().read_index().await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r51_a_new_group_has_the_version_of_the_cluster_with_a_node_down() {
     let mut nodes = start(3, 3, Config { program_version: 2, ..config() }).await;
     kind(&nodes, 1).open("old").await.unwrap().propose_once("1", 2).await.unwrap();
@@ -33,7 +33,7 @@ async fn r51_a_new_group_has_the_version_of_the_cluster_with_a_node_down() {
     new.propose_once("2", 2).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r51_a_group_rises_only_with_the_last_node_although_that_has_no_replica() {
     let mut nodes = start(2, 1, Config { program_version: 1, ..config() }).await;
     stamp(&kind(&nodes, 1).open("a").await.unwrap(), "1").await;
@@ -64,7 +64,7 @@ impl StoreFactory for Deleting {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r51_a_kind_waits_for_every_node_and_then_avoids_one_that_was_rolled_back() {
     let (is_upgraded, (deleting, mut deleted)) =
         (Arc::new(AtomicBool::new(false)), watch::channel(vec![]));
@@ -109,7 +109,7 @@ async fn r51_a_kind_waits_for_every_node_and_then_avoids_one_that_was_rolled_bac
     within_limit(deleted.wait_for(|nodes| nodes.contains(&3))).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r51_the_replica_of_a_wiped_node_that_lacks_the_kind_goes_to_another_node() {
     let rolled_back = Arc::new(AtomicU64::new(0));
     let lacking = rolled_back.clone();

@@ -38,7 +38,7 @@ async fn fail_replica(nodes: &[Node], node: usize) {
     until(&nodes[0], |all| all[0].replicas[node - 1].state == ReplicaState::Failed).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r49_queries_and_subscribers_leave_a_replica_that_differs() {
     let (_site, nodes, group) = start().await;
     let replica = group.mailbox().unwrap();
@@ -56,7 +56,7 @@ async fn r49_queries_and_subscribers_leave_a_replica_that_differs() {
     stop(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn r49_a_backup_through_a_node_that_differs_takes_a_sound_replica() {
     let (site, nodes, group) = start().await;
     nodes[2].counts.of("a").spoil();
@@ -71,7 +71,7 @@ async fn r49_a_backup_through_a_node_that_differs_takes_a_sound_replica() {
     stop(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn r49_a_replica_that_has_failed_is_rebuilt_in_place() {
     let (site, nodes, group) = start().await;
     fail_replica(&nodes, 3).await;
@@ -82,7 +82,7 @@ async fn r49_a_replica_that_has_failed_is_rebuilt_in_place() {
     stop(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r49_an_empty_directory_is_refused_while_another_replica_has_failed() {
     let (site, mut nodes, _) = start().await;
     fail_replica(&nodes, 2).await;
@@ -104,7 +104,7 @@ async fn start_spoilt() -> (Site, Vec<Node>, Group<Raw>) {
     (site, nodes, group)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r49_the_last_copy_of_a_side_is_wiped_only_by_force() {
     let (site, mut nodes, _) = start_spoilt().await;
     assert_fails(nodes[0].cluster.may_stop(3).await, "node 3 may have the only right state");
@@ -118,7 +118,7 @@ async fn r49_the_last_copy_of_a_side_is_wiped_only_by_force() {
     stop(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r49_a_wipe_is_not_judged_by_a_survey_from_before_the_difference() {
     let mut nodes = Cluster::groups(1, steady(config()), |_, mut node| {
         let counts = Counts::default();
@@ -169,7 +169,7 @@ async fn resync_third(replica: &Mailbox) -> Resynced {
     .await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn r49_a_resync_keeps_no_backup_only_if_a_new_snapshot_fails_too() {
     for is_damaged in [false, true] {
         let (_site, nodes, group) = start_spoilt().await;
@@ -191,7 +191,7 @@ async fn r49_a_resync_keeps_no_backup_only_if_a_new_snapshot_fails_too() {
 }
 
 // On one thread, a node starts only when the test waits.
-#[tokio::test]
+#[simulated]
 async fn r49_a_replica_that_needs_a_snapshot_and_cannot_keep_its_state_is_rebuilt() {
     let (site, mut nodes, _) = start_spoilt().await;
     nodes.pop().unwrap().running.stop().await;

@@ -18,7 +18,7 @@ async fn back_up(nodes: &Nodes, name: &str, path: &Path) {
     group.mailbox().unwrap().backup(File::create(path).unwrap()).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r61_each_cluster_that_restores_a_backup_begins_above_all_groups_of_the_last() {
     let backup = tempfile::NamedTempFile::new().unwrap();
     let old = start(1, 1, config()).await;
@@ -39,7 +39,7 @@ async fn r61_each_cluster_that_restores_a_backup_begins_above_all_groups_of_the_
 }
 
 /// The backup has protocol version 4, and the single `Raft` cannot raise it, so the restore must.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r61_tokens_grow_from_a_group_to_a_single_raft_and_back() {
     let dir = tempfile::tempdir().unwrap();
     let [backup, data] = ["backup", "data"].map(|name| dir.path().join(name));
@@ -71,7 +71,7 @@ async fn r61_tokens_grow_from_a_group_to_a_single_raft_and_back() {
 }
 
 /// Otherwise a service that deletes many groups would run ahead of the clock.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r61_a_delete_does_not_use_up_a_term() {
     // This version takes nothing from the clock.
     let nodes = start(1, 1, Config { max_protocol: Some(4), ..config() }).await;

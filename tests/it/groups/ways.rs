@@ -69,7 +69,7 @@ impl Node {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn calls_leave_a_replica_that_hangs_on_their_own_node() {
     let release = Arc::new(Semaphore::new(0));
     let permits = [release.clone(), Arc::new(Semaphore::new(2))];
@@ -92,7 +92,7 @@ async fn calls_leave_a_replica_that_hangs_on_their_own_node() {
     release.close();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_routed_call_ends_with_the_cause_of_its_refusals() {
     let nodes = start(config(), 1, |_| copies(Faulty(Arc::new(Semaphore::new(0))))).await;
     let group = open(&nodes, 1, "a").await;
@@ -101,13 +101,14 @@ async fn a_routed_call_ends_with_the_cause_of_its_refusals() {
         node.groups().await[0].replicas[0].state == ReplicaState::Failed
     })
     .await;
-    let (short, cause) = (Duration::from_millis(50), "no replica of the group runs");
+    // No multiple of the pause between attempts: one that is on its way has an unknown outcome.
+    let (short, cause) = (Duration::from_millis(52), "no replica of the group runs");
     let write = assert_times_out(short, async |t| group.with_timeout(t).propose("").await, cause);
     let read = assert_times_out(short, async |t| group.with_timeout(t).query("").await, cause);
     assert!(matches!((write.await, read.await), (Error::NotReady { .. }, Error::NotReady { .. })));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r23_a_routed_command_whose_outcome_no_leader_knows_does_not_fill_the_log() {
     let nodes = start(steady(config()), 1, |_| copies(Faulty(Arc::new(Semaphore::new(0))))).await;
     let mut handles = Vec::new();
@@ -129,7 +130,7 @@ async fn r23_a_routed_command_whose_outcome_no_leader_knows_does_not_fill_the_lo
     assert!(last < index + 20, "the log has grown from {index} to {last}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn no_more_nodes_may_fail_than_the_smallest_group_tolerates() {
     let nodes = start(config(), 1, |_| copies(Faulty(Arc::new(Semaphore::new(0))))).await;
     open(&nodes, 1, "a").await;
@@ -141,7 +142,7 @@ async fn no_more_nodes_may_fail_than_the_smallest_group_tolerates() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn no_node_may_fail_while_a_replica_has_failed_and_its_leader_reports_that() {
     let nodes = start(config(), 3, |id| copies(FailsOn(id == 3))).await;
     open(&nodes, 3, "a").await.query("").await.unwrap();
@@ -186,7 +187,7 @@ async fn relayed(through: &str, to: u64, command: Command) -> String {
     format!("{:?}", transport.call(through, request, Duration::from_secs(60)).await)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn a_node_relays_a_command_of_raftctl_to_a_member_once() {
     let (_site, nodes) = Site::start(2, 1).await;
     super::append(&nodes[0].journals.open("a").await.unwrap(), "k", "x").await;
@@ -201,7 +202,7 @@ async fn a_node_relays_a_command_of_raftctl_to_a_member_once() {
     stop(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn a_node_that_refuses_changes_from_raftctl_relays_none() {
     let dir = tempfile::tempdir().unwrap();
     let first = crate::raftctl::start(1, dir.path(), true, None);

@@ -46,7 +46,7 @@ async fn copy<T>(kind: &Kind<T>, file: PathBuf) -> PathBuf {
     file
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn a_backup_of_each_sort_of_database_becomes_a_group() {
     let (network, dir) = (MemoryNetwork::new(1), tempfile::tempdir().unwrap());
     let nodes = [1, 2, 3].map(|id| start(&network, id, dir.path()));

@@ -8,7 +8,7 @@ use crate::support::{Calls, on_disk, within_limit};
 
 const WAL: &str = "state.db-wal";
 
-#[tokio::test]
+#[real(sockets)]
 async fn only_the_last_used_databases_stay_open() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::alone(dir.path(), 4);
@@ -21,7 +21,7 @@ async fn only_the_last_used_databases_stay_open() {
     node.stop().await;
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn a_quiet_group_keeps_no_wal() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(&MemoryNetwork::new(1), (1, 1), on_disk(&dir), 256);
@@ -31,7 +31,7 @@ async fn a_quiet_group_keeps_no_wal() {
     node.stop().await;
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn a_database_that_is_lost_while_it_is_closed_fails_its_replica() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::alone(dir.path(), 1);
@@ -44,7 +44,7 @@ async fn a_database_that_is_lost_while_it_is_closed_fails_its_replica() {
     node.stop().await;
 }
 
-#[test]
+#[real(threads)]
 fn slow_reads_leave_threads_for_the_program_and_for_a_quiet_group() {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     runtime.enable_all().max_blocking_threads(140).build().unwrap().block_on(async {
@@ -71,13 +71,17 @@ fn slow_reads_leave_threads_for_the_program_and_for_a_quiet_group() {
 /// The limit belongs to the process, so the test runs itself in another one. There, a variable has
 /// the number of groups of each kind.
 #[cfg(unix)]
-#[tokio::test]
+#[real(processes)]
 async fn groups_work_with_few_descriptors_and_outlast_a_lack_of_them() {
     use rustix::process::{Resource, Rlimit, setrlimit};
     const GROUPS: &str = "RAFTLINE_GROUPS_PER_KIND";
     let Ok(groups) = std::env::var(GROUPS).map(|count| count.parse().unwrap()) else {
         let mut own = std::process::Command::new(std::env::current_exe().unwrap());
-        let run = own.arg("groups_work_with_few_descriptors").env(GROUPS, "60").output().unwrap();
+        let run = own
+            .args(["groups_work_with_few_descriptors", "--ignored"])
+            .env(GROUPS, "60")
+            .output()
+            .unwrap();
         return crate::support::assert_contains(
             String::from_utf8_lossy(&run.stdout),
             &["1 passed"],

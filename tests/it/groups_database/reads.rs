@@ -25,7 +25,7 @@ async fn abandon(probe: &Probe, call: impl Future<Output: Debug>) {
     probe.until(|seen| seen.count("ended") == seen.count("query")).await;
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn an_abandoned_read_is_interrupted_and_the_next_one_is_not() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::alone(dir.path(), 256);
@@ -39,7 +39,7 @@ async fn an_abandoned_read_is_interrupted_and_the_next_one_is_not() {
     node.stop().await;
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn a_read_is_also_interrupted_through_the_router_and_a_client() {
     let (dir, network) = (tempfile::tempdir().unwrap(), MemoryNetwork::new(1));
     let mut nodes = [1, 2].map(|id: u64| {
@@ -61,7 +61,7 @@ async fn a_read_is_also_interrupted_through_the_router_and_a_client() {
     join_all(nodes.map(Node::stop)).await;
 }
 
-#[tokio::test]
+#[real(threads)]
 async fn the_wait_for_a_connection_ends_with_the_timeout() {
     let (dir, probe) = (tempfile::tempdir().unwrap(), Probe::default());
     let (raft, db) =
@@ -80,7 +80,7 @@ async fn the_wait_for_a_connection_ends_with_the_timeout() {
     stop_all([running]).await;
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn a_read_that_keeps_the_wal_growing_is_interrupted() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::alone(dir.path(), 256);
@@ -102,7 +102,7 @@ async fn a_read_that_keeps_the_wal_growing_is_interrupted() {
     node.stop().await;
 }
 
-#[tokio::test]
+#[real(threads)]
 async fn a_read_waits_for_the_rest_of_an_entry_that_is_being_applied() {
     let (dir, probe) = (tempfile::tempdir().unwrap(), Probe::default());
     let (raft, db) = Raft::redb(ANY_PORT, Worker(probe.clone()), logger(), on_disk(&dir)).unwrap();
@@ -125,7 +125,7 @@ async fn a_read_waits_for_the_rest_of_an_entry_that_is_being_applied() {
     stop_all([running]).await;
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn the_query_of_a_client_outlasts_the_request_timeout_and_runs_once() {
     let (dir, request_timeout) = (tempfile::tempdir().unwrap(), Duration::from_secs(1));
     let config = Config { request_timeout, ..steady(on_disk(&dir)) };

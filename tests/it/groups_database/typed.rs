@@ -117,12 +117,12 @@ macro_rules! on_both {
         mod $test {
             use super::*;
 
-            #[tokio::test]
+            #[simulated]
             async fn sqlite() {
                 $test::<Sqlite<Counter>>().await;
             }
 
-            #[tokio::test]
+            #[simulated]
             async fn redb() {
                 $test::<Redb<Counter>>().await;
             }
@@ -224,7 +224,7 @@ async fn a_wiped_node_gets_its_databases_back<T: Counts>() {
     stop_all(nodes).await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn each_group_migrates_after_a_rolling_upgrade() {
     let site = Site::new(3, 3);
     let old = site.start_all::<Sqlite<Counter>>().await;
@@ -250,7 +250,7 @@ async fn each_group_migrates_after_a_rolling_upgrade() {
     stop_all(new).await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_failed_migration_is_named_to_callers_on_every_node() {
     let site = Site::new(2, 1);
     let nodes = site.start_all::<Sqlite<Counter>>().await;
@@ -264,7 +264,7 @@ async fn a_failed_migration_is_named_to_callers_on_every_node() {
     stop_all(nodes).await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_mistake_in_a_pending_migration_ends_the_start_of_the_node() {
     let site = Site::new(1, 1);
     let node = site.start::<Sqlite<Counter>>(1);
@@ -277,7 +277,7 @@ async fn a_mistake_in_a_pending_migration_ends_the_start_of_the_node() {
     node.stop().await;
 }
 
-#[tokio::test]
+#[real(threads)]
 async fn stores_that_block_share_threads_and_those_that_hang_stop_no_other() {
     let (site, counter) = (Site::new(1, 1), Counter::default());
     let node = site.start_with::<Redb<Counter>>(1, counter.clone());

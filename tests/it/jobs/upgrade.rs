@@ -56,7 +56,7 @@ impl Replica {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_command_that_does_not_decode_is_refused_before_the_log_and_fatal_in_it() {
     for data in [&b"{"[..], br#"{"Pause":{}}"#, br#"{"Take":{"seconds":1,"queue":"mail"}}"#] {
         let refused = Queue::check(data);
@@ -66,7 +66,7 @@ async fn a_command_that_does_not_decode_is_refused_before_the_log_and_fatal_in_i
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn no_id_or_lease_is_repeated_after_a_restore_into_the_running_cluster() {
     let mut replica = Replica::upgraded(1000).await;
     assert_eq!(replica.work().await, [1, 1]);
@@ -76,7 +76,7 @@ async fn no_id_or_lease_is_repeated_after_a_restore_into_the_running_cluster() {
     assert_eq!(replica.work().await, [3, 3]);
 }
 
-#[tokio::test]
+#[simulated]
 async fn no_id_or_lease_is_repeated_in_another_cluster() {
     for mut old in [Replica::new().await, Replica::upgraded(1000).await] {
         let backup = capture(&old.jobs).await;
@@ -93,7 +93,7 @@ async fn no_id_or_lease_is_repeated_in_another_cluster() {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_snapshot_of_a_peer_gives_the_same_state_whether_the_replica_is_behind_or_ahead() {
     let (mut leader, mut follower) = (Replica::upgraded(1000).await, Replica::upgraded(1000).await);
     leader.work().await;
@@ -106,7 +106,7 @@ async fn a_snapshot_of_a_peer_gives_the_same_state_whether_the_replica_is_behind
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn before_the_upgrade_answers_and_snapshots_are_those_of_the_first_version() {
     let mut replica = Replica::new().await;
     let take = br#"{"Take":{"seconds":9}}"#;
@@ -126,7 +126,7 @@ async fn before_the_upgrade_answers_and_snapshots_are_those_of_the_first_version
     assert_eq!(replica.apply(take, Some(b"k")).await.unwrap(), b"null");
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_snapshot_holds_keyed_commands_and_answers_at_their_own_size() {
     let mut replica = Replica::upgraded(1000).await;
     let add = serde_json::to_vec(&Command::Enqueue { text: "x".repeat(10_000) }).unwrap();
@@ -145,7 +145,7 @@ async fn a_snapshot_holds_keyed_commands_and_answers_at_their_own_size() {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn no_id_or_lease_of_a_lost_majority_is_repeated_after_a_recovery() {
     let mut survivor = Replica::upgraded(1000).await;
     assert_eq!(survivor.work().await, [1, 1]);
@@ -153,7 +153,7 @@ async fn no_id_or_lease_of_a_lost_majority_is_repeated_after_a_recovery() {
     assert_eq!(survivor.work().await, [1_800_000_000_000_000; 2]);
 }
 
-#[tokio::test]
+#[simulated]
 async fn keys_stay_and_leases_end_when_the_agreed_time_is_set_back() {
     let mut replica = Replica::upgraded(1000).await;
     replica.time += 365 * 24 * 3600;
@@ -165,7 +165,7 @@ async fn keys_stay_and_leases_end_when_the_agreed_time_is_set_back() {
     assert_eq!(replica.run(Command::Take { seconds: 9 }).await["lease"], 2);
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_key_from_before_the_upgrade_counts_for_its_two_days() {
     let mut replica = Replica::new().await;
     let add = |text| format!(r#"{{"Enqueue":{{"text":"{text}"}}}}"#).into_bytes();
@@ -183,7 +183,7 @@ async fn a_key_from_before_the_upgrade_counts_for_its_two_days() {
     assert_ne!(replica.apply(&add("old"), Some(b"old")).await.unwrap(), old);
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_snapshot_with_binary_answers_is_read() {
     let take = br#"{"Take":{"seconds":9}}"#;
     let field = |bytes: &[u8]| [&(bytes.len() as u32).to_be_bytes(), bytes].concat();

@@ -130,19 +130,19 @@ async fn continues<S: Store, M: Replicated<Command = u32, Reply = Reply>>(
     node.stop().await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn sqlite_continues_with_the_keys_tokens_time_and_version() {
     let open = |config| Raft::sqlite(ANY_PORT, Stored, logger(), config);
     continues(|from, to| sqlite::convert(from, to, Stored, into_sqlite), open).await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn redb_continues_with_the_keys_tokens_time_and_version() {
     let open = |config| Raft::redb(ANY_PORT, Stored, logger(), config);
     continues(|from, to| redb::convert(from, to, Stored, into_redb), open).await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn an_imported_state_machine_and_a_converted_one_become_groups() {
     let root = tempfile::tempdir().unwrap();
     let [value, from, to, dir] = ["value", "from", "to", "1"].map(|name| root.path().join(name));
@@ -162,7 +162,7 @@ async fn an_imported_state_machine_and_a_converted_one_become_groups() {
     task.await.unwrap().unwrap();
 }
 
-#[tokio::test]
+#[simulated]
 async fn the_replies_of_a_store_of_bytes_are_converted_or_dropped_and_its_keys_stay() {
     let root = tempfile::tempdir().unwrap();
     let from = root.path().join("from");
@@ -196,7 +196,7 @@ async fn the_replies_of_a_store_of_bytes_are_converted_or_dropped_and_its_keys_s
     node.stop().await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_conversion_that_fails_leaves_only_its_source() {
     #[derive(Serialize, Deserialize)]
     struct Less {}

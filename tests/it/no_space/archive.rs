@@ -11,7 +11,7 @@ use super::rows::Rows;
 use super::{ABOVE_RESERVE, AMPLE, LARGE, RESERVE, put, retrying};
 use crate::support::{Calls, Spawn, assert_err, isolated, on_disk, steady};
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r58_a_past_state_lacks_a_refused_command_until_its_key_is_used_again() {
     let dir = tempfile::tempdir().unwrap();
     let database = dir.path().join("database");

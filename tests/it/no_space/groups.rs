@@ -84,7 +84,7 @@ fn tighten_databases(path: &Path) -> usize {
     path.read_dir().into_iter().flatten().flatten().map(|e| tighten_databases(&e.path())).sum()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn r58_a_routed_call_and_a_client_get_the_refusal_and_the_group_goes_on() {
     let dir = tempfile::tempdir().unwrap();
     let hosts = start(dir.path(), 2, 1, 5).await;
@@ -103,7 +103,7 @@ async fn r58_a_routed_call_and_a_client_get_the_refusal_and_the_group_goes_on() 
     stop_all(hosts.into_iter().map(|host| host.running)).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn r35_a_group_skips_an_entry_that_waits_for_space_while_its_nodes_run() {
     let dir = tempfile::tempdir().unwrap();
     let hosts = start(dir.path(), 3, 3, 4).await;

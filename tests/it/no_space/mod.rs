@@ -19,7 +19,9 @@ use raftline::{Config, Consistency, Error};
 use rows::{Put, Rows, TIMER, Table, Task};
 use tempfile::TempDir;
 
-use crate::support::{Calls, assert_contains, assert_err, on_disk, sized, steady, within_limit};
+use crate::support::{
+    Calls, assert_contains, assert_err, on_disk, pause, sized, steady, within_limit,
+};
 
 const RESERVE: u64 = 4 << 20;
 /// With this much free space, small rows fit, and a huge one does not.
@@ -111,7 +113,7 @@ async fn retrying<R>(call: impl AsyncFn() -> raftline::Result<R>) -> raftline::R
     within_limit(async {
         loop {
             match call().await {
-                Err(error) if error.is_retryable() => tokio::task::yield_now().await,
+                Err(error) if error.is_retryable() => pause().await,
                 result => return result,
             }
         }
@@ -165,29 +167,29 @@ async fn a_refusal_settles_all_attempts_of_a_client<T: Table>() {
     site.stop_all().await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn r58_sqlite_records_the_refusal_for_a_generated_key() {
     a_refusal_settles_all_attempts_of_a_client::<Sqlite<Rows>>().await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn r58_redb_records_the_refusal_for_a_generated_key() {
     a_refusal_settles_all_attempts_of_a_client::<Redb<Rows>>().await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn r58_sqlite_refuses_a_command_and_takes_a_delete() {
     only_the_command_that_fits_nowhere_is_refused_also_in_a_replay::<Sqlite<Rows>>().await;
     a_delete_may_use_the_reserve::<Sqlite<Rows>>().await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn r58_redb_refuses_a_command_and_takes_a_delete() {
     only_the_command_that_fits_nowhere_is_refused_also_in_a_replay::<Redb<Rows>>().await;
     a_delete_may_use_the_reserve::<Redb<Rows>>().await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn r58_a_refusal_waits_for_a_member_that_is_down_and_leaves_the_key_unused() {
     let mut site = Site::<Sqlite<Rows>>::new(3).await;
     site.stop(3).await;
@@ -205,7 +207,7 @@ async fn r58_a_refusal_waits_for_a_member_that_is_down_and_leaves_the_key_unused
     site.stop_all().await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn r58_a_replica_waits_for_room_if_another_has_applied_the_command() {
     let mut site = Site::<Sqlite<Rows>>::new(2).await;
     set_free_space(&site.database(1), AMPLE);
@@ -216,7 +218,7 @@ async fn r58_a_replica_waits_for_room_if_another_has_applied_the_command() {
     site.stop_all().await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn r19_a_leader_with_room_takes_only_deletes_while_its_followers_are_short() {
     let mut site = Site::<Sqlite<Rows>>::new(3).await;
     (2..=3).for_each(|id| set_free_space(&site.database(id), BELOW_RESERVE));
@@ -239,7 +241,7 @@ async fn r19_a_leader_with_room_takes_only_deletes_while_its_followers_are_short
     site.stop_all().await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn r58_a_wake_that_fits_nowhere_waits_and_commands_go_on() {
     let mut site = Site::<Sqlite<Rows>>::new(1).await;
     site.write(put(TIMER, 1)).await.unwrap();
@@ -252,7 +254,7 @@ async fn r58_a_wake_that_fits_nowhere_waits_and_commands_go_on() {
     site.stop_all().await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn r58_a_migration_that_fits_nowhere_fails_and_runs_when_there_is_room() {
     let mut old = Site::<Sqlite<Rows>>::new(1).await;
     old.stop_all().await;
@@ -267,7 +269,7 @@ async fn r58_a_migration_that_fits_nowhere_fails_and_runs_when_there_is_room() {
     site.stop_all().await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn r35_a_skipped_migration_has_failed_and_runs_again_when_the_operator_asks() {
     let mut old = Site::<Sqlite<Rows>>::stopped(tempfile::tempdir().unwrap(), 1, 1);
     // With this version, the migration waits for space and is not refused.

@@ -70,7 +70,7 @@ impl DurableStore for Text {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r58_the_committed_part_of_an_entry_keeps_its_replies() {
     let dir = tempfile::tempdir().unwrap();
     let node = isolated(Durable::new(Text::new(4)).unwrap(), on_disk(&dir)).spawn_lead(1);
@@ -85,7 +85,7 @@ async fn r58_the_committed_part_of_an_entry_keeps_its_replies() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r58_a_replay_and_a_restore_wait_for_room() {
     for (has_snapshot, cause) in [(false, "may have applied it"), (true, "has to restore")] {
         let dir = tempfile::tempdir().unwrap();
@@ -106,7 +106,7 @@ async fn r58_a_replay_and_a_restore_wait_for_room() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r35_an_operator_can_skip_a_command_that_is_not_refused() {
     let dir = tempfile::tempdir().unwrap();
     let config = Config { max_protocol: Some(4), ..on_disk(&dir) };

@@ -11,7 +11,7 @@ use crate::support::{Calls, assert_contains, within_limit};
 /// Two for each of three nodes.
 const MAX_RESTARTS: u32 = 6;
 
-#[tokio::test]
+#[simulated]
 async fn r58_a_due_wake_leaves_the_reserve_to_a_delete() {
     // The first wake does not fit into the reserve. The second one does, but not with the delete.
     join_all([TIMER, LARGE_TIMER].map(async |timer| {
@@ -28,7 +28,7 @@ async fn r58_a_due_wake_leaves_the_reserve_to_a_delete() {
     .await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn r58_commands_do_not_repeat_a_refused_wake_also_after_a_restart() {
     let mut site = Site::<Sqlite<Rows>>::new(1).await;
     site.set_free(ABOVE_RESERVE);
@@ -48,7 +48,7 @@ async fn r58_commands_do_not_repeat_a_refused_wake_also_after_a_restart() {
     site.stop_all().await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn r58_the_committed_part_of_an_entry_sets_the_deadline_if_the_rest_is_refused() {
     let mut site = Site::<Sqlite<Rows>>::new(1).await;
     site.set_free(ABOVE_RESERVE);
@@ -81,7 +81,7 @@ async fn restart(site: &mut Site<Sqlite<Rows>>, id: u64) {
     site.start(id);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r35_all_replicas_skip_a_wake_that_panics_and_run_another_deadline() {
     let mut site = Site::<Sqlite<Rows>>::new(3).await;
     // The node may stop before it replies.

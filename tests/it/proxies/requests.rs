@@ -25,7 +25,7 @@ fn unconfirmed(id: u64) -> Vec<u8> {
     wire::Group { id, lookup: Some(wire::Lookup::default()), ..Default::default() }.encode_to_vec()
 }
 
-#[tokio::test(start_paused = true)]
+#[real(sockets, paused)]
 async fn concurrent_queries_share_a_request_and_an_answer_may_come_in_parts() {
     let script: Script = |method, _, _| match method {
         // 200 takes two bytes in MessagePack.
@@ -39,7 +39,7 @@ async fn concurrent_queries_share_a_request_and_an_answer_may_come_in_parts() {
     assert_eq!(try_join_all((0..3).map(|_| client.query(()))).await.unwrap(), [7, 200, 1]);
 }
 
-#[tokio::test(start_paused = true)]
+#[real(sockets, paused)]
 async fn r39_a_response_that_keeps_arriving_is_awaited() {
     let script: Script = |method, _, request| match (method, request) {
         ("Describe", 0) => Act::After(0),
@@ -52,7 +52,7 @@ async fn r39_a_response_that_keeps_arriving_is_awaited() {
     assert_eq!((balancer.count("Query"), balancer.count("Propose")), (1, 1));
 }
 
-#[tokio::test(start_paused = true)]
+#[real(sockets, paused)]
 async fn r68_many_commands_share_a_request_unless_the_cluster_takes_no_chains() {
     let script: Script = |method, _, request| match (method, request) {
         ("ProposeChain", 1) => {
@@ -67,7 +67,7 @@ async fn r68_many_commands_share_a_request_unless_the_cluster_takes_no_chains() 
     assert_eq!(balancer.count("ProposeChain"), 2);
 }
 
-#[tokio::test(start_paused = true)]
+#[real(sockets, paused)]
 async fn r68_the_rest_of_a_lost_chain_is_unknown_and_no_later_command_is_sent() {
     let script: Script = |method, _, _| match method {
         "ProposeChain" => Act::Sends(|| outcomes([(0, number(0))])),
@@ -82,7 +82,7 @@ async fn r68_the_rest_of_a_lost_chain_is_unknown_and_no_later_command_is_sent() 
     assert!(second.outcome_unknown() && third.outcome_unknown(), "{replies:?}");
 }
 
-#[tokio::test(start_paused = true)]
+#[real(sockets, paused)]
 async fn r68_a_command_keeps_its_key_after_its_chain_is_refused() {
     let script: Script = |method, _, _| match method {
         "ProposeChain" => Act::Fails(Kind::Overloaded, Code::ResourceExhausted),
@@ -98,7 +98,7 @@ async fn r68_a_command_keeps_its_key_after_its_chain_is_refused() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[real(sockets, paused)]
 async fn r68_a_refused_command_does_not_inherit_the_doubt_of_the_one_before_it() {
     let script: Script = |method, _, request| match (method, request) {
         ("ProposeChain", _) => {
@@ -112,7 +112,7 @@ async fn r68_a_refused_command_does_not_inherit_the_doubt_of_the_one_before_it()
     assert!(matches!(replies[..], [Ok(7), Err(Error::Invalid(_))]), "{replies:?}");
 }
 
-#[tokio::test(start_paused = true)]
+#[real(sockets, paused)]
 async fn r50_a_handle_repeats_its_lookup_only_until_its_group_has_answered() {
     let script: Script = |method, _, request| match (method, request) {
         ("FindGroup", 1) => Act::Sends(|| unconfirmed(1)),
@@ -136,7 +136,7 @@ async fn r50_a_handle_repeats_its_lookup_only_until_its_group_has_answered() {
     assert_eq!(balancer.count("FindGroup"), 3);
 }
 
-#[tokio::test(start_paused = true)]
+#[real(sockets, paused)]
 async fn r39_a_slow_upload_is_sent_once_while_its_node_is_reachable() {
     let script: Script = |method, _, request| match (method, request) {
         ("Describe", 0) => Act::After(0),

@@ -32,7 +32,7 @@ impl Store for NoFiles {
     }
 }
 
-#[tokio::test]
+#[real(sockets)]
 async fn the_error_of_a_query_is_the_same_with_and_without_a_replica() {
     let (network, dir) = (MemoryNetwork::new(1), tempfile::tempdir().unwrap());
     let nodes = [1, 2].map(|id| {

@@ -27,7 +27,7 @@ async fn piped(dir: &Path, at: &str, line: &str, input: &[u8]) -> Output {
     child.wait_with_output().await.unwrap()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn a_backup_goes_through_the_standard_streams() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path();
@@ -64,7 +64,7 @@ async fn a_backup_goes_through_the_standard_streams() {
 }
 
 #[cfg(unix)]
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn a_backup_goes_through_named_pipes_and_links_and_replaces_neither() {
     use std::os::unix::fs::{FileTypeExt, symlink};
     let root = tempfile::tempdir().unwrap();
@@ -89,7 +89,7 @@ async fn a_backup_goes_through_named_pipes_and_links_and_replaces_neither() {
 }
 
 #[cfg(windows)]
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_backup_goes_through_a_named_pipe() {
     let dir = tempfile::tempdir().unwrap();
     let (node, at) = large(dir.path()).await;
@@ -105,7 +105,7 @@ async fn a_backup_goes_through_a_named_pipe() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn a_backup_is_restored_into_the_running_cluster() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path();

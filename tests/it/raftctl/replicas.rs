@@ -89,7 +89,7 @@ pub(crate) async fn printed(at: &str, line: &str, code: i32) -> String {
     text.split(' ').filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn a_replica_that_differs_is_named_and_repaired() {
     let root = tempfile::tempdir().unwrap();
     let (dir, stores) = (root.path(), [(); 3].map(|()| Counter::default()));
@@ -188,7 +188,7 @@ async fn compared(roles: &[&str], groups: Value, left_out: Value, code: i32) -> 
         .await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn only_a_quorum_of_the_voters_counts_as_right() {
     let text = compared(&["voter", "learner", "learner"], json!([[2, 3], [1]]), json!([]), 3).await;
     assert_contains(text, &["run `raftctl resync 2`, then `raftctl resync 3`\n"]);
@@ -200,7 +200,7 @@ async fn only_a_quorum_of_the_voters_counts_as_right() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn a_comparison_without_every_member_is_no_success() {
     let old = json!([{ "id": 3, "reason": "older-release", "why": "it is\nold" }]);
     let text = compared(&["voter"; 3], json!([[1, 2]]), old.clone(), 4).await;
@@ -208,7 +208,7 @@ async fn a_comparison_without_every_member_is_no_success() {
     compared(&["voter"; 3], json!([[1], [2]]), old, 3).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn a_node_of_release_0_2_shows_its_status_and_is_not_asked_to_compare() {
     let status = json!({ "members": [{ "id": 1, "protocol": 2, "program_version": 4 }] });
     let view = json!({ "status": status, "health": { "level": "healthy" } });
@@ -217,7 +217,7 @@ async fn a_node_of_release_0_2_shows_its_status_and_is_not_asked_to_compare() {
     assert_contains(canned(view, Value::Null, "compare", 1).await, &["before 0.3"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn a_node_of_release_0_3_is_named_if_it_lacks_a_command_for_a_group() {
     let replicas = json!([{ "node": 2, "last_index": 1 }]);
     let group = json!({ "name": "k/a", "leader": 2, "replicas": replicas });
@@ -227,7 +227,7 @@ async fn a_node_of_release_0_3_is_named_if_it_lacks_a_command_for_a_group() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(sockets, multi_thread)]
 async fn fields_and_values_of_a_later_release_are_passed_on() {
     let member = json!({ "id": 1, "role": "witness", "replication": "paused", "rack": 7 });
     let status = json!({ "role": "observer", "store": "frozen", "members": [member] });

@@ -9,9 +9,9 @@ use raftline::typed::Handle;
 use raftline::{Config, Raft};
 
 use super::*;
-use crate::support::{config, logger, on_disk, volatile, within_limit};
+use crate::support::{across_a_real_restart, config, logger, on_disk, volatile, within_limit};
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_cluster_applies_once_wakes_and_fills_a_wiped_node() {
     let dir = tempfile::tempdir().unwrap();
     let (root, readers) = (dir.path().to_owned(), Arc::new(Mutex::new(HashMap::new())));
@@ -58,7 +58,7 @@ fn start(dir: &Path) -> Handle<Redb<Bank>> {
     bank
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(threads, multi_thread)]
 async fn a_read_keeps_its_view_and_its_index_while_commands_are_applied() {
     let dir = tempfile::tempdir().unwrap();
     let bank = start(dir.path());
@@ -88,7 +88,7 @@ async fn a_read_keeps_its_view_and_its_index_while_commands_are_applied() {
     bank.mailbox().shutdown().await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn the_database_is_private_and_closes_with_its_node() {
     let parent = tempfile::tempdir().unwrap();
     let dir = parent.path().join("data");
@@ -107,4 +107,12 @@ async fn the_database_is_private_and_closes_with_its_node() {
         let refused = Raft::redb("127.0.0.1:0", Bank, logger(), config).map(drop);
         assert_err!(refused, Error::Config { field, .. } if *field == expected);
     }
+}
+
+#[real(tls, multi_thread, always)]
+async fn real_nodes_keep_their_rows_across_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = |addr: &str, config| Raft::redb(addr, Bank, logger(), config);
+    let replies = across_a_real_restart(dir.path(), node, || Command::Deposit(1, 5)).await;
+    assert_eq!(replies, [5, 10].map(Reply::Balance));
 }

@@ -66,7 +66,7 @@ impl StateMachine for Users {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_row_keeps_its_key_through_a_refusal_and_a_replacement() {
     let dir = tempfile::tempdir().unwrap();
     let (raft, users) = Raft::redb(ANY_PORT, Users, logger(), on_disk(&dir)).unwrap();

@@ -29,7 +29,7 @@ impl StateMachine for Total {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn no_command_of_an_entry_runs_more_than_twice() {
     let (dir, calls) = (tempfile::tempdir().unwrap(), Arc::<AtomicUsize>::default());
     let mut store = raftline::redb::open(dir.path(), Total(calls.clone())).unwrap();

@@ -16,7 +16,7 @@ use crate::support::{Calls, assert_contains, within_limit};
 const EARLIER: &[&str] = &["0.1.0", "0.2.0", "0.3.0", "0.4.0"];
 
 /// The node was bootstrapped from the import, so its rows have the tokens of a restored `Raft`.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn format_4_of_a_release_is_read_from_snapshot_log_and_import() {
     each(Released::without(EARLIER, notes::STATE), async |released| {
         let rows = released.rows(notes::STATE);
@@ -45,7 +45,7 @@ fn with_undo_copy() -> (Released, PathBuf) {
     (released, copy)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_database_with_an_undo_copy_opens_and_leaves_the_copy_as_it_is() {
     let (released, copy) = with_undo_copy();
     let bytes = fs::read(&copy).unwrap();
@@ -57,7 +57,7 @@ async fn a_database_with_an_undo_copy_opens_and_leaves_the_copy_as_it_is() {
     assert_eq!(fs::read(copy).unwrap(), bytes);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn the_report_of_a_changed_replay_names_the_undo_copy_and_a_restore_goes_back_to_it() {
     let (released, copy) = with_undo_copy();
     let advice = ["before-replay-23.snap", "`raftctl restore FILE`", "after entry 23"];

@@ -45,7 +45,7 @@ async fn assert_restores(history: History, books: &Books, seen: &Seen) {
     assert_eq!(books.rows(rows.keys()).await.unwrap(), *rows, "{point}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_new_cluster_restores_each_point_that_a_release_archived() {
     for state in STATES {
         each(Released::without(EARLIER, state), async |released| {
@@ -61,7 +61,7 @@ async fn a_new_cluster_restores_each_point_that_a_release_archived() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn an_upgraded_node_continues_the_state_and_the_archive_of_a_release() {
     for state in STATES {
         each(Released::without(EARLIER, state), async |released| {

@@ -39,12 +39,12 @@ fn assert_kept(file: &str, today: &Pins) {
     releases().iter().for_each(|release| assert_kept_from(release, file, today));
 }
 
-#[tokio::test]
+#[simulated]
 async fn typed_values_have_the_bytes_and_the_digests_of_a_release() {
     assert_kept("typed", &pins::typed::pins().await);
 }
 
-#[tokio::test]
+#[simulated]
 async fn tokens_seeds_and_databases_are_those_of_a_release() {
     let downgrade = |file: &Path| {
         rusqlite::Connection::open(file).unwrap().execute_batch("PRAGMA user_version = 1").unwrap();
@@ -62,7 +62,7 @@ async fn tokens_seeds_and_databases_are_those_of_a_release() {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn tokens_of_groups_packed_bytes_and_generated_columns_are_those_of_a_release() {
     let today = super::pins_4::pins(tempfile::tempdir().unwrap().path()).await;
     for release in super::releases(super::fourth::EARLIER) {
@@ -75,13 +75,13 @@ fn messages_have_the_bytes_of_a_release() {
     assert_kept("wire", &pins::wire::pins());
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn raftctl_prints_what_that_of_a_release_did() {
     let (program, dir) = (PathBuf::from(::support::raftctl!()), tempfile::tempdir().unwrap());
     assert_kept("raftctl", &within_limit(raftctl::one_group(&program, dir.path())).await);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn raftctl_prints_the_same_about_groups_and_restores_the_archive_of_a_release() {
     let program = PathBuf::from(::support::raftctl!());
     let dir = tempfile::tempdir().unwrap();

@@ -44,7 +44,7 @@ async fn rises(node: &Running) {
 }
 
 /// The log repeats a short and a long idempotency key whose first use is only in the snapshot.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn commands_that_a_release_got_twice_under_a_key_count_once() {
     each(all("keys"), async |released| {
         assert!(released.report(1).log.snapshot.is_some());
@@ -54,7 +54,7 @@ async fn commands_that_a_release_got_twice_under_a_key_count_once() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_backup_that_a_release_restored_or_began_to_restore_is_the_state() {
     for state in ["restored", "restoring", "reborn"] {
         each(all(state), async |released| {
@@ -67,7 +67,7 @@ async fn a_backup_that_a_release_restored_or_began_to_restore_is_the_state() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_backup_of_a_release_is_restored_online_and_offline() {
     each(["keys", "restored"].into_iter().flat_map(all), async |released| {
         let nodes = released.start_all(addr);
@@ -94,7 +94,7 @@ async fn assert_hosts(handle: &Handle<Registry>, count: usize) {
     handle.read(|found| assert_eq!(*found, expected)).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_typed_state_of_a_release_is_read_from_snapshot_log_and_backup() {
     each(all("typed"), async |released| {
         assert!(released.report(1).log.snapshot.is_some());
@@ -126,7 +126,7 @@ async fn a_typed_state_of_a_release_is_read_from_snapshot_log_and_backup() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_store_that_a_release_synced_goes_on_without_a_snapshot_file() {
     each(all("synced"), async |released| {
         assert!(released.report(1).log.compacted.index > 1);
@@ -154,7 +154,7 @@ async fn jobs(node: &Running, count: usize) -> Vec<Value> {
     jobs
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn the_jobs_example_reads_the_database_and_the_backup_of_a_release() {
     each(all("jobs"), async |released| {
         let node = released.start_jobs();

@@ -12,7 +12,7 @@ use crate::support::Calls;
 const EARLIER: &[&str] = &["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"];
 
 /// The log repeats each key before and after its 15 minutes, so another lifetime gives other rows.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn short_lived_keys_of_a_release_expire_at_the_same_entries_in_a_replay() {
     for kind in ["format-2", "sqlite", "redb"] {
         each(Released::without(EARLIER, &format!("short-keys-{kind}")), async |released| {
@@ -24,7 +24,7 @@ async fn short_lived_keys_of_a_release_expire_at_the_same_entries_in_a_replay() 
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_replay_has_the_program_versions_of_a_release_and_its_rebuild_keeps_the_rows() {
     each(Released::without(EARLIER, posts::STATE), async |released| {
         let (node, handle) = posts::lead::<2>(released.copy.path(), small_segments()).unwrap();
@@ -34,7 +34,7 @@ async fn a_replay_has_the_program_versions_of_a_release_and_its_rebuild_keeps_th
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_changed_replay_that_a_release_has_committed_is_still_reported() {
     each(Released::without(EARLIER, seats::STATE), async |released| {
         let root = released.copy.path();

@@ -9,7 +9,7 @@ use raftline::{Config, Mailbox};
 use super::books::{Book, WAKE, lead, sets_timer};
 use super::shelves::{self, Node};
 use super::{Released, each};
-use crate::support::{config, within_limit};
+use crate::support::{config, pause, within_limit};
 
 /// The last command in a backup.
 const LAST_BACKED_UP: &str = "19 ";
@@ -61,7 +61,7 @@ impl Released {
 }
 
 /// The databases lack the last 20 commands, and that in SQLite its second migration.
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_typed_state_of_a_release_replays_the_same_tokens_seeds_timers_and_keys() {
     for state in ["format-2", "sqlite", "redb"] {
         each(all(state), async |released| {
@@ -86,7 +86,7 @@ pub(super) async fn restore(node: &Mailbox, backup: &Path) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_typed_backup_of_a_release_is_restored_online_and_offline() {
     for state in ["format-2", "sqlite", "redb"] {
         each(all(state), async |released| {
@@ -151,11 +151,11 @@ async fn assert_replicas_agree(nodes: &[Node], kind: &str) {
                 return;
             }
         }
-        tokio::task::yield_now().await;
+        pause().await;
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn groups_go_on_where_a_release_was_killed() {
     for (state, count, kinds) in shelves::STATES {
         each(all(state), async |released| {
@@ -182,7 +182,7 @@ async fn groups_go_on_where_a_release_was_killed() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_group_that_a_release_deleted_begins_empty_and_its_backups_become_groups() {
     for (state, count, kinds) in shelves::STATES {
         each(all(state), async |released| {

@@ -14,7 +14,7 @@ fn start(network: &MemoryNetwork, id: u64, dir: &Path) -> Running {
     in_memory(network, id, Journal::default(), on_disk(dir)).spawn_start(id, &addrs(3))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn restored_nodes_that_find_each_other_serve_nothing_until_one_is_left() {
     let root = tempfile::tempdir().unwrap();
     let dir = |name: &str| root.path().join(name);

@@ -6,7 +6,7 @@ use raftline::offline::{self, RecoverOptions};
 use super::{back_up, running};
 use crate::support::{Calls, Journal, alone, config};
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn each_cluster_from_a_backup_begins_above_all_earlier_ones() {
     let root = tempfile::tempdir().unwrap();
     let (_cluster, old) = running(1, |_| Journal::default()).await;
@@ -31,7 +31,7 @@ async fn each_cluster_from_a_backup_begins_above_all_earlier_ones() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_foreign_backup_raises_the_term_above_that_of_its_cluster() {
     let dir = tempfile::tempdir().unwrap();
     let node = alone(dir.path(), Journal::default(), config());
@@ -51,7 +51,7 @@ async fn a_foreign_backup_raises_the_term_above_that_of_its_cluster() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_feed_from_an_index_that_the_cluster_has_not_reached_has_missed() {
     let (_cluster, mailbox) = running(3, |_| Journal::default()).await;
     let reached = mailbox.propose_indexed("a").await.unwrap().index;

@@ -19,7 +19,7 @@ impl Read for Stall {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(threads, multi_thread)]
 async fn a_silent_sender_does_not_block_the_next_restore() {
     let (cluster, mailbox) = running(3, |_| Journal::default()).await;
     for _ in 0..4 {
@@ -40,7 +40,7 @@ async fn a_silent_sender_does_not_block_the_next_restore() {
     assert!(!silent.await.unwrap().unwrap_err().outcome_unknown());
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_stream_that_is_not_one_whole_backup_changes_nothing() {
     let (_cluster, mailbox) = running(3, |_| Journal::default()).await;
     mailbox.put(vec![7; 600_000]).await;
@@ -96,7 +96,7 @@ impl Store for Picky {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_backup_that_one_member_cannot_read_stops_no_node() {
     let root = tempfile::tempdir().unwrap();
     let first = crate::raftctl::start(1, root.path(), false, None);

@@ -13,7 +13,7 @@ fn site(size: u64, max_protocol: u32) -> Site {
     Site { databases, max_protocol, ..Site::new(size, true) }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r35_a_node_that_ends_before_any_command_of_an_entry_resumes_with_it() {
     for (protocol, at) in [2, 4].into_iter().flat_map(|p| (0..4).map(move |at| (p, at))) {
         let mut site = site(1, protocol);
@@ -32,7 +32,7 @@ async fn r35_a_node_that_ends_before_any_command_of_an_entry_resumes_with_it() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r35_the_first_failure_names_the_command_and_every_replica_skips_only_that() {
     let mut site = site(3, 4);
     let (index, error) = poison(site.bootstrap().await).await;
@@ -43,7 +43,7 @@ async fn r35_the_first_failure_names_the_command_and_every_replica_skips_only_th
     crash_all(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r35_a_partly_applied_entry_that_is_skipped_whole_stops_the_node() {
     let mut site = site(1, 2);
     site.skip_apply = vec![poison(site.bootstrap().await).await.0];

@@ -72,7 +72,7 @@ async fn outcome(nodes: [Running; 2], code: i32) -> (Comparison, [String; 2]) {
     (comparison, [compared, status])
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn an_order_that_cannot_be_judged_is_compared_only_partly() {
     let dir = tempfile::tempdir().unwrap();
     let nodes = pair(dir.path(), || Machine::<_>::new(Locked::new())).await;
@@ -83,7 +83,7 @@ async fn an_order_that_cannot_be_judged_is_compared_only_partly() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn a_state_that_feeds_its_digest_is_compared_in_full() {
     let dir = tempfile::tempdir().unwrap();
     let nodes = pair(dir.path(), || Machine::<_>::new(Fed { locked: Locked::new() })).await;
@@ -93,7 +93,7 @@ async fn a_state_that_feeds_its_digest_is_compared_in_full() {
     assert!(status.contains("last compared") && !status.contains("partly"), "{status}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn a_store_without_a_digest_is_not_compared() {
     let dir = tempfile::tempdir().unwrap();
     let (comparison, texts) = outcome(pair(dir.path(), Journal::default).await, 4).await;

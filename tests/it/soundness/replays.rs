@@ -23,7 +23,7 @@ async fn until_ready(node: &Mailbox) {
     within_limit(is_ready).await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn r57_only_a_minority_of_the_nodes_turns_unready_for_its_groups() {
     // In version 1, each node replays the group with its own id differently.
     let start = Arc::new(AtomicU64::new(0));

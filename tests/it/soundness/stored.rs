@@ -14,7 +14,7 @@ use crate::support::{
     logger, on_disk, one_cluster, steady, stop_all, within_limit,
 };
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn r49_no_backup_is_taken_of_a_replica_that_differs() {
     let root = tempfile::tempdir().unwrap();
     let (dir, stores) = (root.path(), <[Counter; 3]>::default());
@@ -61,7 +61,7 @@ async fn with_a_difference(root: &Path, network: &MemoryNetwork) -> [Running; 3]
     nodes
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r49_a_voter_that_differs_is_no_spare() {
     let root = tempfile::tempdir().unwrap();
     let nodes = with_a_difference(root.path(), &MemoryNetwork::new(1)).await;
@@ -70,7 +70,7 @@ async fn r49_a_voter_that_differs_is_no_spare() {
     crash_all(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r49_a_difference_survives_a_restart_and_its_state_the_snapshot_of_the_leader() {
     let (root, network) = (tempfile::tempdir().unwrap(), MemoryNetwork::new(1));
     let dir = |id: u64| root.path().join(id.to_string());
@@ -103,7 +103,7 @@ async fn r49_a_difference_survives_a_restart_and_its_state_the_snapshot_of_the_l
     crash_all(nodes.into_iter().chain([lagging])).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r49_a_restart_heals_a_state_in_memory_whose_snapshot_is_sound() {
     let (root, network) = (tempfile::tempdir().unwrap(), MemoryNetwork::new(1));
     let [first, second, third] = with_a_difference(root.path(), &network).await;

@@ -10,7 +10,8 @@ use raftline::{Config, Error, Raft, offline};
 
 use super::{BROKEN, FIRST, FIXED, Program, assert_refused, run};
 use crate::support::{
-    ANY_PORT, Calls, Running, Spawn, addrs, assert_contains, config, in_memory, logger, stop_all,
+    ANY_PORT, Calls, Running, Spawn, across_a_real_restart, addrs, assert_contains, config,
+    in_memory, logger, stop_all,
 };
 
 pub(super) type Node<const V: u8> = (Running, Handle<Sqlite<Program<V>>>);
@@ -50,7 +51,7 @@ pub(super) async fn read<const V: u8>(node: &Node<V>, script: &'static str) -> S
     node.1.read(|tx| Ok(format!("{}: {}", tx.schema_version(), run(tx, script)?))).await.unwrap()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_migration_waits_for_the_last_member_and_runs_again_after_an_older_backup() {
     let (dir, network) = (tempfile::tempdir().unwrap(), MemoryNetwork::new(1));
     let [one, two, three] = [1, 2, 3].map(|id| member::<1>(&network, dir.path(), id));
@@ -85,7 +86,7 @@ async fn a_migration_waits_for_the_last_member_and_runs_again_after_an_older_bac
     stop_all([one.0, two.0, three.0]).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_failed_migration_loses_nothing_and_can_be_fixed_even_if_commits_are_lost() {
     let dir = tempfile::tempdir().unwrap();
     let node = alone::<1>(dir.path());
@@ -116,7 +117,7 @@ async fn a_failed_migration_loses_nothing_and_can_be_fixed_even_if_commits_are_l
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn an_existing_database_becomes_the_first_state() {
     let dir = tempfile::tempdir().unwrap();
     let [existing, backup, data] = ["app.db", "backup", "data"].map(|name| dir.path().join(name));
@@ -137,7 +138,7 @@ async fn an_existing_database_becomes_the_first_state() {
     node.0.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(threads, multi_thread)]
 async fn a_read_runs_beside_writes_and_cannot_write() {
     let dir = tempfile::tempdir().unwrap();
     let node = alone::<1>(dir.path());
@@ -159,4 +160,12 @@ async fn a_read_runs_beside_writes_and_cannot_write() {
     assert_contains(error, &["readonly"]);
     assert_eq!(node.1.peek(|tx| run(tx, "SELECT count(*) FROM audit")).await.unwrap(), "1");
     node.0.stop().await;
+}
+
+#[real(tls, multi_thread, always)]
+async fn real_nodes_keep_their_rows_across_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = |addr: &str, config| Raft::sqlite(addr, Program::<1>, logger(), config);
+    let script = || "INSERT INTO items(name) VALUES(random()); SELECT count(*) FROM items".into();
+    assert_eq!(across_a_real_restart(dir.path(), node, script).await, ["1", "2"]);
 }

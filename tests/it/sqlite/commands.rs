@@ -4,7 +4,7 @@ use raftline::{Error, sqlite};
 
 use super::{BARE, RELEASED, Replica, assert_refused};
 
-#[tokio::test]
+#[simulated]
 async fn a_refused_command_rolls_back_alone_however_entries_are_batched() {
     let add = |name: &str| format!("INSERT INTO items(name) VALUES('{name}') RETURNING id");
     let after = |sql: &str| format!("INSERT INTO texts VALUES('undone'); {sql}");
@@ -47,7 +47,7 @@ async fn a_refused_command_rolls_back_alone_however_entries_are_batched() {
     assert_eq!(digests, [digests[0]; 3]);
 }
 
-#[tokio::test]
+#[simulated]
 async fn time_and_random_numbers_are_agreed() {
     let dir = tempfile::tempdir().unwrap();
     let mut a = Replica::<1>::open(&dir.path().join("a")).await;
@@ -82,7 +82,7 @@ async fn time_and_random_numbers_are_agreed() {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn sql_that_cannot_be_replicated_is_refused_even_if_its_error_is_ignored() {
     let dir = tempfile::tempdir().unwrap();
     let mut replica = Replica::<1>::open(dir.path()).await;
@@ -114,7 +114,7 @@ async fn sql_that_cannot_be_replicated_is_refused_even_if_its_error_is_ignored()
     assert_eq!(replica.apply(own).await.unwrap(), "");
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_due_wake_runs_before_the_next_command() {
     let dir = tempfile::tempdir().unwrap();
     let mut replica = Replica::<1>::open(dir.path()).await;
@@ -122,7 +122,7 @@ async fn a_due_wake_runs_before_the_next_command() {
     assert_eq!(replica.batch(&scripts).await.remove(1).unwrap(), "2000000000");
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_full_disk_stops_the_node_even_if_its_error_is_ignored() {
     struct Small;
     impl sqlite::StateMachine for Small {
@@ -151,7 +151,7 @@ async fn a_full_disk_stops_the_node_even_if_its_error_is_ignored() {
     assert!(matches!(&reply, Err(Error::Fatal(e)) if e.to_string().contains("full")), "{reply:?}");
 }
 
-#[tokio::test]
+#[simulated]
 async fn r53_an_entry_of_an_older_version_is_refused_as_it_was_then() {
     let dir = tempfile::tempdir().unwrap();
     let mut replica = Replica::<1>::open(dir.path()).await;
@@ -168,7 +168,7 @@ async fn r53_an_entry_of_an_older_version_is_refused_as_it_was_then() {
     assert_eq!(replica.apply("PRAGMA data_version").await.unwrap(), "");
 }
 
-#[tokio::test]
+#[simulated]
 async fn the_current_time_is_refused_only_where_it_would_be_indexed() {
     for options in ["", "WITHOUT ROWID"] {
         let dir = tempfile::tempdir().unwrap();
@@ -191,7 +191,7 @@ async fn the_current_time_is_refused_only_where_it_would_be_indexed() {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn r53_the_merges_of_fts4_do_not_depend_on_the_batch() {
     let schema = "CREATE VIRTUAL TABLE t USING fts4; INSERT INTO t(t) VALUES('automerge=2')";
     let mut digests = Vec::new();
@@ -207,7 +207,7 @@ async fn r53_the_merges_of_fts4_do_not_depend_on_the_batch() {
 }
 
 /// Only older versions of SQLite can fail this, as in `.ci/sqlite-versions`.
-#[tokio::test]
+#[simulated]
 async fn a_command_that_succeeds_after_a_large_rollback_survives_a_crash() {
     let [dir, crashed] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let schema = "CREATE TABLE first(a); CREATE TABLE t(a); CREATE TABLE big(a)";

@@ -40,7 +40,7 @@ fn numbers(count: u32) -> String {
     format!("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT {count})")
 }
 
-#[tokio::test]
+#[simulated]
 async fn neither_deferred_keys_nor_a_bound_prefix_scan_a_table() {
     let mut steps = Vec::new();
     for rows in [300, 3000] {
@@ -60,7 +60,7 @@ async fn neither_deferred_keys_nor_a_bound_prefix_scan_a_table() {
     assert!(steps[0] > 0 && steps[0] == steps[1], "{steps:?}");
 }
 
-#[tokio::test]
+#[simulated]
 async fn an_emptied_database_gives_its_space_back_and_keeps_its_rowids() {
     // The files of 0.3.0 have no auto_vacuum.
     for mode in ["NONE", "INCREMENTAL"] {
@@ -84,7 +84,7 @@ async fn an_emptied_database_gives_its_space_back_and_keeps_its_rowids() {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_large_database_shrinks_in_steps() {
     let dir = tempfile::tempdir().unwrap();
     let schema =
@@ -97,7 +97,7 @@ async fn a_large_database_shrinks_in_steps() {
     assert!((256..300).contains(&(before - pages())), "{before} {}", pages());
 }
 
-#[tokio::test]
+#[simulated]
 async fn the_wal_is_reused_under_steady_writes_and_loses_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let schema = format!(

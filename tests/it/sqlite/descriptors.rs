@@ -29,7 +29,7 @@ fn is_alone(test: &str) -> bool {
         return true;
     }
     let mut own = std::process::Command::new(std::env::current_exe().unwrap());
-    let output = own.arg(test).env(ALONE, "1").output().unwrap();
+    let output = own.args([test, "--ignored"]).env(ALONE, "1").output().unwrap();
     assert_contains(String::from_utf8_lossy(&output.stdout), &["1 passed"]);
     false
 }
@@ -42,7 +42,7 @@ async fn starve(node: &Node<1>) {
     assert!(!health.contains("command-hangs"), "{health}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn a_command_waits_for_a_descriptor_until_its_node_stops() {
     if !is_alone("a_command_waits_for_a_descriptor") {
         return;
@@ -62,7 +62,7 @@ async fn a_command_waits_for_a_descriptor_until_its_node_stops() {
     assert_eq!(db.query_row(LENGTHS, [], |row| row.get::<_, u32>(0)).unwrap(), 1001);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn a_read_without_a_descriptor_can_be_retried_and_gives_no_partial_answer() {
     if !is_alone("a_read_without_a_descriptor") {
         return;

@@ -25,7 +25,7 @@ const SHARED: &[(&str, &str)] = &[
     ("discard INSERT OR ROLLBACK INTO notes VALUES(3, 'red')", "conflict"),
 ];
 
-#[tokio::test]
+#[simulated]
 async fn r53_an_error_that_every_replica_gets_refuses_only_its_command() {
     let dir = tempfile::tempdir().unwrap();
     let mut replica = Replica::with(dir.path(), SCHEMA).await;
@@ -40,7 +40,7 @@ async fn r53_an_error_that_every_replica_gets_refuses_only_its_command() {
     assert_eq!(replica.digest().await, before);
 }
 
-#[tokio::test]
+#[simulated]
 async fn r53_an_entry_that_stops_an_older_node_is_not_applied() {
     for (sql, _) in SHARED {
         let dir = tempfile::tempdir().unwrap();
@@ -50,7 +50,7 @@ async fn r53_an_entry_that_stops_an_older_node_is_not_applied() {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn r53_damage_of_one_file_is_never_a_refusal() {
     let other_index = "CREATE INDEX i ON notes(id + 1); PRAGMA writable_schema = ON;
         UPDATE sqlite_master SET sql = 'CREATE INDEX i ON notes(id) WHERE id' WHERE name = 'i'";
@@ -70,7 +70,7 @@ async fn r53_damage_of_one_file_is_never_a_refusal() {
 }
 
 /// One new parent settles more children than this transaction has counted.
-#[tokio::test]
+#[simulated]
 async fn a_count_of_deferred_keys_below_zero_does_not_reach_the_commit() {
     let dir = tempfile::tempdir().unwrap();
     let schema = format!("{SCHEMA}; PRAGMA foreign_keys = OFF; INSERT INTO posts VALUES('a')");
@@ -79,7 +79,7 @@ async fn a_count_of_deferred_keys_below_zero_does_not_reach_the_commit() {
     assert_refused(&replica.apply(settle).await, "FOREIGN KEY");
 }
 
-#[tokio::test]
+#[simulated]
 async fn r53_a_value_that_next_wake_cannot_read_holds_only_the_timers() {
     let dir = tempfile::tempdir().unwrap();
     let mut replica = Replica::<BARE>::open(dir.path()).await;
@@ -95,7 +95,7 @@ async fn r53_a_value_that_next_wake_cannot_read_holds_only_the_timers() {
 
 /// Windows cannot move a directory with open files.
 #[cfg(unix)]
-#[tokio::test]
+#[simulated]
 async fn temporary_files_are_in_the_directory_and_their_failure_cannot_be_discarded() {
     let dir = tempfile::tempdir().unwrap();
     let rows = "CREATE TABLE t(a); WITH RECURSIVE n(i) AS (SELECT 1 UNION SELECT i + 1 FROM n \
@@ -109,7 +109,7 @@ async fn temporary_files_are_in_the_directory_and_their_failure_cannot_be_discar
 }
 
 /// The update computes the column again, now from a string, and SQLite does not change the index.
-#[tokio::test]
+#[simulated]
 async fn r53_an_index_that_sqlite_has_left_stale_is_rebuilt() {
     let dir = tempfile::tempdir().unwrap();
     let schema = "CREATE TABLE t(a, b, c AS (json_array(a)) STORED); CREATE INDEX i ON t(c)";

@@ -24,7 +24,7 @@ async fn hanging(replicas: [Mailbox; 3], way: &str) -> Index {
     rest.split(' ').next().unwrap().parse().unwrap()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(clock, multi_thread)]
 async fn r35_an_endless_command_is_named_and_one_restart_skips_only_that() {
     let mut site = Site::new(3);
     site.config = steady(site.config);
@@ -52,7 +52,7 @@ async fn r35_an_endless_command_is_named_and_one_restart_skips_only_that() {
     stop_all(nodes.map(|node| node.0)).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(clock, multi_thread)]
 async fn r35_a_group_skips_an_endless_command_while_its_nodes_run() {
     let mut site = Site::new(3);
     site.config = steady(site.config);
@@ -73,7 +73,7 @@ async fn r35_a_group_skips_an_endless_command_while_its_nodes_run() {
     stop_all(hosts.map(|host| host.0)).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(clock, multi_thread)]
 async fn an_endless_query_ends_at_its_deadline() {
     let site = Site::new(1);
     let node = site.raft::<1>(1, 1);

@@ -41,7 +41,7 @@ fn a_file_needs_the_schema_of_its_version_and_its_integrity() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_cluster_takes_the_database_of_a_node_and_refuses_rows_that_it_cannot_restore() {
     let [old, dir] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     Replica::<2>::open(old.path()).await.apply("INSERT INTO days VALUES(7)").await.unwrap();

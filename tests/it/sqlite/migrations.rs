@@ -29,7 +29,7 @@ async fn two_of_three<const V: u8>(network: &MemoryNetwork, root: &Path) -> [Nod
     nodes
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_new_cluster_that_has_lost_a_member_runs_all_migrations_and_takes_keys() {
     let (dir, network) = (tempfile::tempdir().unwrap(), MemoryNetwork::new(1));
     let [one, two] = two_of_three::<2>(&network, dir.path()).await;
@@ -40,7 +40,7 @@ async fn a_new_cluster_that_has_lost_a_member_runs_all_migrations_and_takes_keys
     stop_all([one.0, two.0, three.0]).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn only_the_migrations_of_an_empty_database_run_without_a_lost_member() {
     let (dir, network) = (tempfile::tempdir().unwrap(), MemoryNetwork::new(1));
     let [one, two] = two_of_three::<1>(&network, dir.path()).await;
@@ -52,7 +52,7 @@ async fn only_the_migrations_of_an_empty_database_run_without_a_lost_member() {
     stop_all([one.0, two.0]).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_migration_is_logged() {
     let (dir, lines) = (tempfile::tempdir().unwrap(), Lines::default());
     let (raft, handle) =
@@ -63,7 +63,7 @@ async fn a_migration_is_logged() {
     node.0.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(threads, multi_thread)]
 async fn a_migration_that_fails_after_its_callers_have_gone_runs_once_and_is_reported() {
     static RUNS: AtomicU32 = AtomicU32::new(0);
     static BEGUN: Notify = Notify::const_new();
@@ -110,7 +110,7 @@ async fn behind<const V: u8>(dir: &Path) -> Replica<V> {
     Replica::of(sqlite::open(dir, Program).unwrap()).await
 }
 
-#[tokio::test]
+#[simulated]
 async fn sql_that_no_pending_migration_would_help_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let mut replica = behind::<2>(dir.path()).await;
@@ -132,7 +132,7 @@ async fn sql_that_no_pending_migration_would_help_is_refused() {
 }
 
 /// A caller chooses the JSON path, or the text to search for.
-#[tokio::test]
+#[simulated]
 async fn a_value_that_names_a_column_of_a_pending_migration_does_not_stop_the_node() {
     let dir = tempfile::tempdir().unwrap();
     let mut replica = behind::<2>(dir.path()).await;
@@ -146,7 +146,7 @@ async fn a_value_that_names_a_column_of_a_pending_migration_does_not_stop_the_no
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn sql_for_a_newer_schema_stops_the_node_instead_of_being_refused() {
     for sql in [
         "try SELECT nothing FROM; SELECT price FROM items",
@@ -161,7 +161,7 @@ async fn sql_for_a_newer_schema_stops_the_node_instead_of_being_refused() {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn the_number_of_a_pending_migration_does_not_change_what_a_command_does() {
     let dir = tempfile::tempdir().unwrap();
     let mut a = behind::<2>(&dir.path().join("a")).await;
@@ -182,7 +182,7 @@ async fn migrate(replica: &mut Replica<2>, migrations: &[(u32, &str)]) -> Result
     replica.store.apply_commands(&[command]).await.remove(0).map(|_| String::new())
 }
 
-#[tokio::test]
+#[simulated]
 async fn migrations_that_do_not_continue_those_of_the_state_are_refused() {
     let dir = tempfile::tempdir().unwrap();
     let mut replica = Replica::<2>::open(dir.path()).await;
@@ -192,7 +192,7 @@ async fn migrations_that_do_not_continue_those_of_the_state_are_refused() {
 }
 
 /// It may fail only here, for a function that the newer program registers.
-#[tokio::test]
+#[simulated]
 async fn a_failed_first_migration_of_a_newer_program_stops_the_node() {
     let dir = tempfile::tempdir().unwrap();
     let mut replica = Replica::<2>::of(sqlite::open(dir.path(), Program).unwrap()).await;

@@ -92,7 +92,7 @@ fn start(root: &Path, network: &MemoryNetwork, id: u64, version: u32, water: Wat
     (raft.spawn_start(id, &addrs(3)), handle)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r33_an_upgraded_database_that_differs_keeps_only_the_old_nodes_from_a_restart() {
     let root = tempfile::tempdir().unwrap();
     let network = MemoryNetwork::new(1);

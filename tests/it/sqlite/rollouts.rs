@@ -77,7 +77,7 @@ pub(super) async fn put<const V: u8>(
     group
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn after_a_failed_migration_the_old_schema_serves_and_the_old_program_starts() {
     let site = Site::new(3);
     let old = [1, 2, 3].map(|id| site.raft::<1>(id, 1));
@@ -112,7 +112,7 @@ async fn after_a_failed_migration_the_old_schema_serves_and_the_old_program_star
     stop_all([one.0, two.0, three.0]).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[real(processes, multi_thread)]
 async fn a_failed_migration_runs_again_only_when_the_operator_asks() {
     fn start<const V: u8>(dir: &TempDir) -> Node<V> {
         let config = Config { admin_without_tls: true, ..on_disk(dir) };
@@ -135,7 +135,7 @@ async fn a_failed_migration_runs_again_only_when_the_operator_asks() {
     node.0.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_migration_that_has_failed_runs_again_with_the_newer_protocol() {
     let (mut site, newest) = (Site::new(3), config());
     site.config.max_protocol = Some(3);
@@ -155,7 +155,7 @@ async fn a_migration_that_has_failed_runs_again_with_the_newer_protocol() {
     stop_all(nodes.map(|node| node.0)).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_migration_below_the_version_of_the_old_program_waits_for_all_members() {
     let site = Site::new(2);
     let [one, two] = [1, 2].map(|id| site.raft::<1>(id, 5));
@@ -172,7 +172,7 @@ async fn a_migration_below_the_version_of_the_old_program_waits_for_all_members(
     stop_all([one.0, two.0]).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r51_a_group_waits_for_a_node_without_a_replica_whatever_the_number_of_its_migration() {
     let site = Site::new(2);
     let mut old = [1, 2].map(|id| site.groups::<1>(id, 5));
@@ -192,7 +192,7 @@ async fn r51_a_group_waits_for_a_node_without_a_replica_whatever_the_number_of_i
     stop_all([holder.0, other.0]).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_group_whose_migration_has_failed_can_be_rolled_back_or_repaired() {
     let site = Site::new(1);
     let host = site.groups::<1>(1, 0);
@@ -217,7 +217,7 @@ async fn a_group_whose_migration_has_failed_can_be_rolled_back_or_repaired() {
     host.0.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn reads_go_on_while_a_migration_waits_for_disk_space() {
     let site = Site::new(1);
     let node = site.raft::<1>(1, 1);

@@ -76,13 +76,13 @@ const CONTENTS: &str = "SELECT * FROM posts; SELECT term FROM terms; SELECT * FR
     SELECT * FROM old WHERE old MATCH 'hi'; SAVEPOINT s; SELECT name FROM users => ROLLBACK TO s";
 const EXPECTED: &str = r"1 x;\n\'-- w1 w2 users 2 hi a";
 
-#[tokio::test]
+#[simulated]
 async fn the_files_of_tools_run_unedited() {
     let dir = tempfile::tempdir().unwrap();
     assert_eq!(Replica::<TOOLS>::open(dir.path()).await.apply(CONTENTS).await.unwrap(), EXPECTED);
 }
 
-#[tokio::test]
+#[simulated]
 async fn r53_a_migration_leaves_nothing_in_the_connection_of_the_next_command() {
     let dir = tempfile::tempdir().unwrap();
     // The migration frees most of a file of 0.3.0, which is then rewritten.
@@ -95,7 +95,7 @@ async fn r53_a_migration_leaves_nothing_in_the_connection_of_the_next_command() 
     assert_refused(&replica.apply("INSERT INTO posts(user) VALUES(7)").await, "FOREIGN KEY");
 }
 
-#[tokio::test]
+#[simulated]
 async fn r53_a_migration_that_an_older_version_refused_stays_refused() {
     let dir = tempfile::tempdir().unwrap();
     let mut replica = Replica::<BARE>::open(dir.path()).await;
@@ -109,7 +109,7 @@ async fn r53_a_migration_that_an_older_version_refused_stays_refused() {
     assert_refused(&migrate(&mut replica, &OF_TOOLS[..1], "SELECT 1").await, "differ");
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_failed_migration_names_its_line_and_changes_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let mut replica = Replica::<BARE>::open(dir.path()).await;
@@ -139,7 +139,7 @@ async fn a_failed_migration_names_its_line_and_changes_nothing() {
     assert_eq!(replica.digest().await, before);
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_pending_migration_is_tried_on_the_real_schema_at_the_start() {
     let dir = tempfile::tempdir().unwrap();
     drop(Replica::with(dir.path(), "CREATE TABLE posts(a)").await);
@@ -148,7 +148,7 @@ async fn a_pending_migration_is_tried_on_the_real_schema_at_the_start() {
     sqlite::open(dir.path(), Program::<TOOLS>).unwrap();
 }
 
-#[tokio::test]
+#[simulated]
 async fn r54_a_program_that_lacks_a_function_of_a_newer_migration_does_not_refuse_it() {
     let dir = tempfile::tempdir().unwrap();
     let mut replica = Replica::<BARE>::open(dir.path()).await;

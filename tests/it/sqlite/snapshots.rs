@@ -32,7 +32,7 @@ async fn filled(dir: &std::path::Path) -> Replica {
     replica
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_restore_carries_every_kind_of_object_and_keeps_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let mut from = filled(&dir.path().join("from")).await;
@@ -51,7 +51,7 @@ async fn a_restore_carries_every_kind_of_object_and_keeps_nothing() {
     assert_eq!(to.snapshot().await, from.snapshot().await);
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_view_is_pinned_through_later_commands_and_a_restore() {
     let dir = tempfile::tempdir().unwrap();
     let empty = Replica::<1>::open(&dir.path().join("empty")).await;
@@ -66,7 +66,7 @@ async fn a_view_is_pinned_through_later_commands_and_a_restore() {
     assert_eq!((written, views.1.unwrap().compute().unwrap()), (bytes, digest));
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_restore_that_fails_at_its_end_changes_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let bytes = Replica::<1>::open(&dir.path().join("empty")).await.snapshot().await;
@@ -78,7 +78,7 @@ async fn a_restore_that_fails_at_its_end_changes_nothing() {
     assert_eq!((replica.index, replica.read(EVERYTHING).await.as_str()), (index, EXPECTED));
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_snapshot_that_cannot_be_restored_fails_its_check() {
     let dir = tempfile::tempdir().unwrap();
     let bytes = filled(&dir.path().join("1")).await.snapshot().await;
@@ -93,7 +93,7 @@ async fn a_snapshot_that_cannot_be_restored_fails_its_check() {
     (0..bytes.len()).step_by(397).for_each(|length| drop(check(&bytes[..length])));
 }
 
-#[tokio::test]
+#[simulated]
 async fn an_edited_migration_and_a_foreign_database_are_refused_at_the_start() {
     let dir = tempfile::tempdir().unwrap();
     drop(filled(dir.path()).await);
@@ -108,7 +108,7 @@ async fn an_edited_migration_and_a_foreign_database_are_refused_at_the_start() {
     assert_contains(error, &["sqlite::import"]);
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_wal_that_has_grown_is_emptied() {
     let dir = tempfile::tempdir().unwrap();
     let mut replica = Replica::<1>::open(dir.path()).await;
@@ -117,7 +117,7 @@ async fn a_wal_that_has_grown_is_emptied() {
 }
 
 /// rusqlite frees a rollback hook before SQLite calls it for the transaction that is still open.
-#[tokio::test]
+#[simulated]
 async fn a_view_can_outlive_its_store() {
     let dir = tempfile::tempdir().unwrap();
     let replica = filled(dir.path()).await;
@@ -129,7 +129,7 @@ async fn a_view_can_outlive_its_store() {
 }
 
 /// The connection of the view is closed inside its transaction.
-#[tokio::test]
+#[simulated]
 async fn a_view_of_a_damaged_database_is_an_error() {
     let dir = tempfile::tempdir().unwrap();
     drop(filled(dir.path()).await);
@@ -139,7 +139,7 @@ async fn a_view_of_a_damaged_database_is_an_error() {
 }
 
 /// A node of 0.3.0 must read the snapshot, and get the same digest.
-#[tokio::test]
+#[simulated]
 async fn r53_stored_columns_are_copied_and_compared_from_the_first_new_entry_on() {
     let schema =
         "CREATE TABLE t(a, v AS (a), b TEXT GENERATED ALWAYS AS (json_array(a)) STORED UNIQUE, c)";

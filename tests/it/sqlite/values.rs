@@ -49,7 +49,7 @@ async fn apply(store: &mut sqlite::Store<Jobs>, script: &str) -> Result<Vec<u8>>
     store.apply_commands(&[Command::new(&encode(script), context)]).await.remove(0)
 }
 
-#[tokio::test]
+#[simulated]
 async fn stored_words_of_the_date_functions_stop_neither_a_wake_nor_a_restore() {
     let dir = tempfile::tempdir().unwrap();
     let [mut from, mut to] =
@@ -70,7 +70,7 @@ async fn stored_words_of_the_date_functions_stop_neither_a_wake_nor_a_restore() 
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn next_wake_can_neither_write_nor_read_the_clock() {
     for (sql, part) in [("DELETE FROM jobs", "must only read"), ("SELECT date()", "next_wake")] {
         let dir = tempfile::tempdir().unwrap();

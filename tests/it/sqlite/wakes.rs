@@ -53,7 +53,7 @@ async fn apply(scripts: &[&str], size: usize) -> Result<Vec<u8>> {
     Ok(last)
 }
 
-#[tokio::test]
+#[simulated]
 async fn r38_a_refused_wake_is_undone_and_runs_again_however_entries_are_batched() {
     let state = "SELECT count(*) FROM orders; SELECT * FROM account";
     for conflict in ["ABORT", "ROLLBACK"] {
@@ -68,13 +68,13 @@ async fn r38_a_refused_wake_is_undone_and_runs_again_however_entries_are_batched
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn r38_a_wake_that_fails_stops_the_node() {
     let failed = apply(&["INSERT INTO orders VALUES('fail')", "SELECT 1"], 1).await;
     assert_contains(assert_err!(failed, Error::StoreFailed { index: 2, .. }), &["as asked"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r38_health_names_a_refused_wake_until_a_command_removes_the_cause() {
     let dir = tempfile::tempdir().unwrap();
     let (raft, handle) = Raft::sqlite(ANY_PORT, Orders, logger(), on_disk(dir.path())).unwrap();
@@ -82,14 +82,17 @@ async fn r38_health_names_a_refused_wake_until_a_command_removes_the_cause() {
     let order = "INSERT INTO orders VALUES('UPDATE account SET balance = balance - 5')";
     for repair in ["UPDATE account SET balance = 5", "DELETE FROM orders"] {
         handle.propose(order.to_owned()).await.unwrap();
-        assert_contains(node.reports("wake-refused").await.health, &["degraded", "CHECK"]);
+        // A slow disk can put the node at risk for a moment.
+        let is_refused =
+            |health: &str| health.contains("degraded") && health.contains("wake-refused");
+        assert_contains(node.until(|status| is_refused(&status.health)).await.health, &["CHECK"]);
         handle.propose(repair.to_owned()).await.unwrap();
         node.until(|status| status.health.starts_with("healthy")).await;
     }
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r53_health_names_a_refused_next_wake_also_after_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     for is_first in [true, false] {

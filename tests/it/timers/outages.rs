@@ -26,19 +26,19 @@ async fn taken_over(protocol: u32, seconds: impl IntoIterator<Item = u64>) -> Op
     None
 }
 
-#[tokio::test]
+#[simulated]
 async fn r38_a_lease_gets_back_an_outage_and_nothing_else() {
     assert_eq!(taken_over(4, 1..99).await, Some(21));
     // The first probe is due after 5 of the 21 seconds.
     assert_eq!(taken_over(4, 1000..1099).await, Some(1016));
 }
 
-#[tokio::test]
+#[simulated]
 async fn r38_a_lease_ends_although_an_outage_precedes_every_entry() {
     assert_eq!(taken_over(4, (1..99).map(|n| n * 100)).await, Some(1100));
 }
 
-#[tokio::test]
+#[simulated]
 async fn r38_a_log_of_protocol_3_gives_no_time_back() {
     assert_eq!(taken_over(3, 1000..1099).await, Some(1000));
 }

@@ -17,7 +17,7 @@ async fn next(
     Ok((change.command.unwrap().0, change.position))
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_consumer_resumes_on_any_node_also_in_the_middle_of_an_entry() {
     let (_cluster, handles) = three().await;
     let ((), start) = handles[0].read_indexed(|_| ()).await.unwrap();
@@ -38,7 +38,7 @@ async fn a_consumer_resumes_on_any_node_also_in_the_middle_of_an_entry() {
     assert_eq!(seen[0].1, seen[2].1, "they share an entry");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn after_a_restart_only_a_consumer_that_lacks_a_change_has_missed_one() {
     let dir = tempfile::tempdir().unwrap();
     let (node, handle) = single::<false>(on_disk(&dir));
@@ -60,7 +60,7 @@ async fn after_a_restart_only_a_consumer_that_lacks_a_change_has_missed_one() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r37_after_a_recovery_a_lost_position_is_refused_and_tokens_still_grow() {
     let [dir, survivor] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let (node, handle) = single::<false>(on_disk(&dir));

@@ -6,7 +6,7 @@ use super::{Site, counting, eventually, stop};
 use crate::monitoring::{names, sum};
 use crate::soundness::until_outvoted;
 
-#[tokio::test]
+#[simulated]
 async fn the_metrics_of_a_kind_show_its_writes_differences_and_elections() {
     let recorder = PrometheusBuilder::new().set_buckets(&[1.0]).unwrap().build_recorder();
     let (exporter, _installed) =
@@ -47,7 +47,7 @@ async fn the_metrics_of_a_kind_show_its_writes_differences_and_elections() {
     stop(nodes).await;
 }
 
-#[tokio::test]
+#[simulated]
 async fn the_metrics_count_stores_that_hang_or_fail_on_a_node_that_stays_ready() {
     let recorder = PrometheusBuilder::new().set_buckets(&[1.0]).unwrap().build_recorder();
     let (exporter, _installed) =

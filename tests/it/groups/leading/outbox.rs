@@ -25,7 +25,7 @@ impl Webhook for Receiver {
     }
 }
 
-#[tokio::test]
+#[simulated]
 async fn transfers_and_webhooks_count_once_while_each_node_crashes() {
     let receiver = Receiver::default();
     let mut posted = receiver.0.subscribe();

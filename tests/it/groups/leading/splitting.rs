@@ -91,7 +91,7 @@ async fn start(count: u64) -> Cluster<Groups, Kind<Tenant>> {
     cluster
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_split_keeps_keys_and_the_order_of_tokens_and_can_be_repeated() {
     let (dir, mut cluster) = (TempDir::new().unwrap(), start(3).await);
     let (path, sales) = backup(&dir).await;
@@ -108,7 +108,7 @@ async fn a_split_keeps_keys_and_the_order_of_tokens_and_can_be_repeated() {
     assert_eq!(a.query(()).await.unwrap(), 11);
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_shard_is_created_from_a_value_and_no_other_value_replaces_it() {
     let (dir, cluster) = (TempDir::new().unwrap(), start(1).await);
     let tenants = cluster.handle(1).unwrap();
@@ -127,7 +127,7 @@ async fn a_shard_is_created_from_a_value_and_no_other_value_replaces_it() {
     assert_eq!(copy.query(()).await.unwrap(), 7);
 }
 
-#[tokio::test]
+#[simulated]
 async fn a_backup_is_not_read_if_it_is_damaged_or_a_field_would_be_lost() {
     #[derive(Debug, Serialize, Deserialize)]
     struct Renamed {

@@ -1,5 +1,4 @@
-//! A call of a group has the time that its caller gave it, on any node. Groups need a disk, whose
-//! threads rule out paused time.
+//! A call of a group has the time that its caller gave it, on any node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +12,8 @@ use tokio::sync::Semaphore;
 use super::super::nodes::copies;
 use crate::support::{Calls, DEADLINE, Faulty, config, steady};
 
-#[tokio::test(flavor = "multi_thread")]
+/// In real time, a change of leader could lose a reply.
+#[simulated(only)]
 async fn slow_calls_outlast_the_request_timeout_with_and_without_a_replica() {
     let request_timeout = Duration::from_millis(500);
     let release = Arc::new(Semaphore::new(0));

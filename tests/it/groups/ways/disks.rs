@@ -28,7 +28,7 @@ async fn fill<S, H>(nodes: &mut Cluster<S, H>, id: u64) {
     nodes.restart(id).unwrap().until(|status| status.disk_short && status.has_leader()).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_full_node_reads_elsewhere_and_a_full_cluster_deletes() {
     let mut nodes = start(config(), 3, |_| copies(Journal::default())).await;
     append(&open(&nodes, 1, "a").await, "1", "x").await;
@@ -56,7 +56,7 @@ async fn a_full_node_reads_elsewhere_and_a_full_cluster_deletes() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_single_raft_is_not_ready_while_it_has_no_space_for_commands() {
     let mut nodes = Cluster::new(1, config(), |_| Journal::default()).on_disk();
     nodes.start(3).await.unwrap();
@@ -108,7 +108,7 @@ impl StoreFactory for OnDisk {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn the_disk_of_a_store_counts_in_health_placement_and_leadership() {
     let (small, disk_reserve) = (tempfile::tempdir().unwrap(), 3 << 20);
     set_free_space(small.path(), 2 << 20);
@@ -129,7 +129,7 @@ async fn the_disk_of_a_store_counts_in_health_placement_and_leadership() {
     nodes.mailbox(1).unwrap().until(|status| !status.health.contains("store-disk-low")).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_store_on_a_full_disk_refuses_its_first_command() {
     let (small, disk_reserve) = (tempfile::tempdir().unwrap(), 3 << 20);
     set_free_space(small.path(), 2 << 20);

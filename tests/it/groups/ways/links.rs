@@ -21,7 +21,7 @@ async fn call_all(nodes: &Nodes, names: &[&str], before: u64) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_single_raft_serves_on_all_nodes() {
     let mut nodes = Cluster::new(1, volatile(), |_| Journal::default());
     nodes.start(3).await.unwrap();
@@ -34,7 +34,7 @@ async fn a_single_raft_serves_on_all_nodes() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn sleeping_groups_serve_on_all_nodes_and_their_leaders_return() {
     for is_one_way in [false, true] {
         // With short timeouts, a busy machine moves leaders for other reasons.
@@ -72,7 +72,7 @@ async fn sleeping_groups_serve_on_all_nodes_and_their_leaders_return() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_node_without_a_replica_calls_through_a_third_one() {
     let nodes = start(config(), 1, |_| copies(Journal::default())).await;
     call_all(&nodes, &NAMES, 0).await;
@@ -80,7 +80,7 @@ async fn a_node_without_a_replica_calls_through_a_third_one() {
     call_all(&nodes, &NAMES, 3).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_routed_write_gets_the_reply_that_arrives_after_a_silence() {
     let mut nodes = Cluster::groups(1, config(), |_, mut node| {
         let kind = node.stores("k", copies(Journal::default()));

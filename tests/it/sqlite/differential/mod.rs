@@ -79,7 +79,7 @@ async fn run(seed: u64) -> usize {
     applied
 }
 
-#[tokio::test]
+#[simulated]
 async fn r53_replicas_answer_as_plain_sqlite_does() {
     let number = |name| std::env::var(name).ok().map(|value| value.parse::<u64>().unwrap());
     let all = 0..number("RAFTLINE_SEEDS").unwrap_or(sized(1, 2));

@@ -60,7 +60,7 @@ where
     reply
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn the_files_of_sqlx_cascade_also_after_an_attempt_without_foreign_keys() {
     let old = [(1, include_str!("sqlx/9_users.sql")), (2, include_str!("sqlx/10_prune.up.sql"))];
     for count in 0..=2 {
@@ -69,7 +69,7 @@ async fn the_files_of_sqlx_cascade_also_after_an_attempt_without_foreign_keys() 
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_down_part_runs_neither_from_a_list_nor_from_a_folder() {
     program!(List, &[(1, USERS)]);
     let dir = tempfile::tempdir().unwrap();
@@ -77,7 +77,7 @@ async fn a_down_part_runs_neither_from_a_list_nor_from_a_folder() {
     assert_eq!(after(&[], Goose, dir.path(), TABLES).await, "users posts");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r53_a_down_part_in_the_log_keeps_its_effect_and_later_migrations_run() {
     let dir = tempfile::tempdir().unwrap();
     assert_eq!(after(&[(1, USERS)], Goose, dir.path(), TABLES).await, "posts");
@@ -106,14 +106,14 @@ fn an_import_minds_neither_line_ends_nor_down_parts() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_rebuild_that_saves_the_rows_from_the_cascade_of_sqlx_does_not_double_them() {
     program!(Rebuild, migrations!("it/sqlite/folders/rebuild", sqlx));
     let dir = tempfile::tempdir().unwrap();
     assert_eq!(after(&[], Rebuild, dir.path(), "SELECT * FROM posts").await, "1 2");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn a_rebuild_keeps_the_rows_if_its_tool_ignores_the_pragma() {
     for count in 0..=1 {
         let dir = tempfile::tempdir().unwrap();
@@ -122,7 +122,7 @@ async fn a_rebuild_keeps_the_rows_if_its_tool_ignores_the_pragma() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[simulated(multi_thread)]
 async fn r53_a_rebuild_waits_for_protocol_6_and_one_that_has_run_before_keeps_its_effect() {
     let released = Dbmate::MIGRATIONS[1].1.replace(", in a transaction", "");
     let old = [Dbmate::MIGRATIONS[0], (2, &released)];
