@@ -3,6 +3,7 @@
 //! The attributes `#[simulated]` and `#[real]` of `tests/attributes` call these functions.
 
 use std::panic::resume_unwind;
+use std::sync::LazyLock;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 use std::{env, thread};
@@ -11,6 +12,7 @@ use futures::future::LocalBoxFuture;
 use raftline::testing::cluster::simulate;
 use raftline::testing::{allow_open_files, listen_in_memory};
 use tokio::runtime::Builder;
+use tokio::sync::Semaphore;
 
 /// The seed of a simulation, unless `RAFTLINE_FIRST_SEED` sets one. `.ci/run` uses the same.
 const DEFAULT_SEED: u64 = 1000;
@@ -21,6 +23,19 @@ const SIMULATED_LIMIT: Duration = Duration::from_secs(1800);
 const REAL_LIMIT: Duration = Duration::from_secs(900);
 /// The threads of a runtime with several, whatever the number of cores.
 const WORKERS: usize = 4;
+/// The open files that a test is allowed. Most need far fewer, which leaves some for the others.
+#[cfg(unix)]
+const FILES_PER_TEST: u64 = 80;
+
+/// Limits how many tests run at a time, for a machine whose limit of open files cannot be raised.
+static ROOM: LazyLock<Semaphore> = LazyLock::new(|| {
+    allow_open_files();
+    #[cfg(unix)]
+    if let Some(files) = rustix::process::getrlimit(rustix::process::Resource::Nofile).current {
+        return Semaphore::new((files / FILES_PER_TEST).clamp(1, 1024) as usize);
+    }
+    Semaphore::new(Semaphore::MAX_PERMITS)
+});
 
 pub type Test = fn() -> LocalBoxFuture<'static, ()>;
 
@@ -77,7 +92,7 @@ pub fn real(runtime: Runtime, test: Test) {
 
 /// Runs a test on a thread of its own, which is abandoned if it hangs.
 pub fn with_limit(test: impl FnOnce() + Send + 'static) {
-    allow_open_files();
+    let _room = futures::executor::block_on(ROOM.acquire());
     let (running, ended) = channel::<()>();
     let run = move || {
         let _running = running;
