@@ -66,7 +66,8 @@ pub(super) struct Log {
 /// The no-ops that follow a log, and run its late timers.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Wakes {
-    /// Each with the reply of its wake. That has no bytes if there is none, or if it is opaque.
+    /// The no-op entries, each with the reply of its wake. The reply is empty if `wake` returned
+    /// `None` or an error, or if the Store has no types with which to decode it.
     pub(super) entries: Vec<(Entry, Reply)>,
     /// Includes the final state.
     pub(super) snapshots: Vec<Checkpoint>,
