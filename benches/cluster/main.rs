@@ -15,6 +15,7 @@
 //! cargo bench --bench cluster -- flood                    # three times its capacity
 //! cargo bench --bench cluster -- overload                 # slow Stores, up to ten times theirs
 //! cargo bench --bench cluster -- overload path=client load=2,10 command-ms=20
+//! cargo bench --bench cluster -- overload --row link,disk # a narrow link, and slow disks
 //! cargo bench --bench cluster -- join-under-load
 //! cargo bench --bench cluster -- restart                  # with 1,000,000 commands
 //! cargo bench --bench cluster -- state --mb 1,100
@@ -112,7 +113,7 @@ enum What {
         #[arg(long, default_value_t = 1024)]
         payload: usize,
     },
-    /// Offers more load than a slow Store can take, and measures goodput, outcomes and recovery.
+    /// Overloads a slow Store, link or disk, and measures goodput, outcomes and recovery.
     Overload(overload::OverloadArgs),
     #[command(hide = true)]
     OverloadCell(overload::measure::CellArgs),

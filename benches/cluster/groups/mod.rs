@@ -75,7 +75,7 @@ impl GroupsArgs {
 }
 
 #[derive(Clone, Copy)]
-enum Goal {
+pub(crate) enum Goal {
     Under(f64),
     AtMost(f64),
     AtLeast(f64),
@@ -83,14 +83,14 @@ enum Goal {
 
 /// Prints the figures, and counts the goals.
 #[derive(Default)]
-struct Table {
+pub(crate) struct Table {
     met: usize,
     missed: usize,
 }
 
 impl Table {
     /// A figure that is infinite or not a number misses its goal: what it times has not happened.
-    fn figure(&mut self, what: &str, value: f64, decimals: usize, goal: Goal) {
+    pub(crate) fn figure(&mut self, what: &str, value: f64, decimals: usize, goal: Goal) {
         let (is_met, goal) = match goal {
             Goal::Under(bound) => (value < bound, format!("under {bound}")),
             Goal::AtMost(bound) => (value <= bound, format!("at most {bound}")),

@@ -135,7 +135,7 @@ impl Calls {
             Operation::Write if self.cell.rare_ms > 0.0 && rng.one_in(Cell::RARE) => {
                 self.cell.rare_ms
             }
-            Operation::Write => self.cell.command_ms,
+            Operation::Write => self.cell.cost_ms(),
         })
     }
 

@@ -34,6 +34,13 @@ pub(super) enum Slow {
     Follower,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(super) enum Limit {
+    Store,
+    Link,
+    Disk,
+}
+
 #[derive(Clone, Copy, Parser)]
 #[command(no_binary_name = true, disable_help_flag = true, override_usage = "overload NAME=VALUES")]
 pub(super) struct Cell {
@@ -79,6 +86,15 @@ pub(super) struct Cell {
     /// How many times as long that Store takes
     #[arg(long, default_value_t = 2, value_parser = value_parser!(u32).range(1..))]
     pub(super) slow_factor: u32,
+    /// What sets the capacity. With `link` or `disk`, the Stores cost nothing
+    #[arg(long, default_value = "store")]
+    pub(super) limit: Limit,
+    /// Megabytes a second of the `link`, which all nodes share, or of each node's `disk`
+    #[arg(long, default_value_t = 4.0, value_parser = amount)]
+    pub(super) mb_s: f64,
+    /// The size of a command with `link` or `disk`
+    #[arg(long, default_value_t = 32, value_parser = value_parser!(u32).range(1..))]
+    pub(super) command_kb: u32,
     /// The timeout of each call, and `request_timeout`
     #[arg(long, default_value_t = 5, value_parser = value_parser!(u64).range(1..))]
     pub(super) timeout_s: u64,
@@ -107,15 +123,41 @@ impl Cell {
         Duration::from_secs(self.timeout_s)
     }
 
-    /// The commands a second of a Store that does nothing else. No cluster can exceed it.
+    /// The size to which commands are padded.
+    pub(super) fn command_bytes(&self) -> usize {
+        match self.limit {
+            Limit::Store => 0,
+            Limit::Link | Limit::Disk => self.command_kb as usize * 1000,
+        }
+    }
+
+    /// How long an ordinary command occupies the Store, the link or a disk.
+    pub(super) fn cost_ms(&self) -> f64 {
+        let copy_ms = f64::from(self.command_kb) / self.mb_s;
+        match self.limit {
+            Limit::Store => self.command_ms,
+            // The link carries a copy to each follower.
+            Limit::Link => 2.0 * copy_ms,
+            Limit::Disk => copy_ms,
+        }
+    }
+
+    /// Whether this cell overloads a link or disks, for which goodput and recovery have goals.
+    pub(super) fn has_goals(&self) -> bool {
+        self.limit != Limit::Store && self.arrivals == Arrivals::Poisson && self.load > 1.0
+    }
+
+    /// The commands a second that all three replicas can keep up with, if they do nothing else.
     pub(super) fn capacity(&self) -> f64 {
         let rare = if self.rare_ms > 0.0 { 1.0 / Self::RARE as f64 } else { 0.0 };
-        1e3 / (rare * self.rare_ms + (1.0 - rare) * self.command_ms)
+        1e3 / (rare * self.rare_ms + (1.0 - rare) * self.cost_ms())
     }
 
     fn conflict(&self) -> Option<&'static str> {
         let is_typed = matches!(self.store, StoreKind::Typed | StoreKind::Sqlite);
         let queues_queries = matches!(self.store, StoreKind::Durable | StoreKind::Sqlite);
+        let is_throttled = self.limit != Limit::Store;
+        let has_costs = self.rare_ms + self.batch_ms + self.query_ms > 0.0;
         if self.command_ms == 0.0 {
             Some("command-ms must be above 0; `flood` measures a Store that costs nothing")
         } else if matches!(self.path, Path::Client | Path::Group) && !is_typed {
@@ -126,6 +168,12 @@ impl Cell {
             Some("store=durable does not remember answers, so it takes no keys")
         } else if self.query_load > 0.0 && (self.query_ms == 0.0 || !queues_queries) {
             Some("query-load needs query-ms, and store=durable or store=sqlite")
+        } else if is_throttled && (self.store != StoreKind::Bytes || self.mb_s == 0.0) {
+            Some("this limit needs store=bytes, and mb-s above 0")
+        } else if is_throttled && (has_costs || self.slow != Slow::None) {
+            Some("rare-ms, batch-ms, query-ms and slow need limit=store")
+        } else if self.limit == Limit::Link && self.path != Path::Leader {
+            Some("limit=link needs path=leader: forwarded commands would lower the capacity")
         } else {
             None
         }
@@ -147,11 +195,13 @@ pub(super) fn flags(settings: &[String]) -> impl Iterator<Item = String> {
 }
 
 /// Exits with a message unless the settings describe a cell.
-pub(super) fn check(settings: &[String]) {
-    if let Some(conflict) = Cell::parse_from(flags(settings)).conflict() {
+pub(super) fn parse(settings: &[String]) -> Cell {
+    let cell = Cell::parse_from(flags(settings));
+    if let Some(conflict) = cell.conflict() {
         let message = format!("{}: {conflict}", settings.join(" "));
         Cell::command().error(clap::error::ErrorKind::ArgumentConflict, message).exit();
     }
+    cell
 }
 
 pub(super) fn help() -> String {

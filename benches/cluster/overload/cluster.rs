@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
 use raftline::sqlite::Sqlite;
+use raftline::vfs::RealVfs;
 use raftline::{
     Client, Config, Consistency, Durable, Groups, Kind, Mailbox, NodeId, Raft, Result,
     ServeOptions, Store, TypedHandle,
@@ -15,9 +16,10 @@ use raftline::{
 use slog::Logger;
 use tokio::runtime::{Builder, Handle};
 
-use super::cell::{Cell, Path, Slow, StoreKind, micros};
+use super::cell::{Cell, Limit, Path, Slow, StoreKind, micros};
 use super::costs::{Costs, Ledger, Put};
-use super::stores::{Caller, Costly, State, Typed};
+use super::limits::{SlowLog, Throttle, proxy};
+use super::stores::{Caller, Costly, Padded, State, Typed};
 use crate::control::free_addr;
 
 /// The threads of each runtime, whatever the machine has.
@@ -35,6 +37,8 @@ pub(super) struct Node {
     caller: Arc<dyn Caller>,
     client_addr: Option<SocketAddr>,
     costs: Arc<Costs>,
+    /// The link that all nodes share, or the disk of this one.
+    pub(super) throttle: Option<Arc<Throttle>>,
 }
 
 pub(super) struct Cluster {
@@ -46,11 +50,26 @@ pub(super) struct Cluster {
 impl Cluster {
     pub(super) async fn start(cell: Cell, dir: &std::path::Path) -> Self {
         let ledger = Arc::<Ledger>::default();
-        let addrs = [(); 3].map(|()| free_addr());
+        let link = Throttle::new(cell.mb_s);
+        let listen_addrs = [(); 3].map(|()| free_addr());
+        let addrs = listen_addrs.clone().map(|addr| match cell.limit {
+            Limit::Link => proxy(addr, link.clone()),
+            Limit::Store | Limit::Disk => addr,
+        });
         let starts = (1..=3).map(|id| {
             let costs = Arc::new(Costs::new(ledger.clone(), micros(cell.batch_ms)));
             let dir = dir.join(id.to_string());
-            runtime().spawn(Launch { cell, id, addrs: addrs.clone(), dir, costs }.start())
+            let throttle = match cell.limit {
+                Limit::Store => None,
+                Limit::Link => Some(link.clone()),
+                Limit::Disk => Some(Throttle::new(cell.mb_s)),
+            };
+            if throttle.is_some() {
+                costs.set_factor(0);
+            }
+
+            let launch = Launch { cell, id, addrs: addrs.clone(), dir, costs, throttle };
+            runtime().spawn(launch.start(listen_addrs[id as usize - 1].clone()))
         });
         let nodes = try_join_all(starts).await.unwrap().into_iter().map(Result::unwrap).collect();
         let mut cluster = Self { nodes, ledger };
@@ -97,6 +116,7 @@ impl Cluster {
     /// Applies the backlog at no cost, so that the ledger has every command that would ever run.
     pub(super) async fn drain(&self) {
         self.nodes.iter().for_each(|node| node.costs.set_factor(0));
+        self.nodes.iter().filter_map(|node| node.throttle.as_deref()).for_each(Throttle::lift);
         self.catch_up().await;
     }
 
@@ -116,17 +136,20 @@ impl Cluster {
 struct Launch {
     cell: Cell,
     id: NodeId,
+    /// Where the nodes reach each other.
     addrs: [String; 3],
     dir: PathBuf,
     costs: Arc<Costs>,
+    throttle: Option<Arc<Throttle>>,
 }
 
 impl Launch {
-    async fn start(self) -> Result<Node> {
-        let addr = self.addrs[self.id as usize - 1].clone();
+    /// Starts the node, which listens on `addr`.
+    async fn start(self, addr: String) -> Result<Node> {
         let logger = Logger::root(slog::Discard, slog::o!());
         let config = Config {
             data_dir: Some(self.dir.clone()),
+            advertise_addr: Some(self.addrs[self.id as usize - 1].clone()),
             request_timeout: self.cell.timeout(),
             snapshot_entries: u64::MAX,
             snapshot_bytes: u64::MAX,
@@ -154,10 +177,16 @@ impl Launch {
         }
     }
 
-    fn plain(self, raft: Raft<impl Store>) -> Node {
+    fn plain(self, mut raft: Raft<impl Store>) -> Node {
+        if let (Limit::Disk, Some(disk)) = (self.cell.limit, &self.throttle) {
+            let log = SlowLog::open(&self.dir, disk.clone());
+            raft = raft.with_log(Box::new(log), Arc::new(RealVfs));
+        }
+
         let mailbox = raft.mailbox();
         spawn_node(raft.start(self.id, self.addrs.clone()));
-        self.node(mailbox.clone(), Arc::new(mailbox))
+        let caller = Padded { mailbox: mailbox.clone(), bytes: self.cell.command_bytes() };
+        self.node(mailbox, Arc::new(caller))
     }
 
     fn single<M: State>(
@@ -181,7 +210,8 @@ impl Launch {
 
     fn node(self, mailbox: Mailbox, caller: Arc<dyn Caller>) -> Node {
         let replica = mailbox.clone();
-        Node { id: self.id, mailbox, replica, caller, client_addr: None, costs: self.costs }
+        let Self { id, costs, throttle, .. } = self;
+        Node { id, mailbox, replica, caller, client_addr: None, costs, throttle }
     }
 }
 

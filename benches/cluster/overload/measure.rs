@@ -51,14 +51,16 @@ async fn measure(CellArgs { dir, seed, cell }: &CellArgs) -> Report {
         Some(capacity) => capacity * multiple(cell.query_load, &load, at),
         None => cell.reads,
     };
-    let (stopped, (), nodes, transfer) = tokio::join!(
+    let (stopped, (), nodes, throttled_mb_s, transfer) = tokio::join!(
         write(cell, &calls, write_rng, &load),
         calls.poisson(Operation::Read, read_rng, read_rate),
         observe(&cluster, &load),
+        measure_throttle(&cluster, &load),
         transfer(cell, &cluster, &load),
     );
 
     cluster.drain().await;
+    let nodes = Nodes { throttled_mb_s, ..nodes };
     let (attempts, ledger) = (calls.take_attempts(), &*cluster.ledger);
     Record { cell, attempts, ledger, query_capacity, load, stopped }.report(nodes, transfer)
 }
@@ -138,6 +140,18 @@ async fn observe(cluster: &Cluster, load: &Range<Instant>) -> Nodes {
     }
     let status = first.status().await.unwrap();
     Nodes { elections: status.term - term, health: status.health, ..nodes }
+}
+
+/// The megabytes a second that pass the link, or the first leader's disk, in the second half of the
+/// load.
+async fn measure_throttle(cluster: &Cluster, load: &Range<Instant>) -> Option<f64> {
+    let throttle = cluster.nodes[0].throttle.as_ref()?;
+    sleep_until((load.start + (load.end - load.start) / 2).into()).await;
+    let began = Instant::now();
+    let before = throttle.passed();
+
+    sleep_until(load.end.into()).await;
+    Some((throttle.passed() - before) as f64 / 1e6 / began.elapsed().as_secs_f64())
 }
 
 /// Transfers leadership in the middle of the load, and describes the result.

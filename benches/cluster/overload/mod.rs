@@ -1,4 +1,4 @@
-//! Offers a cluster more load than its Stores can take, and prints what the callers get.
+//! Offers a cluster more load than its Stores, link or disks can take, and prints what callers get.
 //!
 //! A cell is one cluster under one load. It runs in a process of its own, with all three nodes and
 //! the callers, so that the outcome of each call can be compared with what the Stores have applied.
@@ -9,6 +9,7 @@ mod cell;
 mod cluster;
 mod costs;
 mod figures;
+mod limits;
 pub(crate) mod measure;
 mod report;
 mod rows;
@@ -22,6 +23,7 @@ use support::process::Process;
 use support::{Failure, programs};
 
 use crate::control::data_root;
+use crate::groups::Table;
 use report::Report;
 use rows::{Row, Setting};
 
@@ -46,7 +48,7 @@ pub(crate) struct OverloadArgs {
 /// Exits with 1 if a cell has not finished, or an outcome was false. Poor figures do not fail it.
 pub(crate) fn run(args: &OverloadArgs) {
     let cells = rows::cells(&args.row, &args.settings);
-    cells.iter().for_each(|settings| cell::check(settings));
+    let parsed = Vec::from_iter(cells.iter().map(|settings| cell::parse(settings)));
     if cfg!(debug_assertions) {
         println!("this build is not optimised: at high rates it measures the CPU");
     }
@@ -57,6 +59,7 @@ pub(crate) fn run(args: &OverloadArgs) {
     let waiting = Mutex::new(cells.iter().zip(senders));
     let next = || waiting.lock().unwrap().next();
     let mut is_sound = true;
+    let mut goals = Table::default();
     std::thread::scope(|scope| {
         for _ in 0..args.jobs.get() {
             scope.spawn(|| {
@@ -65,12 +68,17 @@ pub(crate) fn run(args: &OverloadArgs) {
                 }
             });
         }
-        for (settings, report) in cells.iter().zip(reports) {
+        for ((settings, cell), report) in cells.iter().zip(&parsed).zip(reports) {
             println!("{}", settings.join(" "));
             let report = report.recv().unwrap();
             match &report {
                 Ok(report) => report.print(),
                 Err(error) => println!("  FAILED: {error}"),
+            }
+            if let Ok(report) = &report
+                && cell.has_goals()
+            {
+                report.print_goals(&mut goals);
             }
             is_sound &= report.is_ok_and(|report| report.is_sound());
         }

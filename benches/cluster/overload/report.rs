@@ -2,9 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::groups::{Goal, Table};
+
 pub(super) const LEGEND: &str = "\
 Figures. Each retry counts as a call:
-  capacity          Calls a second: for writes 1 / the mean cost of a command, for reads measured
+  capacity          Calls a second: for writes 1 / the mean cost of a command, for reads measured.
+                    A command costs its size / mb-s on a disk, and twice that on the link
   busy              The share of the capacity that the Stores used in the second half of the load
   goodput           The same, for calls that succeeded. Commands are weighted by their cost
   served            The share of the calls during the load that succeeded within 1.1 timeouts
@@ -15,6 +18,8 @@ Figures. Each retry counts as a call:
   unknown/failed    The share of `Unknown` among the failures
   recovery          From the end of the load to the start of the last call that failed
   unready           Seconds of the load, for the first leader and the two followers
+  elections         The terms that began during the load
+  throttled         What passed the link, or the first leader's disk, in the second half of the load
   health            That of the first leader, at the end of the load
   refused           Writes reported as not applied. The benchmark fails if a Store applied one";
 
@@ -66,6 +71,7 @@ pub(super) struct Nodes {
     pub(super) unready_s: [f64; 3],
     pub(super) unready_reason: Option<String>,
     pub(super) elections: u64,
+    pub(super) throttled_mb_s: Option<f64>,
     pub(super) health: String,
 }
 
@@ -109,6 +115,16 @@ impl Report {
         self.refused_but_applied == 0 && self.succeeded_but_lost == 0
     }
 
+    /// Prints the goals of an overloaded link or disk.
+    pub(super) fn print_goals(&self, table: &mut Table) {
+        let goodput = self.writes.throughput.map_or(0.0, |t| t.goodput * 100.0);
+        table.figure("goodput, % of the capacity", goodput, 1, Goal::AtLeast(80.0));
+
+        let complete = self.recovery.as_ref().filter(|recovery| recovery.is_complete);
+        let seconds = complete.map_or(f64::INFINITY, |recovery| recovery.seconds);
+        table.figure("recovery, s", seconds, 1, Goal::AtMost(5.0));
+    }
+
     pub(super) fn print(&self) {
         self.writes.print("writes");
         self.reads.print("reads");
@@ -123,7 +139,9 @@ impl Report {
              them applied",
             self.nodes.elections, self.refused, self.refused_but_applied,
         );
+        let throttled = self.nodes.throttled_mb_s.map(|mb_s| format!("{mb_s:.2} MB/s"));
         let notes = [
+            ("throttled", throttled.as_ref()),
             ("health", Some(&self.nodes.health).filter(|text| !text.starts_with("healthy"))),
             ("unready", self.nodes.unready_reason.as_ref()),
             ("transfer", self.transfer.as_ref()),

@@ -17,6 +17,8 @@ pub(super) enum Row {
     Unequal,
     Timeouts,
     Transfer,
+    Link,
+    Disk,
 }
 
 impl Row {
@@ -43,6 +45,8 @@ impl Row {
             Self::Unequal => &["slow=leader,follower load=0.8,2", "slow=follower path=follower"],
             Self::Timeouts => &["timeout-s=1 load=2,10", "timeout-s=30 load=10 seconds=70"],
             Self::Transfer => &["transfer=true path=leader,client"],
+            Self::Link => &["limit=link mb-s=4 store=bytes load=3 seconds=40"],
+            Self::Disk => &["limit=disk mb-s=8 store=bytes load=3 seconds=40"],
         }
     }
 }

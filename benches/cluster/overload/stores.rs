@@ -143,18 +143,25 @@ pub(super) trait Caller: Send + Sync {
     async fn read(&self, cost_us: u64, consistency: Consistency) -> Result<()>;
 }
 
+/// Pads each command to a size. The Store ignores the padding.
+pub(super) struct Padded {
+    pub(super) mailbox: Mailbox,
+    pub(super) bytes: usize,
+}
+
 #[async_trait]
-impl Caller for Mailbox {
+impl Caller for Padded {
     async fn write(&self, put: Put, key: Option<String>) -> Result<()> {
-        let command = bincode::serialize(&put)?;
+        let mut command = bincode::serialize(&put)?;
+        command.resize(self.bytes.max(command.len()), 0);
         match key {
-            Some(key) => self.propose_once(key, command).await.map(drop),
-            None => self.propose(command).await.map(drop),
+            Some(key) => self.mailbox.propose_once(key, command).await.map(drop),
+            None => self.mailbox.propose(command).await.map(drop),
         }
     }
 
     async fn read(&self, cost_us: u64, consistency: Consistency) -> Result<()> {
-        self.query_with(bincode::serialize(&cost_us)?, consistency).await.map(drop)
+        self.mailbox.query_with(bincode::serialize(&cost_us)?, consistency).await.map(drop)
     }
 }
 
