@@ -24,7 +24,7 @@ use crate::error::StorageError;
 #[cfg(feature = "groups")]
 use crate::storage::log::Shared;
 use crate::storage::log::wal::{Wal, WalOptions, examine};
-use crate::storage::log::{FileCheck, LogBatch, LogStorage, ReadBack, Recovered, Repair};
+use crate::storage::log::{FileCheck, LogBatch, LogStorage, Overhead, ReadBack, Recovered, Repair};
 use crate::storage::snapshot::dir::SnapshotDir;
 use crate::storage::snapshot::dir::recovery_point::{self, Remedy};
 use crate::storage::vfs::{Vfs, VfsLock};
@@ -198,6 +198,10 @@ impl LogStorage for LateLog {
         if let Some(wal) = &mut self.wal {
             wal.leave_free(bytes);
         }
+    }
+
+    fn take_overhead(&mut self) -> Overhead {
+        self.wal.as_mut().map(LogStorage::take_overhead).unwrap_or_default()
     }
 
     fn reads_back(&self) -> bool {

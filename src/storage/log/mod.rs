@@ -7,6 +7,7 @@
 
 pub(crate) mod cache;
 pub mod memory;
+mod overhead;
 mod scrub;
 #[cfg(feature = "groups")]
 pub(crate) mod shared;
@@ -16,6 +17,8 @@ use std::{fmt, io};
 
 use bytes::Bytes;
 
+#[doc(hidden)]
+pub use self::overhead::Overhead;
 pub use self::scrub::{FileCheck, Repair};
 #[cfg(feature = "groups")]
 #[doc(hidden)]
@@ -272,6 +275,12 @@ pub trait LogStorage: fmt::Debug + Send + 'static {
     #[doc(hidden)]
     fn is_void(&self) -> bool {
         false
+    }
+
+    /// What [`LogStorage::load`] has found besides the entries.
+    #[doc(hidden)]
+    fn take_overhead(&mut self) -> Overhead {
+        Overhead::default()
     }
 
     /// The part of this log that serves hosted groups. None if it holds only one group.

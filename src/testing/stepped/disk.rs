@@ -126,6 +126,7 @@ impl Disk {
         let record = log.membership.clone().unwrap_or_default();
         let sessions = sessions::recorded(record, log.compacted.index);
         Boot {
+            overhead: Default::default(),
             identity: self.identity,
             hard_state: log.hard_state,
             compacted: log.compacted,

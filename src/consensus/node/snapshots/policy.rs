@@ -184,8 +184,11 @@ impl Snapshots {
     fn has_grown_enough(&self, core: &Core, newest: Index) -> bool {
         // No member's threshold is below half of the limit, and that test is much cheaper.
         let reaches = |grown, limit| grown >= limit / 2 && grown >= staggered(core, limit);
+        let limit = self.log_limit(core);
+        let at_most = core.bytes_emitted_after(newest) + core.overhead.held();
         reaches(core.store.emitted.saturating_sub(newest), core.config.snapshot_entries)
-            || reaches(core.bytes_emitted_after(newest), self.log_limit(core))
+            || (at_most >= limit / 2
+                && reaches(core.log_bytes_between(newest, core.store.emitted), limit))
     }
 
     /// The bytes of log after which a periodic snapshot or checkpoint is due.

@@ -70,6 +70,7 @@ impl Snapshots {
             backpressure::count_compaction(core, through);
             let through = core.raw.mut_store().compact(through);
             core.sessions.forget_below(through.index);
+            core.overhead.compact(through.index);
             core.out.push(Effect::Compact { through, keep_snapshot });
         }
     }

@@ -69,7 +69,7 @@ pub(super) fn window_start(core: &Core, range: Range<Index>, end: Index, bytes: 
     let Range { start: mut low, end: mut high } = range;
     while low < high {
         let middle = low + (high - low) / 2;
-        if core.cache().bytes_between(middle, end) > bytes {
+        if core.log_bytes_between(middle, end) > bytes {
             low = middle + 1;
         } else {
             high = middle;

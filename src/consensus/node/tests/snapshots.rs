@@ -47,7 +47,7 @@ fn members_take_snapshots_after_different_numbers_of_entries() {
 
 #[test]
 fn members_take_snapshots_after_different_numbers_of_bytes() {
-    let taken = periodic(|config| config.snapshot_bytes = 1500).concat();
+    let taken = periodic(|config| config.snapshot_bytes = 4800).concat();
     assert!(taken.len() >= 6, "{taken:?}");
     assert_eq!(BTreeSet::from_iter(&taken).len(), taken.len(), "{taken:?}");
 }

@@ -28,7 +28,7 @@ use crate::consensus::node::integrity::soundness;
 use crate::error::{Error, Result, StorageError};
 use crate::offline;
 use crate::runtime::driver::replica_handle::Lifetime;
-use crate::storage::log::{LogBatch, LogStorage, Recovered};
+use crate::storage::log::{LogBatch, LogStorage, Overhead, Recovered};
 use crate::storage::snapshot::dir::SnapshotDir;
 use crate::storage::snapshot::dir::recovery_point::{self, RecoveryPoint};
 use crate::types::sessions::{self, Sessions};
@@ -75,6 +75,7 @@ impl Storage {
 pub(crate) struct Opened {
     pub(crate) storage: Storage,
     pub(crate) recovered: Recovered,
+    overhead: Overhead,
     /// The identity of the directory. Its boot counter includes this start.
     pub(crate) identity: Identity,
     /// If this node was removed and has rejoined as a new member: the incarnation (the random id of
@@ -138,7 +139,17 @@ impl Opened {
     /// A directory whose log has been read.
     pub(crate) fn of(storage: Storage, recovered: Recovered, identity: Identity) -> Self {
         let founding = Founding::default();
-        Self { storage, recovered, identity, first: None, founding, reach: None, lifetime: None }
+        let overhead = storage.log.take_overhead();
+        Self {
+            storage,
+            recovered,
+            overhead,
+            identity,
+            first: None,
+            founding,
+            reach: None,
+            lifetime: None,
+        }
     }
 
     /// Checks, before anything is written, that a node can start here with a Store that has applied
@@ -367,6 +378,7 @@ impl Opened {
             hard_state: log.hard_state,
             compacted: log.compacted,
             entries: log.entries,
+            overhead: self.overhead,
             membership,
             snapshot,
             snapshot_lost: lost.is_some(),

@@ -15,7 +15,7 @@ use super::index::SharedIndex;
 use super::record::{Compaction, Record, State};
 use super::scan::Scan;
 use crate::base::zoo::{self, Bug};
-use crate::storage::log::LogBatch;
+use crate::storage::log::{LogBatch, Overhead};
 use crate::types::{Entry, Index, Position};
 
 /// A segment that the log needs.
@@ -39,6 +39,7 @@ pub(super) struct Replay {
     pub(super) entries: Vec<Entry>,
     /// Entries up to this index are compacted, or were in segments that no longer exist.
     pub(super) floor: Index,
+    pub(super) overhead: Overhead,
     /// The segments that were replayed so far, oldest first.
     pub(super) closed: Vec<Segment>,
     /// Whether the first record of the oldest segment, which holds the initial state, was replayed.
@@ -115,12 +116,14 @@ impl Replay {
         let dropped =
             usize::try_from(through.index.saturating_sub(self.floor)).unwrap_or(usize::MAX);
         self.entries.drain(..dropped.min(self.entries.len()));
+        self.overhead.compact(through.index);
         self.floor = self.floor.max(through.index);
         self.state.compacted = through;
         Ok(())
     }
 
     pub(super) fn batch(&mut self, batch: LogBatch) -> Result<(), &'static str> {
+        self.overhead.add(&batch, batch.entries.last().map_or(self.state.last, |last| last.index));
         if let Some(position) = batch.reset {
             self.entries.clear();
             self.floor = position.index;

@@ -63,6 +63,7 @@ const NOTHING: &[u8] = b"";
 /// committed.
 fn node(raft_id: RaftId, term: Term, entries: &[Entry], voters: &[RaftId]) -> Node {
     let boot = Boot {
+        overhead: Default::default(),
         identity: Identity {
             node_id: raft_id,
             incarnation: incarnation(raft_id, 0),

@@ -1,5 +1,5 @@
-//! The log in a process without free file descriptors, beside a Store, and when the protocol
-//! version rises.
+//! The log in a process without free file descriptors, with little memory, beside a Store, and when
+//! the protocol version rises.
 
 use super::*;
 use crate::base::protocol::NEWEST;
@@ -7,6 +7,25 @@ use crate::base::protocol::NEWEST;
 /// A log with segments of this size and one entry.
 fn begun(segment: u64) -> (FaultyVfs, Wal) {
     new_log(segment, [LogBatch { entries: entries(1, 1, 1, 10).entries, ..vote(1, 1) }])
+}
+
+#[test]
+fn a_restart_counts_outdated_records_and_keeps_none_in_memory() {
+    for (record, is_shared) in [(4000, false), (10, true)] {
+        let membership = Some(vec![1; record].into());
+        let write = |i| LogBatch { membership: membership.clone(), ..entries(i, i, 1, 1000) };
+        let (vfs, mut wal) = new_log(64 << 10, (1..=100).map(write));
+        wal.close().unwrap();
+        drop(wal);
+
+        let mut wal = open(&vfs).unwrap();
+        let recovered = wal.load().unwrap();
+        assert!(recovered.entries.iter().all(|entry| entry.data.is_unique() != is_shared));
+        let counted = wal.take_overhead().held() as usize;
+        assert!((100 * record..100 * (record + 200)).contains(&counted), "{counted}");
+        drop(wal);
+        assert_eq!(recovered.membership.unwrap().is_unique(), !is_shared);
+    }
 }
 
 #[test]
