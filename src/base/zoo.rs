@@ -227,6 +227,8 @@ bugs! {
     LaterIgnored "later-ignored" "I10" Flips, "damage before acknowledged writes is taken for an unsynced tail";
     SealUnsynced "seal-unsynced" "I10" Lean(500, "shutdown=2000 segment_kib=64"), "the frame that seals a log is not synced";
     ErrorReworded "error-reworded" "R5" Sim(500), "an error of the disk is passed on without its cause";
+    LostEndUnnoticed "lost-end-unnoticed" "R73" Flips, "a log whose newest segment is gone is taken for a shorter one";
+    EndMarkedEarly "end-marked-early" "R73" CrashStates(20_000), "the end of the log is marked before its write is synced";
     CloseUnsealed "close-unsealed" "I10" Flips, "a clean shutdown does not seal the log";
 
     // The log of many groups.

@@ -128,6 +128,34 @@ async fn the_example_program_shows_plans_and_does_it() {
     assert_eq!(admin(&["recover"]).unwrap().0, 2);
 }
 
+#[simulated(multi_thread)]
+async fn r73_a_log_without_its_newest_segment_is_refused_until_its_writes_are_given_up() {
+    let root = tempfile::tempdir().unwrap();
+    let dir = root.path().join("1");
+    let start = || listen_at(ANY_PORT, on_disk(dir.clone())).spawn_start(1, &[]);
+    for command in ["old", "older-is-kept", "newest"] {
+        let node = start();
+        node.put(command).await;
+        node.stop().await;
+    }
+    let files = || std::fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().path());
+    let has_newest = |bytes: Vec<u8>| bytes.windows(6).any(|word| word == b"newest");
+    let newest = files().find(|path| std::fs::read(path).is_ok_and(has_newest));
+    std::fs::remove_file(newest.unwrap()).unwrap();
+
+    let advice = ["lost acknowledged writes", "remove end-of-log-", "recover --force"];
+    assert_contains(start().error().await, &advice);
+    let path = dir.to_str().unwrap();
+    assert_admin(&["inspect", path], 3, &advice);
+
+    let marker = files().find(|file| file.to_string_lossy().contains("end-of-log-"));
+    std::fs::remove_file(marker.unwrap()).unwrap();
+    assert_admin(&["recover", path, "--force", "--yes"], 0, &["Done: node"]);
+    let node = start();
+    node.put("next").await;
+    node.stop().await;
+}
+
 /// The newest snapshot is damaged and the identity file is lost. Everything else is intact.
 #[simulated(multi_thread)]
 async fn a_recovery_uses_what_is_intact_and_a_person_names_the_node() {

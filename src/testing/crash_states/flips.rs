@@ -152,6 +152,35 @@ impl Image {
         Ok(())
     }
 
+    /// Removes one file of the log at a time, and cuts it in half. The log must be refused or whole.
+    /// Only in a log that was not closed may the cut stay unnoticed (R73).
+    fn lose_each_segment(&self, counts: &mut Counts) -> Result<(), String> {
+        for path in self.files().iter().filter(|p| p.extension().is_some_and(|e| e == "seg")) {
+            let mut without = self.disk.clone();
+            without.apply(&Op::Remove(path.as_path().into()));
+            let bytes = self.disk.contents(path).unwrap_or_default();
+            let used = bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0);
+            let cut = self.sealed.then(|| self.with_file(path, bytes[..used / 2].to_vec()));
+
+            for vfs in cut.into_iter().chain([FaultyVfs::on(without)]) {
+                match load(&vfs, self.segment) {
+                    Err(StorageError::Corrupt { .. }) => {
+                        counts.add("log: a lost segment, refused", 1)
+                    }
+                    Ok((found, _)) if found == *self.allowed.log() => {}
+                    other => {
+                        return Err(format!(
+                            "{}: {} is lost: {other:?}",
+                            self.name,
+                            path.display()
+                        ));
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Removes all segments. The log must not be taken for an empty one.
     fn lose_segments(&self, counts: &mut Counts) -> Result<(), String> {
         let mut disk = self.disk.clone();
@@ -223,7 +252,7 @@ pub fn flips(options: &Options) -> Report {
         let image = usize::try_from(case).ok().and_then(|case| images.get(case));
         let Some(image) = image else { return outcome };
         let counts = &mut outcome.counts;
-        let lost = image.lose_segments(counts);
+        let lost = image.lose_segments(counts).and_then(|()| image.lose_each_segment(counts));
         let newer = lost.and_then(|()| image.meet_newer_release(counts));
         let result = newer.and_then(|()| {
             image.files().iter().try_for_each(|path| {
