@@ -40,8 +40,8 @@ const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(250);
 const TIMEOUT_HINT: &str =
     "connecting timed out; is the node down, or does a firewall drop the packets?";
 
-/// Multiplies [`GrpcOptions::keepalive_timeout`] for bulk connections. On a slow link, a ping waits
-/// behind the data that was sent before it.
+/// Multiplies [`GrpcOptions::keepalive_timeout`] for bulk connections with gRPC. On a slow link, a
+/// ping waits behind the data that was sent before it.
 const BULK_TIMEOUT_FACTOR: u32 = 5;
 
 /// What a connection is for. The value is the number of its lane on the wire.

@@ -1,6 +1,6 @@
 use futures::FutureExt;
 use proptest::prelude::*;
-use tokio::io::{AsyncWriteExt, DuplexStream, duplex};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 
 use super::*;
 use crate::base::pb;
@@ -87,6 +87,32 @@ async fn a_frame_may_take_longer_than_the_keepalive() {
         Ok(())
     };
     tokio::try_join!(near.flush(), slowly).unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn whole_frames_may_wait_for_longer_than_the_keepalive() {
+    // The pipe is a backlog in a proxy, behind which the pings of `near` wait.
+    let (mut near, mut backlog) = end(1 << 20);
+    let (mut far, mut link) = end(1 << 20);
+    far.ping_interval = 1000 * SECOND;
+    (0..20).for_each(|_| near.push(chunk(10)));
+    let size = near.output.len() / 20;
+    let slowly = async {
+        for _ in 0..20 {
+            sleep(SECOND).await;
+            let mut bytes = vec![0; size];
+            backlog.read_exact(&mut bytes).await.unwrap();
+            link.write_all(&bytes).await.unwrap();
+            far.receive::<pb::Batch>().await.unwrap();
+            far.flush().await.unwrap();
+            let answered = link.read(&mut bytes).now_or_never().map_or(0, Result::unwrap);
+            backlog.write_all(&bytes[..answered]).await.unwrap();
+        }
+    };
+    tokio::select! {
+        ended = near.receive::<pb::Batch>() => panic!("{ended:?}"),
+        () = slowly => {}
+    }
 }
 
 #[tokio::test(start_paused = true)]
