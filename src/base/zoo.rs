@@ -100,6 +100,9 @@ bugs! {
     CopyDisplaces "copy-displaces" "R56" Plain(200), "a copy of a directory takes the place of a member that still answers";
     JoinsAnyCaller "joins-any-caller" "R56" Plain(200), "an empty node joins a cluster that calls it, although its own peers are outside that one";
     StrayServes "stray-serves" "R56" Plain(300), "a node that has bootstrapped alone serves beside the cluster that has it as a member";
+    RestartedForkServes "restarted-fork-serves" "R56" Plain(500), "the only voter of a fork with a read replica takes writes after a restart";
+    ForkConfirmsReads "fork-confirms-reads" "R56" Plain(500), "a node that refuses calls still gives the read index to its read replica";
+    AheadServesReads "ahead-serves-reads" "R74" Plain(500), "a node that has committed other entries than its leader answers linearizable reads";
     RefusalIsSilence "refusal-is-silence" "R47" Plain(200), "a node that its peers refuse bootstraps a cluster";
     FirstLeads "first-leads" "R48" Plain(300), "the first node that calls lead bootstraps, although a peer has larger contents";
     ContentsUnkept "contents-unkept" "R48" Plain(200), "a join replaces the contents of a Store without a backup";

@@ -414,7 +414,7 @@ pub(crate) fn unfinished(
         None => Err(format!(
             "its log belongs to cluster {}, its identity to cluster {cluster}: files of two \
              directories are mixed. Restore the whole directory from one moment, or let this node \
-             join with an empty one",
+             join with an empty one, and keep these files until it has caught up",
             m.cluster_id
         )),
     }

@@ -21,6 +21,8 @@ const MAX_EARLY: usize = 256;
 pub(super) struct ReadRequests {
     /// The requests that wait for the first commit of this leader. The engine would drop them.
     early: Vec<eraftpb::Message>,
+    /// Whether this node refuses calls, because its cluster is the fork of another one (R56).
+    pub(super) is_refusing: bool,
 }
 
 impl ReadRequests {
@@ -31,6 +33,10 @@ impl ReadRequests {
         reads: &mut Reads,
         request: eraftpb::Message,
     ) {
+        // A read replica that does not see the other cluster would serve the state of the fork.
+        if self.is_refusing && !zoo::has(Bug::ForkConfirmsReads) {
+            return;
+        }
         if !core.is_established_leader() && !zoo::has(Bug::ReadBeforeFirstCommit) {
             if self.early.len() < MAX_EARLY {
                 self.early.push(request);

@@ -211,8 +211,8 @@ async fn resume(
     }
 
     discovery::refuse_copy(&cx.replica).await?;
-    // A node that is alone in its cluster waits here while a listed peer shows a conflicting
-    // cluster. If its own log may be deleted, it gets the id of that cluster instead, and joins.
+    // The only voter of a cluster waits here while a listed peer shows a conflicting cluster. If it
+    // is alone, and its log may be deleted, it gets the id of that cluster instead, and joins.
     let other = Watch::new(cx, origin(cx, &opened), known).hold_start(reopen.is_some()).await;
     let Some((other, reopen)) = other.zip(reopen) else { return Ok(opened) };
 

@@ -98,7 +98,8 @@ impl BootCounters {
         if boot < *highest {
             return Err(format!(
                 "the sender's data directory has boot counter {boot}, but had {highest} before: \
-                 an older copy was restored. Start the node with an empty directory"
+                 an older copy was restored. Start the node with an empty directory, and keep the \
+                 copy until the node has caught up"
             ));
         }
         if boot == *highest && !addr.is_empty() && !at.is_empty() && at != addr {

@@ -85,6 +85,8 @@ pub(crate) enum Event {
     Scrub(super::scrub_io::Report),
     /// The connectivity problems of this node have changed.
     Links(Links),
+    /// This node has found that its cluster is the fork of another one, or that has ended (R56).
+    Forked(bool),
     /// The state is in SQLite, and its migrations have come this far.
     #[cfg_attr(not(any(test, feature = "sqlite")), expect(dead_code, reason = "only for SQLite"))]
     Database(Database),

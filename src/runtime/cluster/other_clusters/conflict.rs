@@ -59,6 +59,13 @@ pub(super) fn sole_voter(view: &View) -> Option<&Member> {
     membership.by_raft(1).filter(|_| others.all(|m| m.learner_only))
 }
 
+/// Whether this node would acknowledge writes as soon as it starts, and may have a conflict.
+pub(super) fn serves_by_itself(view: &View) -> bool {
+    let own = view.cluster().map(|(_, raft_id)| raft_id);
+    let is_sole_voter = sole_voter(view).is_some_and(|voter| Some(voter.raft_id) == own);
+    is_alone(view) || (is_sole_voter && !zoo::has(Bug::RestartedForkServes))
+}
+
 /// The conflict that this answer of `addr` shows. `term` is the current one of this node.
 pub(super) fn find(
     view: &View,

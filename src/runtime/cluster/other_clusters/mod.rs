@@ -10,7 +10,8 @@
 //! transport reports another cluster there. Invariants:
 //! - The request introduces this node, so both sides report it, even if only one reaches the other.
 //! - A node answers `Info` before it asks, so of two that start together, one finds the other.
-//! - A node that resumes alone starts its event loop only after a round without a conflict.
+//! - A node that resumes alone, or with only read replicas, starts its event loop only after a round
+//!   without a conflict.
 //! - No answer stops a cluster of several voters.
 //! - A silent address does not block the start: the old members may be permanently gone.
 
@@ -30,12 +31,13 @@ use crate::base::lock::lock;
 use crate::base::pb::InfoAnswer;
 use crate::base::tasks::{self, join_all};
 use crate::base::zoo::{self, Bug};
+use crate::consensus::node::event::Event;
 use crate::runtime::host::Phase;
 use crate::runtime::host::introduction::Introduction;
 use crate::status::Role;
 use crate::status::alarm::Kind;
 use crate::types::ClusterId;
-use conflict::{Conflict, Origin, is_alone, sole_voter};
+use conflict::{Conflict, Origin, is_alone, serves_by_itself, sole_voter};
 
 /// How often an address is asked. That is more often than a new node looks for a cluster, so one
 /// that starts there without a list learns of this cluster in time.
@@ -70,15 +72,17 @@ impl Watch {
         Self { cx: cx.clone(), origin, listed: listed.to_vec(), findings: Mutex::default() }
     }
 
-    /// Blocks the start of a node that resumes alone, while there is a conflict. Returns None when
-    /// the node may start. With `may_join`, it does not wait for a cluster that has this node as a
-    /// member, but returns that cluster.
+    /// Blocks the start of a node that resumes as the only voter, while there is a conflict. Returns
+    /// None when the node may start. With `may_join`, a lone node does not wait for a cluster that
+    /// has it as a member, but returns that cluster.
     pub(super) async fn hold_start(&self, may_join: bool) -> Option<ClusterId> {
         let replica = &self.cx.replica;
         let limit = if self.origin == Origin::Restored { INFO_TIMEOUT } else { RESTART_TIMEOUT };
         let probe =
             |addr: String| async move { self.probe(&addr, &mut BTreeSet::new(), limit).await };
-        while is_alone(&replica.view()) {
+        // A join deletes the log, which read replicas may follow.
+        let may_join = may_join && is_alone(&replica.view());
+        while serves_by_itself(&replica.view()) {
             let round = join_all(self.listed.iter().cloned().map(probe));
             if self.origin == Origin::Restored || may_join {
                 round.await;
@@ -231,7 +235,11 @@ impl Watch {
 
         let conflicts = || findings.values().filter_map(|found| found.conflict.as_ref());
         let describe = |conflict: &Conflict| format!("{}{served}", conflict.detail);
-        replica.host.set_refusal(conflicts().next().map(describe));
+        let refusal = conflicts().next().map(describe);
+        if refusal.is_some() != replica.host.check_serving().is_err() {
+            replica.inbox.complete(Event::Forked(refusal.is_some()));
+        }
+        replica.host.set_refusal(refusal);
         for kind in [Kind::RestoredAlone, Kind::MemberElsewhere, Kind::CopyRuns] {
             replica
                 .set_alarm(kind, conflicts().find(|conflict| conflict.kind == kind).map(describe));

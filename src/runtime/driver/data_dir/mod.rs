@@ -137,7 +137,7 @@ impl Opened {
     }
 
     /// A directory whose log has been read.
-    pub(crate) fn of(storage: Storage, recovered: Recovered, identity: Identity) -> Self {
+    pub(crate) fn of(mut storage: Storage, recovered: Recovered, identity: Identity) -> Self {
         let founding = Founding::default();
         let overhead = storage.log.take_overhead();
         Self {
@@ -412,7 +412,7 @@ fn ahead(held: Index, last: Index, in_store: bool) -> String {
             "the data directory and the Store do not belong together, or the directory is an older \
              copy. Put the directory back that belongs to this Store. If the directory is the \
              right one, because it was restored from a backup or belongs to a newer cluster, \
-             empty the Store alone",
+             keep a copy of the Store, and empty the Store alone",
         ),
     };
     format!(

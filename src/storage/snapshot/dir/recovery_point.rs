@@ -61,7 +61,8 @@ impl From<Remedy> for &'static str {
             }
             Remedy::Replaceable => {
                 "Put back an intact copy of the file, or start with an empty data directory, and \
-                 an empty Store: then this node takes the state from the other members"
+                 an empty Store: then this node takes the state from the other members. Keep the \
+                 old files until it has done so"
             }
             Remedy::Unknown => {
                 "Put back an intact copy of the file, or of the whole directory. Only if other \

@@ -21,6 +21,7 @@
 //! | L9 | a node bootstraps only among silent peers, and only if its settings allow it |
 //! | L10 | no other deployment and no copy gets into a cluster, and a member that has forked alone stops serving |
 //! | L11 | a cluster of several voters reports a stale node of another cluster, and keeps serving |
+//! | L12 | neither the read replica of a fork nor a node that is ahead of its leader serves its own history |
 //! | R17 | a node whose Store has not restored gets no vote, and the cluster takes writes without it |
 //! | R36 | a node replaces a damaged file while it runs, and reports no intact one |
 //! | R62 | if health says that a node may fail, or `may_stop` agrees, writes go on without that node |
@@ -30,6 +31,7 @@ pub mod failures;
 mod forks;
 #[cfg(feature = "groups")]
 pub mod groups;
+mod histories;
 mod machine;
 mod mistakes;
 mod network;

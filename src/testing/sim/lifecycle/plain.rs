@@ -111,6 +111,12 @@ impl World {
             }
         }
         self.converge().await;
+        match self.rng.below(8) {
+            _ if is_volatile => {}
+            0 => self.fork_with_read_replica().await,
+            1 => self.restore_disks_of_different_times().await,
+            _ => {}
+        }
     }
 
     /// No time, a moment, or up to 3 s.
