@@ -55,6 +55,8 @@ bugs! {
     LeadWithoutVote "lead-without-vote" "H1" Lean(1500, "remove_leader=4000 join=3000 spares=3"), "a leader that was removed goes on to lead";
     VoteForgotten "vote-forgotten" "I2" Sim(500), "a start forgets whom the node has voted for";
     SendWhileStalled "send-while-stalled" "R12" Sim(500), "a leader goes on sending behind a stalled disk";
+    BlockedLeaderStays "blocked-leader-stays" "R72" Lean(300, "lasting=1 hangs_at=300 nodes=3"), "a leader whose entries keep getting lost goes on to lead";
+    SlowMeansBlocked "slow-means-blocked" "R72" Lean(300, "lasting=1 hangs_at=0 bandwidth=1000 nodes=3"), "a leader steps down because its entries take long";
     CommitBelowApplied "commit-below-applied" "H8" Lean(500, "durable_store=1 power=4000 disk_us=30000"), "a start takes the commit index of the log, however far the Store is";
     CommitAhead "commit-ahead" "H8" Sim(1000), "a commit index reaches the disk before the entries that it speaks of";
 

@@ -2,10 +2,11 @@
 
 use super::disk_space::Resources;
 use super::event::{
-    Applied, DiskEvent, FeedEvent, RestoreEvent, SnapshotEvent, StoreEvent, TimeEvent,
+    Applied, DiskEvent, FeedEvent, RestoreEvent, SnapshotEvent, StoreEvent, TimeEvent, Transferred,
 };
 use super::flow::backpressure;
 use super::health::vitals;
+use super::leadership::blocked;
 use super::time::clocks;
 use super::{Node, snapshots};
 use crate::call::reply::Reply;
@@ -23,7 +24,12 @@ impl Node {
             E::CaptureTurn => snapshots.on_capture_turn(),
             E::Synced { position } => snapshots.on_checkpoint(core, position),
             E::SyncDeclined => snapshots.on_checkpoint_declined(core),
-            E::Sent { to, how } => snapshots.on_sent(core, to, how),
+            E::Sent { to, how } => {
+                if how == Transferred::Broken {
+                    blocked::on_loss(core, to);
+                }
+                snapshots.on_sent(core, to, how);
+            }
             E::Progress { to, percent } => snapshots::on_send_progress(core, to, percent),
             E::Receiving { from, percent } => snapshots.on_receiving(core, from, percent),
             E::LacksSpace => core.disk.snapshot_dropped_after = Some(core.last_index()),

@@ -28,7 +28,7 @@ impl World {
             self.oracle.ledger.removed.clear();
         }
         self.schedule.after(300 * MS, What::Churn);
-        if self.healed && !self.whole {
+        if self.faults_stopped && !self.whole {
             return;
         }
         for id in self.ids(|_| true) {
@@ -39,7 +39,7 @@ impl World {
                 Life::Joining | Life::Running(_) | Life::Down => {}
             }
         }
-        if !self.healed {
+        if !self.faults_stopped {
             self.retry_wipe();
             self.pursue_goals();
             self.start_due();
@@ -56,7 +56,7 @@ impl World {
         self.marks.hit_if(Mark::RemovedRuns, self.machines[&id].is_up());
         // At the end of the run, only its peers may notify it.
         let down = !self.machines[&id].is_up();
-        if (!self.healed || down) && self.chance.fault.one_in(20) {
+        if (!self.faults_stopped || down) && self.chance.fault.one_in(20) {
             self.end_process(id);
             self.at(id).life = Life::Out;
         }
@@ -76,7 +76,7 @@ impl World {
             // The machine was never a member. It is a spare, which joins when the plan starts it.
             None if raft_id.is_none() => {}
             // The machine was removed and is not wanted back.
-            None if self.healed && !self.at(id).lost => {}
+            None if self.faults_stopped && !self.at(id).lost => {}
             None if self.is_to_be_spare(id) => self.at(id).raft_id = None,
             None => self.empty_disk(id),
         }

@@ -56,7 +56,7 @@ impl World {
     fn start_store(&mut self, id: NodeId) {
         self.check_slow_snapshot(id);
         let delay = Self::around(&mut self.chance.disk, self.plan.get(Knob::StoreUs));
-        let per_command = if self.healed { 0 } else { self.plan.get(Knob::CommandUs) };
+        let per_command = if self.faults_stopped { 0 } else { self.plan.get(Knob::CommandUs) };
         let now = self.now();
         let Some(m) = self.machines.get_mut(&id) else { return };
         let earliest = m.store_hangs_until.max(m.paused_until);
@@ -291,7 +291,7 @@ impl World {
     /// Whether writing a snapshot fails. It has its own generator, so other faults are unaffected.
     fn fails_snapshot_write(&self, id: NodeId) -> bool {
         let seed = self.plan.seed ^ self.now().rotate_left(16) ^ id.rotate_left(56);
-        !self.healed && Rng::new(seed).one_in(10)
+        !self.faults_stopped && Rng::new(seed).one_in(10)
     }
 
     fn install(&mut self, id: NodeId, epoch: u64, meta: &SnapshotMeta) -> Ended {

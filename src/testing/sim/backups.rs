@@ -59,7 +59,7 @@ impl World {
     }
 
     pub(super) fn ask_to_replace(&mut self, backup: BackupId) {
-        if let Some(leader) = self.leader().filter(|_| !self.healed) {
+        if let Some(leader) = self.leader().filter(|_| !self.faults_stopped) {
             self.request(
                 leader,
                 Event::Restore(RestoreEvent::ReplaceState { backup, reply: reply(None).0 }),

@@ -197,7 +197,7 @@ impl World {
     }
 
     pub(super) fn client_tick(&mut self, client: usize) {
-        if self.healed {
+        if self.faults_stopped {
             return;
         }
         let up = self.ids(|m| m.is_up());

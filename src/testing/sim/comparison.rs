@@ -105,7 +105,7 @@ impl World {
         if let Some(difference) = replicas.difference.as_ref().filter(|_| !is_wrong) {
             panic!("R33: node {id} reports that the replicas differ: {difference}");
         }
-        self.marks.hit_if(Mark::StatesCompared, replicas.compared_at > 0 && !self.healed);
+        self.marks.hit_if(Mark::StatesCompared, replicas.compared_at > 0 && !self.faults_stopped);
         if let Some(r) = self.at(id).running() {
             r.replicas = replicas;
         }

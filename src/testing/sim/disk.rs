@@ -2,6 +2,7 @@
 //! it.
 
 use super::disk_model::Write;
+use super::lasting::Defect;
 use super::machine::{Life, LogJob, Machine};
 use super::marks::Mark;
 use super::plan::Knob;
@@ -30,6 +31,9 @@ impl World {
     /// If the log thread is idle, it takes what is queued.
     fn start_writing(&mut self, id: NodeId) {
         let mut delay = Self::around(&mut self.chance.disk, self.plan.get(Knob::DiskUs));
+        if let Some(Defect::SlowSync(time)) = self.defect_of(&[id]) {
+            delay = time;
+        }
         let now = self.now();
         let m = self.at(id);
         delay += m.stalled_until.saturating_sub(now);
@@ -76,7 +80,7 @@ impl World {
 
     /// The real log reads entries back. Until the faults are healed, a few reads fail.
     pub(super) fn read_back(&mut self, id: NodeId, epoch: u64, from: Index) {
-        if !self.healed && self.chance.fault.one_in(16) {
+        if !self.faults_stopped && self.chance.fault.one_in(16) {
             let damaged = self.chance.fault.one_in(2);
             let read = damaged.then(Vec::new).ok_or("the simulator lets this read fail".to_owned());
             return self.complete(id, epoch, Event::LogRead(from, read));

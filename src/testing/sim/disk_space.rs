@@ -15,21 +15,20 @@ impl World {
         let Some(id) = self.leader_or_any() else { return };
         let free = self.chance.fault.pick(&[RESERVE - 1, 0]);
         let epoch = self.at(id).epoch;
-        self.complete(
-            id,
-            epoch,
-            Event::Disk(DiskEvent::FreeSpace(FreeSpace { free, reserve: RESERVE })),
-        );
+        self.report_space(id, epoch, free);
         let lasts: Time = SECOND + self.chance.fault.below(5 * SECOND);
         self.schedule.after(lasts, What::FreeDisk(id, epoch));
     }
 
     /// Frees space on the disk.
     pub(super) fn free_disk(&mut self, id: NodeId, epoch: u64) {
-        self.complete(
-            id,
-            epoch,
-            Event::Disk(DiskEvent::FreeSpace(FreeSpace { free: PLENTY, reserve: RESERVE })),
-        );
+        self.report_space(id, epoch, PLENTY);
+    }
+
+    fn report_space(&mut self, id: NodeId, epoch: u64, free: u64) {
+        let Some(r) = self.alive(id, epoch) else { return };
+        r.lacks_space = free < RESERVE;
+        let space = FreeSpace { free, reserve: RESERVE };
+        self.complete(id, epoch, Event::Disk(DiskEvent::FreeSpace(space)));
     }
 }

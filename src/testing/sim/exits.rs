@@ -86,7 +86,7 @@ impl World {
 
     /// A connection broke. Sometimes the node mistakes that for the exit of the peer.
     pub(super) fn misreport_exit(&mut self, id: NodeId, peer: RaftId) {
-        if self.plan.get(Knob::Failover) > 1 && !self.healed && self.chance.net.one_in(4) {
+        if self.plan.get(Knob::Failover) > 1 && !self.faults_stopped && self.chance.net.one_in(4) {
             self.hit(Mark::ExitMisreported);
             self.request(id, Event::PeerExited { peer });
         }

@@ -287,6 +287,7 @@ impl World {
             status: crate::status::Status::default(),
             replicas: Default::default(),
             stopping: false,
+            lacks_space: false,
         })
     }
 
@@ -348,7 +349,7 @@ impl World {
     }
 
     pub(super) fn restart_later(&mut self, id: NodeId) {
-        if self.healed {
+        if self.faults_stopped {
             return;
         }
         let delay = match self.chance.fault.below(4) {

@@ -89,6 +89,8 @@ pub(super) struct Running {
     pub(super) replicas: Replicas,
     /// Whether a clean shutdown has begun.
     pub(super) stopping: bool,
+    /// Whether the node was told that its disk is nearly full.
+    pub(super) lacks_space: bool,
 }
 
 impl Running {

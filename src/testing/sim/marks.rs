@@ -1,12 +1,12 @@
 //! Counts the situations that the runs of a test must have met.
 
 macro_rules! marks {
-    ($($mark:ident $text:literal;)*) => {
+    ($($(#[$attribute:meta])* $mark:ident $text:literal;)*) => {
         /// A situation that the simulator recognises.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[non_exhaustive]
         pub enum Mark {
-            $(#[doc = $text] $mark,)*
+            $(#[doc = $text] $(#[$attribute])* $mark,)*
         }
 
         impl Mark {
@@ -154,6 +154,8 @@ marks! {
     DivergenceNamed "every member names the node and the entry at which a Store has gone wrong";
     EarlierProgram "a Store applies an entry of an earlier program version than the cluster has reached";
     Shed "a held proposal is refused near its deadline, because the Stores are overloaded";
+    #[doc(hidden)] ServedDuringFaults "a sound majority serves while the faults last";
+    #[doc(hidden)] FaultyLeaderReplaced "a sound majority replaces a leader whose fault lasts";
 }
 
 /// How often each situation occurred.

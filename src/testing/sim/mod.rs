@@ -75,6 +75,7 @@
 //! | I14 | every caller whose proposal is decided is answered |
 //! | I15 | a healed majority has a leader within ten election timeouts and a new write within twenty |
 //! | I16 | a peer that waits for a snapshot is sent one |
+//! | I17 | while faults last, a sound majority takes a write within forty election timeouts, and its term then stays the same |
 //! | R.., H.. | the ordering rules and engine hazards in `docs/internals/rules.md` |
 //! | gate | no message of a correct member is refused as hostile |
 //!
@@ -99,6 +100,7 @@ mod disk_model;
 mod disk_space;
 mod exits;
 mod keys;
+mod lasting;
 mod late;
 mod ledger;
 mod life;

@@ -3,16 +3,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::lasting::Defect;
 use super::machine::{Life, Machine, Running};
 use super::marks::Mark;
 use super::plan::Knob;
-use super::schedule::{MS, Time};
+use super::schedule::{MS, SECOND, Time};
 use super::subject::{DIGEST, mix};
 use super::world::{What, World};
 use crate::consensus::node::event::Event;
 use crate::runtime::driver::requests::handler::check_sender;
 use crate::transport::{Peer, Refusal};
 use crate::types::{Member, Message, MessageType, NodeId, RaftId};
+
+/// After this time, the transport replaces a connection that hangs, and reports the loss.
+const HANG: Time = 7 * SECOND;
+/// The size of a message without its entries.
+const MESSAGE_BYTES: u64 = 30;
 
 /// A message that is being sent.
 #[derive(Debug)]
@@ -55,6 +61,8 @@ pub(super) struct Net {
     clogged: BTreeMap<(NodeId, NodeId), Time>,
     /// When the last message of a lane arrives.
     last: BTreeMap<(NodeId, NodeId, bool), Time>,
+    /// Until when a bulk lane hangs, or is busy with earlier bytes.
+    occupied: BTreeMap<(NodeId, NodeId), Time>,
     /// The machine on which each raft id is.
     pub(super) homes: BTreeMap<RaftId, NodeId>,
 }
@@ -134,7 +142,34 @@ impl World {
             self.repeat(id, to, Load::Raft { from: from.clone(), message: message.clone().into() });
         }
         let bulk = message.is_bulk();
-        self.post(id, to, Load::Raft { from, message: Box::new(message) }, bulk, 0);
+        let delay = if bulk { self.pass_bulk_lane(id, to, &message) } else { Some(0) };
+        if let Some(delay) = delay {
+            self.post(id, to, Load::Raft { from, message: Box::new(message) }, bulk, delay);
+        }
+    }
+
+    /// By how much a lasting defect delays a message on a bulk lane. None if the message is lost.
+    fn pass_bulk_lane(&mut self, from: NodeId, to: NodeId, message: &Message) -> Option<Time> {
+        let now = self.now();
+        let entries = message.inner.entries.iter();
+        let size = MESSAGE_BYTES + entries.map(|entry| entry.data.len() as u64).sum::<u64>();
+        match self.defect_of(&[from, to]) {
+            Some(Defect::HangsAt(least)) => {
+                let epoch = self.at(from).epoch;
+                let until = self.net.occupied.entry((from, to)).or_default();
+                if *until <= now && size >= least {
+                    *until = now + HANG;
+                    self.schedule.after(HANG, What::Hung(from, epoch, message.to()));
+                }
+                (*until <= now).then_some(0)
+            }
+            Some(Defect::Bandwidth(rate)) => {
+                let until = self.net.occupied.entry((from, to)).or_default();
+                *until = now.max(*until) + size * SECOND / rate;
+                Some(*until - now)
+            }
+            Some(Defect::SlowSync(_)) | None => Some(0),
+        }
     }
 
     /// Sends a second copy of a message. A copy that keeps its place in a lane holds the original
@@ -380,16 +415,16 @@ impl World {
         latency + clogged.saturating_sub(self.now())
     }
 
-    /// The rate of a network fault. 0 after everything is healed.
+    /// The rate of a network fault. 0 after the first phase.
     fn fault_rate(&self, knob: Knob) -> u64 {
-        if self.healed { 0 } else { self.plan.get(knob) }
+        if self.faults_stopped { 0 } else { self.plan.get(knob) }
     }
 
     /// A message arrives.
     pub(super) fn arrive(&mut self, packet: Packet) {
         if packet.is_late_copy {
             // A transport may repeat no message after a restart of the receiver.
-            if self.healed || self.alive(packet.to, packet.to_epoch).is_none() {
+            if self.faults_stopped || self.alive(packet.to, packet.to_epoch).is_none() {
                 return;
             }
         } else if self.net.is_cut(packet.from, packet.to)

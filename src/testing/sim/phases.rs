@@ -1,5 +1,5 @@
-//! The two phases of a run: first with faults, then with a healed majority, which must show that
-//! nothing was lost and that it still works.
+//! The phases of a run: first with faults, which may then last for a while (`lasting`), and last
+//! with a healed majority, which must show that nothing was lost and that it still works.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -26,6 +26,8 @@ impl World {
         self.start_clients();
         self.start_nemesis();
         self.run_until(self.plan.get(Knob::Seconds) * SECOND);
+        self.stop_faults();
+        self.let_faults_last();
         self.heal();
         self.demand_progress();
         self.demand_wakes();
@@ -38,15 +40,19 @@ impl World {
         self.demand_detection();
     }
 
-    /// Ends every fault for a random majority. All other machines are gone for good.
-    fn heal(&mut self) {
-        self.healed = true;
+    /// No fault begins from now on, and the clients and the administrator make no new calls.
+    fn stop_faults(&mut self) {
+        self.faults_stopped = true;
         self.stats.terms = self.oracle.newest_leader().map_or(0, |(_, term)| term);
         self.clients.before_healing = self.clients.done.len();
+        self.nemesis.call_off();
+        self.churn.goals.clear();
+    }
+
+    /// Ends every fault for a random majority. All other machines are gone for good.
+    fn heal(&mut self) {
         self.note(|| "everything is healed".to_owned());
         self.net.heal();
-        self.nemesis.heal();
-        self.churn.goals.clear();
         let chosen = self.choose_majority();
         if self.whole {
             // A disk that may be damaged is replaced, too.

@@ -7,12 +7,12 @@ use std::str::FromStr;
 use crate::base::rng::Rng;
 
 macro_rules! knobs {
-    ($($knob:ident $name:literal $calm:literal $doc:literal;)*) => {
+    ($($(#[$attribute:meta])* $knob:ident $name:literal $calm:literal $doc:literal;)*) => {
         /// A choice that a run makes.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         #[non_exhaustive]
         pub enum Knob {
-            $(#[doc = concat!("`", $name, "`: ", $doc)] $knob,)*
+            $(#[doc = concat!("`", $name, "`: ", $doc)] $(#[$attribute])* $knob,)*
         }
 
         impl Knob {
@@ -112,6 +112,11 @@ knobs! {
     SlowCapture "slow_capture" 0 "0: snapshots block nothing; n: milliseconds for which one blocks the Store.";
     Failover "failover" 0 "1: nodes see that the process of a peer exits or starts; 2: they also take broken connections for exits.";
     CommandUs "command_us" 0 "Time that each command takes a Store until the faults end, so that bursts overload it.";
+    // These test the library alone, and have no effect with a user's Store.
+    #[doc(hidden)] Lasting "lasting" 0 "1: the faults last for a while after the first phase, and a sound majority must serve.";
+    #[doc(hidden)] HangsAt "hangs_at" 0 "n: while the faults last, the bulk lanes of one machine hang at a message of n bytes.";
+    #[doc(hidden)] Bandwidth "bandwidth" 0 "n: while the faults last, the bulk lanes of one machine carry n bytes per second.";
+    #[doc(hidden)] SyncMs "sync_ms" 0 "n: while the faults last, each sync of one machine takes n milliseconds.";
 }
 
 /// The knobs that are faults. Each can be off.
@@ -220,7 +225,22 @@ impl Plan {
         if plan.get(Knob::Burst) > 0 {
             plan.set(Knob::CommandUs, rng.pick(&[0, 5000, 30_000]));
         }
+        plan.draw_lasting(&mut rng);
         plan
+    }
+
+    /// The other runs are healed in the midst of their activity, which finds other faults.
+    fn draw_lasting(&mut self, rng: &mut Rng) {
+        if rng.one_in(4) {
+            return;
+        }
+        self.set(Knob::Lasting, 1);
+        match rng.below(5) {
+            0 | 1 => self.set(Knob::HangsAt, rng.pick(&[1, 300, 1400])),
+            2 => self.set(Knob::Bandwidth, rng.pick(&[1000, 3000, 20_000])),
+            3 => self.set(Knob::SyncMs, 100 + rng.below(1900)),
+            _ => {}
+        }
     }
 
     fn draw_shape(&mut self, rng: &mut Rng) {

@@ -71,7 +71,7 @@ impl World {
     /// Sometimes a node goes back to the earlier release when it has committed an increase of the
     /// protocol version, and has not recorded it yet.
     pub(super) fn downgrade_during_raise(&mut self, id: NodeId, epoch: u64) {
-        if self.healed || self.plan.get(Knob::Upgrade) == 0 {
+        if self.faults_stopped || self.plan.get(Knob::Upgrade) == 0 {
             return;
         }
         let members = self.alive(id, epoch).and_then(|r| r.replica.node().members());

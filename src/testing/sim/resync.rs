@@ -66,7 +66,7 @@ impl World {
         if matches!(resync.outcome.answer(), Some(Ok(()))) {
             return self.hit(Mark::Resynced);
         }
-        let goes_on = !self.healed && self.now() < resync.deadline;
+        let goes_on = !self.faults_stopped && self.now() < resync.deadline;
         if !goes_on || self.step_resync(&mut resync).is_none() {
             return self.hit(Mark::ResyncAbandoned);
         }

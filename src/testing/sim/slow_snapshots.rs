@@ -23,7 +23,7 @@ pub(super) struct SlowSnapshot {
 impl World {
     /// For how long a snapshot blocks a Store.
     pub(super) fn capture_pause(&self) -> Time {
-        if self.healed { 0 } else { self.plan.get(Knob::SlowCapture) * MS }
+        if self.faults_stopped { 0 } else { self.plan.get(Knob::SlowCapture) * MS }
     }
 
     /// Whether the Store declines a snapshot. If it does not, it is busy with it for a while.

@@ -174,8 +174,8 @@ impl World {
     }
 
     pub(super) fn drain(&mut self, id: NodeId, epoch: u64) {
-        let healed = self.healed;
-        if let Some(r) = self.alive(id, epoch).filter(|_| !healed) {
+        let faults_stopped = self.faults_stopped;
+        if let Some(r) = self.alive(id, epoch).filter(|_| !faults_stopped) {
             (r.stopping, r.input.stop) = (true, Some(Stop::Drain));
             self.wake(id);
         }

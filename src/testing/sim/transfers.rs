@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
+use super::lasting::Defect;
 use super::marks::Mark;
 use super::plan::Knob;
-use super::schedule::Time;
+use super::schedule::{SECOND, Time};
 use super::world::{What, World};
 use crate::consensus::node::event::{Event, SnapshotEvent, Transferred};
 use crate::consensus::replica::transfer::{self, Receiver, Receiving};
@@ -129,7 +130,11 @@ impl World {
         }
         let how = match continues {
             Ok(true) => {
-                let latency = self.latency(transfer.from, transfer.to);
+                let mut latency = self.latency(transfer.from, transfer.to);
+                if let Some(Defect::Bandwidth(rate)) = self.defect_of(&[transfer.from, transfer.to])
+                {
+                    latency += CHUNK as Time * SECOND / rate;
+                }
                 self.transfers.open.insert(number, transfer);
                 return self.schedule.after(latency, What::Chunk(number));
             }
@@ -163,10 +168,12 @@ impl World {
 
     /// Returns whether the transfer continues, or how it has failed.
     fn step_transfer(&mut self, t: &mut Transfer) -> Result<bool, Transferred> {
-        let cut = !self.net.is_open(t.from, t.to);
+        // A real chunk is larger than any packet.
+        let hangs = matches!(self.defect_of(&[t.from, t.to]), Some(Defect::HangsAt(_)));
+        let cut = hangs || !self.net.is_open(t.from, t.to);
         let sends = self.alive(t.from, t.from_epoch).is_some();
         // A transfer is too short to meet many partitions, so a lossy link breaks it, too.
-        let lossy = !self.healed && t.has_file() && self.plan.get(Knob::Loss) > 0;
+        let lossy = !self.faults_stopped && t.has_file() && self.plan.get(Knob::Loss) > 0;
         if cut || (lossy && self.chance.net.one_in(4)) || !sends || t.gives_up.is_some() {
             return Err(Transferred::Broken);
         }

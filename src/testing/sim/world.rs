@@ -12,6 +12,7 @@ use super::calls::Calls;
 use super::churn::Churn;
 use super::clients::Clients;
 use super::comparison::Divergence;
+use super::lasting::Lasting;
 use super::machine::{Life, LogJob, Machine, Running, config};
 use super::marks::{Mark, Marks};
 use super::nemesis::Nemesis;
@@ -60,6 +61,8 @@ pub(super) enum What {
     Packet(Packet),
     /// A node sees that the process with this raft id has exited.
     Exited(NodeId, u64, RaftId),
+    /// A node notices that its connection to this raft id hangs.
+    Hung(NodeId, u64, RaftId),
     /// The next chunk of a snapshot.
     Chunk(u64),
     /// The deadline for the answer to a forwarded request.
@@ -108,8 +111,10 @@ pub(super) struct World {
     pub(super) caller: Caller,
     /// The Store that goes wrong at the end of the run. The oracle then compares no Stores.
     pub(super) divergence: Option<Divergence>,
-    /// Whether the second phase has begun, in which there are no faults.
-    pub(super) healed: bool,
+    /// Whether the first phase is over, so that no new fault begins.
+    pub(super) faults_stopped: bool,
+    /// Some while the present faults do not end.
+    pub(super) lasting: Option<Lasting>,
     /// Whether all machines take part in the second phase.
     pub(super) whole: bool,
 }
@@ -137,7 +142,8 @@ impl World {
             subject,
             caller: Caller::new(watched),
             divergence: None,
-            healed: false,
+            faults_stopped: false,
+            lasting: None,
             whole: false,
             plan: plan.clone(),
         }
@@ -180,6 +186,8 @@ impl World {
 
     fn dispatch(&mut self, what: What) {
         match what {
+            What::Restart(..) | What::FreeDisk(..) | What::EndFault(_)
+                if self.lasting.is_some() => {}
             What::Turn(id, epoch) => self.turn(id, epoch),
             What::Timer(id, epoch) => self.timer_fires(id, epoch),
             What::Drain(id, epoch) => self.drain(id, epoch),
@@ -192,6 +200,7 @@ impl World {
             What::Resync(resync) => self.continue_resync(resync),
             What::Packet(packet) => self.arrive(packet),
             What::Exited(id, epoch, peer) => self.exited(id, epoch, peer),
+            What::Hung(id, epoch, peer) => self.complete(id, epoch, Event::Unreachable { peer }),
             What::Chunk(transfer) => self.chunk(transfer),
             What::CallDeadline(call) => self.call_is_lost(call, "no answer in time"),
             What::Client(client) => self.client_tick(client),

@@ -48,7 +48,8 @@ impl Nemesis {
         self.after_send && rng.one_in(5) && std::mem::take(&mut self.after_send)
     }
 
-    pub(super) fn heal(&mut self) {
+    /// Calls off the crashes that wait for their moment.
+    pub(super) fn call_off(&mut self) {
         (self.after_write, self.after_send, self.in_change) = (false, false, false);
     }
 }
@@ -70,7 +71,7 @@ impl World {
     }
 
     pub(super) fn fault(&mut self, knob: Knob) {
-        if self.healed {
+        if self.faults_stopped {
             return;
         }
         self.plan_fault(knob);

@@ -263,7 +263,7 @@ impl Vitals {
         }
     }
 
-    /// This leader steps down because its followers cannot call it.
+    /// This leader steps down because its followers cannot call it, or do not get its entries.
     pub(in crate::consensus::node) fn record_uncallable(&mut self, core: &Core) {
         self.uncallable_until = core.after_timeouts(UNCALLABLE_TIMEOUTS << self.uncallable_count);
         self.uncallable_count = MAX_DOUBLINGS.min(self.uncallable_count + 1);
