@@ -42,6 +42,10 @@ use Layer::{
 const FAILOVER: &str = "failover=1 nodes=5 seconds=5 latency_us=400 disk_us=300 loss=0 reorder=0 \
     duplicate=0 slow_link=0 silent=0 slow_capture=0 old=0";
 
+/// The knobs with which callers have many calls in flight at Stores that take time.
+#[cfg(any(test, feature = "internal"))]
+const PIPELINES: &str = "pipelines=1 burst=4000 command_us=30000 transfer=3000 nodes=3 old=0";
+
 bugs! {
     // What leaves, and when.
     SendBeforeDurable "send-before-durable" "R2" Sim(100), "everything of a Ready leaves before its batch is durable";
@@ -155,6 +159,8 @@ bugs! {
     LoserUntold "loser-untold" "I14" Sim(500), "whoever waits for an entry that another one took the place of is told nothing";
     StaleHint "stale-hint" "I15" Sim(100), "a node names the first leader that it heard of for ever";
     RoleUntold "role-untold" "I15" Sim(100), "a node that comes to lead goes on refusing requests";
+    ListGoesLast "list-goes-last" "R69" Lean(300, PIPELINES), "a long list moves behind the later lists of its caller";
+    DroppedForgotten "dropped-forgotten" "R69" Lean(300, PIPELINES), "a follower forgets a command as soon as its future is dropped";
     ShedAppended "shed-appended" "R69" Lean(300, "nodes=3 command_us=20000 burst=2000 transfer=4000 disk_us=30000"), "an overloaded leader also refuses late commands that are in its log";
     AnswersSwapped "answers-swapped" "R14" Sim(500), "the answers of a packed entry go to its proposers in the wrong order";
     StoreErrorIgnored "store-error-ignored" "R3" Sim(500), "a Store that failed is given the next entries";

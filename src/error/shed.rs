@@ -1,5 +1,5 @@
-//! The `Overloaded` error of a call that is *shed*: the call is refused after it has waited for a
-//! Store until near its deadline (R69, R70).
+//! The `Overloaded` error of a call that is *shed*: the call is refused after it has waited in a
+//! queue until near its deadline (R69, R70).
 //!
 //! A node's limit on calls or bytes also causes `Overloaded`. That error is returned at once, so a
 //! retry has nearly the whole timeout left. A call that was shed has used up its time. So a
@@ -10,9 +10,9 @@
 
 use super::Error;
 
-/// The `what` of a shed call. With the bound of 100, the message reads "the load of the Store, in
+/// The `what` of a shed call. With the bound of 100, the message reads "the load of the cluster, in
 /// percent, has reached its limit of 100".
-const WHAT: &str = "the load of the Store, in percent,";
+const WHAT: &str = "the load of the cluster, in percent,";
 
 /// Stands for the bound of a shed call on the wire. No real limit is ever reached at this value,
 /// and earlier releases report it as any other overload.

@@ -110,11 +110,13 @@ pub enum Kind {
     ReplayDiffers,
     /// More commands or queries arrive than the Store can take, so some are refused.
     StoreOverloaded,
+    /// The leader refuses commands, because the network or the disks cannot commit them in time.
+    LogOverloaded,
 }
 
 impl Kind {
-    /// The number of kinds. `StoreOverloaded` must be the last variant.
-    const COUNT: usize = Self::StoreOverloaded as usize + 1;
+    /// The number of kinds. `LogOverloaded` must be the last variant.
+    const COUNT: usize = Self::LogOverloaded as usize + 1;
 
     pub(crate) fn level(self) -> Level {
         self.wording().level

@@ -406,4 +406,13 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
             docs/planning.md#overload",
         command: None,
     },
+    Wording {
+        kind: Kind::LogOverloaded,
+        code: "log-overloaded",
+        level: Level::Degraded,
+        summary: "the network or the disks are overloaded, so some writes are refused",
+        remedy: "write less, or check the bandwidth between the voters and of their disks. See \
+            docs/planning.md#overload",
+        command: None,
+    },
 ];

@@ -257,6 +257,10 @@ impl World {
 
     /// Sends many proposals to one node, either separately or as one ordered group.
     pub(super) fn burst(&mut self, node: NodeId, count: u64) {
+        if self.has_pipelines() && self.chance.client.one_in(2) {
+            let timeout = if self.chance.client.one_in(2) { LONG } else { self.deadline() };
+            return self.pipeline(node, count, timeout);
+        }
         let is_ordered = self.chance.client.one_in(2);
         let mut together = Vec::<Proposal>::new();
         for _ in 0..count {
@@ -274,6 +278,22 @@ impl World {
             self.clients.ordered.push(together.iter().map(|p| p.data.clone()).collect());
             self.request(node, Event::ProposeAll(together));
         }
+    }
+
+    /// Begins a write for which no client waits. With `is_dropped`, its future is dropped at once.
+    pub(super) fn begin_write(
+        &mut self,
+        node: NodeId,
+        timeout: Time,
+        is_dropped: bool,
+    ) -> Proposal {
+        let command = (self.subject.command)(&mut self.chance.client, self.clients.count);
+        let event = self.begin_call(0, node, ClientRequest::Write(command.into()), true, timeout);
+        let Event::Propose(proposal) = event else { unreachable!("a write is a proposal") };
+        if is_dropped && let Some((_, waiter)) = self.clients.open.get(&self.clients.count) {
+            waiter.close();
+        }
+        proposal
     }
 
     /// A write during the second phase.
@@ -352,6 +372,9 @@ impl World {
         let answers: Vec<_> = asked.filter_map(|(n, (_, w))| Some((*n, w.answer()?))).collect();
         for (number, answer) in answers {
             if let Some((op, _)) = self.clients.open.remove(&number) {
+                if let (ClientRequest::Write(command), Err(error)) = (&op.ask, &answer) {
+                    self.on_write_failed(id, command, error);
+                }
                 self.finish(op, answer);
             }
         }

@@ -156,6 +156,8 @@ marks! {
     Shed "a held proposal is refused near its deadline, because the Stores are overloaded";
     #[doc(hidden)] ServedDuringFaults "a sound majority serves while the faults last";
     #[doc(hidden)] FaultyLeaderReplaced "a sound majority replaces a leader whose fault lasts";
+    #[doc(hidden)] ListsOutliveLeader "lists that a leader has taken are applied in their order under the next one";
+    #[doc(hidden)] DroppedOutlivesLeader "a command whose future was dropped is applied under a later leader";
 }
 
 /// How often each situation occurred.

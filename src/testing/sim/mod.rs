@@ -76,6 +76,7 @@
 //! | I15 | a healed majority has a leader within ten election timeouts and a new write within twenty |
 //! | I16 | a peer that waits for a snapshot is sent one |
 //! | I17 | while faults last, a sound majority takes a write within forty election timeouts, and its term then stays the same |
+//! | I18 | a leader keeps the order of its calls with one timeout, and a dropped future cancels nothing before its deadline |
 //! | R.., H.. | the ordering rules and engine hazards in `docs/internals/rules.md` |
 //! | gate | no message of a correct member is refused as hostile |
 //!
@@ -118,6 +119,7 @@ mod net;
 pub mod no_space;
 mod oracle;
 mod phases;
+mod pipelines;
 mod plan;
 #[cfg(all(feature = "groups", any(test, feature = "internal")))]
 #[doc(hidden)]

@@ -117,6 +117,7 @@ knobs! {
     #[doc(hidden)] HangsAt "hangs_at" 0 "n: while the faults last, the bulk lanes of one machine hang at a message of n bytes.";
     #[doc(hidden)] Bandwidth "bandwidth" 0 "n: while the faults last, the bulk lanes of one machine carry n bytes per second.";
     #[doc(hidden)] SyncMs "sync_ms" 0 "n: while the faults last, each sync of one machine takes n milliseconds.";
+    #[doc(hidden)] Pipelines "pipelines" 0 "1: half of the bursts are several lists and commands in a row, some of whose futures are dropped.";
 }
 
 /// The knobs that are faults. Each can be off.
@@ -226,6 +227,7 @@ impl Plan {
             plan.set(Knob::CommandUs, rng.pick(&[0, 5000, 30_000]));
         }
         plan.draw_lasting(&mut rng);
+        plan.set(Knob::Pipelines, (plan.get(Knob::Burst) > 0).into());
         plan
     }
 

@@ -18,6 +18,7 @@ use super::marks::{Mark, Marks};
 use super::nemesis::Nemesis;
 use super::net::{Net, Packet};
 use super::oracle::Oracle;
+use super::pipelines::Pipelines;
 use super::plan::{Knob, Plan};
 use super::report::Stats;
 use super::schedule::{MS, Schedule, Time};
@@ -100,6 +101,7 @@ pub(super) struct World {
     pub(super) calls: Calls,
     pub(super) transfers: Transfers,
     pub(super) clients: Clients,
+    pub(super) pipelines: Pipelines,
     pub(super) churn: Churn,
     pub(super) nemesis: Nemesis,
     pub(super) oracle: Oracle,
@@ -132,6 +134,7 @@ impl World {
             calls: Calls::default(),
             transfers: Transfers::default(),
             clients: Clients::new(plan.get(Knob::Clients) as usize),
+            pipelines: Pipelines::default(),
             churn: Churn::default(),
             nemesis: Nemesis::default(),
             oracle: Oracle::default(),

@@ -320,6 +320,11 @@ impl Proposal {
     pub(crate) fn is_listed_with(&self, other: &Self) -> bool {
         self.again == Again::Never && other.again == Again::Never && self.deadline == other.deadline
     }
+
+    /// As [`Reply::is_wanted`].
+    pub(crate) fn is_wanted(&self, uptime: Duration) -> bool {
+        self.reply.is_wanted(self.deadline.is_ahead(uptime))
+    }
 }
 
 /// A batch of commands that the Store has applied. The default is no batch.

@@ -7,17 +7,10 @@
 //! If 10 commands take 6 ms and 50 take 10 ms, a command costs 0.1 ms, and a batch 5 ms on top.
 //! `pacing` and `shedding` use the result. All times are in seconds.
 
+use super::factors::{
+    DECAY, FIRST_GUESS, LEAST_COMMAND_PART, LEAST_SPREAD, SMALL_BATCH, TRIAL_GROWTH,
+};
 use crate::consensus::node::event::Work;
-
-/// The weight that the earlier batches keep when another one is measured.
-const DECAY: f64 = 0.75;
-/// The time of a command until the first batch is measured.
-const FIRST_GUESS: f64 = 100e-6;
-/// At least this share of a batch is put down to its commands. Otherwise a Store that has only had
-/// lone commands would seem to take any number of them for free.
-const LEAST_SHARE: f64 = 0.25;
-/// Batches below this size cannot shrink enough to show their fixed time, so a larger one is tried.
-const SMALL_BATCH: f64 = 4.;
 
 #[derive(Debug)]
 pub(in crate::consensus::node) struct Cost {
@@ -25,7 +18,7 @@ pub(in crate::consensus::node) struct Cost {
     pub(super) per_batch: f64,
     /// What each command adds to it, as far as the batches have shown. It may be 0.
     pub(super) proven_per_command: f64,
-    /// The same, raised to [`LEAST_SHARE`]. It is never 0.
+    /// The same, raised to [`LEAST_COMMAND_PART`]. It is never 0.
     pub(super) per_command: f64,
     /// The size that a batch must be allowed to have, whatever it seems to cost.
     pub(super) trial_size: f64,
@@ -74,19 +67,19 @@ impl Cost {
         let mean_time = sums.time / sums.weight;
         let variance = sums.size_by_size / sums.weight - mean_size * mean_size;
         // Through batches of similar sizes, noise would decide the slope. The fixed time then stays.
-        let sizes_differ = variance > (mean_size / 3.).powi(2);
+        let sizes_differ = variance > (mean_size * LEAST_SPREAD).powi(2);
         if sizes_differ {
             let slope = (sums.size_by_time / sums.weight - mean_size * mean_time) / variance;
             self.per_batch = mean_time - slope * mean_size;
         }
         self.per_batch = self.per_batch.clamp(0., mean_time);
         self.proven_per_command = (mean_time - self.per_batch) / mean_size;
-        self.per_command = self.proven_per_command.max(mean_time * LEAST_SHARE / mean_size);
+        self.per_command = self.proven_per_command.max(mean_time * LEAST_COMMAND_PART / mean_size);
 
         // If a sync becomes slow while all batches are small, it looks like costly commands. The
         // batches would then stay small for ever.
         let is_stuck = !sizes_differ && mean_size < SMALL_BATCH;
-        self.trial_size = if is_stuck { 2. * mean_size + 1. } else { 0. };
+        self.trial_size = if is_stuck { TRIAL_GROWTH * mean_size + 1. } else { 0. };
     }
 }
 

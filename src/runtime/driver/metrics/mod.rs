@@ -114,8 +114,10 @@ impl Metrics {
                 l.and("event", event).counter("raftline_snapshots_total", "Snapshot events by kind")
             });
         let [shed_commands, shed_queries] = ["command", "query"].map(|call| {
-            l.and("call", call)
-                .counter("raftline_shed_total", "Calls refused by an overloaded Store")
+            l.and("call", call).counter(
+                "raftline_shed_total",
+                "Calls refused after a wait, because of an overload",
+            )
         });
         let health =
             node.gauge("raftline_health", "0 healthy, 1 degraded, 2 at risk, 3 unavailable");
