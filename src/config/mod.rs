@@ -171,8 +171,7 @@ pub struct Config {
     /// Entries that compaction keeps below a snapshot, for followers that lag a little. Default
     /// 10,000.
     pub snapshot_trailing_entries: u64,
-    /// The maximum total size in bytes of the entries that `snapshot_trailing_entries` keeps.
-    /// Default 16 MiB.
+    /// The maximum size in bytes of the log that `snapshot_trailing_entries` keeps. Default 16 MiB.
     #[serde(deserialize_with = "size")]
     pub snapshot_trailing_bytes: u64,
     /// Bytes of snapshots that this node sends per second, to all receivers together; at least 1

@@ -130,7 +130,8 @@ impl Mailbox {
     /// [`Error::outcome`] says whether the command took effect.
     ///
     /// # Cancel safety
-    /// Dropping the future abandons the answer; the command may still be applied.
+    /// Dropping the future abandons the answer, and cancels nothing: the command may still be
+    /// applied. If it is still queued at its deadline, it is lost.
     #[doc(alias = "client_write")]
     pub async fn propose(&self, message: impl Into<Bytes>) -> Result<Vec<u8>> {
         Ok(self.propose_indexed(message).await?.data)

@@ -47,7 +47,8 @@ pub struct GrpcOptions {
     /// The connecting end sends a ping after it has received nothing for this long. The accepting
     /// end waits three times as long. Default 3 s.
     pub keepalive_interval: Duration,
-    /// A connection is closed if a ping gets no response for this long. Default 4 s.
+    /// A connection is closed if a ping gets no response for this long. gRPC streams of entries and
+    /// snapshots get five times as long, because their pings wait behind the data. Default 4 s.
     pub keepalive_timeout: Duration,
     /// The shortest delay before reconnecting. Default 50 ms.
     pub backoff_min: Duration,
