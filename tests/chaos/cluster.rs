@@ -368,6 +368,16 @@ impl Cluster {
         }
     }
 
+    /// The highest term of any running node.
+    pub(crate) async fn term(&mut self) -> Result<u64, Failure> {
+        let mut highest = 0;
+        for id in self.up() {
+            let status = self.wait_until(id, "answering", |_| true).await?;
+            highest = highest.max(status["term"].as_u64().ok_or("a status has no term")?);
+        }
+        Ok(highest)
+    }
+
     /// Waits until a node has applied what the leader has applied by now.
     pub(crate) async fn wait_for_catch_up(&mut self, id: u64) -> Result<(), Failure> {
         let applied = |s: &Value| s["applied"].as_u64().unwrap_or(0);

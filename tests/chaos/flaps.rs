@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use crate::Failure;
 use crate::clients::put;
-use crate::cluster::{Cluster, TIMEOUT};
+use crate::cluster::TIMEOUT;
 use crate::link::Mode;
 use crate::places::{self, Program};
 
@@ -27,7 +27,7 @@ pub(crate) async fn run(program: &Program, dir: &Path, seed: u64) -> Result<Stri
     let leader = cluster.wait_for_leader(TIMEOUT).await?;
     let mut client = Client::new(&cluster.node(leader)?.place.http);
     put(&mut client, "/kv/flaps", b"before").await?;
-    let (before, mut rng) = (term(&mut cluster).await?, Rng::new(seed));
+    let (before, mut rng) = (cluster.term().await?, Rng::new(seed));
     for round in 0..ROUNDS {
         for (from, to) in cluster.network.links() {
             // Every third round breaks all links at once.
@@ -40,7 +40,7 @@ pub(crate) async fn run(program: &Program, dir: &Path, seed: u64) -> Result<Stri
         sleep(Duration::from_millis(rng.below(300))).await;
         cluster.heal()?;
         put(&mut client, "/kv/flaps", b"between").await?;
-        let now = term(&mut cluster).await?;
+        let now = cluster.term().await?;
         if now != before {
             return Err(format!("round {round} has raised the term from {before} to {now}").into());
         }
@@ -50,14 +50,4 @@ pub(crate) async fn run(program: &Program, dir: &Path, seed: u64) -> Result<Stri
     cluster.heal()?;
     cluster.wait_until(leader, "in a new term", |s| s["term"].as_u64() > Some(before)).await?;
     Ok(format!("no election in {ROUNDS} rounds of resets, one after a restart"))
-}
-
-/// The highest term of any node.
-async fn term(cluster: &mut Cluster) -> Result<u64, Failure> {
-    let mut highest = 0;
-    for id in cluster.ids() {
-        let status = cluster.wait_until(id, "answering", |_| true).await?;
-        highest = highest.max(status["term"].as_u64().ok_or("a status has no term")?);
-    }
-    Ok(highest)
 }

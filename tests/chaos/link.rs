@@ -5,6 +5,8 @@
 //! order, as TCP requires. Reordering happens only across connections ([`Mode::Late`]).
 
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -21,6 +23,12 @@ const CHUNK: usize = 16 << 10;
 const QUEUE: usize = 64;
 /// How long a connection may still deliver buffered data after its source was reset.
 const LATE: Duration = Duration::from_secs(3);
+/// The largest chunk that [`Mode::DropLarge`] lets pass, in bytes.
+const MTU: usize = 1400;
+/// The bytes by which [`Mode::Silence`] selects a connection.
+pub(crate) const MARKER: &[u8] = b"this-connection-goes-silent";
+/// The first bytes of a connection with gRPC.
+const HTTP2: &[u8] = b"PRI * HTTP/2";
 
 /// The fault that is active on a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -39,6 +47,11 @@ pub(crate) enum Mode {
     /// Gives each connection its own random delay, up to this duration. Data in flight at a reset
     /// is still delivered, possibly after data of the next connection.
     Late(Duration),
+    /// A direction of a connection hangs at its first chunk above [`MTU`], as with a wrong MTU.
+    DropLarge,
+    /// The first connection that carries [`MARKER`] hangs, both ways or towards the target. In the
+    /// second case, the target can still send one chunk.
+    Silence { is_mutual: bool },
 }
 
 /// The state of a link, which its connection tasks watch.
@@ -49,6 +62,64 @@ pub(crate) struct State {
     pub(crate) resets: u64,
 }
 
+/// The connections of a link that have hung. A direction that hangs delivers nothing more, not even
+/// its end, whatever mode follows.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Hangs {
+    pub(crate) count: usize,
+    /// For how long the first one that its source gave up had hung.
+    pub(crate) given_up_after: Option<Duration>,
+}
+
+/// Decides whether one connection hangs, and records that for its link.
+struct Hang<'a> {
+    all: &'a Mutex<Hangs>,
+    since: OnceLock<Instant>,
+    is_mutual: AtomicBool,
+}
+
+impl Hang<'_> {
+    /// Returns whether the direction that is to carry this chunk hangs from now on.
+    fn begins_at(&self, chunk: &[u8], mode: Mode, is_grpc: bool) -> io::Result<bool> {
+        let mut all = self.all.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_marked = || chunk.windows(MARKER.len()).any(|bytes| bytes == MARKER);
+        match mode {
+            Mode::DropLarge if chunk.len() > MTU => {}
+            // On a busy machine, a lane may fall back to gRPC, whose keep-alive timeout is longer.
+            // Close it, so that the marker is sent again on bare frames.
+            Mode::Silence { .. } if all.count == 0 && is_grpc && is_marked() => {
+                return Err(io::ErrorKind::ConnectionAborted.into());
+            }
+            Mode::Silence { is_mutual } if all.count == 0 && is_marked() => {
+                self.is_mutual.store(is_mutual, Ordering::Relaxed);
+            }
+            _ => return Ok(false),
+        }
+        all.count += usize::from(self.since.set(Instant::now()).is_ok());
+        Ok(true)
+    }
+
+    /// The source has closed the connection, or is about to see it closed.
+    fn end(&self) {
+        let Some(since) = self.since.get() else { return };
+        let mut all = self.all.lock().unwrap_or_else(PoisonError::into_inner);
+        all.given_up_after.get_or_insert(since.elapsed());
+    }
+}
+
+impl Drop for Hang<'_> {
+    fn drop(&mut self) {
+        self.end();
+    }
+}
+
+/// An end of a connection.
+#[derive(Clone, Copy, PartialEq)]
+enum End {
+    Source,
+    Target,
+}
+
 type Chunk = (Instant, Vec<u8>);
 
 /// Forwards one connection until either end closes it or the link resets it. Returns the number of
@@ -57,6 +128,7 @@ pub(crate) async fn carry(
     source: TcpStream,
     target: &str,
     mut state: watch::Receiver<State>,
+    hangs: &Mutex<Hangs>,
     mut rng: Rng,
 ) -> io::Result<usize> {
     let now = *state.borrow_and_update();
@@ -82,11 +154,12 @@ pub(crate) async fn carry(
     let (back, back_queue) = mpsc::channel(QUEUE);
     let lag = rng.below(1 << 20);
     let queued = there.downgrade();
+    let hang = Hang { all: hangs, since: OnceLock::new(), is_mutual: AtomicBool::new(false) };
     let mut delivery = Box::pin(deliver(there_queue, target_out, state.clone()).fuse());
     let mut rest = Box::pin(async {
         tokio::try_join!(
-            read(source_in, there, state.clone(), lag, rng.clone()),
-            read(target_in, back, state.clone(), lag, rng.clone()),
+            read(End::Source, source_in, there, state.clone(), &hang, lag, rng.clone()),
+            read(End::Target, target_in, back, state.clone(), &hang, lag, rng.clone()),
             deliver(back_queue, source_out, state.clone()),
         )
     });
@@ -112,29 +185,53 @@ fn reset(stream: &TcpStream) -> io::Result<()> {
     socket2::SockRef::from(stream).set_linger(Some(Duration::ZERO))
 }
 
-/// Reads chunks and queues each with its delivery time.
+/// Reads chunks and queues each with its delivery time. Never returns once its direction hangs.
 async fn read(
+    end: End,
     mut from: OwnedReadHalf,
     to: mpsc::Sender<Chunk>,
     state: watch::Receiver<State>,
+    hang: &Hang<'_>,
     lag: u64,
     mut rng: Rng,
 ) -> io::Result<()> {
     let mut buffer = vec![0; CHUNK];
     let mut last = Instant::now();
+    let mut is_grpc = false;
     loop {
-        let n = from.read(&mut buffer).await?;
-        let Some(chunk) = buffer.get(..n).filter(|c| !c.is_empty()) else { return Ok(()) };
-        let delay = match state.borrow().mode {
+        let n = from.read(&mut buffer).await;
+        if hang.is_mutual.load(Ordering::Relaxed) {
+            break;
+        }
+        let Some(chunk) = buffer.get(..n?).filter(|c| !c.is_empty()) else { return Ok(()) };
+        let mode = state.borrow().mode;
+        is_grpc |= chunk.starts_with(HTTP2);
+        if hang.begins_at(chunk, mode, is_grpc)? {
+            break;
+        }
+
+        let delay = match mode {
             Mode::Delay(delay) => delay.mul_f64(1.0 + rng.below(1000) as f64 / 1000.0),
             Mode::Late(most) => most.mul_f64(lag as f64 / (1 << 20) as f64),
             Mode::Open | Mode::Hold | Mode::Refuse | Mode::Throttle(_) => Duration::ZERO,
+            Mode::DropLarge | Mode::Silence { .. } => Duration::ZERO,
         };
         last = last.max(Instant::now() + delay);
         if to.send((last, chunk.to_vec())).await.is_err() {
             return Ok(());
         }
+        // The silent direction loses the ACKs of this one, so TCP only retransmits this chunk.
+        if matches!(mode, Mode::Silence { .. }) && hang.since.get().is_some() {
+            break;
+        }
     }
+
+    while from.read(&mut buffer).await.is_ok_and(|n| n > 0) {}
+    if end == End::Source {
+        hang.end();
+    }
+    // A return would close the other end.
+    std::future::pending().await
 }
 
 /// Writes chunks when they are due and the link lets them through.

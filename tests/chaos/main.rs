@@ -16,6 +16,7 @@
 //! cargo test --test chaos -- full-disks --mib 28 --layout alone --state redb    # one of them
 //! cargo test --release --test chaos -- slow-link               # a snapshot over 2 Mbit/s
 //! cargo test --release --test chaos -- flaps                   # resets must cause no election
+//! cargo test --release --test chaos -- lasting                 # a wrong MTU, hung connections
 //! cargo test --release --test chaos -- secrets                 # rotations must fail no write
 //! cargo test --release --test chaos -- once --seconds 600      # exactly once despite leader kills
 //! cargo test --release --test chaos -- storage --state sqlite  # wipes, restores, unsynced commits
@@ -46,6 +47,7 @@ mod linux {
     pub(crate) mod groups;
     pub(crate) mod growth;
     pub(crate) mod history;
+    pub(crate) mod lasting;
     pub(crate) mod life;
     pub(crate) mod link;
     pub(crate) mod locks;

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use crate::Failure;
-use crate::link::Mode;
+use crate::link::{Hangs, Mode};
 use crate::namespaces::Namespaces;
 use crate::proxy::Proxies;
 
@@ -70,6 +70,11 @@ impl Network {
     /// The number of chunks that were delivered out of order.
     pub(crate) fn late(&self) -> usize {
         self.proxies().map_or(0, Proxies::late)
+    }
+
+    /// The connections of a link that have hung.
+    pub(crate) fn hangs(&self, from: u64, to: u64) -> Hangs {
+        self.proxies().map(|proxies| proxies.hangs(from, to)).unwrap_or_default()
     }
 
     fn proxies(&self) -> Option<&Proxies> {

@@ -16,7 +16,7 @@ use tokio::task::{JoinError, JoinSet};
 
 use crate::Failure;
 use crate::cluster::Place;
-use crate::link::{Mode, State, carry};
+use crate::link::{Hangs, Mode, State, carry};
 use crate::resources::{Socket, sockets};
 
 /// Process ids of the running nodes, by node id.
@@ -29,6 +29,7 @@ struct Link {
     connections: AtomicUsize,
     /// Chunks delivered after the connection that carried them was reset.
     late: AtomicUsize,
+    hangs: Mutex<Hangs>,
 }
 
 type Links = Arc<HashMap<(u64, u64), Arc<Link>>>;
@@ -83,6 +84,12 @@ impl Proxies {
     pub(crate) fn late(&self) -> usize {
         self.links.values().map(|link| link.late.load(Ordering::Relaxed)).sum()
     }
+
+    /// The connections of a link that have hung.
+    pub(crate) fn hangs(&self, from: u64, to: u64) -> Hangs {
+        let Some(link) = self.links.get(&(from, to)) else { return Hangs::default() };
+        *link.hangs.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 async fn accept(listener: TcpListener, place: Place, pids: Pids, links: Links, mut rng: Rng) {
@@ -98,8 +105,9 @@ async fn accept(listener: TcpListener, place: Place, pids: Pids, links: Links, m
                     let (target, link) = (place.listen.clone(), Arc::clone(link));
                     link.connections.fetch_add(1, Ordering::Relaxed);
                     connections.spawn(async move {
+                        let state = link.state.subscribe();
                         // An error here closes both ends, and the nodes must handle that.
-                        let late = carry(stream, &target, link.state.subscribe(), rng).await;
+                        let late = carry(stream, &target, state, &link.hangs, rng).await;
                         link.late.fetch_add(late.unwrap_or(0), Ordering::Relaxed);
                     });
                 }

@@ -14,8 +14,9 @@ use crate::places::Program;
 use crate::run::{Plan, describe};
 use crate::suite::{GATE, SHORT, Suite};
 use crate::{
-    Failure, bootstrap, deploys, disk, flaps, full_disks, groups, growth, life, locks, namespaces,
-    node, once, places, plain, process, receipts, run, secrets, slow, storage, tenants, upgrade,
+    Failure, bootstrap, deploys, disk, flaps, full_disks, groups, growth, lasting, life, locks,
+    namespaces, node, once, places, plain, process, receipts, run, secrets, slow, storage, tenants,
+    upgrade,
 };
 
 #[derive(Parser)]
@@ -98,6 +99,9 @@ enum What {
     SlowLink,
     /// Resets connections, and checks that no election follows.
     Flaps,
+    /// Drops the leader's large packets, or silences its connection for appends, and checks that
+    /// writes succeed again while the fault lasts.
+    Lasting(lasting::Options),
     /// Changes from plain TCP to a secret, rotates it under load, and changes to a CA.
     Secrets {
         /// The nodes run many groups.
@@ -171,6 +175,9 @@ pub(crate) async fn main() -> ExitCode {
         (What::Storage { .. }, None) => Err("give --state sqlite or --state redb".into()),
         (What::Upgrade { .. } | What::Plain { .. } | What::Life, Some(_)) => {
             Err("this scenario runs an example: omit --state".into())
+        }
+        (What::Lasting(options), Some(_)) if options.needs_example() => {
+            Err("--old and --leader need the kv example: omit --state".into())
         }
         (What::Groups { .. } | What::Growth { .. } | What::Secrets { groups: true }, Some(_)) => {
             Err("groups keeps its state in memory: omit --state".into())
@@ -354,6 +361,7 @@ fn name(scenario: &What, database: Option<Database>) -> String {
         What::Secrets { groups: false } => "secrets".to_owned(),
         What::Secrets { groups: true } => "secrets with groups".to_owned(),
         What::Flaps => "flapping links".to_owned(),
+        What::Lasting(_) => "lasting faults".to_owned(),
         What::Once { .. } => "exactly once".to_owned(),
         What::Upgrade { example, .. } => format!("upgrade of {example:?}").to_lowercase(),
         What::Storage { .. } => "storage".to_owned(),
@@ -413,6 +421,7 @@ async fn perform(
         What::SlowLink => slow::run(program, dir, seed).await,
         What::Secrets { .. } => secrets::run(program, dir).await,
         What::Flaps => flaps::run(program, dir, seed).await,
+        What::Lasting(ref options) => lasting::run(options, program, dir, seed).await,
         What::Once { clients, seconds } => once::run((clients, seconds), program, dir, seed).await,
         What::Storage { rounds } => storage::run(rounds, program, dir, seed).await,
         What::Groups { nodes, faults } => {

@@ -18,6 +18,7 @@ use crate::process::Recipe;
 /// 50,000 operations together.
 pub(crate) const GATE: &[&str] = &[
     "run --nodes 5 --ops 40000 --faults 22",
+    "lasting",
     "once --clients 64 --seconds 30",
     "slow-link",
     "storage --rounds 1 --state sqlite",
