@@ -9,7 +9,8 @@
 //! - Its connections carry messages of any size. They may be narrow.
 //!
 //! The other machines keep whatever is wrong with them, and one of them may lead. One machine can
-//! get a further fault when the phase begins: see [`Defect`].
+//! get a further fault when the phase begins: see [`Defect`]. The promise has one limit: a machine
+//! that loses large messages must not be cut off from a member of the majority as well.
 
 use std::collections::BTreeSet;
 
@@ -187,7 +188,12 @@ impl World {
         let mut confs = held.map(|m| &m.conf_state).chain(self.oracle.possible());
         let is_majority = |conf: &ConfState| is_quorum(conf, 0, |id| raft_ids.contains(&id));
 
+        // A leader that loses entries steps down only if it hears that the others are a quorum.
+        let hanging = self.ids(|m| matches!(self.defect_of(&[m.id]), Some(Defect::HangsAt(_))));
+        let is_heard = |id: &NodeId| hanging.iter().all(|other| self.net.is_open(*id, *other));
+
         confs.all(is_majority)
+            && ids.iter().all(is_heard)
             && machines().all(|m| self.is_sound(m) && ids.iter().all(|from| reaches(*from, m)))
     }
 

@@ -4,13 +4,14 @@
 //! - The calls with one timeout that are made on a leader are applied in their order, as far as they
 //!   are applied. Lists keep it under the next leader too. A single command that is sent again
 //!   to the next leader does not.
-//! - A node that goes on running does not give up a command before its deadline because its future
+//! - A member that goes on running does not give up a command before its deadline because its future
 //!   was dropped.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use super::machine::Running;
 use super::marks::Mark;
 use super::plan::Knob;
 use super::schedule::{MS, Time};
@@ -81,7 +82,10 @@ impl World {
     /// A node has ended a write with an error.
     pub(super) fn on_write_failed(&mut self, id: NodeId, command: &Bytes, error: &Error) {
         let Some((_, deadline)) = self.pipelines.dropped.get(command) else { return };
-        let goes_on = self.machines[&id].process().is_some_and(|r| !r.stopping);
+        let is_member = |r: &Running| {
+            r.replica.node().members().is_some_and(|members| !members.was_removed(r.raft_id))
+        };
+        let goes_on = self.machines[&id].process().is_some_and(|r| !r.stopping && is_member(r));
         // These are the answers of a reply that the node has dropped. All others are refusals.
         let is_given_up = matches!(error, Error::ShuttingDown | Error::Unknown { .. });
         if goes_on && is_given_up && deadline.is_ahead(self.uptime(id)) {

@@ -11,6 +11,8 @@ pub(super) struct Forecast {
     per_command: f64,
     /// The time that a byte needs to be committed. It is 0 while commits are quick.
     per_byte: f64,
+    /// Whether the network or the disks are the limit.
+    pub(super) has_slow_commit: bool,
     /// The time until the fastest voter has applied the log.
     pub(super) log: f64,
     /// The time from an append until the local Store replies.
@@ -33,23 +35,22 @@ impl Forecast {
     pub(super) fn needed(&self, work: f64) -> f64 {
         (self.way_through_log + work) * TOLERANCE + self.slack
     }
-
-    /// Whether the network or the disks are the limit.
-    pub(super) fn has_slow_commits(&self) -> bool {
-        self.per_byte > 0.
-    }
 }
 
 impl Proposals {
     /// The forecast for a Store that takes these times for a command and for a batch.
     pub(super) fn forecast(&self, core: &Core, per_command: f64, per_batch: f64) -> Forecast {
         let backlog = self.backlog(core);
-        let has_slow_commits = backlog.commit_delay > share(core, SLOW_COMMIT_SHARE);
+        let slow = share(core, SLOW_COMMIT_SHARE);
+        let has_slow_commit = backlog.commit_delay > slow;
+        // One commit alone may have met a pause, and says nothing about the speed.
+        let counts_bytes = has_slow_commit && self.window.took > slow;
         let uncommitted = backlog.commit_delay.max(backlog.uncommitted as f64 * per_command);
         let own = backlog.own as f64 * per_command + BATCHES_TO_REPLY * per_batch;
         Forecast {
             per_command,
-            per_byte: if has_slow_commits { self.window.per_byte(core) } else { 0. },
+            per_byte: if counts_bytes { self.window.per_byte(core) } else { 0. },
+            has_slow_commit,
             log: uncommitted + backlog.fastest as f64 * per_command,
             way_through_log: uncommitted + own,
             slack: core.limits.heartbeat.as_secs_f64() + SLACK_PORTIONS * least_portion(core),

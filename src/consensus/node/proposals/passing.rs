@@ -38,6 +38,7 @@ impl Proposals {
             return self.queue.rotate_left(list().count());
         }
 
+        self.passed_list = Some(first.deadline);
         let jitter = JITTER_HEARTBEATS * core.limits.heartbeat.as_secs_f64();
         let mut least_passed = left;
         let passes = |held: &Proposal| {

@@ -22,6 +22,8 @@ pub(super) struct Window {
     appended: u64,
     /// In bytes per second.
     speed: f64,
+    /// The time of that commit, in seconds.
+    pub(super) took: f64,
 }
 
 /// Where an entry stands among the bytes that this node has appended.
@@ -41,7 +43,8 @@ impl Window {
     }
 
     pub(super) fn on_committed(&mut self, entry: Extent, took: Duration) {
-        self.speed = entry.ahead as f64 / took.as_secs_f64().max(SHORTEST_COMMIT);
+        self.took = took.as_secs_f64().max(SHORTEST_COMMIT);
+        self.speed = entry.ahead as f64 / self.took;
     }
 
     /// How many more bytes may be appended. It may be negative.

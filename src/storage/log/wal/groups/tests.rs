@@ -66,6 +66,7 @@ fn r73_a_shared_log_without_its_newest_segment_is_refused() {
     vfs.remove(&all.last().unwrap().path).unwrap();
     let error = Run::load(&vfs, SEGMENT).err().unwrap().to_string();
     assert!(all.len() > 1 && error.contains("has lost acknowledged writes"), "{error}");
+    assert!(error.contains("--survivors") && !error.contains("raftctl recover"), "{error}");
 }
 
 #[test]
