@@ -1,0 +1,64 @@
+//! Loads whose limit is the network. Their Stores are fast.
+
+use super::callers::Arrival::{self, Burst, Closed, Open};
+use super::callers::Load;
+use super::cluster::TimedCluster;
+
+fn linked(round_trip: f64, bandwidth: Option<f64>) -> TimedCluster {
+    let mut c = TimedCluster::new(3);
+    c.network.round_trip = round_trip;
+    c.network.bandwidth = bandwidth;
+    c
+}
+
+fn writes(bytes: usize, arrival: Arrival) -> Load {
+    Load { bytes, cost: 100e-6, ..arrival.into() }
+}
+
+#[test]
+fn r69_an_overloaded_link_stays_useful_and_recovers() {
+    // The link carries 20 writes a second, which is a third of the load. It has 20 s for them.
+    let mut c = linked(0.002, Some(2e6));
+    let flood = c.start(writes(100_000, Open { rate: 60., lasts: 15. }));
+    c.run(15.);
+    assert!(c.health().contains("[log-overloaded 1]"), "{}", c.health());
+    c.run(5.);
+    let flood = c.report(flood);
+    assert!(flood.succeeded >= 20 * 20 * 8 / 10 && flood.late < 10, "{flood:?}");
+
+    let later = c.start(writes(100_000, Open { rate: 10., lasts: 2. }));
+    c.run(5.);
+    let later = c.report(later);
+    assert!(later.succeeded == 20 && later.longest_wait < 0.5, "{later:?}");
+    assert!(c.health().starts_with("healthy"), "{}", c.health());
+}
+
+#[test]
+fn r69_a_distant_quorum_keeps_its_throughput() {
+    // With 3 MB in flight, a window that stays at its least size would triple the wait.
+    let mut c = linked(0.2, None);
+    let calls = c.start(writes(50_000, Closed { workers: 60, lasts: 3. }));
+    c.run(4.);
+    let calls = c.report(calls);
+    assert!(calls.succeeded == calls.sent && calls.mean_wait() < 0.3, "{calls:?}");
+}
+
+#[test]
+fn r69_the_commit_of_a_small_entry_does_not_delay_a_moderate_burst() {
+    let mut c = linked(0.2, None);
+    c.start(writes(0, Burst(1)));
+    c.run(1.);
+    let burst = c.start(writes(40_000, Burst(20)));
+    c.run(0.3);
+    assert_eq!(c.report(burst).succeeded, 20, "one round trip is enough");
+}
+
+#[test]
+fn r69_one_large_entry_on_a_narrow_link_causes_no_refusal() {
+    let mut c = linked(0.002, Some(2e6));
+    let small = c.start(writes(0, Open { rate: 20., lasts: 6. }));
+    c.run(1.);
+    let large = c.start(writes(6_000_000, Burst(1)));
+    c.run(6.);
+    assert_eq!((c.report(small).succeeded, c.report(large).succeeded), (120, 1));
+}
