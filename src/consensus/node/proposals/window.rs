@@ -3,8 +3,11 @@
 //!
 //! A commit shows a speed: the bytes that were uncommitted up to the end of its entry, divided by the
 //! time that it took. The *window* is what that speed commits within [`COMMIT_SHARE`] of the timeout.
-//! If 2 MB took 0.5 s, it has 10 MB. Where the round trip is the limit, more bytes take no longer, so
-//! the window grows with each commit. Where the bandwidth is, the window settles.
+//! If 2 MB took 0.5 s, it has 10 MB.
+//!
+//! A part of that time is the round trip and the sync, which more bytes do not prolong. So once a
+//! commit fills the least window, the time of the quickest smaller one is subtracted. A distant quorum
+//! on a wide link then gets a burst in two commits. Smaller commits would show only noise that way.
 
 use std::time::Duration;
 
@@ -24,6 +27,8 @@ pub(super) struct Window {
     speed: f64,
     /// The time of that commit, in seconds.
     pub(super) took: f64,
+    /// The shortest time of any commit below the least window.
+    quickest: Option<f64>,
 }
 
 /// Where an entry stands among the bytes that this node has appended.
@@ -43,8 +48,16 @@ impl Window {
     }
 
     pub(super) fn on_committed(&mut self, entry: Extent, took: Duration) {
-        self.took = took.as_secs_f64().max(SHORTEST_COMMIT);
-        self.speed = entry.ahead as f64 / self.took;
+        let bytes = entry.ahead as f64;
+        let took = took.as_secs_f64();
+        let mut sending = took;
+        if bytes < LEAST_WINDOW {
+            self.quickest = Some(self.quickest.map_or(took, |quickest| quickest.min(took)));
+        } else {
+            sending -= self.quickest.unwrap_or(0.);
+        }
+        self.speed = bytes / sending.max(SHORTEST_COMMIT);
+        self.took = took;
     }
 
     /// How many more bytes may be appended. It may be negative.

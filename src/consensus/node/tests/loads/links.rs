@@ -3,6 +3,7 @@
 use super::callers::Arrival::{self, Burst, Closed, Open};
 use super::callers::Load;
 use super::cluster::TimedCluster;
+use crate::config::Config;
 
 fn linked(round_trip: f64, bandwidth: Option<f64>) -> TimedCluster {
     let mut c = TimedCluster::new(3);
@@ -61,4 +62,29 @@ fn r69_one_large_entry_on_a_narrow_link_causes_no_refusal() {
     let large = c.start(writes(6_000_000, Burst(1)));
     c.run(6.);
     assert_eq!((c.report(small).succeeded, c.report(large).succeeded), (120, 1));
+}
+
+#[test]
+fn r69_a_first_burst_takes_two_commits_however_long_those_are() {
+    for (round_trip, count) in [(0.2, 500), (1.5, 100), (1.5, 500)] {
+        let mut c =
+            TimedCluster::with_config(3, Config { election_tick: 150, ..Config::default() });
+        c.network.round_trip = round_trip;
+        c.start(writes(0, Burst(1)));
+        c.run(2. * round_trip);
+        let burst = c.start(writes(100_000, Burst(count)));
+        c.run(2.2 * round_trip);
+        assert_eq!(c.report(burst).succeeded, count, "{round_trip}: {:?}", c.report(burst));
+    }
+}
+
+#[test]
+fn r69_one_slow_commit_refuses_no_burst() {
+    // The first megabyte takes three seconds, and the rest no time.
+    let mut c = linked(0.002, Some(0.33e6));
+    let burst = c.start(writes(100_000, Burst(100)));
+    c.run(2.9);
+    c.network.bandwidth = None;
+    c.run(1.5);
+    assert_eq!(c.report(burst).succeeded, 100, "{:?}", c.report(burst));
 }
