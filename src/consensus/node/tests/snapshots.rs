@@ -47,9 +47,30 @@ fn members_take_snapshots_after_different_numbers_of_entries() {
 
 #[test]
 fn members_take_snapshots_after_different_numbers_of_bytes() {
-    let taken = periodic(|config| config.snapshot_bytes = 4800).concat();
-    assert!(taken.len() >= 6, "{taken:?}");
-    assert_eq!(BTreeSet::from_iter(&taken).len(), taken.len(), "{taken:?}");
+    let taken = periodic(|config| config.snapshot_bytes = 1500);
+    assert!(taken.iter().all(|taken| taken.len() >= 2), "{taken:?}");
+    for number in 0..2 {
+        assert_eq!(BTreeSet::from_iter(taken.iter().map(|t| t[number])).len(), 3, "{taken:?}");
+    }
+}
+
+#[test]
+fn the_records_between_the_entries_count_towards_the_limits_of_the_log() {
+    let mut c = led(1, |config| {
+        config.snapshot_bytes = 400_000;
+        config.snapshot_trailing_entries = 10_000;
+        config.snapshot_trailing_bytes = 100_000;
+        // The sessions are saved, and the log can begin, at every 16th entry.
+        config.snapshot_entries = 1024;
+    });
+    let record = c.core(1).record(&[1]).unwrap().len() as u64;
+    for _ in 0..1000 {
+        c.write(1);
+        (0..1000 / record + 1).for_each(|_| c.core(1).persist_record());
+        c.drive(1);
+        // Each entry comes with more than 1,000 bytes of records, and has less than 50 itself.
+        assert!(c.core(1).last_index() - c.core(1).compacted() < 550);
+    }
 }
 
 fn snapshot_now(c: &mut Cluster) -> Index {

@@ -125,7 +125,7 @@ impl Scan {
         LargeBuffer(valid).share()
     }
 
-    /// Copies the records of a plain log out of their segment, if entries are less than half of it.
+    /// Copies the entries of a plain log out of their segment, if they are less than half of it.
     /// A slice would keep the whole segment in memory, with all its outdated membership records.
     pub(super) fn detached_if_sparse(mut self) -> Self {
         let entry_bytes = |scanned: &Scanned| match &scanned.record {
@@ -136,19 +136,11 @@ impl Scan {
             return self;
         }
 
-        let detach = |bytes: &mut Bytes| *bytes = Bytes::copy_from_slice(bytes);
-        // Only the newest membership record outlives the replay.
-        let mut is_newest = true;
-        for scanned in self.frames.iter_mut().rev() {
-            let membership = match &mut scanned.record {
-                Record::Batch(batch) => {
-                    batch.entries.iter_mut().for_each(|entry| detach(&mut entry.data));
-                    &mut batch.membership
-                }
-                Record::State(state) => &mut state.membership,
-                Record::Shared(_) | Record::Compact(_) | Record::Seal { .. } => continue,
-            };
-            membership.iter_mut().filter(|_| std::mem::take(&mut is_newest)).for_each(detach);
+        for scanned in &mut self.frames {
+            let Record::Batch(batch) = &mut scanned.record else { continue };
+            for entry in &mut batch.entries {
+                entry.data = Bytes::copy_from_slice(&entry.data);
+            }
         }
         self
     }

@@ -73,7 +73,8 @@ fn r69_a_first_burst_takes_two_commits_however_long_those_are() {
         c.start(writes(0, Burst(1)));
         c.run(2. * round_trip);
         let burst = c.start(writes(100_000, Burst(count)));
-        c.run(2.2 * round_trip);
+        // The Store needs a moment, too.
+        c.run(2. * round_trip + 0.15);
         assert_eq!(c.report(burst).succeeded, count, "{round_trip}: {:?}", c.report(burst));
     }
 }

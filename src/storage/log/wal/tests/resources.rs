@@ -24,7 +24,7 @@ fn a_restart_counts_outdated_records_and_keeps_none_in_memory() {
         let counted = wal.take_overhead().held() as usize;
         assert!((100 * record..100 * (record + 200)).contains(&counted), "{counted}");
         drop(wal);
-        assert_eq!(recovered.membership.unwrap().is_unique(), !is_shared);
+        assert!(recovered.membership.unwrap().is_unique());
     }
 }
 
