@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::time::Duration;
 
 use raftline::log::memory::MemoryLog;
 use raftline::log::{LogBatch, LogStorage, Recovered};
@@ -169,7 +168,7 @@ async fn a_follower_whose_log_hangs_is_not_ready_on_whichever_thread_it_is_writt
         switch.set(HANG);
         nodes[0].put("late").await;
         nodes[2].until(|status| status.health.contains("[calls-fail")).await;
-        assert!(nodes[2].mailbox.with_timeout(Duration::ZERO).ready().await.is_err());
+        assert!(nodes[2].mailbox.ready().is_err());
         switch.set(WORK);
         nodes[2].until(|status| status.health.starts_with("healthy")).await;
         for node in nodes {

@@ -37,7 +37,7 @@ fn r72_the_others_take_over_from_a_leader_whose_entries_get_lost() {
     assert_eq!(c.leader(), Some(1), "one loss is no reason");
 
     lose_entries(&mut c, 1, true);
-    let leader = c.leader().unwrap();
+    let leader = c.leader().expect("a leader");
     assert_ne!(leader, 1);
     assert!(c.core(leader).is_established_leader());
     lose_entries(&mut c, 5, true);

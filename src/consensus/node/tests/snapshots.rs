@@ -63,7 +63,7 @@ fn the_records_between_the_entries_count_towards_the_limits_of_the_log() {
         // The sessions are saved, and the log can begin, at every 16th entry.
         config.snapshot_entries = 1024;
     });
-    let record = c.core(1).record(&[1]).unwrap().len() as u64;
+    let record = c.core(1).record(&[1]).expect("a membership").len() as u64;
     for _ in 0..1000 {
         c.write(1);
         (0..1000 / record + 1).for_each(|_| c.core(1).persist_record());

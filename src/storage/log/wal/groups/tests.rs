@@ -62,7 +62,7 @@ fn files(vfs: &FaultyVfs) -> Vec<(std::path::PathBuf, Vec<u8>)> {
 fn r73_a_shared_log_without_its_newest_segment_is_refused() {
     let run = quiet(9, 2, 300);
     let vfs = run.vfs.fork();
-    let all = crate::storage::log::wal::examine::files(&vfs, Path::new(DIR)).unwrap().files;
+    let all = examine::files(&vfs, Path::new(DIR)).unwrap().files;
     vfs.remove(&all.last().unwrap().path).unwrap();
     let error = Run::load(&vfs, SEGMENT).err().unwrap().to_string();
     assert!(all.len() > 1 && error.contains("has lost acknowledged writes"), "{error}");
