@@ -10,7 +10,8 @@
 //!
 //! The other machines keep whatever is wrong with them, and one of them may lead. One machine can
 //! get a further fault when the phase begins: see [`Defect`]. The promise has one limit: a machine
-//! that loses large messages must not be cut off from a member of the majority as well.
+//! that loses messages on its bulk lanes must not also be cut off from a member of the majority, or
+//! lack disk space.
 
 use std::collections::BTreeSet;
 
@@ -191,8 +192,11 @@ impl World {
         // A leader that loses entries steps down only if it hears that the others are a quorum.
         let hanging = self.ids(|m| matches!(self.defect_of(&[m.id]), Some(Defect::HangsAt(_))));
         let is_heard = |id: &NodeId| hanging.iter().all(|other| self.net.is_open(*id, *other));
+        // A leader without space sends no entries, and its transfer needs the bulk lane.
+        let lacks_space = |id: &NodeId| self.machines[id].process().is_some_and(|r| r.lacks_space);
 
         confs.all(is_majority)
+            && !hanging.iter().any(lacks_space)
             && ids.iter().all(is_heard)
             && machines().all(|m| self.is_sound(m) && ids.iter().all(|from| reaches(*from, m)))
     }

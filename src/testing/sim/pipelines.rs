@@ -20,7 +20,7 @@ use crate::consensus::node::envelope::V2;
 use crate::consensus::node::event::{Again, Event, Proposal};
 use crate::error::Error;
 use crate::types::deadline::Deadline;
-use crate::types::{NodeId, Term};
+use crate::types::{ConfState, NodeId, Term};
 
 /// The most calls of one pipeline.
 const MAX_CALLS: u64 = 6;
@@ -82,10 +82,14 @@ impl World {
     /// A node has ended a write with an error.
     pub(super) fn on_write_failed(&mut self, id: NodeId, command: &Bytes, error: &Error) {
         let Some((_, deadline)) = self.pipelines.dropped.get(command) else { return };
-        let is_member = |r: &Running| {
-            r.replica.node().members().is_some_and(|members| !members.was_removed(r.raft_id))
+        // The session of a member ends when its removal begins.
+        let stays = |r: &Running| {
+            r.replica.node().members().is_some_and(|members| {
+                let ConfState { voters, learners, learners_next, .. } = &members.conf_state;
+                [voters, learners, learners_next].iter().any(|ids| ids.contains(&r.raft_id))
+            })
         };
-        let goes_on = self.machines[&id].process().is_some_and(|r| !r.stopping && is_member(r));
+        let goes_on = self.machines[&id].process().is_some_and(|r| !r.stopping && stays(r));
         // These are the answers of a reply that the node has dropped. All others are refusals.
         let is_given_up = matches!(error, Error::ShuttingDown | Error::Unknown { .. });
         if goes_on && is_given_up && deadline.is_ahead(self.uptime(id)) {
