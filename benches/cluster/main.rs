@@ -9,6 +9,7 @@
 //! cargo bench --bench cluster -- load --on follower --rtt-ms 80 --sync-ms 2 --rate 5000
 //! cargo bench --bench cluster -- failover --kills 20
 //! cargo bench --bench cluster -- idle
+//! cargo bench --bench cluster -- lag                      # of the followers' Stores
 //! cargo bench --bench cluster -- join                     # 100 MB, and 1,000,000 entries
 //! cargo bench --bench cluster -- big-proposal
 //! cargo bench --bench cluster -- steady                   # 60 s, with snapshots
@@ -47,6 +48,7 @@ mod groups;
 mod guard;
 mod histogram;
 mod instructions;
+mod lag;
 mod load;
 mod node;
 mod open;
@@ -94,6 +96,8 @@ enum What {
         #[arg(long, default_value_t = 20)]
         seconds: u64,
     },
+    /// Measures how much later the followers apply a write than the leader.
+    Lag,
     /// Measures how long an empty node takes to join a cluster with a large state.
     Join,
     /// Shows that a proposal of 64 MiB is refused and the cluster stays available.
@@ -192,6 +196,7 @@ fn main() {
         What::Idle { seconds, tls, shared_runtime } => {
             scenarios::idle(seconds, tls, shared_runtime)
         }
+        What::Lag => lag::run(),
         What::Join => scenarios::join(),
         What::BigProposal => scenarios::big_proposal(),
         What::Steady { seconds } => stress::steady(seconds),
