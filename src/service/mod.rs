@@ -29,8 +29,9 @@
 //! | --- | --- |
 //! | settings from a file, the environment and flags | [`Flags`], [`Settings`], [`read_file`] |
 //! | a node beside your server, until a signal | [`Service`], [`exit_code`] |
-//! | HTTP with axum 0.8 | [`routes`], [`install_metrics`], [`backup_routes`], [`IdempotencyKey`]; [`Error`] is a response |
+//! | HTTP with axum 0.8 | [`routes`], [`install_metrics`], [`backup_routes`], [`IdempotencyKey`]; [`Error`](crate::Error) is a response |
 
+mod exit;
 mod http;
 mod log;
 mod nodes;
@@ -41,13 +42,12 @@ mod settings;
 mod signals;
 
 use std::fmt;
-use std::process::ExitCode;
 
 use futures::future::BoxFuture;
-use slog::Logger;
+use slog::{Logger, warn};
 
-use crate::error::Error;
 use crate::store::stream::BoxError;
+pub use exit::exit_code;
 pub use http::{IdempotencyKey, OUTCOME_HEADER, backup_routes, routes};
 pub use nodes::Node;
 pub use prometheus::install_metrics;
@@ -57,6 +57,8 @@ pub use settings::{Flags, Settings, SettingsError, parse_args, read_file};
 pub struct Service {
     settings: Settings,
     logger: Logger,
+    /// Whether the program has replaced the logger.
+    has_own_logger: bool,
     signal: BoxFuture<'static, ()>,
 }
 
@@ -81,14 +83,18 @@ impl Service {
         #[cfg(unix)]
         server::raise_open_files(&settings);
         let logger = log::to_stderr(settings.id, settings.log_level)?;
-        Ok(Self { settings, logger, signal })
+        Ok(Self { settings, logger, has_own_logger: false, signal })
     }
 
     /// Replaces the log on standard error, for example by [`tracing_logger`](crate::tracing_logger).
     /// Call it before you build the node.
+    ///
+    /// Each line gets the field `node`, unless the logger has one. [`Settings::log_level`] does not
+    /// filter this logger. If it is set, the service logs one warning when it starts to run.
     #[must_use]
     pub fn with_logger(self, logger: Logger) -> Self {
-        Self { logger, ..self }
+        let logger = log::with_node(logger, self.settings.id);
+        Self { logger, has_own_logger: true, ..self }
     }
 
     /// The logger of the node, which the program can use too.
@@ -100,29 +106,64 @@ impl Service {
     pub fn settings(&self) -> &Settings {
         &self.settings
     }
+
+    /// Warns of settings that probably do not have the intended effect.
+    fn warn_of_settings(&self) {
+        for doubt in self.settings.doubts() {
+            warn!(self.logger, "a setting was probably mistyped"; "reason" => doubt);
+        }
+        if self.has_own_logger && self.settings.has_log_level() {
+            warn!(self.logger, "log_level is not applied to this program's own logger";
+                "remedy" => "set the level where the program configures its log, and remove log_level");
+        }
+    }
 }
 
-/// Prints an error to standard error, and returns a code from which a supervisor knows whether a
-/// restart can help. It waits up to 2 s for a blocked standard error.
-///
-/// | code | meaning |
-/// | --- | --- |
-/// | 0 | the node was asked to stop or to leave |
-/// | 1 | a failure: restart it |
-/// | 2 | the settings or the data directory are wrong: correct them. clap uses this code too |
-/// | 3 | the node was removed from the cluster |
-pub fn exit_code(ended: Result<(), BoxError>) -> ExitCode {
-    if let Err(failure) = &ended {
-        log::print(&format!("error: {failure}\n"));
-    }
-    log::flush();
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+    use slog::{Level, info};
 
-    let Err(failure) = ended else { return ExitCode::SUCCESS };
-    let code = match failure.downcast_ref::<Error>() {
-        Some(Error::Removed { .. }) => 3,
-        Some(Error::Config { .. } | Error::DataDir { .. } | Error::WrongCluster(_)) => 2,
-        None if failure.is::<SettingsError>() => 2,
-        _ => 1,
-    };
-    ExitCode::from(code)
+    use super::log::tests::recorded;
+    use super::*;
+
+    fn service(log_level: Level, logger: Logger) -> Service {
+        let mut settings = Settings::new(1, "127.0.0.1:0");
+        settings.log_level = log_level;
+        Service { settings, logger, has_own_logger: false, signal: std::future::pending().boxed() }
+    }
+
+    #[test]
+    fn a_log_level_beside_an_own_logger_gets_one_warning_and_does_not_filter() {
+        let (logger, text) = recorded();
+        let service = service(Level::Error, crate::tracing_logger()).with_logger(logger);
+        service.warn_of_settings();
+        info!(service.logger(), "below the level");
+
+        assert_eq!(text().matches("WARN log_level is not applied").count(), 1, "{}", text());
+        assert!(text().contains("INFO below the level"), "{}", text());
+    }
+
+    #[test]
+    fn a_log_level_that_is_applied_or_unset_gets_no_warning() {
+        let (logger, text) = recorded();
+        service(Level::Debug, logger.clone()).warn_of_settings();
+        service(Level::Info, crate::tracing_logger()).with_logger(logger).warn_of_settings();
+        assert_eq!(text(), "");
+    }
+
+    #[test]
+    fn the_lines_of_an_own_logger_name_their_node_once() {
+        let (with_node, text) = recorded();
+        // As a drain, a logger adds its fields without listing them.
+        let hidden = Logger::root(with_node.clone(), slog::o!());
+        let mut other = service(Level::Info, crate::tracing_logger());
+        other.settings.id = 7;
+        info!(other.with_logger(hidden).logger(), "a");
+        assert_eq!(text().matches("node: 7").count(), 1, "{}", text());
+
+        let same = service(Level::Info, crate::tracing_logger()).with_logger(with_node);
+        info!(same.logger(), "b");
+        assert!(text().ends_with("INFO b, node: 1\n"), "{}", text());
+    }
 }

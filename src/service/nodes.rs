@@ -215,7 +215,8 @@ mod tests {
     fn a_store_gets_an_absolute_directory() {
         let settings = Settings::new(1, "127.0.0.1:0");
         let signal = std::future::pending().boxed();
-        let service = Service { settings, logger: crate::tracing_logger(), signal };
+        let service =
+            Service { settings, logger: crate::tracing_logger(), has_own_logger: false, signal };
         let given = service.store::<()>(|dir| Err(dir.display().to_string().into())).err().unwrap();
         let expected = std::env::current_dir().unwrap().join("raftline-1");
         assert_eq!(given.to_string(), expected.display().to_string());

@@ -117,13 +117,11 @@ impl Service {
     }
 
     async fn run_beside(self, node: Node, server: Server) -> Ended {
-        let Self { settings, logger, signal } = self;
-        node.check(&settings)?;
+        node.check(&self.settings)?;
         // These warnings wait until now, because the program may have replaced the logger.
-        for doubt in settings.doubts() {
-            warn!(logger, "a setting was probably mistyped"; "reason" => doubt);
-        }
+        self.warn_of_settings();
 
+        let Self { settings, logger, signal, .. } = self;
         let Node { mailbox, has_own_listener, start } = node;
         // The server at `ops_addr` runs until this function returns, so that a monitor can follow
         // the stop.
@@ -356,7 +354,8 @@ mod tests {
         let mut settings = Settings::new(1, "127.0.0.1:0");
         settings.stop_delay = Duration::from_secs(3600);
         settings.ops_addr = Some("127.0.0.1:0".to_owned());
-        let service = Service { settings, logger, signal: ready(()).boxed() };
+        let service =
+            Service { settings, logger, has_own_logger: false, signal: ready(()).boxed() };
         let (close, mut closed) = oneshot::channel();
         let server = Server::new(|stop| task(stop.map(|()| close.send(()).or(Err("too late")))));
         let running = tokio::spawn(service.run_beside(node.into(), server));

@@ -28,6 +28,16 @@ pub(super) fn to_stderr(node: NodeId, level: Level) -> Result<Logger, String> {
     Ok(logger(queue.clone(), node, level))
 }
 
+/// Adds the node id to the lines of the program's logger, unless that has a field `node` already.
+pub(super) fn with_node(logger: Logger, node: NodeId) -> Logger {
+    let mut search = NodeSearch { node: None, is_found: false };
+    // slog shows the fields of a logger only for a line.
+    let _ = logger
+        .list()
+        .serialize(&slog::record!(Level::Info, "", &format_args!(""), slog::b!()), &mut search);
+    if search.is_found { logger } else { logger.new(o!(NodeField(node))) }
+}
+
 /// Writes a text to standard error, after the lines of the log.
 pub(super) fn print(text: &str) {
     match &*STDERR {
@@ -63,21 +73,23 @@ struct NodeField(NodeId);
 
 impl KV for NodeField {
     fn serialize(&self, record: &Record<'_>, output: &mut dyn Serializer) -> slog::Result {
-        let mut search = NodeSearch { node: self.0, is_found: false };
+        let mut search = NodeSearch { node: Some(self.0), is_found: false };
         record.kv().serialize(record, &mut search)?;
         if search.is_found { Ok(()) } else { slog::kv!("node" => self.0).serialize(record, output) }
     }
 }
 
-/// Looks through the fields of a line for `node` with this node's id. It writes nothing.
+/// Looks through the fields of a line for `node`. It writes nothing.
 struct NodeSearch {
-    node: NodeId,
+    /// The value that the field must have. None: any value.
+    node: Option<NodeId>,
     is_found: bool,
 }
 
 impl Serializer for NodeSearch {
     fn emit_arguments(&mut self, key: Key, value: &fmt::Arguments<'_>) -> slog::Result {
-        self.is_found |= key == "node" && value.to_string().parse::<NodeId>() == Ok(self.node);
+        let is_value = |node| value.to_string().parse::<NodeId>() == Ok(node);
+        self.is_found |= key == "node" && self.node.is_none_or(is_value);
         Ok(())
     }
 }

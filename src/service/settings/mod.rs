@@ -100,7 +100,10 @@ pub struct Settings {
     pub archive_keep: Duration,
     /// The least level that is logged: `error`, `warn`, `info` or `debug`. Default: `info`.
     /// slog leaves `debug` out of a release build, unless it has `release_max_level_debug`.
+    /// It does not apply to the logger of [`Service::with_logger`](super::Service::with_logger).
     pub log_level: Level,
+    /// Whether the file, a variable or a flag has set `log_level`, perhaps to its default.
+    is_log_level_written: bool,
     /// Warnings about numbers that probably lack their unit. They are kept here, because a parsed
     /// value no longer shows whether it was written with a unit.
     unit_doubts: Vec<String>,
@@ -221,6 +224,7 @@ impl Settings {
             archive: None,
             archive_keep: WEEK,
             log_level: Level::Info,
+            is_log_level_written: false,
             unit_doubts: Vec::new(),
         }
     }
@@ -246,6 +250,7 @@ impl Settings {
             addr => Ok(addr),
         };
         let raft_addr = addr("raft_addr", written.raft_addr)?;
+        let is_log_level_written = written.log_level.is_some();
         let log_level = written.log_level.map_or(Ok(Level::Info), |name| name.parse::<Level>());
         let settings = Self {
             id,
@@ -267,6 +272,7 @@ impl Settings {
             archive_keep: written.archive_keep.map_or(WEEK, |period| period.0),
             log_level: log_level
                 .map_err(|_| sources.wrong("log_level", "expected error, warn, info or debug"))?,
+            is_log_level_written,
             unit_doubts,
         };
 
@@ -275,6 +281,11 @@ impl Settings {
             Err(Error::Config { field, reason }) => Err(sources.wrong(field, &reason)),
             Err(error) => Err(SettingsError::new(&error.to_string())),
         }
+    }
+
+    /// Whether a source or the program has set `log_level`.
+    pub(super) fn has_log_level(&self) -> bool {
+        self.is_log_level_written || self.log_level != Level::Info
     }
 
     /// Describes each setting that was probably mistyped, and how it is read.

@@ -36,6 +36,14 @@ fn flags_override_variables_which_override_the_file() {
 }
 
 #[test]
+fn a_written_log_level_counts_as_set_even_if_it_is_the_default() {
+    let is_set =
+        |variables, flags| load(BASE.as_bytes(), variables, flags).unwrap().has_log_level();
+    assert!(is_set("LOG_LEVEL=info", "") && is_set("", "--log-level info"));
+    assert!(!is_set("", ""));
+}
+
+#[test]
 fn the_settings_of_the_server_are_read() {
     let variables = "HTTP_MAX_CONNECTIONS=7 HTTP_HEADER_TIMEOUT=1m STOP_DELAY=5s DRAIN_TIMEOUT=9s";
     let settings = load(BASE.as_bytes(), variables, "").unwrap();
