@@ -38,6 +38,7 @@ use crate::admin::remote::Remote;
 use crate::base::lock::lock;
 use crate::base::logger;
 use crate::base::pb::raft_server::RaftServer;
+use crate::base::protocol::Release;
 use crate::base::zoo::{self, Bug};
 use crate::call::reply::clock;
 use crate::config::Config;
@@ -367,7 +368,8 @@ impl Unstarted {
         let Identity { cluster, boot, .. } = start.boot.identity;
         let addr = replica.view().addr.clone();
         info!(replica.logger, "starts"; "node" => id, "addr" => &addr,
-            "cluster" => cluster.map(|(c, _)| c.to_string()), "boot" => boot);
+            "cluster" => cluster.map(|(c, _)| c.to_string()), "boot" => boot,
+            "program_version" => replica.config.program_version, "release" => Release::OWN.number());
         // Discovery runs beside the driver. The result is that of the driver.
         let node =
             async { tokio::join!(biased; driver.run(start), discovery::run(&replica, &addr)).0 };

@@ -31,6 +31,7 @@ mod jobs;
 mod large_state;
 mod limits;
 mod load;
+mod log_lines;
 mod may_stop;
 mod membership;
 mod monitoring;

@@ -122,7 +122,7 @@ async fn metrics_name_the_replica_that_differs_and_follow_the_leader() {
 }
 
 /// A tracing subscriber that sends the fields of each event and span of one target to a channel.
-struct Events(mpsc::Sender<String>, &'static str);
+pub(crate) struct Events(pub(crate) mpsc::Sender<String>, pub(crate) &'static str);
 
 impl Events {
     fn send(&self, name: &str, record: impl FnOnce(&mut dyn tracing::field::Visit)) {

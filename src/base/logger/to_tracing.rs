@@ -17,15 +17,21 @@ pub fn tracing_logger() -> Logger {
     Logger::root(ToTracing, o!())
 }
 
-/// Emits an event with the fields that the library uses.
+/// Emits an event with the fields that the library uses, and those of the warnings of raft-rs. A
+/// test in `tests/it/log_lines.rs` finds a name in the sources that is missing here.
 macro_rules! event {
     ($level:ident, $record:ident, $fields:ident) => {
         event!($level, $record, $fields;
-            "node" "addr" "applied" "before" "below" "boot" "bytes" "call" "called_by" "cluster" "commit" "damage"
-            "elapsed" "error" "free" "from" "index" "leader" "learners" "left_out_before" "limit"
-            "members_that_know" "milliseconds" "of" "offset" "old_addr" "order" "other" "others" "own" "peer"
-            "percent" "places" "proposals" "reason" "recorded" "reserve" "role" "silent" "so_far" "starts_from"
-            "store" "term" "through" "ticks" "to" "told_by" "type" "unsaid" "version" "voters" "waits")
+            "node" "addr" "advice" "applied" "backup" "before" "below" "boot" "bound" "bytes" "call"
+            "cancelled" "cluster" "command" "commit" "complete" "conf_state" "count" "damage"
+            "difference" "elapsed" "error" "first" "free" "from" "group" "held" "index" "kept"
+            "last" "last_index" "leader" "leaders" "learners" "left_out" "left_out_before" "limit"
+            "max_connections" "members" "members_that_know" "method" "moves" "of" "offset"
+            "old_addr" "other" "others" "own" "panic" "path" "peer" "percent" "places" "problem"
+            "program_version" "proposals" "proposed_by" "reason" "recorded" "refused" "release"
+            "remedy" "reserve" "result" "role" "silent" "so_far" "source" "starts_from" "state"
+            "states" "store" "term" "through" "ticks" "to" "told_by" "total" "type" "url" "version"
+            "voters" "waits" "entries count")
     };
     ($level:ident, $record:ident, $fields:ident; $($name:tt)*) => {
         tracing::event!(target: "raftline", tracing::Level::$level,
@@ -54,7 +60,7 @@ impl Drain for ToTracing {
     }
 }
 
-/// The names and values of a line. The event borrows them, because code that drops fifty owned
+/// The names and values of a line. The event borrows them, because code that drops so many owned
 /// values is slow to compile.
 #[derive(Default)]
 struct Fields(Vec<Field>);
@@ -71,7 +77,9 @@ impl Fields {
     #[inline(never)]
     fn take(&self, name: &str) -> Option<&dyn tracing::Value> {
         let field = self.0.iter().find(|field| field.name == name)?;
-        field.is_taken.set(true);
+        // A line may repeat a field of its logger, such as `node`.
+        let copies = self.0.iter().filter(|other| other.name == name && other.text == field.text);
+        copies.for_each(|copy| copy.is_taken.set(true));
         Some(field.number.as_ref().map_or(&field.text, |number| number))
     }
 

@@ -150,6 +150,17 @@ pub(in crate::consensus::node) fn apply_raise(core: &mut Core, version: u32, ind
     true
 }
 
+/// Logs it if the entry or the snapshot at this index raises the program version of the cluster. A
+/// replay does not repeat the line, because its time would suggest a rollout.
+pub(in crate::consensus::node) fn log_program(core: &Core, version: u32, index: Index) {
+    let before = core.sessions.current.program();
+    if version > before && index > core.commit_at_start {
+        slog::info!(core.logger, "the cluster uses a newer program version from now on: its \
+            members can no longer run an older one";
+            "program_version" => version, "before" => before, "index" => index);
+    }
+}
+
 /// Fails if the cluster runs a newer program, whose commands this one may not understand.
 pub(in crate::consensus::node) fn check_program(core: &Core, version: u32) -> Result<(), Error> {
     let own = core.limits.program;
