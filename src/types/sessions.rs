@@ -214,7 +214,12 @@ impl Sessions {
         }
     }
 
-    /// Whether another session of the same member has superseded this one.
+    /// Whether the session of this member has ended with its removal.
+    pub(crate) fn is_removed(&self, origin: RaftId) -> bool {
+        self.by_origin.get(&origin).is_some_and(|known| known.start == REMOVED)
+    }
+
+    /// Whether another session of the same member, or its removal, has superseded this one.
     pub(crate) fn has_ended(&self, id: SessionId) -> bool {
         self.by_origin.get(&id.origin).is_some_and(|known| {
             known.start >= id.start && (known.start, known.token) != (id.start, id.token)

@@ -38,7 +38,7 @@ pub(in crate::consensus::node) fn deduplicate(
 
     let has_own = notes.runs.iter().any(|run| run.origin == proposals.own.origin());
     if has_own {
-        proposals.own.detect_newer_start(sessions);
+        proposals.own.detect_end(sessions);
     }
 
     let replies = if has_own && appended.is_empty() {
