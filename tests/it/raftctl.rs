@@ -254,6 +254,57 @@ async fn an_empty_variable_is_unset_and_a_wrong_address_is_named() {
     node.stop().await;
 }
 
+/// The error of a `raftctl status` that fails.
+async fn error_of_status(dir: &Path, at: &str, flags: &str) -> String {
+    let output = for_people(dir, at, &format!("{flags}status")).output().await.unwrap();
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    String::from_utf8(output.stderr).unwrap()
+}
+
+#[real(processes)]
+async fn where_nothing_listens_the_advice_is_not_about_credentials() {
+    let dir = tempfile::tempdir().unwrap();
+    raftctl(dir.path(), "unused:1", "secret --out secret", 0).await;
+    let at = ::support::ports::free_addrs(2).unwrap().join(",");
+    for flags in ["", "--secret-file secret "] {
+        let error = error_of_status(dir.path(), &at, flags).await;
+        assert_contains(&error, &["Check that the nodes of the cluster are running"]);
+        assert!(!error.contains("secret") && !error.contains("TLS"), "{error}");
+    }
+}
+
+#[real(tls, multi_thread)]
+async fn a_node_that_rejects_the_credentials_gets_advice_about_them() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    for file in ["own", "other"] {
+        raftctl(dir, "unused:1", &format!("secret --out {file}"), 0).await;
+    }
+    let config = Config { tls: Some(Tls::from_secret_file(dir.join("own"))), ..config() };
+    let node = alone(&dir.join("data"), Journal::default(), config);
+    node.put("a").await;
+
+    // Another address is silent, which must not hide the rejection.
+    let at = format!("{},{}", ::support::ports::free_addrs(1).unwrap()[0], node.addr);
+    for (flags, advice) in
+        [("", "If the cluster uses TLS"), ("--secret-file other ", "leave them out")]
+    {
+        // A starved node may miss the fixed time of the probe.
+        let advised = async { while !error_of_status(dir, &at, flags).await.contains(advice) {} };
+        within_limit(advised).await;
+    }
+    node.stop().await;
+}
+
+#[real(processes)]
+async fn the_help_of_verify_has_the_exit_code_of_each_kind_of_backup() {
+    let dir = tempfile::tempdir().unwrap();
+    let output = for_people(dir.path(), "unused:1", "verify --help").output().await.unwrap();
+    let help = String::from_utf8(output.stdout).unwrap();
+    let help = help.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert_contains(help, &["1 for a corrupt file or archive", "3 for a backup of all groups"]);
+}
+
 #[real(processes)]
 async fn a_wrong_path_or_range_is_explained() {
     let dir = tempfile::tempdir().unwrap();

@@ -52,6 +52,9 @@ pub(crate) enum Command {
         force: bool,
     },
     /// Verify the checksums of a backup or an archive, and describe it. Read-only.
+    ///
+    /// The exit code is 1 for a corrupt file or archive, and 3 for a backup of all groups in which
+    /// the file of a group is corrupt or missing.
     Verify {
         /// A backup file, the directory of a backup of all groups, the URL of an archive, or `-`
         /// for standard input. Default: the archive of the running cluster.

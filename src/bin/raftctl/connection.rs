@@ -21,10 +21,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::join_all;
 use raftline::admin_wire::{Action, Command, NOT_UNDERSTOOD, NodeStatus, OnGroups, OnState};
 use raftline::pb::{self, outcome, refused::Code, response};
 use raftline::transport::grpc::{GrpcOptions, GrpcTransport};
-use raftline::transport::{Transport, TransportError};
+use raftline::transport::{Refusal, Transport, TransportError};
 use raftline::{BoxError, Config, Level, MemberStatus, NodeId, Secret, Tls};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -34,6 +35,8 @@ use super::answers::{Overview, Reply};
 
 /// How long a node may take for an answer that needs no work.
 const QUICK: Duration = Duration::from_secs(5);
+/// How long a probe may delay the error that no node has answered. A slower address counts as silent.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The default of `--timeout`, in seconds.
 const TIMEOUT: u32 = 30;
 /// The default of `--timeout` for commands that read or copy the whole state, in seconds.
@@ -119,7 +122,7 @@ impl Target {
     /// `Serves`. If no node serves, it connects to the fittest node that has answered.
     pub(crate) async fn connect(&self) -> Result<Connection, BoxError> {
         let tls = self.tls()?;
-        let hint = hint(tls.as_ref());
+        let tls_hint = tls_hint(tls.as_ref());
         let options = GrpcOptions::from(&Config { tls, ..Config::default() });
         let transport = Arc::new(GrpcTransport::mounted(options));
         for header in self.header.iter().filter(|header| !header.is_empty()) {
@@ -130,7 +133,8 @@ impl Target {
 
         let mut best: Option<Connection> = None;
         let mut failures = Vec::new();
-        for addr in self.addresses(&transport)? {
+        let addresses = self.addresses(&transport)?;
+        for addr in addresses.iter().cloned() {
             // `places` resolves the host name. That is done first, so that a slow resolver does not
             // use up the timeout of the first request.
             transport.places(&addr).await;
@@ -153,7 +157,21 @@ impl Target {
                 break;
             }
         }
-        best.ok_or_else(|| format!("{}. {hint}", failures.join("; ")).into())
+        if let Some(best) = best {
+            return Ok(best);
+        }
+
+        let hint = match probe(&transport, &addresses).await {
+            Found::Nothing => {
+                "Check that the nodes of the cluster are running, and that --at has their addresses"
+            }
+            Found::OtherService => {
+                "--at needs the Raft address of a node of the cluster, not its HTTP address"
+            }
+            Found::Node => "A node of the cluster is listening, so check its log",
+            Found::Rejection => tls_hint,
+        };
+        Err(format!("{}. {hint}", failures.join("; ")).into())
     }
 
     /// Runs `work` on the connection `first`, and after a failure on another node.
@@ -229,9 +247,37 @@ impl Target {
     }
 }
 
-/// The advice that follows the errors if no address has answered. Those errors mention
-/// `Config::tls`, which raftctl sets through flags.
-fn hint(tls: Option<&Tls>) -> &'static str {
+/// What is at an address that has sent no overview. Of several, the greatest selects the advice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Found {
+    Nothing,
+    /// A server that is no node.
+    OtherService,
+    /// A node that accepts the connection.
+    Node,
+    /// A server that refuses raftctl, or that raftctl refuses.
+    Rejection,
+}
+
+/// Finds out what is at these addresses. Only the error of a probe distinguishes a closed port from
+/// a failed handshake.
+async fn probe(transport: &GrpcTransport, addresses: &[String]) -> Found {
+    let kind = Some(pb::request::Kind::Info(pb::Info {}));
+    let request = pb::Request { kind, ..pb::Request::default() };
+    let calls = addresses.iter().map(|addr| transport.call(addr, request.clone(), PROBE_TIMEOUT));
+
+    let found = join_all(calls).await.into_iter().map(|answer| match answer {
+        Ok(_) => Found::Node,
+        Err(TransportError::Refused(Refusal::OtherService(_))) => Found::OtherService,
+        Err(TransportError::Refused(_)) => Found::Rejection,
+        Err(_) => Found::Nothing,
+    });
+    found.max().unwrap_or(Found::Nothing)
+}
+
+/// The advice after a rejection. Its error may mention `Config::tls`, which raftctl sets through
+/// flags.
+fn tls_hint(tls: Option<&Tls>) -> &'static str {
     match tls {
         Some(tls) if tls.secret.is_some() => {
             "For raftctl, Config::tls means --secret-file or RAFTCTL_SECRET; leave them out if the \

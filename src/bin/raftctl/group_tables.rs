@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::answers::{Plan, Step};
 use super::differences;
-use super::text::{last_restore, table, text};
+use super::text::{counted, last_restore, table, text};
 
 /// How many groups a plan names for each kind of step.
 const NAMED: usize = 3;
@@ -36,7 +36,8 @@ pub(crate) fn summary(Summary { nodes, groups, unhealthy, moving, .. }: &Summary
     let nodes = table(&head, nodes.iter().map(row));
     let unhealthy = unhealthy.count;
     let moving = moving.count;
-    format!("\n\n{nodes}\n{groups} groups, {unhealthy} unhealthy, {moving} moving.{advice}")
+    let groups = counted(groups, "group", "groups");
+    format!("\n\n{nodes}\n{groups}, {unhealthy} unhealthy, {moving} moving.{advice}")
 }
 
 /// The cell with the nodes of a group's replicas, such as `1,2(differs),3(joining) pinned`.
@@ -53,7 +54,7 @@ fn replicas(group: &GroupStatus) -> String {
 /// The table of `raftctl groups`. `further` groups match too, and are not shown.
 pub(crate) fn groups(groups: &[GroupStatus], further: usize) -> String {
     let Some(last) = groups.last().map(|last| text(&last.name)) else {
-        return format!("{further} groups.");
+        return format!("{}.", counted(further, "group", "groups"));
     };
 
     let row = |g: &GroupStatus| {

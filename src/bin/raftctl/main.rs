@@ -78,10 +78,10 @@ For other symptoms, see docs/troubleshooting.md#symptoms
 
 Exit codes:
   0  The command succeeded.
-  1  The command was refused or has failed, for example because a backup is corrupt.
+  1  The command was refused or has failed, for example because a backup file or an archive is corrupt.
   2  The command line is wrong.
   3  The cluster is not healthy, the node may not stop, replicas have diverged, a data directory is corrupt,
-     or the action was not confirmed.
+     a backup of all groups has a corrupt or missing file, or the action was not confirmed.
   4  The outcome is unknown, so check `members` or `status`. For `compare`, not every member was compared.";
 
 #[derive(Debug, Parser)]

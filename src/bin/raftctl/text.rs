@@ -26,6 +26,12 @@ pub(crate) fn last_restore(index: u64) -> Option<String> {
     (index > 0).then(|| format!("the last restore has replaced the state at index {index}"))
 }
 
+/// The number with the words in the form that fits it: "1 group is", but "2 groups are".
+pub(crate) fn counted(count: impl ToString, one: &str, many: &str) -> String {
+    let count = count.to_string();
+    format!("{count} {}", if count == "1" { one } else { many })
+}
+
 pub(crate) fn ids(ids: &[NodeId]) -> String {
     ids.iter().map(text).collect::<Vec<_>>().join(", ")
 }

@@ -21,7 +21,7 @@ use super::commands::{self, Change};
 use super::connection::{Connection, Target, Unknown, Usage};
 use super::listing::{listed, pages};
 use super::output::{done, unconfirmed};
-use super::text::plain;
+use super::text::{counted, plain};
 use super::{group_tables, state};
 use archive::Source;
 
@@ -325,7 +325,8 @@ async fn retry(node: &Connection, group: Option<&str>, skip: &[Index]) -> Result
     let text = match restarted {
         0 => "No replica has failed on a node that answers.".to_owned(),
         _ => format!(
-            "{restarted} replicas are trying again. `groups --unhealthy` shows the result; repeat this for any that fails later."
+            "{} trying again. `groups --unhealthy` shows the result; repeat this for any that fails later.",
+            counted(restarted, "replica is", "replicas are")
         ),
     };
     Ok(Output { code: 0, text, facts: json!({ "restarted": restarted }) })
@@ -369,10 +370,9 @@ async fn recover(node: &Connection, group: Option<&str>, yes: bool) -> Result<Ou
             }
             Err(error) if yes && error.is::<Unknown>() => {
                 let name = plain(&name);
-                let count = recovered.len();
-                let text = format!(
-                    "{count} groups are recovered, and {name} may be: {error}. Repeat the command"
-                );
+                let count = counted(recovered.len(), "group is", "groups are");
+                let text =
+                    format!("{count} recovered, and {name} may be: {error}. Repeat the command");
                 return Err(Unknown(text).into());
             }
             Err(error) => {
@@ -390,9 +390,11 @@ async fn recover(node: &Connection, group: Option<&str>, yes: bool) -> Result<Ou
     lines.push(match (recovered.len(), yes) {
         (0, _) if refused.is_empty() => "No group has lost its quorum for good.".to_owned(),
         (0, _) => "Nothing was changed.".to_owned(),
+        (1, true) => format!("1 group is recovered, and gets new replicas. {loss}"),
         (count, true) => format!("{count} groups are recovered, and get new replicas. {loss}"),
         (count, false) => {
-            format!("Nothing was changed. To recover {count} groups, add --yes. {loss}")
+            let groups = counted(count, "group", "groups");
+            format!("Nothing was changed. To recover {groups}, add --yes. {loss}")
         }
     });
 

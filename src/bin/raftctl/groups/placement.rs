@@ -17,7 +17,7 @@ use super::super::connection::{Connection, SLOW_TIMEOUT};
 use super::super::group_tables;
 use super::super::listing::pages;
 use super::super::output::{done, unconfirmed};
-use super::super::text::plain;
+use super::super::text::{counted, plain};
 use super::change;
 
 /// Fetches the plan from the leader of the catalogue, because another node may not know which nodes
@@ -76,7 +76,8 @@ pub(super) async fn set_replicas(
         let (groups, ..) = pages(node, Selection::All, &prefix, usize::MAX).await?;
         let loses =
             |g: &GroupStatus| g.name.starts_with(&prefix) && g.replicas.len() > count as usize;
-        let loss = format!("delete all but {count} replicas of every group of {}", plain(&kind));
+        let kept = counted(count, "replica", "replicas");
+        let loss = format!("delete all but {kept} of every group of {}", plain(&kind));
         if groups.iter().any(loses)
             && let Some(refusal) = unconfirmed(&loss)?
         {
@@ -136,7 +137,11 @@ pub(super) async fn drain(node: &Connection, id: NodeId) -> Result<Output, BoxEr
             last_left = left;
             changed = Instant::now();
             if io::stderr().is_terminal() {
-                writeln!(io::stderr(), "node {id} has {left} replicas left")?;
+                writeln!(
+                    io::stderr(),
+                    "node {id} has {} left",
+                    counted(left, "replica", "replicas")
+                )?;
             }
         }
 
@@ -145,8 +150,8 @@ pub(super) async fn drain(node: &Connection, id: NodeId) -> Result<Output, BoxEr
             let plan = reply.answer;
             let is_stuck = plan.moving.is_empty() && plan.steps.is_empty();
             if is_stuck || began.elapsed() > limit {
-                let text =
-                    format!("Node {id} still has {left} replicas. Its drain goes on by itself.");
+                let replicas = counted(left, "replica", "replicas");
+                let text = format!("Node {id} still has {replicas}. Its drain goes on by itself.");
                 let facts = json!({ "done": false, "left": left, "waiting": plan.waiting });
                 let text = format!("{text}\n{}", group_tables::plan(&plan));
                 return Ok(Output { code: NEEDS_ATTENTION, text, facts });
