@@ -143,13 +143,15 @@ pub enum Error {
         reason: String,
     },
     /// The command was applied, once, but the Store's reply is not known here: this node has
-    /// restored a snapshot that holds the command, or the answer under its key was dropped. Do not
-    /// repeat the command. Read the state to see its effect: the lost reply may have been
+    /// restored a snapshot that holds the command, the answer under its key was dropped, or the
+    /// leader's response was lost, as at a change of leader, and no replica here could stand in.
+    /// Do not repeat the command. Read the state to see its effect: the lost reply may have been
     /// `Rejected`, as for a command that was skipped, or `DiskFull`.
     #[error(
         "the command was applied, and its reply is lost: this node restored a snapshot that \
-         already includes the command, or the reply cached for its idempotency key was evicted. \
-         Do not repeat the command; read the state to see its effect"
+         already includes the command, the reply cached for its idempotency key was evicted, or \
+         the leader's response did not arrive, as at a change of leader. Do not repeat the \
+         command; read the state to see its effect"
     )]
     ReplyLost,
     /// The Store called the [`Mailbox`](crate::Mailbox) of its own node, and the call would have

@@ -175,6 +175,7 @@ fn open_in(
         return Err(invalid("rejoin", reason));
     }
 
+    let is_volatile = log.is_none() && config.durability == Durability::Volatile;
     let log: Box<dyn LogStorage> = match (log, config.durability) {
         (Some(log), _) => log,
         (None, Durability::Volatile) => Box::new(MemoryLog::new()),
@@ -203,6 +204,14 @@ fn open_in(
         opened.founding = Founding::read(&*vfs, &dir)?;
     }
 
+    // The check below refuses this too, but takes the empty log for a lost directory. After a
+    // rejoin, the Store counts as empty.
+    if let Some(held @ 1..) = given.store_applied
+        && is_volatile
+        && opened.first.is_none()
+    {
+        return Err(opened.storage.refuse(outlives_volatile_log(held)));
+    }
     super::start::check(&mut opened, given.store_applied, host)?;
     let membership = opened.membership()?;
     if let Some((cluster, _)) = opened.identity.cluster.filter(|_| membership.is_none())
@@ -236,6 +245,18 @@ fn open_in(
     let moved = offline::live_addresses(&*vfs, &dir, membership.as_ref())?;
     host.override_addresses(membership.as_ref(), moved);
     Ok(opened)
+}
+
+/// The error text for a Store that has kept its state beside a log in memory.
+fn outlives_volatile_log(held: Index) -> String {
+    format!(
+        "with Durability::Volatile, each start begins with an empty log, but the Store has applied \
+         entries up to index {held} (Store::applied). If this node ran with Durability::Fsync \
+         before, set that again. Otherwise, if other members have the data, empty the Store by \
+         moving its files away, and use Durability::Fsync from then on, or empty the Store before \
+         each start. If the Store is the last copy, keep it, and import it into a new cluster \
+         (docs/coming-from.md#bring-your-data). Nothing was changed"
+    )
 }
 
 /// Builds the function with which a removed node rejoins: it deletes the log, gives the directory
@@ -291,10 +312,16 @@ pub(super) fn listen(
     at: io::Result<Vec<SocketAddr>>,
     options: &GrpcOptions,
 ) -> Result<(GrpcTransport, bool)> {
-    let unresolved = |source| Error::Listen {
+    let unresolved = |source: io::Error| Error::Listen {
         addr: "the given address".to_owned(),
-        hint: "Its host name does not resolve here, yet or at all; give a host:port that this \
-               machine has, or 0.0.0.0 and set advertise_addr",
+        hint: match source.kind() {
+            // The standard library has not asked the resolver.
+            io::ErrorKind::InvalidInput => "Write it as host:port, with a port up to 65535",
+            _ => {
+                "Its host name does not resolve here, yet or at all; give a host:port that this \
+                 machine has, or 0.0.0.0 and set advertise_addr"
+            }
+        },
         source,
     };
     let nothing = || unresolved(io::Error::new(io::ErrorKind::NotFound, "no IP address found"));

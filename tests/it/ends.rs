@@ -209,6 +209,15 @@ async fn a_failure_that_ends_a_node_is_logged() {
 }
 
 #[real(sockets)]
+async fn an_address_without_a_port_is_not_blamed_on_its_name() {
+    for addr in ["localhost", "127.0.0.1", "localhost:70000"] {
+        let error = Raft::new(addr, Journal::default(), logger(), config()).err().unwrap();
+        let text = error.to_string();
+        assert!(text.contains("Write it as host:port") && !text.contains("resolve"), "{text}");
+    }
+}
+
+#[real(sockets)]
 async fn a_wildcard_address_needs_an_advertised_one() {
     let raft = listen_at("0.0.0.0:0", config());
     assert_err!(raft.lead(1).await, Error::Config { field: "advertise_addr", .. });

@@ -14,7 +14,7 @@ use slog::{Level, Logger};
 use crate::durable::ByHand;
 use crate::support::{
     Calls, Hooks, Journal, Lines, Running, Spawn, addrs, assert_contains, crash_all, hooked,
-    logger, number, on_disk, pause, sized, within_limit,
+    isolated, logger, number, on_disk, pause, sized, volatile, within_limit,
 };
 
 /// An address that accepts every call, and never answers.
@@ -219,6 +219,19 @@ async fn an_empty_directory_stays_empty_until_its_node_belongs_somewhere() {
         assert_eq!(image(&rack.dir(2)), BTreeMap::new());
     }
     node.stop().await;
+}
+
+#[simulated(multi_thread)]
+async fn a_store_that_outlives_a_volatile_log_is_refused_with_the_name_of_the_setting() {
+    let store = ByHand::default();
+    let node = isolated(store.clone(), volatile()).spawn_lead(1);
+    node.put("kept").await;
+    node.stop().await;
+
+    let error = isolated(store, volatile()).spawn_lead(1).error().await;
+    assert!(matches!(error, raftline::Error::DataDir { .. }), "{error}");
+    assert_contains(&error, &["Durability::Volatile", "Store::applied"]);
+    assert!(!error.to_string().contains("volume"), "{error}");
 }
 
 /// At one start, the volume of the data directory is not mounted, but that of the Store is.

@@ -206,8 +206,13 @@ fn internal(reason: impl ToString) -> Error {
 
 /// Binds the first address of `listen` that can be bound.
 fn bind(listen: &str, options: &GrpcOptions) -> Result<(Listener, SocketAddr)> {
-    let hint = "Give the address for clients as host:port";
-    let invalid = |source| Error::Listen { addr: listen.to_owned(), hint, source };
+    let invalid = |source: io::Error| {
+        let hint = match source.kind() {
+            io::ErrorKind::InvalidInput => "Give the address for clients as host:port",
+            _ => "Its host name does not resolve here; give a host:port that this machine has",
+        };
+        Error::Listen { addr: listen.to_owned(), hint, source }
+    };
     let mut listener = Err(invalid(io::ErrorKind::AddrNotAvailable.into()));
     for addr in listen.to_socket_addrs().map_err(invalid)? {
         listener = listener.or_else(|_| Listener::bind(addr, options.clone()));

@@ -77,6 +77,10 @@ pub(super) fn bind(
 
 fn hint(error: &io::Error) -> &'static str {
     match error.kind() {
+        io::ErrorKind::AddrInUse if cfg!(target_os = "macos") => {
+            "Another process listens there, perhaps an older run of this node, or AirPlay at the \
+             ports 5000 and 7000; stop it or choose another port"
+        }
         io::ErrorKind::AddrInUse => {
             "Another process listens there, perhaps an older run of this node; stop it or choose \
              another port"

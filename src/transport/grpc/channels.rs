@@ -88,7 +88,7 @@ impl Channels {
                 // The attempt of another caller may have begun before the address was reachable.
                 Ok(Err(reason)) => earlier_failure = Some(reason),
                 Err(_) => {
-                    let timed_out = entry.progress.timed_out(began.elapsed());
+                    let timed_out = entry.progress.timed_out(addr, began.elapsed());
                     return Err(earlier_failure.unwrap_or(timed_out));
                 }
             }

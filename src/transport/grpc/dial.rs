@@ -92,9 +92,10 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// The error for a timeout after this time.
-    pub(super) fn timed_out(&self, after: Duration) -> DialError {
-        if !self.resolved.load(Ordering::Relaxed) {
+    /// The error for an attempt to connect to `addr` that has timed out after this time.
+    pub(super) fn timed_out(&self, addr: &str, after: Duration) -> DialError {
+        // The deadline of a caller may pass before the attempt has begun.
+        if !self.resolved.load(Ordering::Relaxed) && names::literal(addr).is_none() {
             let reason = format!("the name does not resolve (DNS has timed out after {after:.1?})");
             return DialError::silent(reason);
         }
@@ -146,7 +147,7 @@ pub(super) async fn connect_with(
     };
 
     let limit = options.connect_timeout;
-    timeout(limit, attempt).await.map_err(|_| progress.timed_out(limit))?
+    timeout(limit, attempt).await.map_err(|_| progress.timed_out(to.addr, limit))?
 }
 
 /// Waits until the name no longer resolves to any of these addresses.
@@ -323,7 +324,16 @@ mod tests {
         let progress = Progress { resolved: true.into(), ..Progress::default() };
         progress.record(DialError { reason: "an alert".to_owned(), heard: Heard::Rejection });
         progress.record(DialError::silent("a closed port"));
-        assert_eq!(progress.timed_out(Duration::ZERO).heard, Heard::Rejection);
+        assert_eq!(progress.timed_out("kv:1", Duration::ZERO).heard, Heard::Rejection);
+    }
+
+    #[test]
+    fn a_timeout_before_the_attempt_blames_dns_only_for_a_name() {
+        let reason = |addr| Progress::default().timed_out(addr, Duration::ZERO).reason;
+        assert!(reason("kv:1").contains("does not resolve"));
+        for addr in ["127.0.0.1:1", "[::1]:1", "kv@127.0.0.1:1"] {
+            assert!(reason(addr).starts_with("no connection within"), "{}", reason(addr));
+        }
     }
 
     #[tokio::test(start_paused = true)]

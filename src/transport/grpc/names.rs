@@ -42,13 +42,17 @@ pub(super) fn host(addr: &str) -> &str {
     host.strip_prefix('[').and_then(|h| h.strip_suffix(']')).unwrap_or(host)
 }
 
+/// The IP address and port of an address that needs no look-up.
+pub(super) fn literal(addr: &str) -> Option<SocketAddr> {
+    addr.split_once('@').map_or(addr, |(_, at)| at).parse().ok()
+}
+
 /// Resolves an address.
 ///
 /// # Errors
 /// The reason why it does not resolve.
 pub(super) async fn resolve(addr: &str, if_slow: IfSlow) -> Found {
-    let at = addr.split_once('@').map_or(addr, |(_, at)| at);
-    if let Ok(literal) = at.parse() {
+    if let Some(literal) = literal(addr) {
         return Ok(vec![literal]);
     }
     // An `srv:` address gets here only if `places` has found no other node in its SRV records.
