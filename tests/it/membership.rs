@@ -158,7 +158,8 @@ async fn a_learner_for_good_is_promoted_and_demoted_by_calls_alone() {
     let mut cluster = journals(1, config()).await;
     let mailbox = cluster.mailbox(1).unwrap();
     mailbox.add_learner(2, addr(2)).await.unwrap();
-    assert_contains(refusal(mailbox.promote(2).await), &["its data directory has not joined"]);
+    let parts = ["its data directory has not joined", "If it is not starting already"];
+    assert_contains(refusal(mailbox.promote(2).await), &parts);
     let replace = async |timeout| mailbox.with_timeout(timeout).replace(1, 2).await;
     let error = assert_times_out(Duration::from_millis(200), replace, "not joined yet").await;
     assert!(error.outcome_unknown(), "{error}");

@@ -23,6 +23,7 @@ use crate::archive::format::reason;
 use crate::archive::journal::{Journal, Unfinished};
 use crate::archive::member::{Member, Started, Task};
 use crate::archive::point::Point;
+use crate::base::plural::counted;
 use crate::error::{Error, Result};
 
 /// The advice if all replicas of a group have stopped before its replacement was archived.
@@ -258,8 +259,8 @@ impl History {
         let mut lost = undo::lost(&reading.current.ledger, halted, after);
         if let Some(name) = lost.first().filter(|_| !reading.options.is_forced) {
             return Err(Error::Invalid(format!(
-                "the archive lacks the former states of {} groups, such as {name:?}. {BEHIND_A_GAP}",
-                lost.len()
+                "the archive lacks the former states of {}, such as {name:?}. {BEHIND_A_GAP}",
+                counted(lost.len(), "group", "groups")
             )));
         }
 

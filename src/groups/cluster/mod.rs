@@ -19,6 +19,7 @@ use super::kind::not_ready;
 use super::names;
 use super::shared::GroupsState;
 pub use crate::admin::facts::{GroupStatus, NodeStatus, ReplicaState, ReplicaStatus, Selection};
+use crate::base::plural::counted;
 use crate::call::retry::Retry;
 use crate::config::LONGEST_TIMEOUT;
 use crate::consensus::multi_raft::catalogue::Catalogue;
@@ -87,8 +88,9 @@ impl Cluster {
                 return Ok(());
             }
             if !retry.wait().await {
+                let left = counted(left, "replica", "replicas");
                 return Err(not_ready(format!(
-                    "node {node} still has {left} replicas, and its drain goes on: repeat the call, \
+                    "node {node} still has {left}, and its drain goes on: repeat the call, \
                      or give it a longer timeout. `raftctl plan` shows what it waits for"
                 )));
             }

@@ -456,8 +456,9 @@ fn member(m: &Membership, node_id: NodeId) -> Result<&Member, Error> {
 fn not_caught_up(node_id: NodeId, progress: Progress) -> Error {
     Error::Membership(match progress {
         Progress::Expected => format!(
-            "node {node_id} cannot vote yet: its data directory has not joined. Start it, \
-             then try again"
+            "node {node_id} cannot vote yet: its data directory has not joined. If it is not \
+             starting already, start it with a member in its peer list. Then retry, or use \
+             add_voter, which waits"
         ),
         Progress::CatchingUp { matched, last } => format!(
             "node {node_id} has not caught up: it holds the log up to index {matched} of {last}, \
