@@ -47,21 +47,8 @@
 //!
 //! # Features
 //!
-//! | feature | what it adds |
-//! | --- | --- |
-//! | `typed` (default) | [`StateMachine`], for a state in memory |
-//! | `tls` (default) | [`Config::tls`]: mutual TLS, from one secret or with certificates |
-//! | `bincode` (default) | `?` turns an error of bincode 1 into a rejection |
-//! | `service` | the module `service`: settings, signals, health routes and metrics |
-//! | `sqlite`, `redb` | the modules of these names. Each has its own trait `StateMachine`, whose `apply` gets a transaction. redb needs Rust 1.90 |
-//! | `client` | `Client` and `Handle::serve_clients`, for calls from outside the cluster |
-//! | `groups` | `Groups`, `Kind` and `Group`: a Raft group for each tenant or shard |
-//! | `archive`, `s3` | `Archive` and `Mailbox::history`: continuous backups into a directory or a bucket, and restores to a point in time |
-//! | `testing` | the module `testing`: suites, a simulator and clusters in one process. It turns `bincode` on |
-//! | `cli` | the program `raftctl`, and `Deserialize` for the status types |
-//!
-//! To leave bincode out, write `default-features = false, features = ["tls", "typed"]`. The
-//! features `internal` and `generate` are only for the development of this crate.
+//! Databases, clients, groups, the archive, `service` and the test kit are off by default. The
+//! manual [lists all features](manual::settings#features-of-the-crate).
 //!
 //! # What you may need later
 //!
