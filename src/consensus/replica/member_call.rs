@@ -122,8 +122,8 @@ impl ChangeCall {
         match progress {
             None => self.lost.or(self.refused).unwrap_or(Error::Timeout),
             Some((node, Progress::Expected)) => Error::unknown(format!(
-                "node {node} is a member, and its data directory has not joined yet; start it, \
-                 then retry"
+                "node {node} is a member, and its data directory has not joined yet; start it \
+                 with the address of another member in its peer list, then retry"
             )),
             Some((node, Progress::CatchingUp { matched, last })) if matched >= last => {
                 Error::unknown(format!(
