@@ -64,7 +64,7 @@ const RARE: &[(u64, &[sim::Knob])] = &[
     (940_000_000_384, PLAIN),
     (2_672_946_067_628, PLAIN),
 ];
-const PLAIN: &[sim::Knob] = 
+const PLAIN: &[sim::Knob] =
     &[sim::Knob::SlowCapture, sim::Knob::Failover, sim::Knob::Lasting, sim::Knob::Pipelines];
 /// A coverage mark counts as rare if this many seeds have not hit it.
 const RARE_AFTER: u64 = 200;
