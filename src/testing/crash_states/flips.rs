@@ -44,8 +44,29 @@ impl Image {
         Ok(Self { name: name.to_owned(), segment, disk: vfs.disk(), allowed, sealed: false })
     }
 
-    /// The same log after a clean shutdown.
-    fn sealed(name: &str, segment: u64, steps: &[Step]) -> Result<Self, String> {
+    /// The log after these steps and a clean shutdown. Only the seal shows that its last write was
+    /// complete.
+    fn closed(name: &str, segment: u64, steps: &[Step]) -> Result<Self, String> {
+        let vfs = FaultyVfs::recording(Disk::default());
+        let mut life = Life::new(&vfs, segment, Allowed::nothing());
+        life.open().map_err(End::describe)?;
+        for step in steps {
+            life.live_through(step)?;
+        }
+        life.close().map_err(End::describe)?;
+        let allowed = life.allowed.clone();
+        drop(life);
+        Ok(Self {
+            name: format!("{name}, closed"),
+            segment,
+            disk: vfs.disk(),
+            allowed,
+            sealed: true,
+        })
+    }
+
+    /// The log after these steps, a kill, a restart and a clean shutdown.
+    fn restarted(name: &str, segment: u64, steps: &[Step]) -> Result<Self, String> {
         let mut image = Self::new(name, segment, steps)?;
         let vfs = FaultyVfs::on(image.disk);
         let end = image.allowed.log().clone();
@@ -53,7 +74,7 @@ impl Image {
         life.open().map_err(End::describe)?;
         life.close().map_err(End::describe)?;
         image.allowed = life.allowed.clone();
-        image.name.push_str(", closed");
+        image.name.push_str(", restarted and closed");
         drop(life);
         Ok(Self { disk: vfs.disk(), sealed: true, ..image })
     }
@@ -222,7 +243,7 @@ fn images() -> Result<Vec<Image>, String> {
     for (number, (name, steps)) in scripts().into_iter().enumerate() {
         let segment = SEGMENTS[number % SEGMENTS.len()];
         images.push(Image::new(name, segment, &steps)?);
-        images.push(Image::sealed(name, segment, &steps)?);
+        images.push(Image::restarted(name, segment, &steps)?);
         // Half of each script is tried as well, because the end of a script may have little that
         // can go wrong.
         let half = &steps[..steps.len() / 2 + 1];
@@ -231,7 +252,9 @@ fn images() -> Result<Vec<Image>, String> {
             // write that may be dropped.
             continue;
         }
-        images.push(Image::new(&format!("half of {name}"), segment, half)?);
+        let name = format!("half of {name}");
+        images.push(Image::new(&name, segment, half)?);
+        images.push(Image::closed(&name, segment, half)?);
     }
     Ok(images)
 }
