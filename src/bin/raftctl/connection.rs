@@ -165,6 +165,7 @@ impl Target {
             Found::Nothing => {
                 "Check that the nodes of the cluster are running, and that --at has their addresses"
             }
+            Found::Silence => "A connection has brought no answer, so check the log of that node",
             Found::OtherService => {
                 "--at needs the Raft address of a node of the cluster, not its HTTP address"
             }
@@ -251,6 +252,8 @@ impl Target {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Found {
     Nothing,
+    /// A connection without an answer: the node hangs, or its rejection of a certificate was lost.
+    Silence,
     /// A server that is no node.
     OtherService,
     /// A node that accepts the connection.
@@ -269,7 +272,9 @@ async fn probe(transport: &GrpcTransport, addresses: &[String]) -> Found {
     let found = join_all(calls).await.into_iter().map(|answer| match answer {
         Ok(_) => Found::Node,
         Err(TransportError::Refused(Refusal::OtherService(_))) => Found::OtherService,
-        Err(TransportError::Refused(_)) => Found::Rejection,
+        Err(TransportError::Refused(Refusal::Rejected(_) | Refusal::Sender(_))) => Found::Rejection,
+        Err(TransportError::Refused(_)) => Found::Node,
+        Err(TransportError::Lost { .. }) => Found::Silence,
         Err(_) => Found::Nothing,
     });
     found.max().unwrap_or(Found::Nothing)
