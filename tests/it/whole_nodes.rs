@@ -70,7 +70,7 @@ fn the_plain_program_keeps_its_promises_and_a_seed_repeats_its_run() {
 
 #[test]
 fn skips_and_refusals_are_the_same_on_all_nodes_and_a_seed_repeats_its_run() {
-    assert_holds(failures::check, first_seeds(), &["skips", "refusals"]);
+    assert_holds(failures::check, 0..seed_count(2), &["skips", "refusals"]);
 }
 
 #[test]

@@ -6,6 +6,7 @@ use tokio::time::sleep;
 use super::forks::SETTLED;
 use super::machine::{Call, Machine};
 use super::world::World;
+use crate::config::Config;
 use crate::mailbox::Mailbox;
 use crate::testing::vfs::FaultyVfs;
 
@@ -83,7 +84,7 @@ impl World {
     async fn start_three(&mut self) -> (Vec<String>, Vec<Machine>) {
         let list = vec![self.new_addr(), self.new_addr(), self.new_addr()];
         // A snapshot would replace the history in question.
-        let config = crate::Config { snapshot_entries: 1000, ..self.config.clone() };
+        let config = Config { snapshot_entries: 1000, ..self.config.clone() };
         let new = |(id, addr): (_, &String)| {
             Machine::new(id, addr.clone(), config.clone(), Call::Start(list.clone()))
         };

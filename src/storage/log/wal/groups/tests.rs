@@ -60,7 +60,7 @@ fn files(vfs: &FaultyVfs) -> Vec<(std::path::PathBuf, Vec<u8>)> {
 
 #[test]
 fn r73_a_shared_log_without_its_newest_segment_is_refused() {
-    let run = quiet(9, 2, 300);
+    let run = quiet(9, 8, 300);
     let vfs = run.vfs.fork();
     let all = examine::files(&vfs, Path::new(DIR)).unwrap().files;
     vfs.remove(&all.last().unwrap().path).unwrap();
