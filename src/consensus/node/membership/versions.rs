@@ -151,7 +151,8 @@ pub(in crate::consensus::node) fn apply_raise(core: &mut Core, version: u32, ind
 }
 
 /// Logs it if the entry or the snapshot at this index raises the program version of the cluster. A
-/// replay does not repeat the line, because its time would suggest a rollout.
+/// restart does not repeat the line for a commit that it knows, because the time would suggest a
+/// rollout. A node that gets the cluster's state for the first time logs it once.
 pub(in crate::consensus::node) fn log_program(core: &Core, version: u32, index: Index) {
     let before = core.sessions.current.program();
     if version > before && index > core.commit_at_start {
