@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
+use std::time::Duration;
 
 use raftline::log::memory::MemoryLog;
 use raftline::log::{LogBatch, LogStorage, Recovered};
@@ -11,8 +12,8 @@ use raftline::{ClusterId, Config, Error, Identity, Incarnation, Position, Result
 use tokio::runtime::Handle;
 
 use crate::support::{
-    Calls, Hooks, Journal, Running, Spawn, assert_contains, assert_err, config, hooked, in_memory,
-    one_cluster, over,
+    Calls, Hooks, Journal, Running, Spawn, assert_contains, assert_err, config, eventually, hooked,
+    in_memory, listen, over,
 };
 
 const WORK: u8 = 0;
@@ -149,28 +150,28 @@ async fn a_log_that_hangs_is_reported_on_whichever_thread_it_is_written() {
 #[real(threads, multi_thread)]
 async fn a_follower_whose_log_hangs_is_not_ready_on_whichever_thread_it_is_written() {
     for local in EVERYWHERE {
-        let config = Config { request_timeout: 2 * config().election_timeout(), ..config() };
-        let network = MemoryNetwork::new(1);
-        let node = |id| in_memory(&network, id, Journal::default(), config.clone());
-        let leader = node(1).spawn_lead(1);
-        let other = node(2).spawn_via(2, Some(&leader));
+        // The calls of the gRPC transport run on the thread of the node.
+        let leader = listen(config()).spawn_lead(1);
+        let other = listen(config()).spawn_via(2, Some(&leader));
         let switch = Switch::default();
         let log = BadLog { log: MemoryLog::new(), switch: switch.clone(), local };
-        let follower = node(3).with_log(Box::new(log), Arc::new(MemVfs::default()));
+        // Calls must fail for this long before the node is not ready.
+        let impatient = Config { request_timeout: Duration::from_secs(1), ..config() };
+        let follower = listen(impatient).with_log(Box::new(log), Arc::new(MemVfs::default()));
         let follower = follower.spawn_via(3, Some(&leader));
         let nodes = [leader, other, follower];
-        one_cluster(&nodes, 3).await;
+        nodes[0].voters(3).await;
         // The event loop takes the writes over once it has seen that they are quick.
         for _ in 0..50 {
             nodes[0].put("quick").await;
         }
 
+        eventually(|| nodes[2].mailbox.ready().is_ok()).await;
         switch.set(HANG);
         nodes[0].put("late").await;
-        nodes[2].until(|status| status.health.contains("[calls-fail")).await;
-        assert!(nodes[2].mailbox.ready().is_err());
+        eventually(|| nodes[2].mailbox.ready().is_err()).await;
         switch.set(WORK);
-        nodes[2].until(|status| status.health.starts_with("healthy")).await;
+        eventually(|| nodes[2].mailbox.ready().is_ok()).await;
         for node in nodes {
             node.stop().await;
         }

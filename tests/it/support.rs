@@ -110,6 +110,17 @@ pub(crate) async fn within_limit<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(2 * DEADLINE, future).await.expect("no result in time")
 }
 
+/// Polls for what no event announces.
+pub(crate) async fn eventually(holds: impl Fn() -> bool) {
+    let mut polls = tokio::time::interval(Duration::from_millis(10));
+    within_limit(async {
+        while !holds() {
+            polls.tick().await;
+        }
+    })
+    .await;
+}
+
 /// Lets time pass between two polls of a condition. A loop that only yields would stop a simulated
 /// clock.
 pub(crate) async fn pause() {

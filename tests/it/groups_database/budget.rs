@@ -3,8 +3,8 @@
 use futures::future::join_all;
 use raftline::transport::memory::MemoryNetwork;
 
-use super::workers::{Node, Query, eventually, find};
-use crate::support::{Calls, on_disk, within_limit};
+use super::workers::{Node, Query, find};
+use crate::support::{Calls, eventually, on_disk, within_limit};
 
 const WAL: &str = "state.db-wal";
 

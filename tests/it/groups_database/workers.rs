@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use raftline::groups::Kind;
 use raftline::redb::{AnyTable, ReadTransaction, ReadableTable, Redb, TableDefinition};
@@ -160,15 +159,4 @@ pub(super) fn find(dir: &Path, name: &str) -> Vec<PathBuf> {
     paths
         .flat_map(|path| if path.ends_with(name) { vec![path] } else { find(&path, name) })
         .collect()
-}
-
-/// Polls for what no event announces.
-pub(super) async fn eventually(holds: impl Fn() -> bool) {
-    let mut polls = tokio::time::interval(Duration::from_millis(10));
-    within_limit(async {
-        while !holds() {
-            polls.tick().await;
-        }
-    })
-    .await;
 }
