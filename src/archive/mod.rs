@@ -15,7 +15,7 @@
 //   piece.
 // - The *ledger* describes all groups, bases and chapters. It is written when a chapter begins.
 // - A *span* is a part of a group's history that has neither a gap nor a restore.
-// - A *chain* is the base and the pieces that lead to a point. `history` replays it.
+// - A *lineage* is the base and the pieces that lead to a point. `history` replays it.
 //
 // Times are milliseconds since 1970.
 

@@ -37,7 +37,7 @@ use crate::types::{Index, NodeId};
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// While one command asks a node for an index, the others wait for its result. After this time,
 /// they ask for themselves.
-const MAX_TURN: Duration = Duration::from_secs(1);
+const MAX_INDEX_WAIT: Duration = Duration::from_secs(1);
 
 impl Calls {
     pub(super) fn new(addrs: Vec<String>, tls: Option<Tls>) -> Result<Self> {
@@ -121,7 +121,8 @@ impl Calls {
     pub(super) async fn fetch_index(&self) -> Result<Self> {
         let began = Instant::now();
         // Concurrent commands share one request, unless that takes long.
-        let _turn = timeout(MAX_TURN.min(self.timeout / 3), self.index.turn.lock()).await;
+        let _renewing =
+            timeout(MAX_INDEX_WAIT.min(self.timeout / 3), self.index.renewing.lock()).await;
         let send = |attempt: Attempt| async move {
             // Every applied index is committed, so this needs no quorum.
             let request = wire::GroupRequest { stale: true, ..self.group_request(&attempt) };
@@ -129,7 +130,7 @@ impl Calls {
             node.service().read_index(request).await.map_err(|status| node.failure(&status))
         };
 
-        // The command that had the turn before this one may have renewed the index.
+        // The command that held the lock before this one may have renewed the index.
         if !self.needs_index() {
             return Ok(self.rest(began));
         }

@@ -32,7 +32,7 @@ pub(super) struct KnownIndex {
     renewed: AtomicU64,
     /// Held by the command that asks a node for a new index, so that concurrent commands share one
     /// request.
-    pub(super) turn: tokio::sync::Mutex<()>,
+    pub(super) renewing: tokio::sync::Mutex<()>,
 }
 
 impl KnownIndex {

@@ -3,7 +3,7 @@
 //! Without these bounds, a busy client would exceed the limits of its node, and get refusals.
 //! `retries::choose` takes up to three things before each attempt, in this order:
 //! 1. *Room*, for a large command: a part of the bytes that the node admits for this client.
-//! 2. A *turn*, for a command: the right to wait for a permit.
+//! 2. For a command, a place in the queue for permits.
 //! 3. A *permit*: one of `MAX_ATTEMPTS`. An attempt for a group, or a read without a group, first
 //!    needs one from its *half*: a semaphore of half that size. Each group has its own half.
 //!
@@ -46,7 +46,7 @@ pub(super) struct Permits {
     /// The *room* of each group: the bytes of large commands that it may have in flight. The key 0
     /// is for a single `Raft`.
     rooms: Semaphores,
-    /// The turns of the commands of a single `Raft`, and of each group.
+    /// The places in the queue for the commands of a single `Raft`, and of each group.
     commands: Arc<Semaphore>,
     group_commands: Semaphores,
 }
@@ -78,21 +78,21 @@ impl Permits {
         ready_by(deadline, pin!(unconstrained(both))).await.map_err(|_| too_many_calls())
     }
 
-    /// Waits until a command may ask for a permit. It keeps the turn for as long as the permit.
+    /// Waits until a command may ask for a permit. It keeps its place for as long as the permit.
     ///
     /// # Errors
     /// `Overloaded` at the deadline.
-    pub(super) async fn command_turn(
+    pub(super) async fn enqueue_command(
         &self,
         group: Option<u64>,
         deadline: Instant,
     ) -> Result<Option<OwnedSemaphorePermit>> {
-        let turns = match group {
+        let places = match group {
             Some(group) => semaphore(&self.group_commands, group, MAX_ATTEMPTS / 2),
             None => self.commands.clone(),
         };
-        let turn = ready_by(deadline, pin!(unconstrained(turns.acquire_owned()))).await;
-        turn.map(Result::ok).map_err(|_| too_many_calls())
+        let place = ready_by(deadline, pin!(unconstrained(places.acquire_owned()))).await;
+        place.map(Result::ok).map_err(|_| too_many_calls())
     }
 
     /// As [`Permits::take`], if a permit is free now.
@@ -181,13 +181,13 @@ async fn one_group_leaves_half_of_the_permits_to_the_others() {
 
 #[cfg(test)]
 #[tokio::test(start_paused = true)]
-async fn r69_commands_beyond_the_permits_wait_for_their_turns() {
+async fn r69_commands_beyond_the_permits_wait_outside_the_queue() {
     let permits = Permits::new();
-    for (group, turns) in [(Some(7), MAX_ATTEMPTS / 2), (None, MAX_ATTEMPTS)] {
+    for (group, places) in [(Some(7), MAX_ATTEMPTS / 2), (None, MAX_ATTEMPTS)] {
         let mut held = Vec::new();
-        while let Ok(turn) = permits.command_turn(group, Instant::now()).await {
-            held.push(turn);
+        while let Ok(place) = permits.enqueue_command(group, Instant::now()).await {
+            held.push(place);
         }
-        assert_eq!(held.len(), turns);
+        assert_eq!(held.len(), places);
     }
 }

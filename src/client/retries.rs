@@ -203,8 +203,8 @@ pub(super) async fn choose(
     } else {
         None
     };
-    let turn = match effect {
-        Effect::Writes => nodes.permits.command_turn(calls.group_id(), latest).await?,
+    let place = match effect {
+        Effect::Writes => nodes.permits.enqueue_command(calls.group_id(), latest).await?,
         Effect::Reads => None,
     };
     let permit = nodes.permits.take(half, latest).await?;
@@ -214,7 +214,7 @@ pub(super) async fn choose(
         None => nodes.for_commands().await?,
         Some(_) => nodes.current().await?,
     };
-    Ok((node, (room, permit, turn)))
+    Ok((node, (room, permit, place)))
 }
 
 /// The node's timeout for an attempt of a call that has `left` of its `timeout`. It ends a little

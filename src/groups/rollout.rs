@@ -82,7 +82,7 @@ impl GroupsState {
 
     /// Asks the nodes for their programs and records them, unless the catalogue is current.
     pub(super) async fn record_programs(&self) -> Result<()> {
-        let _turn = self.recording.lock().await;
+        let _guard = self.recording.lock().await;
         if !self.needs_survey() {
             return Ok(());
         }

@@ -6,8 +6,9 @@ use super::{SettingsError, log};
 use crate::error::Error;
 use crate::store::stream::BoxError;
 
-/// How many errors of a chain are read. Further ones are ignored, so a cycle cannot prevent the exit.
-const MAX_CHAIN: usize = 64;
+/// How many sources of an error are read. Further ones are ignored, so a cycle cannot prevent the
+/// exit.
+const MAX_SOURCES: usize = 64;
 
 type Failure = dyn std::error::Error + 'static;
 
@@ -35,14 +36,14 @@ pub fn exit_code(ended: Result<(), BoxError>) -> ExitCode {
 }
 
 /// The error and its causes, outermost first.
-fn chain(failure: &Failure) -> impl Iterator<Item = &Failure> {
-    std::iter::successors(Some(failure), |&error| error.source()).take(MAX_CHAIN)
+fn with_sources(failure: &Failure) -> impl Iterator<Item = &Failure> {
+    std::iter::successors(Some(failure), |&error| error.source()).take(MAX_SOURCES)
 }
 
 /// The text of the error, followed by those of its causes.
 fn describe(failure: &Failure) -> String {
     let mut text = failure.to_string();
-    for cause in chain(failure).skip(1).map(ToString::to_string) {
+    for cause in with_sources(failure).skip(1).map(ToString::to_string) {
         // Many errors, also those of this crate, both print their source and return it.
         if !text.contains(&cause) {
             text = format!("{text}: {cause}");
@@ -58,7 +59,7 @@ fn code(failure: &Failure) -> u8 {
         Some(_) => Some(1),
         None => error.is::<SettingsError>().then_some(2),
     };
-    chain(failure).find_map(decide).unwrap_or(1)
+    with_sources(failure).find_map(decide).unwrap_or(1)
 }
 
 #[cfg(test)]

@@ -31,7 +31,7 @@ pub(super) struct Calls(Arc<CallState>);
 #[derive(Debug, Default)]
 struct CallState {
     /// How many times a call has begun or ended. The number is odd while a call is running.
-    turns: AtomicU64,
+    transitions: AtomicU64,
     call: Mutex<Call>,
     /// The file with the scheduler's statistics of the worker thread, if the system has one.
     schedstat: OnceLock<PathBuf>,
@@ -62,7 +62,7 @@ pub(super) struct Under<'a>(&'a Calls);
 
 impl Drop for Under<'_> {
     fn drop(&mut self) {
-        self.0.0.turns.fetch_add(1, Ordering::Release);
+        self.0.0.transitions.fetch_add(1, Ordering::Release);
     }
 }
 
@@ -89,7 +89,7 @@ impl Calls {
             call.ends.push(end);
         }
         drop(call);
-        self.0.turns.fetch_add(1, Ordering::Release);
+        self.0.transitions.fetch_add(1, Ordering::Release);
         Under(self)
     }
 
@@ -120,7 +120,7 @@ impl Calls {
 /// Measures how long the current call has had to return.
 #[derive(Debug, Default)]
 struct Stall {
-    turns: u64,
+    transitions: u64,
     polled: Duration,
     starved_before: Duration,
 }
@@ -128,11 +128,11 @@ struct Stall {
 impl Stall {
     /// Counts one poll, and returns the time of the current call. `starved` is the total time that
     /// the worker thread has waited for a processor.
-    fn observe(&mut self, turns: u64, poll: Duration, starved: Duration) -> Duration {
-        if turns == self.turns && turns % 2 == 1 {
+    fn observe(&mut self, transitions: u64, poll: Duration, starved: Duration) -> Duration {
+        if transitions == self.transitions && transitions % 2 == 1 {
             self.polled += poll;
         } else {
-            *self = Self { turns, polled: Duration::ZERO, starved_before: starved };
+            *self = Self { transitions, polled: Duration::ZERO, starved_before: starved };
         }
         self.polled.saturating_sub(starved.saturating_sub(self.starved_before))
     }
@@ -194,9 +194,9 @@ pub(super) fn watched<T: Send + 'static>(
             },
             Err(RecvTimeoutError::Timeout) => {}
         }
-        let turns = calls.0.turns.load(Ordering::Acquire);
+        let transitions = calls.0.transitions.load(Ordering::Acquire);
         let starved = calls.0.schedstat.get().and_then(|path| starved(path));
-        if stall.observe(turns, poll, starved.unwrap_or_default()) >= limit {
+        if stall.observe(transitions, poll, starved.unwrap_or_default()) >= limit {
             return Err(calls.hang(limit));
         }
     }
@@ -226,10 +226,11 @@ mod tests {
     #[test]
     fn time_without_a_processor_does_not_count() {
         let (mut stall, seconds) = (Stall::default(), Duration::from_secs);
-        // The turns, and the total time without a processor, at polls that are 10 s apart.
+        // The transitions, and the total time without a processor, at polls that are 10 s apart.
         let polls =
             [(1, 100), (1, 109), (1, 109), (1, 125), (2, 125), (2, 125), (3, 130), (3, 132)];
-        let counted = polls.map(|(turns, lost)| stall.observe(turns, seconds(10), seconds(lost)));
+        let counted =
+            polls.map(|(transitions, lost)| stall.observe(transitions, seconds(10), seconds(lost)));
         assert_eq!(counted, [0, 1, 11, 5, 0, 0, 0, 8].map(seconds));
     }
 

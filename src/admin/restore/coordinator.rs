@@ -189,7 +189,7 @@ impl Restore {
         let config = &self.replica.config;
         let limit = config.request_timeout + config.election_timeout() * ELECTIONS;
         let mut retry = Retry::every(config.heartbeat).within(limit);
-        let mut in_turn = self.membership.members.iter().cycle();
+        let mut rotation = self.membership.members.iter().cycle();
         loop {
             if given_up() {
                 return Err(Error::Timeout);
@@ -197,7 +197,7 @@ impl Restore {
 
             // `replica` does not know the leader of another group, so its members take turns.
             let leader = match self.link {
-                Some(_) => in_turn.next(),
+                Some(_) => rotation.next(),
                 None => self.replica.leader().and_then(|l| self.membership.by_node(l.id)),
             };
             let answer = match leader {

@@ -242,7 +242,7 @@ impl Archiver {
         // written segment, that history has disappeared.
         let is_emptied =
             archiver.ledger.id.term == 0 && archiver.member.notice.borrow().written > 0;
-        archiver.turn_chapter(None).await?;
+        archiver.begin_next_chapter(None).await?;
         if let Some(damage) = damage {
             archiver.report_loss(damage);
         } else if is_emptied {
@@ -301,7 +301,7 @@ impl Archiver {
                 || self.contents.places.len() >= MAX_PIECES;
             self.check_followed(ends_chapter).await?;
             if ends_chapter {
-                self.turn_chapter(cutoff).await?;
+                self.begin_next_chapter(cutoff).await?;
             }
 
             sleep_until(due.min(began + MAX_PAUSE)).await;
@@ -426,7 +426,7 @@ impl Archiver {
     /// Ends the current chapter, and begins the next one. It writes the *contents* of the old
     /// chapter, which say where its pieces are, and then a new ledger. With a `cutoff`, that ledger
     /// lacks the history that has expired before this time.
-    async fn turn_chapter(&mut self, cutoff: Option<u64>) -> Result<()> {
+    async fn begin_next_chapter(&mut self, cutoff: Option<u64>) -> Result<()> {
         let id = self.ledger.id;
         let segments = std::mem::take(&mut self.segments);
         self.number = self.number.saturating_add(1);

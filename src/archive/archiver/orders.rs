@@ -187,7 +187,7 @@ impl Archiver {
 
         let failures = self.orders.failures.get(&group).map_or(0, |failure| failure.count);
         // Returns None if no replica is fit.
-        let turn = (failures as usize).checked_rem(fit.len())?;
-        fit.get(turn).map(|(node, _)| *node)
+        let next = (failures as usize).checked_rem(fit.len())?;
+        fit.get(next).map(|(node, _)| *node)
     }
 }

@@ -123,7 +123,7 @@ impl Archiver {
         self.orders.cancel_through(chapter);
         self.report_loss(reason);
         // Only a ledger records this, and readers stop at a damaged segment of the last chapter.
-        self.turn_chapter(None).await
+        self.begin_next_chapter(None).await
     }
 
     /// Begins a sweep that is due, or takes its result. Leadership must just have been confirmed.
@@ -273,10 +273,10 @@ impl Sweep {
         let needed = Vec::from_iter(self.ledger.chapters.iter().filter(is_needed));
         // Sweeps take turns: of 20 needed chapters, the first lists the segments of chapters 0 to
         // 7, the second 8 to 15, the third 16 to 19, and the fourth begins again.
-        let turn = self.number % needed.len().div_ceil(LISTED_CHAPTERS).max(1);
+        let share = self.number % needed.len().div_ceil(LISTED_CHAPTERS).max(1);
         for (place, chapter) in needed.into_iter().enumerate() {
             let mut segment = None;
-            if place / LISTED_CHAPTERS == turn {
+            if place / LISTED_CHAPTERS == share {
                 let found = self.objects.list(&chapter.id.segments()).await?;
                 let mut names = (0..chapter.segments).map(|n| chapter.id.segment(n));
                 segment = names.find(|name| lacks(&found, name));

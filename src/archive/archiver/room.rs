@@ -91,6 +91,6 @@ impl Archiver {
         let loss = "the history has a gap, because the destination was full for longer than the \
             kept time: give it more space, or keep less";
         self.report_loss(loss.to_owned());
-        self.turn_chapter(None).await
+        self.begin_next_chapter(None).await
     }
 }

@@ -1,6 +1,7 @@
-//! Reads and checks all that the chains of a restore need, and keeps it in a spool for the replays.
+//! Reads and checks all that the lineages of a restore need, and keeps it in a spool for the
+//! replays.
 //!
-//! A *chain* is the base (backup) of one group and the pieces (runs of entries) after it. One
+//! A *lineage* is the base (backup) of one group and the pieces (runs of entries) after it. One
 //! segment holds pieces of many groups, so replaying group by group would download it many times. A
 //! restore or a rehearsal therefore first calls `fetch`, which copies the bases, and then chapter
 //! by chapter the pieces, to the *spool*, a local file.
@@ -16,7 +17,7 @@ use bytes::Bytes;
 use futures::{FutureExt, StreamExt, stream};
 
 use super::Reading;
-use super::chain::{self, Chain};
+use super::lineage::{self, Lineage};
 use super::replay::SPACE_FACTOR;
 use super::scratch::Scratch;
 use super::spool::{Extent, Run, Spool};
@@ -27,25 +28,25 @@ use crate::error::{Error, Result};
 /// Why groups cannot be restored, by their names.
 pub(super) type Failed<'a> = BTreeMap<&'a str, String>;
 
-/// The pieces that are wanted from one segment, each with the position of its chain in the list of
-/// chains.
+/// The pieces that are wanted from one segment, each with the position of its lineage in the list
+/// of lineages.
 type Wanted = Vec<(usize, Place)>;
 
 impl Reading {
-    /// Returns the chains that can be replayed, and for each other group the reason why it cannot.
-    /// If a base is damaged, an older base takes its place.
+    /// Returns the lineages that can be replayed, and for each other group the reason why it
+    /// cannot. If a base is damaged, an older base takes its place.
     pub(super) async fn fetch<'a>(
         &self,
-        mut chains: Vec<Chain<'a>>,
-    ) -> Result<(Vec<Chain<'a>>, Failed<'a>)> {
+        mut lineages: Vec<Lineage<'a>>,
+    ) -> Result<(Vec<Lineage<'a>>, Failed<'a>)> {
         let mut failed = Failed::new();
-        for chain in &chains {
-            note(&mut failed, chain, self.member.program.version(&chain.group.name))?;
+        for lineage in &lineages {
+            note(&mut failed, lineage, self.member.program.version(&lineage.group.name))?;
         }
-        chains.retain(|chain| !failed.contains_key(&*chain.group.name));
+        lineages.retain(|lineage| !failed.contains_key(&*lineage.group.name));
 
-        let Some(largest) = chains.iter().max_by_key(|chain| chain.base.size) else {
-            return Ok((chains, failed));
+        let Some(largest) = lineages.iter().max_by_key(|lineage| lineage.base.size) else {
+            return Ok((lineages, failed));
         };
         // The spool must leave enough disk space for the replay of the largest base.
         let space = largest.base.size.saturating_mul(SPACE_FACTOR);
@@ -53,51 +54,56 @@ impl Reading {
         let reserve = self.member.root()?.replica.config.disk_reserve;
         let spool = Spool::create(scratch, space.saturating_add(reserve)).await?;
 
-        let mut chains = self.fetch_bases(&spool, &chains, &mut failed).await?;
+        let mut lineages = self.fetch_bases(&spool, &lineages, &mut failed).await?;
         for number in 0..=self.current.ledger.chapters.len() {
-            let chapter = chain::link_chapter(self, &mut chains, number).await?;
-            self.fetch_chapter(&spool, chapter, &mut chains, &mut failed).await?;
-            chains.retain(|chain| !failed.contains_key(&*chain.group.name));
+            let chapter = lineage::link_chapter(self, &mut lineages, number).await?;
+            self.fetch_chapter(&spool, chapter, &mut lineages, &mut failed).await?;
+            lineages.retain(|lineage| !failed.contains_key(&*lineage.group.name));
         }
 
-        for chain in &chains {
-            note(&mut failed, chain, self.check_fit(chain))?;
+        for lineage in &lineages {
+            note(&mut failed, lineage, self.check_fit(lineage))?;
         }
-        chains.retain(|chain| !failed.contains_key(&*chain.group.name));
-        Ok((chains, failed))
+        lineages.retain(|lineage| !failed.contains_key(&*lineage.group.name));
+        Ok((lineages, failed))
     }
 
-    /// Checks the base of each chain, and copies it to the spool. Returns the chains that have one.
+    /// Checks the base of each lineage, and copies it to the spool. Returns the lineages that have
+    /// one.
     async fn fetch_bases<'a>(
         &self,
         spool: &Arc<Spool>,
-        chains: &[Chain<'a>],
+        lineages: &[Lineage<'a>],
         failed: &mut Failed<'a>,
-    ) -> Result<Vec<Chain<'a>>> {
+    ) -> Result<Vec<Lineage<'a>>> {
         let fetch = |number: usize| {
-            self.fetch_base(spool, chains[number].clone()).map(move |result| (number, result))
+            self.fetch_base(spool, lineages[number].clone()).map(move |result| (number, result))
         };
         // Unordered, so that the pause after a throttled request does not hold up the others.
-        let mut results = stream::iter(0..chains.len()).map(fetch).buffer_unordered(CONCURRENCY);
+        let mut results = stream::iter(0..lineages.len()).map(fetch).buffer_unordered(CONCURRENCY);
         let mut checked = BTreeMap::new();
         while let Some((number, result)) = results.next().await {
-            checked.insert(number, note(failed, &chains[number], result)?);
-            self.report(format_args!("checking base {} of {}", checked.len(), chains.len()));
+            checked.insert(number, note(failed, &lineages[number], result)?);
+            self.report(format_args!("checking base {} of {}", checked.len(), lineages.len()));
         }
         Ok(checked.into_values().flatten().collect())
     }
 
-    /// Falls back to another base for as long as the base of the chain is damaged.
-    async fn fetch_base<'a>(&self, spool: &Arc<Spool>, mut chain: Chain<'a>) -> Result<Chain<'a>> {
+    /// Falls back to another base for as long as the base of the lineage is damaged.
+    async fn fetch_base<'a>(
+        &self,
+        spool: &Arc<Spool>,
+        mut lineage: Lineage<'a>,
+    ) -> Result<Lineage<'a>> {
         loop {
-            match self.fetch_parts(spool, chain.base).await {
+            match self.fetch_parts(spool, lineage.base).await {
                 Err(damage @ Error::Invalid(_)) => {
-                    chain = chain.with_other_base(self).ok_or(damage)?
+                    lineage = lineage.with_other_base(self).ok_or(damage)?
                 }
                 parts => {
-                    chain.copies.parts = parts?;
-                    chain.copies.spool = Some(spool.clone());
-                    return Ok(chain);
+                    lineage.copies.parts = parts?;
+                    lineage.copies.spool = Some(spool.clone());
+                    return Ok(lineage);
                 }
             }
         }
@@ -118,17 +124,17 @@ impl Reading {
         Ok(copies)
     }
 
-    /// Moves the places of the chains, which are all in this chapter, to the spool.
+    /// Moves the places of the lineages, which are all in this chapter, to the spool.
     async fn fetch_chapter<'a>(
         &self,
         spool: &Arc<Spool>,
         chapter: Id,
-        chains: &mut [Chain<'a>],
+        lineages: &mut [Lineage<'a>],
         failed: &mut Failed<'a>,
     ) -> Result<()> {
         let mut segments = BTreeMap::<u64, Wanted>::new();
-        for (number, chain) in chains.iter_mut().enumerate() {
-            for (_, place) in std::mem::take(&mut chain.places) {
+        for (number, lineage) in lineages.iter_mut().enumerate() {
+            for (_, place) in std::mem::take(&mut lineage.places) {
                 segments.entry(place.segment).or_default().push((number, place));
             }
         }
@@ -148,11 +154,11 @@ impl Reading {
             for ((number, _), piece) in wanted.iter().zip(pieces?) {
                 let piece = self.checked(piece, None, chapter.number);
                 // A damaged piece fails its group, and keeps its position in `data` with no bytes.
-                data.push(note(failed, &chains[*number], piece)?.unwrap_or_default());
+                data.push(note(failed, &lineages[*number], piece)?.unwrap_or_default());
             }
             let copies = spool.append(data, spool.room).await?;
             for ((number, place), copy) in wanted.into_iter().zip(copies) {
-                let previous = chains[number].copies.last_run;
+                let previous = lineages[number].copies.last_run;
                 let run = runs.entry(number).or_insert(Run { previous, chapter, ..Run::default() });
                 run.places.push(place);
                 run.copies.push(copy);
@@ -163,7 +169,7 @@ impl Reading {
         let frames = runs.values().map(format::frame).collect();
         let extents = spool.append(frames, u64::MAX).await?;
         for (number, extent) in runs.into_keys().zip(extents) {
-            chains[number].copies.last_run = extent;
+            lineages[number].copies.last_run = extent;
         }
         Ok(())
     }
@@ -197,10 +203,10 @@ impl Reading {
 /// Records an `Invalid` as the reason why this group cannot be restored. Returns any other error.
 pub(super) fn note<'a, T>(
     failed: &mut Failed<'a>,
-    chain: &Chain<'a>,
+    lineage: &Lineage<'a>,
     result: Result<T>,
 ) -> Result<Option<T>> {
     let Err(Error::Invalid(why)) = result else { return result.map(Some) };
-    failed.entry(&chain.group.name).or_insert(why);
+    failed.entry(&lineage.group.name).or_insert(why);
     Ok(None)
 }

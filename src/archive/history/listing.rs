@@ -4,14 +4,14 @@
 //!
 //! A *span* is a part of a group's history without a gap or a restore. It becomes one `Range`,
 //! which begins at its first *base* (backup). Its commands are stored in *pieces*, which are runs
-//! of entries. A *chain* (`chain.rs`) finds the *places* of the pieces that follow a base.
+//! of entries. A *lineage* (`lineage.rs`) finds the *places* of the pieces that follow a base.
 
 use std::collections::VecDeque;
 
 use futures::TryStreamExt;
 
 use super::Reading;
-use super::chain::{self, Chain};
+use super::lineage::{self, Lineage};
 use super::reports::{ArchivedCommand, Range, RangeEnd};
 use crate::archive::format::{Entry, Group, Ledger, Place, Span};
 use crate::archive::point::{Point, time_at};
@@ -69,8 +69,8 @@ impl Reading {
     /// All come from one span.
     ///
     /// Suppose `count` is 10, the point is index 505, and the span has bases at 100, 400 and 500.
-    /// 1. A restore would begin at the base at 500. But a chain has only the pieces after its base,
-    ///    and five entries may not hold ten commands. So the listing uses the base at 400.
+    /// 1. A restore would begin at the base at 500. But a lineage has only the pieces after its
+    ///    base, and five entries may not hold ten commands. So the listing uses the base at 400.
     /// 2. It finds the places of the pieces from there to the point, and of up to ten further
     ///    pieces.
     /// 3. It reads forwards from the point, and then backwards, until each side has ten commands.
@@ -93,7 +93,7 @@ impl Reading {
             _ => point,
         };
 
-        let Chain { id, group, span, base, .. } = self.chain(nearest)?;
+        let Lineage { id, group, span, base, .. } = self.lineage(nearest)?;
         // `base` is the newest base before the point, and the commands to list may be older than
         // it. So begin at the newest base that is at least `2 * count` entries before `base`, or
         // else at the first base of the span. The distance is an estimate, because an entry can
@@ -103,27 +103,27 @@ impl Reading {
 
         // Each listed piece has at least one command, so `count` pieces beyond the point are
         // enough. `link` finds their places, and reads no commands yet.
-        let mut chains = [Chain::new(id, group, span, early.unwrap_or(base), point)];
-        chains[0].further = count;
-        chain::link(self, &mut chains).await?;
-        let [mut chain] = chains;
-        chain.check_whole()?;
+        let mut lineages = [Lineage::new(id, group, span, early.unwrap_or(base), point)];
+        lineages[0].further = count;
+        lineage::link(self, &mut lineages).await?;
+        let [mut lineage] = lineages;
+        lineage.check_whole()?;
 
         // Set the pieces aside that lie wholly before the point. `changed` and `last_time` are the
         // index and the time of a piece's last command.
-        let is_before = |(_, p): &(_, Place)| !chain.is_after(p.piece.changed, p.piece.last_time);
-        let split = chain.places.partition_point(is_before);
-        let earlier: Vec<_> = chain.places.drain(..split).collect();
+        let is_before = |(_, p): &(_, Place)| !lineage.is_after(p.piece.changed, p.piece.last_time);
+        let split = lineage.places.partition_point(is_before);
+        let earlier: Vec<_> = lineage.places.drain(..split).collect();
 
         // Read the remaining pieces until `count` commands follow the point. The first piece may
         // also have commands before it. `after` counts those in `all` that follow it.
         let mut all = VecDeque::new();
-        let mut pieces = chain.entries(self);
+        let mut pieces = lineage.entries(self);
         let mut after = 0;
         while after < count
             && let Some(entries) = pieces.try_next().await?
         {
-            all.extend(entries.iter().flat_map(|entry| commands_of(&chain, entry)));
+            all.extend(entries.iter().flat_map(|entry| commands_of(&lineage, entry)));
             after = all.len() - all.partition_point(|command| !command.is_after);
         }
 
@@ -134,7 +134,7 @@ impl Reading {
                 break;
             }
             for entry in self.entries(chapter, place).await?.iter().rev() {
-                for command in commands_of(&chain, entry).into_iter().rev() {
+                for command in commands_of(&lineage, entry).into_iter().rev() {
                     all.push_front(command);
                 }
             }
@@ -150,13 +150,13 @@ impl Reading {
 /// command has position 1. `ALL` stands for every position, and `command_at` removes a flag from a
 /// position. The entry of a timer has the data `NO_OP`, and gets no text.
 fn commands_of(
-    chain: &Chain<'_>,
+    lineage: &Lineage<'_>,
     Entry { mark, time, data, skipped, refused, .. }: &Entry,
 ) -> Vec<ArchivedCommand> {
     let command = |((_, _, command), position)| ArchivedCommand {
         index: mark.index,
         time: time_at(*time),
-        is_after: chain.is_after(mark.index, *time),
+        is_after: lineage.is_after(mark.index, *time),
         is_skipped: skipped
             .iter()
             .chain(refused)

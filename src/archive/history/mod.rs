@@ -8,11 +8,11 @@
 //! poll brings a *notice* with the state of the archive, and the answer reports waiting callers and
 //! damage. `archive/mod.rs` lists the other terms.
 
-mod chain;
 pub(super) mod commands;
 mod fetch;
 pub(super) mod former;
 pub(super) mod gaps;
+mod lineage;
 mod listing;
 mod mixed;
 pub(super) mod past;
@@ -319,7 +319,7 @@ impl Reading {
         Ok(Self { current, options, member, cluster, objects, damaged: Mutex::default(), _reader })
     }
 
-    /// Reads a part of a base. If it is damaged, later searches for a chain avoid that base.
+    /// Reads a part of a base. If it is damaged, later searches for a lineage avoid that base.
     async fn part(&self, base: &Base, number: usize) -> Result<Bytes> {
         let part = self.objects.part(base, number).await;
         if matches!(part, Err(Error::Invalid(_))) {

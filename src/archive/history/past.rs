@@ -11,7 +11,7 @@ use futures::FutureExt;
 use tokio::runtime;
 
 use super::replay::Replayed;
-use super::{History, chain};
+use super::{History, lineage};
 use crate::archive::member::Member;
 use crate::archive::point::Point;
 use crate::base::tasks;
@@ -60,9 +60,9 @@ impl History {
         let timeout = self.mailbox.timeout();
         self.run(move |reading| async move {
             let replay = || async {
-                let mut chains = [reading.chain(point)?];
-                chain::link(&reading, &mut chains).await?;
-                reading.replay(&chains[0]).await
+                let mut lineages = [reading.lineage(point)?];
+                lineage::link(&reading, &mut lineages).await?;
+                reading.replay(&lineages[0]).await
             };
             let state = Arc::new(reading.with_fallback(replay).await?);
 

@@ -1,7 +1,7 @@
 //! Takes the steps of a restore in spare Stores. It never touches a live state.
 //!
 //! For each group it replays the archived history in one Store, writes a backup of the result, and
-//! loads that backup into a second Store. Both must have the same digest. A *chain* is the base
+//! loads that backup into a second Store. Both must have the same digest. A *lineage* is the base
 //! (backup) of one group and the archived entries after it.
 
 use std::fmt;
@@ -9,8 +9,8 @@ use std::fmt;
 use futures::{FutureExt, StreamExt, stream};
 use serde::Serialize;
 
-use super::chain::Chain;
 use super::fetch::note;
+use super::lineage::Lineage;
 use super::replay::{Replayed, SPACE_FACTOR};
 use super::scratch::Scratch;
 use super::{History, Reading};
@@ -66,20 +66,20 @@ impl History {
 
 impl Reading {
     async fn rehearse(&self, point: Point) -> Result<Rehearsed> {
-        let (chains, left_out) = self.chains(point)?;
+        let (lineages, left_out) = self.lineages(point)?;
         self.check_unmixed(point)?;
-        let (chains, mut failed) = self.fetch(chains).await?;
+        let (lineages, mut failed) = self.fetch(lineages).await?;
         for name in left_out {
             failed.insert(name, format!("its history lacks {point}: see `raftctl history`"));
         }
 
         let mut found = Rehearsed::default();
-        let rehearse = |number: usize| self.rehearse_group(&chains[number]);
+        let rehearse = |number: usize| self.rehearse_group(&lineages[number]);
         let mut results =
-            stream::iter(0..chains.len()).map(rehearse).buffered(CONCURRENCY).enumerate();
+            stream::iter(0..lineages.len()).map(rehearse).buffered(CONCURRENCY).enumerate();
         while let Some((number, result)) = results.next().await {
             // `note` moves the reason of an `Invalid` to `failed`, and passes any other error on.
-            if let Some(is_compared) = note(&mut failed, &chains[number], result)? {
+            if let Some(is_compared) = note(&mut failed, &lineages[number], result)? {
                 found.rebuilt += 1;
                 found.compared += u64::from(is_compared);
             }
@@ -93,16 +93,16 @@ impl Reading {
 
     /// Rebuilds the state of one group, and checks its backup. Returns whether digests were
     /// compared, which is false for a Store without a digest.
-    async fn rehearse_group(&self, chain: &Chain<'_>) -> Result<bool> {
-        let state = self.replay(chain).await?;
+    async fn rehearse_group(&self, lineage: &Lineage<'_>) -> Result<bool> {
+        let state = self.replay(lineage).await?;
         if !state.store.restores_at_any_index() {
             let reason =
                 "a running cluster cannot restore this Store: see Store::restores_at_any_index";
             return Err(Error::Invalid(reason.to_owned()));
         }
 
-        self.report(format_args!("comparing {} with its backup", chain.group.title()));
-        self.compare_with_backup(chain, state).await.map_err(|error| match error {
+        self.report(format_args!("comparing {} with its backup", lineage.group.title()));
+        self.compare_with_backup(lineage, state).await.map_err(|error| match error {
             Error::NotReady { .. } | Error::Overloaded { .. } | Error::ShuttingDown => error,
             other => Error::Invalid(format!("the backup of the state fails: {}", reason(other))),
         })
@@ -110,13 +110,13 @@ impl Reading {
 
     /// Writes a backup of the state, loads it into a second Store, and compares their digests.
     /// Returns whether the Store has a digest.
-    async fn compare_with_backup(&self, chain: &Chain<'_>, state: Replayed) -> Result<bool> {
+    async fn compare_with_backup(&self, lineage: &Lineage<'_>, state: Replayed) -> Result<bool> {
         let (state, rebuilt) = digest(state).await?;
-        let position = Position { index: state.index, term: chain.span.last.term };
+        let position = Position { index: state.index, term: lineage.span.last.term };
 
         let (state, capture) = state.call(|store| Store::capture(store)).await?;
-        let space = capture.size().unwrap_or(chain.base.size).saturating_mul(SPACE_FACTOR);
-        let scratch = Scratch::new(&self.member, &chain.group.name, space).await?;
+        let space = capture.size().unwrap_or(lineage.base.size).saturating_mul(SPACE_FACTOR);
+        let scratch = Scratch::new(&self.member, &lineage.group.name, space).await?;
         let written = blocking(move || {
             // The whole state is dropped here, before the second Store takes its memory.
             let state = state;
@@ -131,7 +131,7 @@ impl Reading {
         });
         let (reader, scratch) = written.await?;
 
-        let second = self.load_backup(scratch, reader, chain.base.time).await?;
+        let second = self.load_backup(scratch, reader, lineage.base.time).await?;
         let (_, loaded) = digest(second).await?;
         if loaded != rebuilt {
             let reason = "a Store that loads it has another digest, so its snapshot or its restore \

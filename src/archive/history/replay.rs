@@ -1,8 +1,8 @@
 //! Rebuilds a past state in a Store of its own.
 //!
-//! `Reading::replay` takes a *chain*: the base (backup) of one group, and the pieces (runs of
+//! `Reading::replay` takes a *lineage*: the base (backup) of one group, and the pieces (runs of
 //! entries) after it. It downloads the base to a scratch directory, restores a new Store from it,
-//! and applies the entries up to the chain's point. Restores, rehearsals and `History::open` all
+//! and applies the entries up to the lineage's point. Restores, rehearsals and `History::open` all
 //! use it.
 //!
 //! Invariants (R55):
@@ -18,7 +18,7 @@ use futures::future::BoxFuture;
 use futures::{FutureExt, TryStreamExt};
 
 use super::Reading;
-use super::chain::Chain;
+use super::lineage::Lineage;
 use super::scratch::Scratch;
 use crate::archive::format::{Entry, Mark, reason};
 use crate::archive::program::DIRECTORY;
@@ -71,16 +71,16 @@ impl Replayed {
 }
 
 impl Reading {
-    /// Fails if this program cannot replay the chain.
-    pub(super) fn check_fit(&self, chain: &Chain<'_>) -> Result<()> {
-        chain.check_whole()?;
+    /// Fails if this program cannot replay the lineage.
+    pub(super) fn check_fit(&self, lineage: &Lineage<'_>) -> Result<()> {
+        lineage.check_whole()?;
         if !self.options.is_forced {
-            chain.check_base()?;
+            lineage.check_base()?;
         }
 
         let configured = self.member.root()?.replica.config.program_version;
-        let own = self.member.program.version(&chain.group.name)?.max(configured);
-        let needed = chain.program_version;
+        let own = self.member.program.version(&lineage.group.name)?.max(configured);
+        let needed = lineage.program_version;
         if own < needed {
             return Err(Error::Invalid(format!(
                 "this history needs version {needed} of the program, and this node runs version {own}: upgrade it"
@@ -89,36 +89,36 @@ impl Reading {
         Ok(())
     }
 
-    /// Restores the base of the chain, and applies its commands up to the point.
-    pub(super) async fn replay(&self, chain: &Chain<'_>) -> Result<Replayed> {
-        self.rebuild(chain).await.map_err(|error| match error {
+    /// Restores the base of the lineage, and applies its commands up to the point.
+    pub(super) async fn replay(&self, lineage: &Lineage<'_>) -> Result<Replayed> {
+        self.rebuild(lineage).await.map_err(|error| match error {
             Error::NotReady { .. } | Error::Overloaded { .. } | Error::ShuttingDown => error,
             other => Error::Invalid(format!(
                 "{} cannot be rebuilt: {}",
-                chain.group.title(),
+                lineage.group.title(),
                 reason(other)
             )),
         })
     }
 
-    async fn rebuild(&self, chain: &Chain<'_>) -> Result<Replayed> {
-        self.check_fit(chain)?;
-        let chain = &chain.with_places().await?;
-        let mut state = self.restore_base(chain).await?;
+    async fn rebuild(&self, lineage: &Lineage<'_>) -> Result<Replayed> {
+        self.check_fit(lineage)?;
+        let lineage = &lineage.with_places().await?;
+        let mut state = self.restore_base(lineage).await?;
 
-        let group = chain.id;
+        let group = lineage.id;
         let compares = !(self.options.accepts_changed_replies || self.options.is_forced);
-        let mut pieces = chain.entries(self);
+        let mut pieces = lineage.entries(self);
         let mut done = 0;
         while let Some(mut entries) = pieces.try_next().await? {
             done += 1;
             self.report(format_args!(
                 "replaying {}: piece {done} of {}",
-                chain.group.title(),
-                chain.places.len()
+                lineage.group.title(),
+                lineage.places.len()
             ));
 
-            entries.retain(|entry| !chain.is_after(entry.mark.index, entry.time));
+            entries.retain(|entry| !lineage.is_after(entry.mark.index, entry.time));
             let Some(last) = entries.last() else { continue };
             let protocol =
                 entries.iter().map(|e| e.protocol).fold(state.membership.protocol, u32::max);
@@ -137,12 +137,12 @@ impl Reading {
         Ok(state)
     }
 
-    async fn restore_base(&self, chain: &Chain<'_>) -> Result<Replayed> {
-        let Chain { group, base, .. } = chain;
+    async fn restore_base(&self, lineage: &Lineage<'_>) -> Result<Replayed> {
+        let Lineage { group, base, .. } = lineage;
         let member = &self.member;
         let scratch =
             Scratch::new(member, &group.name, base.size.saturating_mul(SPACE_FACTOR)).await?;
-        let reader = self.download(chain, &scratch).await?;
+        let reader = self.download(lineage, &scratch).await?;
         self.report(format_args!("loading the base of {}: {} MiB", group.title(), base.size >> 20));
         self.load_backup(scratch, reader, base.time).await
     }
@@ -186,7 +186,7 @@ impl Reading {
     /// Writes the parts of the base to one file in the scratch directory, and opens that file.
     async fn download(
         &self,
-        chain @ Chain { group, base, .. }: &Chain<'_>,
+        lineage @ Lineage { group, base, .. }: &Lineage<'_>,
         scratch: &Arc<Scratch>,
     ) -> Result<SnapshotReader> {
         let position = Position { index: base.mark.index, term: base.mark.term };
@@ -199,7 +199,7 @@ impl Reading {
                 base.size >> 20
             ));
 
-            let part = chain.part(self, number).await?;
+            let part = lineage.part(self, number).await?;
             let scratch = scratch.clone();
             let offset = end;
             end += part.len() as u64;

@@ -2,8 +2,9 @@
 //! and then restored like any other backup (R27).
 //!
 //! `unfinished.rs` calls `Reading::restore`, for a new restore, a resume or an undo. The steps are:
-//! 1. Find the *chain* of each group: a base (backup), and the archived entries up to the point.
-//! 2. Check the replicas and all objects. A restore of all groups also replays each chain on trial.
+//! 1. Find the *lineage* of each group: a base (backup), and the archived entries up to the point.
+//! 2. Check the replicas and all objects. A restore of all groups also replays each lineage on
+//!    trial.
 //! 3. Wait until the archive has the live states, so that the restore can be undone.
 //! 4. *Take over* from the caller, which can then no longer cancel. A restore of all groups now
 //!    writes its *record* into the catalogue, through the `Journal`. The record shows how far it
@@ -25,7 +26,7 @@ use slog::info;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
-use super::chain::Chain;
+use super::lineage::Lineage;
 use super::reports::{Restored, RestoredState};
 use super::{Reading, flush, undo};
 use crate::admin::restore::{Body, Incoming, with_retries};
@@ -90,7 +91,7 @@ type TakeOver<'a> = &'a (dyn Fn() -> Result<()> + Sync);
 
 /// What the groups of one restore share while they are replaced.
 struct Replacing<'a> {
-    chains: &'a [Chain<'a>],
+    lineages: &'a [Lineage<'a>],
     take_over: TakeOver<'a>,
     /// None for a restore of one state, or if a member runs a release without such records.
     record: Option<Box<dyn Recorded>>,
@@ -108,22 +109,23 @@ impl Reading {
     /// Runs all checks, records the restore if it covers many groups, and replaces the states.
     pub(super) async fn restore(&self, job: Job<'_>, take_over: TakeOver<'_>) -> Result<Restored> {
         self.check_source(job.point).await?;
-        let (mut chains, mut left_out) = self.chains(job.point)?;
+        let (mut lineages, mut left_out) = self.lineages(job.point)?;
         let mut own = Current::default();
         self.check_unmixed(job.point)?;
 
         let done = job.skipped();
-        chains.retain(|chain| !done.contains(chain.group.name.as_str()));
+        lineages.retain(|lineage| !done.contains(lineage.group.name.as_str()));
         left_out.retain(|name| !done.contains(name));
 
         // From here on, `journal` is set only for a restore of all groups. One state is replaced by
         // one log entry, and needs no record.
         let journal = self.member.program.journal(self.options.mailbox.timeout())?;
         let journal = journal.as_deref().filter(|_| self.options.group.is_none());
-        left_out.extend(self.check_replicas(job, journal, &mut chains).await?);
-        let mut chains = self.check_all(chains, journal.is_some(), &mut left_out).boxed().await?;
+        left_out.extend(self.check_replicas(job, journal, &mut lineages).await?);
+        let mut lineages =
+            self.check_all(lineages, journal.is_some(), &mut left_out).boxed().await?;
         // A record without groups would count as finished, and could no longer be undone.
-        if let Some(name) = left_out.first().filter(|_| job.resumes && chains.is_empty()) {
+        if let Some(name) = left_out.first().filter(|_| job.resumes && lineages.is_empty()) {
             return Err(Error::Invalid(format!(
                 "the history of each remaining group, such as {name:?}, lacks that time or is \
                  damaged. Nothing was replaced. Use `raftctl restore --undo`, or `--abandon` to \
@@ -131,9 +133,9 @@ impl Reading {
             )));
         }
 
-        self.prepare_undo(&chains, &mut own).await?;
+        self.prepare_undo(&lineages, &mut own).await?;
         // Check the replicas again, because the other checks may have taken hours.
-        left_out.extend(self.check_replicas(job, journal, &mut chains).await?);
+        left_out.extend(self.check_replicas(job, journal, &mut lineages).await?);
         // Before it replaces a group, a restore writes a *claim* to it into the record. A claim of
         // the unfinished restore may still take effect. A resume inherits the claims to the groups
         // that it restores. If this job drops any claim, `fence` first makes sure that none takes
@@ -143,20 +145,20 @@ impl Reading {
             self.options.fence(journal, former.id).await?;
         }
 
-        let chains = &chains;
+        let lineages = &lineages;
         let before = own.ledger.clone();
         let mut record = None;
         // A restore that leaves every group out must not clear the record of another.
-        if let Some(journal) = journal.filter(|_| job.resumes || !chains.is_empty()) {
+        if let Some(journal) = journal.filter(|_| job.resumes || !lineages.is_empty()) {
             take_over()?;
             let plan = self.plan(job, &before);
             // 0 means that no unfinished restore is replaced.
             let follows = job.follows.map_or(0, |record| record.id);
-            record = journal.begin(plan, chains.len(), follows, job.resumes).await?;
+            record = journal.begin(plan, lineages.len(), follows, job.resumes).await?;
         }
 
         let own = OwnHistory { current: own, checked: Instant::now() };
-        let replacing = Replacing { chains, take_over, record, own: own.into() };
+        let replacing = Replacing { lineages, take_over, record, own: own.into() };
         let mut restored = self.replace(job, replacing, &before).boxed().await?;
         restored.left_out.extend(left_out.into_iter().map(str::to_owned));
         Ok(restored)
@@ -172,24 +174,26 @@ impl Reading {
         }
     }
 
-    /// Removes the chains that the job leaves out because of their replicas, and returns their names.
+    /// Removes the lineages that the job leaves out because of their replicas, and returns their
+    /// names.
     async fn check_replicas<'a>(
         &self,
         job: Job<'_>,
         journal: Option<&dyn Journal>,
-        chains: &mut Vec<Chain<'a>>,
+        lineages: &mut Vec<Lineage<'a>>,
     ) -> Result<Vec<&'a str>> {
         let Some(journal) = journal else { return Ok(Vec::new()) };
         self.report("checking the replicas");
-        let groups = Vec::from_iter(chains.iter().map(|chain| chain.group.name.clone()));
+        let groups = Vec::from_iter(lineages.iter().map(|lineage| lineage.group.name.clone()));
         let unfit = BTreeMap::from_iter(journal.unfit_groups(&groups).await?);
         let Some((name, why)) = unfit.first_key_value() else { return Ok(Vec::new()) };
 
         let has_others = unfit.len() < groups.len();
         if job.skips_unfit && has_others {
-            let mut names = Vec::from_iter(chains.iter().map(|chain| chain.group.name.as_str()));
+            let mut names =
+                Vec::from_iter(lineages.iter().map(|lineage| lineage.group.name.as_str()));
             names.retain(|name| unfit.contains_key(*name));
-            chains.retain(|chain| !unfit.contains_key(&chain.group.name));
+            lineages.retain(|lineage| !unfit.contains_key(&lineage.group.name));
             return Ok(names);
         }
 
@@ -204,25 +208,26 @@ impl Reading {
         Err(Error::NotReady { reason })
     }
 
-    /// Returns the chains that can be restored. A forced restore of all groups leaves the others out.
+    /// Returns the lineages that can be restored. A forced restore of all groups leaves the others
+    /// out.
     async fn check_all<'a>(
         &'a self,
-        chains: Vec<Chain<'a>>,
+        lineages: Vec<Lineage<'a>>,
         is_all: bool,
         left_out: &mut BTreeSet<&'a str>,
-    ) -> Result<Vec<Chain<'a>>> {
-        let count = chains.len();
-        let (mut chains, mut failed) = self.fetch(chains).await?;
+    ) -> Result<Vec<Lineage<'a>>> {
+        let count = lineages.len();
+        let (mut lineages, mut failed) = self.fetch(lineages).await?;
         if is_all {
-            failed.extend(self.try_replays(&chains).await?);
-            chains.retain(|chain| !failed.contains_key(&*chain.group.name));
+            failed.extend(self.try_replays(&lineages).await?);
+            lineages.retain(|lineage| !failed.contains_key(&*lineage.group.name));
         }
 
         left_out.extend(failed.keys().copied());
         match failed.first_key_value() {
-            None => Ok(chains),
+            None => Ok(lineages),
             Some((_, why)) if !is_all => Err(Error::Invalid(why.clone())),
-            Some(_) if self.options.is_forced => Ok(chains),
+            Some(_) if self.options.is_forced => Ok(lineages),
             Some((name, why)) => Err(Error::Invalid(format!(
                 "{} of {count} groups cannot be restored, such as {name:?}: {why}. Nothing was \
                  replaced. To restore the others, use --force, or History::force, which also \
@@ -232,17 +237,17 @@ impl Reading {
         }
     }
 
-    /// Replays every chain on trial, and returns the reason of each failure by group. It drops each
-    /// state at once, because the states of all groups may not fit on this node together.
-    async fn try_replays<'a>(&self, chains: &[Chain<'a>]) -> Result<BTreeMap<&'a str, String>> {
-        let count = chains.len();
-        let replay = |number: usize| self.replay(&chains[number]).map(|state| state.map(drop));
+    /// Replays every lineage on trial, and returns the reason of each failure by group. It drops
+    /// each state at once, because the states of all groups may not fit on this node together.
+    async fn try_replays<'a>(&self, lineages: &[Lineage<'a>]) -> Result<BTreeMap<&'a str, String>> {
+        let count = lineages.len();
+        let replay = |number: usize| self.replay(&lineages[number]).map(|state| state.map(drop));
         let mut replays = stream::iter(0..count).map(replay).buffered(CONCURRENCY).enumerate();
         let mut failed = BTreeMap::new();
         while let Some((number, replayed)) = replays.next().await {
             self.report(format_args!("checking group {} of {count}", number + 1));
             match replayed {
-                Err(Error::Invalid(why)) => _ = failed.insert(&*chains[number].group.name, why),
+                Err(Error::Invalid(why)) => _ = failed.insert(&*lineages[number].group.name, why),
                 other => other?,
             }
         }
@@ -251,15 +256,15 @@ impl Reading {
 
     /// Replaces the states, waits until the archive has them, and finds the point that undoes that.
     async fn replace(&self, job: Job<'_>, all: Replacing<'_>, before: &Ledger) -> Result<Restored> {
-        let chains = all.chains;
+        let lineages = all.lineages;
         let outcomes = self.restore_all(&all).await;
         let mut kept = job.kept.to_vec();
-        for (chain, outcome) in chains.iter().zip(&outcomes) {
+        for (lineage, outcome) in lineages.iter().zip(&outcomes) {
             if outcome.is_none() {
-                kept.push(chain.group.name.clone());
+                kept.push(lineage.group.name.clone());
             }
         }
-        let (mut states, failure) = split(chains, outcomes);
+        let (mut states, failure) = split(lineages, outcomes);
 
         // If certainly nothing was replaced, and there is no record to resume, the error is
         // returned as it is. Any other failure becomes `Unknown` below.
@@ -271,7 +276,7 @@ impl Reading {
             }
             failure => failure.map(|(group, e)| format!("{group} has failed: {}", reason(e))),
         };
-        let done = format!("after {} of {} groups", states.len(), chains.len());
+        let done = format!("after {} of {} groups", states.len(), lineages.len());
         if let Some((record, cause)) = all.record.as_ref().zip(cause.as_ref()) {
             record.fail(cause).await;
             return Err(Error::unknown(format!(
@@ -286,7 +291,7 @@ impl Reading {
         let mut own = all.own.into_inner().current;
         let is_archived = self.reload(&mut own).await.is_ok() && is_flushed;
 
-        let undo = undo::find(before, &own.ledger, chains, &mut states);
+        let undo = undo::find(before, &own.ledger, lineages, &mut states);
         // After an unfinished restore, the undo must also cover the groups which that one replaced.
         let undo_after = job.follows.and_then(|record| record.plan.undo_after);
         let whole = undo_after.and_then(|after| undo::point_after(&own.ledger, after, job.kept));
@@ -295,7 +300,7 @@ impl Reading {
 
         if let Some(cause) = cause {
             let undo = undo.map(|undo| format!(". To undo it, even after that, use {undo}"));
-            let done = if chains.len() > 1 { format!(", {done}") } else { String::new() };
+            let done = if lineages.len() > 1 { format!(", {done}") } else { String::new() };
             return Err(Error::unknown(format!(
                 "the restore of {cause}{done}. Repeat the restore to {}{}",
                 job.point,
@@ -308,22 +313,22 @@ impl Reading {
         Ok(Restored { states, left_out: Vec::new(), undo, is_archived, is_sequel, kept })
     }
 
-    /// Restores the groups concurrently, and returns their outcomes in the order of the chains.
-    /// `turns` limits how many are being rebuilt, and `MAX_REPLACING` how many are in progress.
+    /// Restores the groups concurrently, and returns their outcomes in the order of the lineages.
+    /// `permits` limits how many are being rebuilt, and `MAX_REPLACING` how many are in progress.
     async fn restore_all(&self, all: &Replacing<'_>) -> Vec<Outcome> {
         let has_failed = &AtomicBool::new(false);
-        let turns = &Semaphore::new(CONCURRENCY);
+        let permits = &Semaphore::new(CONCURRENCY);
         // After a failure no further group begins, and those that have begun are finished.
         let restore = |number: usize| async move {
             let attempt = || async move {
-                let turn = turns.acquire().await.ok().filter(|_| !has_failed.load(SeqCst));
-                let Some(turn) = turn else { return Ok(None) };
-                self.restore_group(all, number, turn).boxed().await
+                let permit = permits.acquire().await.ok().filter(|_| !has_failed.load(SeqCst));
+                let Some(permit) = permit else { return Ok(None) };
+                self.restore_group(all, number, permit).boxed().await
             };
 
             // The caller of a single restore gets the first error. Among many groups, an attempt
             // that has replaced nothing is repeated, so that one election does not stop them all.
-            let restored = match all.chains.len() {
+            let restored = match all.lineages.len() {
                 1 if all.record.is_none() => attempt().await,
                 _ => with_retries(&self.options.mailbox.replica.config, attempt).await,
             };
@@ -332,7 +337,7 @@ impl Reading {
             }
             restored.transpose()
         };
-        stream::iter(0..all.chains.len()).map(restore).buffered(MAX_REPLACING).collect().await
+        stream::iter(0..all.lineages.len()).map(restore).buffered(MAX_REPLACING).collect().await
     }
 
     /// Replaces the live state of a group by the backup. Returns false if the group was restored
@@ -340,7 +345,7 @@ impl Reading {
     async fn commit(
         &self,
         all: &Replacing<'_>,
-        chain: &Chain<'_>,
+        lineage: &Lineage<'_>,
         root: &Mailbox,
         backup: Incoming,
     ) -> Result<bool> {
@@ -348,33 +353,33 @@ impl Reading {
             // The lock is held during the check, so no other group passes this point meanwhile.
             let OwnHistory { current: own, checked } = &mut *all.own.lock().await;
             if checked.elapsed() > UNDO_CHECK && !self.options.is_forced {
-                self.prepare_undo(std::slice::from_ref(chain), own).await?;
+                self.prepare_undo(std::slice::from_ref(lineage), own).await?;
                 *checked = Instant::now();
             }
         }
 
         if let Some(record) = &all.record {
-            return record.restore(&chain.group.name, backup).await;
+            return record.restore(&lineage.group.name, backup).await;
         }
         (all.take_over)()?;
-        self.member.program.restore(root, &chain.group.name, backup).await.map(|()| true)
+        self.member.program.restore(root, &lineage.group.name, backup).await.map(|()| true)
     }
 
-    /// Rebuilds the state of one group, writes it as a backup, and restores that. `turn` is a permit
-    /// to rebuild, which a small backup gives up early. None if the group was restored already.
+    /// Rebuilds the state of one group, writes it as a backup, and restores that. `permit` allows
+    /// the rebuild, and a small backup gives it up early. None if the group was restored already.
     async fn restore_group(
         &self,
         all: &Replacing<'_>,
         place: usize,
-        turn: SemaphorePermit<'_>,
+        permit: SemaphorePermit<'_>,
     ) -> Result<Option<RestoredState>> {
-        let chain = &all.chains[place];
-        let number = format!("{} of {}", place + 1, all.chains.len());
-        let name = &chain.group.name;
-        let title = chain.group.title();
+        let lineage = &all.lineages[place];
+        let number = format!("{} of {}", place + 1, all.lineages.len());
+        let name = &lineage.group.name;
+        let title = lineage.group.title();
         let root = self.member.root()?.with_timeout(self.options.mailbox.timeout());
 
-        let mut state = self.replay(chain).await?;
+        let mut state = self.replay(lineage).await?;
         self.report(format_args!("writing a backup of {title}"));
         // The backup is written in the protocol version of the live cluster, if that is newer.
         state.membership.protocol = state.membership.protocol.max(root.replica.view().protocol());
@@ -387,7 +392,7 @@ impl Reading {
         let named = self.current.ledger.groups.values().filter(|group| group.name == *name);
         let is_foreign = self.cluster != self.member.cluster()?;
         let terms = named.filter(|_| is_foreign).map(|group| group.last().term);
-        let position = Position { index, term: terms.fold(chain.span.last.term, u64::max) };
+        let position = Position { index, term: terms.fold(lineage.span.last.term, u64::max) };
 
         let (state, capture) = state.call(|store| Store::capture(store)).await?;
         let written = blocking(move || {
@@ -407,7 +412,7 @@ impl Reading {
         let (reader, scratch) = written.await.map_err(unwritten)?;
 
         let meta = reader.meta().clone();
-        let label = BackupLabel { group: chain.id, name: name.clone(), ..Default::default() };
+        let label = BackupLabel { group: lineage.id, name: name.clone(), ..Default::default() };
         let progress = self.options.progress.clone();
         let size = meta.size >> 20;
         let mut sent = 0;
@@ -418,36 +423,36 @@ impl Reading {
         });
 
         let mut chunks: Body = Box::new(chunks);
-        // A small backup moves to memory, which frees its directory and its turn. A large one keeps
-        // both until this function returns.
+        // A small backup moves to memory, which frees its directory and its permit. A large one
+        // keeps both until this function returns.
         if meta.size <= SMALL_BACKUP {
             let all = blocking(move || Ok(chunks.collect::<Result<Vec<_>, _>>()?)).await?;
             chunks = Box::new(all.into_iter().map(Ok));
-            drop((scratch, turn));
+            drop((scratch, permit));
         }
 
         let backup = Incoming { meta, label, chunks: Mutex::new(chunks) };
-        if !self.commit(all, chain, &root, backup).await? {
+        if !self.commit(all, lineage, &root, backup).await? {
             return Ok(None);
         }
-        info!(root.replica.logger, "restored from the archive"; "group" => ?name, "to" => %chain.point,
+        info!(root.replica.logger, "restored from the archive"; "group" => ?name, "to" => %lineage.point,
             "index" => index, "cluster" => &self.cluster);
-        Ok(Some(RestoredState { group: chain.group.label(), index, time, undo: None }))
+        Ok(Some(RestoredState { group: lineage.group.label(), index, time, undo: None }))
     }
 }
 
 /// The restored states, and one failure with the title of its group. A failure with an unknown
 /// outcome is preferred, because it may have replaced a state.
 fn split(
-    chains: &[Chain<'_>],
+    lineages: &[Lineage<'_>],
     outcomes: Vec<Outcome>,
 ) -> (Vec<RestoredState>, Option<(String, Error)>) {
     let mut states = Vec::new();
     let mut failures = Vec::new();
-    for (chain, outcome) in chains.iter().zip(outcomes) {
+    for (lineage, outcome) in lineages.iter().zip(outcomes) {
         match outcome.transpose() {
             Ok(state) => states.extend(state),
-            Err(error) => failures.push((chain.group.title(), error)),
+            Err(error) => failures.push((lineage.group.title(), error)),
         }
     }
     (states, failures.into_iter().max_by_key(|(_, error)| error.outcome_unknown()))

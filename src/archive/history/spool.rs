@@ -1,9 +1,9 @@
 //! The *spool* is a local file with what a restore has read, so that no object is requested twice.
 //!
-//! `fetch.rs` fills it, and the replays read it. A *chain* is the base (backup) of one group and
+//! `fetch.rs` fills it, and the replays read it. A *lineage* is the base (backup) of one group and
 //! the pieces (runs of entries) after it. The file holds two things:
 //! - Copies of bases and pieces, as far as the disk has room. A replay requests the others again.
-//! - The list of the pieces of each chain, which would not fit in memory for all groups. It is a
+//! - The list of the pieces of each lineage, which would not fit in memory for all groups. It is a
 //!   series of `Run`s, one for each chapter, each of which points to the one before.
 //!
 //! The file is never synced, and no later call reads it.
@@ -36,10 +36,10 @@ pub(super) struct Extent {
     size: u64,
 }
 
-/// The pieces of one chain in one chapter.
+/// The pieces of one lineage in one chapter.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Run {
-    /// The run of the same chain before this one.
+    /// The run of the same lineage before this one.
     #[prost(message, required, tag = "1")]
     pub(super) previous: Extent,
     #[prost(message, required, tag = "2")]
@@ -109,7 +109,7 @@ impl Spool {
         self.read(extent).await.ok().filter(|bytes| crc32fast::hash(bytes) == crc32)
     }
 
-    /// The runs of a chain up to this one, oldest first.
+    /// The runs of a lineage up to this one, oldest first.
     pub(super) async fn runs(self: &Arc<Self>, mut last: Extent) -> Result<Vec<Run>> {
         let mut runs = Vec::new();
         while last.size > 0 {

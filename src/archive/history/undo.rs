@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tokio::time::Instant;
 
-use super::chain::Chain;
+use super::lineage::Lineage;
 use super::reports::RestoredState;
 use super::{Reading, await_segment};
 use crate::archive::format::{Damage, Group, Ledger, Span, reason};
@@ -34,9 +34,14 @@ impl Reading {
         Ok(())
     }
 
-    /// Waits until the history of this node's cluster has the live states that these chains are to
-    /// replace. `own` is that history, and `self.cluster` is the cluster whose history is restored.
-    pub(super) async fn prepare_undo(&self, chains: &[Chain<'_>], own: &mut Current) -> Result<()> {
+    /// Waits until the history of this node's cluster has the live states that these lineages are
+    /// to replace. `own` is that history, and `self.cluster` is the cluster whose history is
+    /// restored.
+    pub(super) async fn prepare_undo(
+        &self,
+        lineages: &[Lineage<'_>],
+        own: &mut Current,
+    ) -> Result<()> {
         let objects = self.member.objects()?;
         let limit = self.options.mailbox.timeout();
         let is_foreign = self.cluster != self.member.cluster()?;
@@ -47,7 +52,7 @@ impl Reading {
             return self.reload(own).await;
         }
 
-        let names: BTreeSet<&String> = chains.iter().map(|chain| &chain.group.name).collect();
+        let names: BTreeSet<&String> = lineages.iter().map(|lineage| &lineage.group.name).collect();
         let lacks = |g: &&Group| g.deleted.is_none() && names.contains(&g.name) && !g.has_base();
 
         let began = Instant::now();
@@ -78,12 +83,12 @@ impl Reading {
 
 /// Compares the ledgers from `before` and `after` a restore. Gives each state the last index before
 /// its replacement, and returns the point that undoes the whole restore. That point covers all
-/// `chains`, and not only `states`, because a group whose outcome is unknown may have been restored
-/// too.
+/// `lineages`, and not only `states`, because a group whose outcome is unknown may have been
+/// restored too.
 pub(super) fn find(
     before: &Ledger,
     after: &Ledger,
-    chains: &[Chain<'_>],
+    lineages: &[Lineage<'_>],
     states: &mut [RestoredState],
 ) -> Option<Point> {
     let mut replaced = BTreeMap::new();
@@ -103,7 +108,7 @@ pub(super) fn find(
         let span = replaced.get(&state.group).filter(|span| span.undo.is_some());
         state.undo = span.map(|span| span.last.index);
     }
-    first_point(chains.iter().filter_map(|chain| replaced.get(&chain.group.label()).copied()))
+    first_point(lineages.iter().filter_map(|lineage| replaced.get(&lineage.group.label()).copied()))
 }
 
 /// The first span of a group that a restore with an undo time above `after` has ended. A span

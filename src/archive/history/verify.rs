@@ -1,16 +1,16 @@
 //! Reads every object that the history of a cluster needs, and checks checksums and continuity.
 //!
 //! `History::verify` and `Archive::verify` call `run`. It reads all bases (backups), and then all
-//! segments, chapter by chapter. To check continuity, it begins a `Chain` at the first base of each
-//! *span*, a part of a group's history without a gap. It offers every piece of entries to those
-//! chains, and each must then have reached the end of its span.
+//! segments, chapter by chapter. To check continuity, it begins a `Lineage` at the first base of
+//! each *span*, a part of a group's history without a gap. It offers every piece of entries to
+//! those lineages, and each must then have reached the end of its span.
 
 use std::collections::BTreeMap;
 
 use futures::{StreamExt, stream};
 
-use super::chain::Chain;
 use super::gaps;
+use super::lineage::Lineage;
 use super::reports::Verified;
 use crate::archive::Archive;
 use crate::archive::destination::{CONCURRENCY, Objects};
@@ -86,7 +86,7 @@ pub(super) async fn run(
         ));
     }
 
-    let mut chains = all_chains(ledger, &mut found)?;
+    let mut lineages = all_lineages(ledger, &mut found)?;
     let bases = check_bases(objects, ledger, &mut found, progress).await?;
     // The number of the last damaged chapter: 0 for none, and `u64::MAX` for all. The last turn of
     // the loop reads the open chapter, which the ledger does not list.
@@ -117,14 +117,14 @@ pub(super) async fn run(
             damaged_chapter = damaged_chapter.max(id.number);
         }
         for Place { piece, .. } in &contents.places {
-            for chain in chains.get_mut(&piece.group).into_iter().flatten() {
-                chain.advance(piece);
+            for lineage in lineages.get_mut(&piece.group).into_iter().flatten() {
+                lineage.advance(piece);
             }
         }
     }
 
-    for chain in chains.values().flatten() {
-        found.note(chain.check_whole().and(chain.check_base()))?;
+    for lineage in lineages.values().flatten() {
+        found.note(lineage.check_whole().and(lineage.check_base()))?;
     }
 
     let reason = found.problems.first().cloned().unwrap_or_default();
@@ -152,13 +152,13 @@ async fn has_lost_segments(objects: &Objects, current: &Current) -> Result<bool>
     Ok(has_none && names.iter().filter_map(|name| Id::of_numbered(name)).any(is_lost))
 }
 
-/// Begins a chain at the first base of each span, by group. Also adds the gaps to the report, and
+/// Begins a lineage at the first base of each span, by group. Also adds the gaps to the report, and
 /// the groups that have waited too long for a base.
-fn all_chains<'a>(
+fn all_lineages<'a>(
     ledger: &'a Ledger,
     found: &mut Verified,
-) -> Result<BTreeMap<u64, Vec<Chain<'a>>>> {
-    let mut chains: BTreeMap<u64, Vec<Chain<'_>>> = BTreeMap::new();
+) -> Result<BTreeMap<u64, Vec<Lineage<'a>>>> {
+    let mut lineages: BTreeMap<u64, Vec<Lineage<'_>>> = BTreeMap::new();
     for (id, group) in &ledger.groups {
         let is_late = ledger
             .lagging
@@ -175,12 +175,14 @@ fn all_chains<'a>(
         for span in &group.spans {
             // A span that has ended without a restore has ended at lost commands.
             found.gaps += u64::from(span.until.is_some() && span.undo.is_none());
-            let chain =
-                span.usable().next().map(|base| Chain::new(*id, group, span, base, Point::Latest));
-            chains.entry(*id).or_default().extend(chain);
+            let lineage = span
+                .usable()
+                .next()
+                .map(|base| Lineage::new(*id, group, span, base, Point::Latest));
+            lineages.entry(*id).or_default().extend(lineage);
         }
     }
-    Ok(chains)
+    Ok(lineages)
 }
 
 /// Reads every part of every base. Returns the ids of the damaged bases.

@@ -86,7 +86,7 @@ impl Member {
 
     /// Takes a backup of the group `id.number`, and writes its parts to the destination.
     async fn take_base(self: Arc<Self>, id: Id) -> Result<Base> {
-        let _turn = self.base_turns.acquire().await;
+        let _permit = self.base_permits.acquire().await;
         self.check_shared().await?;
 
         let replica = lock(&self.tails).all.get(&id.number).and_then(|tail| tail.replica.upgrade());

@@ -83,7 +83,7 @@ pub(super) struct Member {
     /// The bases that the archiver has ordered from this node.
     orders: Mutex<BTreeMap<Id, bases::Taking>>,
     /// Limits how many bases this node takes at a time.
-    base_turns: Semaphore,
+    base_permits: Semaphore,
     /// The last chapter whose ledger this node has found in its destination.
     shared_in: Mutex<Id>,
 }
@@ -105,7 +105,7 @@ impl Member {
             slots: watch::Sender::default(),
             commands: Transfers::new(MAX_COMMANDS),
             orders: Mutex::default(),
-            base_turns: Semaphore::new(bases::MAX_RUNNING),
+            base_permits: Semaphore::new(bases::MAX_RUNNING),
             shared_in: Mutex::default(),
         }
     }

@@ -35,7 +35,7 @@ pub(crate) const LINK_PROBES: u32 = 4;
 
 /// The first protocol version in which a leader leaves slow work to its followers (R41),
 /// and takes reports of changed replays (R57).
-pub(crate) const TURNS_AND_REPLAYS: u32 = 5;
+pub(crate) const ROTATION_AND_REPLAYS: u32 = 5;
 
 /// The first protocol version in which a member whose replies had changed in a replay can be a
 /// witness again, once its own report of that change has ended. A *witness* is a member whose state

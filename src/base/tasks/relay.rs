@@ -88,7 +88,7 @@ impl State {
 /// Runs `main`, which must not panic, in a new runtime on threads with this name.
 pub(crate) fn start(name: &'static str, main: BoxFuture<'static, ()>) -> io::Result<()> {
     let relay = Arc::new(Relay::default());
-    let spawn = |relay: Arc<Relay>| super::service_thread(name, move || relay.take_turns());
+    let spawn = |relay: Arc<Relay>| super::service_thread(name, move || relay.alternate());
     let runtime = spawn(relay.clone())
         .and_then(|_| spawn(relay.clone()))
         .and_then(|_| tokio::runtime::Builder::new_current_thread().enable_all().build());
@@ -130,7 +130,7 @@ fn submit(job: Job) {
 
 impl Relay {
     /// The loop of both threads. The thread that takes the parked runtime becomes the active one.
-    fn take_turns(self: Arc<Self>) {
+    fn alternate(self: Arc<Self>) {
         CURRENT.set(Some(self.clone()));
         let mut state = lock(&self.state);
         while !state.has_ended {

@@ -45,9 +45,9 @@ pub(super) struct Common {
     pub(super) share_of_log: Option<u64>,
     /// How much log each replica that is awake may keep for members that take no entries, in bytes.
     pub(super) straggler_bytes: u64,
-    /// The replicas that wait for a turn to trim their logs.
+    /// The replicas that wait for a permit to trim their logs.
     pub(super) trim_queue: VecDeque<GroupId>,
-    /// How many replicas have such a turn now.
+    /// How many replicas have such a permit now.
     pub(super) trimming: usize,
     /// The groups whose leadership this node must still hand over before it stops.
     pub(super) handing: BTreeSet<GroupId>,

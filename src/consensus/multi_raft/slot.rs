@@ -70,9 +70,9 @@ pub(crate) trait Port: fmt::Debug + Send {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Trim {
     No,
-    /// The replica waits for its turn.
+    /// The replica waits for a permit.
     Waits,
-    /// It has one of the turns, until the log is trimmed or this tick has come.
+    /// It has one of the permits, until the log is trimmed or this tick has come.
     Runs {
         until: u64,
     },
@@ -375,7 +375,7 @@ impl Slot {
         self.deferrable = if common.may_defer() { node.deferrable() } else { Default::default() };
     }
 
-    /// Asks for a turn to trim the log, and gives the turn back.
+    /// Asks for a permit to trim the log, and gives the permit back.
     fn track_trim(&mut self, common: &mut Common, ticked: bool) {
         let node = self.replica.node();
         let before = std::mem::replace(&mut self.log_bytes, node.log_bytes());
@@ -393,7 +393,7 @@ impl Slot {
                     common.trim_queue.push_back(self.id.group);
                 }
             }
-            // A Store that hangs must not keep its turn.
+            // A Store that hangs must not keep its permit.
             Trim::Runs { until } if !node.is_trimming() || common.pulses.tick >= until => {
                 self.trim = Trim::No;
                 common.trimming -= 1;

@@ -21,7 +21,7 @@ impl Node {
             E::Failed { reason } => self.on_snapshot_failed(reason),
             E::CaptureReplaced => snapshots.on_capture_replaced(),
             E::CaptureDeclined => snapshots.on_capture_declined(core),
-            E::CaptureTurn => snapshots.on_capture_turn(),
+            E::CapturePermit => snapshots.on_capture_permit(),
             E::Synced { position } => snapshots.on_checkpoint(core, position),
             E::SyncDeclined => snapshots.on_checkpoint_declined(core),
             E::Sent { to, how } => {

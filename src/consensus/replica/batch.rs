@@ -307,13 +307,13 @@ fn describe(command: &store::Command<'_>, position: u32, count: usize) -> String
 
 /// What an error of the Store and its sources reveal about the cause.
 pub(crate) fn cause_of(error: &Error) -> Cause {
-    let mut chain = iter::successors(Some(error as &(dyn StdError + 'static)), |&e| e.source());
+    let mut sources = iter::successors(Some(error as &(dyn StdError + 'static)), |&e| e.source());
     let cause = |e: &(dyn StdError + 'static)| match e {
         _ if e.is::<Panicked>() => Some(Cause::Bug),
         _ if is_of_resource(e) => Some(Cause::Resource),
         _ => None,
     };
-    chain.find_map(cause).unwrap_or(Cause::Other)
+    sources.find_map(cause).unwrap_or(Cause::Other)
 }
 
 fn is_of_resource(error: &(dyn StdError + 'static)) -> bool {
@@ -379,8 +379,8 @@ pub(crate) fn panicked(call: &str, panic: &(dyn Any + Send)) -> String {
 /// An error of the Store and its causes, in one line.
 pub(crate) fn reason_of(error: Error) -> String {
     let Error::Fatal(source) = error else { return error.to_string() };
-    let chain = iter::successors(Some(&*source as &(dyn StdError + 'static)), |&e| e.source());
-    chain.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+    let sources = iter::successors(Some(&*source as &(dyn StdError + 'static)), |&e| e.source());
+    sources.map(ToString::to_string).collect::<Vec<_>>().join(": ")
 }
 
 #[test]

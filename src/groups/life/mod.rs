@@ -458,7 +458,7 @@ impl Life {
             !is_deleted
         };
 
-        let _turn = self.place.starts.acquire().await;
+        let _permit = self.place.starts.acquire().await;
         blocking(move || {
             let failed = |path| StorageError::io("remove", path);
             // The Store writes real files, into a directory that `vfs` has created. So it is

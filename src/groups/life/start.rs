@@ -40,8 +40,8 @@ use crate::types::{Identity, Incarnation, Index, RaftId};
 /// start needs a higher one, because it names the session of its commands (R23).
 const START_BITS: u32 = 16;
 
-/// Starts the replica, once it is its turn. `recovery` is that of `Wanted::Run`. A start that lacks
-/// disk space is repeated (R58), unless it has taken the backup for which a caller waits.
+/// Starts the replica, once it has a permit. `recovery` is that of `Wanted::Run`. A start that
+/// lacks disk space is repeated (R58), unless it has taken the backup for which a caller waits.
 pub(super) async fn start(
     life: &Life,
     recovery: RaftId,
@@ -50,7 +50,7 @@ pub(super) async fn start(
     let shared = life.shared();
     loop {
         let mut took_backup = false;
-        let error = match start_in_turn(life, recovery, &mut took_backup).await {
+        let error = match start_with_permit(life, recovery, &mut took_backup).await {
             Err(error) if lacks_space(&error) && !took_backup => error,
             started => return started,
         };
@@ -66,8 +66,12 @@ pub(super) async fn start(
 
 /// Starts the replica once fewer than the limit are starting, and turns a panic into an error.
 /// `took_backup` is set if the start has consumed the backup of a call (`founder`).
-async fn start_in_turn(life: &Life, recovery: RaftId, took_backup: &mut bool) -> Result<Running> {
-    let turn = life.place.starts.acquire().await;
+async fn start_with_permit(
+    life: &Life,
+    recovery: RaftId,
+    took_backup: &mut bool,
+) -> Result<Running> {
+    let permit = life.place.starts.acquire().await;
     let starting = AssertUnwindSafe(start_now(life, recovery, took_backup)).catch_unwind();
     let contain = |panic: Box<_>| Err(Error::fatal(panicked("start", &*panic)));
     let mut starting = pin!(starting.map(|started| started.unwrap_or_else(contain)));
@@ -76,7 +80,7 @@ async fn start_in_turn(life: &Life, recovery: RaftId, took_backup: &mut bool) ->
     if let Ok(started) = timeout(life.shared().config.slow_apply, &mut starting).await {
         return started;
     }
-    drop(turn);
+    drop(permit);
     starting.await
 }
 

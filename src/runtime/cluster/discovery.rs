@@ -107,18 +107,18 @@ fn has_lost_contact(status: &Status) -> bool {
 /// `addr` is the address that this node advertises. Returns when the node stops.
 pub(crate) async fn run(replica: &Arc<ReplicaHandle>, addr: &str) {
     let period = replica.config.election_timeout();
-    let mut pace = interval_at(Instant::now() + period, period);
-    pace.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    let mut ticker = interval_at(Instant::now() + period, period);
+    ticker.set_missed_tick_behavior(MissedTickBehavior::Skip);
     tokio::select! {
         biased;
         () = replica.reached(Phase::Stopping) => {}
-        () = run_at(replica, addr, pace) => {}
+        () = run_at(replica, addr, ticker) => {}
     }
 }
 
-/// The loop of `run`, with one round for each tick of `pace`. It returns only after it has reported
-/// a fatal error, because this node runs on a copy.
-async fn run_at(replica: &Arc<ReplicaHandle>, addr: &str, mut pace: Interval) {
+/// The loop of `run`, with one round for each tick of `ticker`. It returns only after it has
+/// reported a fatal error, because this node runs on a copy.
+async fn run_at(replica: &Arc<ReplicaHandle>, addr: &str, mut ticker: Interval) {
     let mut search = Search::default();
     // Whether the leader has had this node's address at some time in this run. The node announces
     // nothing after that, so that an address that an operator sets later is not overwritten.
@@ -164,10 +164,10 @@ async fn run_at(replica: &Arc<ReplicaHandle>, addr: &str, mut pace: Interval) {
         }
 
         // After a slow round, wait a full period before the next one.
-        if begun.elapsed() > pace.period() / 4 {
-            pace.reset();
+        if begun.elapsed() > ticker.period() / 4 {
+            ticker.reset();
         }
-        pace.tick().await;
+        ticker.tick().await;
     }
 }
 
@@ -399,7 +399,7 @@ mod tests {
     use crate::types::{ConfState, Member};
     use tokio::time::{interval, timeout};
 
-    fn pace() -> Interval {
+    fn ticker() -> Interval {
         interval(Config::default().election_timeout())
     }
 
@@ -482,7 +482,7 @@ mod tests {
     async fn an_address_that_a_person_records_is_not_taken_back() {
         let replica = leader();
         let keeps = replica.clone();
-        let keeps = tokio::spawn(async move { run_at(&keeps, "n1:1", pace()).await });
+        let keeps = tokio::spawn(async move { run_at(&keeps, "n1:1", ticker()).await });
         assert_eq!(announced_addr(&replica).await, None, "it is where the membership has it");
         is_recorded_at(&replica, "n1:9");
         assert_eq!(announced_addr(&replica).await, None);
@@ -495,7 +495,7 @@ mod tests {
         // It holds more than it has applied.
         replica.status.send_modify(|s| s.commit = 7);
         let keeps = replica.clone();
-        let keeps = tokio::spawn(async move { run_at(&keeps, "n1:1", pace()).await });
+        let keeps = tokio::spawn(async move { run_at(&keeps, "n1:1", ticker()).await });
         assert_eq!(announced_addr(&replica).await, None);
         is_recorded_at(&replica, "n1:9");
         replica.status.send_modify(|s| s.applied = 7);

@@ -75,7 +75,7 @@ pub(crate) use parts::Start;
 use replica_handle::{Lifetime, ReplicaHandle, link};
 use requests::handler::PeerHandler;
 use resources::{Monitor, StoreDisk};
-use snapshot_transfer::Turns;
+use snapshot_transfer::SendPermits;
 
 /// How long a component that hangs may delay the shutdown, beyond `Config::request_timeout`.
 const GRACE: Duration = Duration::from_secs(5);
@@ -229,7 +229,7 @@ impl Driver {
         let (holds, store_gone) = mpsc::channel();
         let link = link::direct(transport.clone());
         // Group 0 has no separate permits for small snapshots, so both of their limits are 0.
-        let parts = Parts::new(replica, (snapshots, disk), link, Turns::new(0, 0));
+        let parts = Parts::new(replica, (snapshots, disk), link, SendPermits::new(0, 0));
         let applying = parts.apply.start(store, origin, holds.clone());
         let held = holds.clone();
         let applying = tokio::spawn(applying.map(move |store| drop((store, held))).boxed());
@@ -259,10 +259,10 @@ impl Driver {
         let period = self.replica.config.election_timeout();
         // Both intervals share their phase, so that the user's runtime wakes up once for both.
         let start = Instant::now() + period;
-        let pace = || {
-            let mut pace = interval_at(start, period);
-            pace.set_missed_tick_behavior(MissedTickBehavior::Skip);
-            pace
+        let ticker = || {
+            let mut ticker = interval_at(start, period);
+            ticker.set_missed_tick_behavior(MissedTickBehavior::Skip);
+            ticker
         };
         let migrations = async {
             #[cfg(feature = "sqlite")]
@@ -275,9 +275,9 @@ impl Driver {
             biased;
             error = self.replica.fatal.wait() => Err(error),
             () = self.replica.reached(Phase::Stopping) => Ok(()),
-            never = self.monitor(log, oldest_key, pace()) => match never {},
+            never = self.monitor(log, oldest_key, ticker()) => match never {},
             never = migrations => match never {},
-            never = reachability::watch(&self.replica, pace()) => match never {},
+            never = reachability::watch(&self.replica, ticker()) => match never {},
         }
     }
 
@@ -288,14 +288,14 @@ impl Driver {
         &self,
         log: &LogQueue,
         oldest_key: &OldestKey,
-        mut pace: Interval,
+        mut ticker: Interval,
     ) -> Infallible {
         let Self { replica, transport, .. } = self;
         // Whether the published status shows a stalled disk.
         let mut reported = false;
         let mut gauges = metrics::gauges::Gauges::new(replica.metrics());
         loop {
-            pace.tick().await;
+            ticker.tick().await;
             let notice = transport.notice().unwrap_or_default();
             replica.host.set_tls_status(notice, transport.plain_is_unneeded());
             replica.refresh_status();

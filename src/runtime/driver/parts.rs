@@ -15,7 +15,7 @@ use super::replica_handle::link::Link;
 use super::requests::forwarder::Forwarder;
 use super::resources::StoreDisk;
 use super::scrub::Scrubber;
-use super::snapshot_transfer::{Snapshotter, Turns};
+use super::snapshot_transfer::{SendPermits, Snapshotter};
 use crate::base::lock::lock;
 use crate::base::system;
 use crate::config::Config;
@@ -93,13 +93,13 @@ impl Parts {
         replica: &Arc<ReplicaHandle>,
         (snapshots, disk): (SnapshotDir, StoreDisk),
         link: Arc<dyn Link>,
-        turns: Arc<Turns>,
+        permits: Arc<SendPermits>,
     ) -> Self {
         replica.snapshots.get_or_init(|| snapshots.clone());
         Self {
             replica: replica.clone(),
             apply: Applier::new(replica.clone(), snapshots.clone(), disk),
-            snapshotter: Snapshotter::new(replica.clone(), snapshots, link.clone(), turns),
+            snapshotter: Snapshotter::new(replica.clone(), snapshots, link.clone(), permits),
             forwarder: Forwarder::new(replica.clone(), link),
             scrubber: Scrubber::default(),
             files: None,

@@ -28,7 +28,7 @@ use crate::consensus::node::event::Event;
 use crate::consensus::node::scrub_io::{FileId, Pass, Report, ScrubOrder};
 use crate::error::StorageError;
 use crate::runtime::host::Phase;
-use crate::runtime::host::pace::Pace;
+use crate::runtime::host::rates::RateLimit;
 use crate::storage::log::{FileCheck, Repair};
 use crate::storage::snapshot::CHUNK;
 use crate::storage::snapshot::dir::SnapshotDir;
@@ -186,7 +186,7 @@ impl Reading {
         &mut self,
         mut check: Box<dyn FileCheck>,
     ) -> Result<Option<StorageError>, String> {
-        let max = Pace::new(self.rate).chunk(CHUNK);
+        let max = RateLimit::new(self.rate).chunk(CHUNK);
         let mut was_damaged = false;
         loop {
             let began = Instant::now();

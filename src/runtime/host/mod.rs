@@ -10,9 +10,9 @@ pub(crate) mod bootstrap_inbox;
 pub(crate) mod caller;
 pub(crate) mod fatal;
 pub(crate) mod introduction;
-pub(crate) mod pace;
 pub(crate) mod peer_reports;
 pub(crate) mod peer_request;
+pub(crate) mod rates;
 mod scope;
 pub(crate) mod standing;
 mod view;
@@ -63,7 +63,7 @@ pub(crate) struct Host {
     /// The node still works, but is no longer ready, so that load balancers turn away from it.
     pub(crate) is_about_to_stop: AtomicBool,
     /// The rate limits for snapshots, which all replicas share.
-    pub(crate) rates: pace::Rates,
+    pub(crate) rates: rates::Rates,
     /// When the event loop has begun to count its uptime.
     started: OnceLock<Time>,
     /// What the program wants in the metadata of this member.
@@ -91,7 +91,7 @@ pub(crate) struct Host {
 impl Host {
     pub(crate) fn new(config: Config, logger: Logger) -> Arc<Self> {
         Arc::new(Self {
-            rates: pace::Rates::new(&config),
+            rates: rates::Rates::new(&config),
             started: OnceLock::new(),
             scope: Scope::new(Arc::new(config), logger),
             bootstrap: BootstrapInbox::default(),

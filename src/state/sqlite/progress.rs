@@ -52,7 +52,7 @@ pub(super) struct Progress {
     /// The node, once the database has a handle.
     mailbox: OnceLock<Mailbox>,
     /// Held by the call that proposes a migration.
-    pub(super) turn: tokio::sync::Mutex<()>,
+    pub(super) proposing: tokio::sync::Mutex<()>,
     /// Until when calls wait for a new cluster to agree on a program version.
     pub(super) patience: OnceLock<Time>,
     /// The agreed versions when a member last failed to confirm the next migration. Calls do not ask

@@ -131,20 +131,20 @@ pub(super) struct StateWalk<'a> {
     mark: Cell<usize>,
     /// The type name of the value that was entered last.
     current: Cell<&'static str>,
-    /// The bytes since the last call of `pace`.
+    /// The bytes since the last call of `throttle`.
     unpaced: Cell<usize>,
-    pace: &'a dyn Fn(usize) -> io::Result<()>,
+    throttle: &'a dyn Fn(usize) -> io::Result<()>,
     /// Whether the walk has ignored an order that may be a part of the state.
     pub(super) is_partial: Cell<bool>,
 }
 
 impl<'a> StateWalk<'a> {
-    pub(super) fn new(pace: &'a dyn Fn(usize) -> io::Result<()>) -> Self {
+    pub(super) fn new(throttle: &'a dyn Fn(usize) -> io::Result<()>) -> Self {
         Self {
             mark: Cell::new(0),
             current: Cell::new(""),
             unpaced: Cell::new(0),
-            pace,
+            throttle,
             is_partial: Cell::new(false),
         }
     }
@@ -174,7 +174,7 @@ impl<'a> StateWalk<'a> {
     #[inline]
     pub(super) fn account(&self, bytes: usize) -> io::Result<()> {
         self.unpaced.set(self.unpaced.get() + bytes);
-        if self.unpaced.get() < PIECE { Ok(()) } else { (self.pace)(self.unpaced.take()) }
+        if self.unpaced.get() < PIECE { Ok(()) } else { (self.throttle)(self.unpaced.take()) }
     }
 
     /// Whether a field of a stored value is stored too.

@@ -33,8 +33,8 @@ const FORMAT: u64 = 2;
 const PIECE: usize = 64 << 10;
 
 /// Gets the size of each piece of the state, and may block or cancel.
-type Pace<'a> = &'a dyn Fn(usize) -> io::Result<()>;
-type Compute = Box<dyn FnOnce(Pace<'_>) -> Result<StateDigest, BoxError> + Send>;
+type Throttle<'a> = &'a dyn Fn(usize) -> io::Result<()>;
+type Compute = Box<dyn FnOnce(Throttle<'_>) -> Result<StateDigest, BoxError> + Send>;
 
 tokio::task_local! {
     /// Whether to give up a digest that is computed within `Store::digest`, which takes no argument.
@@ -72,7 +72,7 @@ impl DigestView {
     pub fn new(
         feed: impl FnOnce(&mut StateHasher<'_>) -> Result<(), BoxError> + Send + 'static,
     ) -> Self {
-        Self(Box::new(move |pace| StateHasher::run(feed, pace)))
+        Self(Box::new(move |throttle| StateHasher::run(feed, throttle)))
     }
 
     /// Runs `feed` now and at full speed, for a state that cannot be frozen.
@@ -80,11 +80,11 @@ impl DigestView {
     pub(crate) fn in_place(
         feed: impl FnOnce(&mut StateHasher<'_>) -> Result<(), BoxError>,
     ) -> Result<Self, BoxError> {
-        let pace = |_| match CANCELS_IN_PLACE.try_with(|is_cancelled| is_cancelled()) {
+        let throttle = |_| match CANCELS_IN_PLACE.try_with(|is_cancelled| is_cancelled()) {
             Ok(true) => Err(io::Error::other(CANCELLED)),
             Ok(false) | Err(_) => Ok(()),
         };
-        let digest = StateHasher::run(feed, &pace)?;
+        let digest = StateHasher::run(feed, &throttle)?;
         Ok(Self(Box::new(move |_| Ok(digest))))
     }
 
@@ -97,8 +97,8 @@ impl DigestView {
     }
 
     /// Computes the digest, and whether it is partial.
-    pub(crate) fn compute_paced(self, pace: Pace<'_>) -> Result<StateDigest, BoxError> {
-        (self.0)(pace)
+    pub(crate) fn compute_paced(self, throttle: Throttle<'_>) -> Result<StateDigest, BoxError> {
+        (self.0)(throttle)
     }
 }
 
@@ -124,9 +124,9 @@ pub struct StateHasher<'a> {
     ordered: Sha256,
     /// The sum of the hashes of the unordered items.
     unordered: u64,
-    /// The bytes since the last call of `pace`.
+    /// The bytes since the last call of `throttle`.
     unpaced: usize,
-    pace: Pace<'a>,
+    throttle: Throttle<'a>,
     /// Whether a call has failed, even if the view has ignored that.
     failed: bool,
     is_partial: bool,
@@ -136,13 +136,13 @@ impl StateHasher<'_> {
     /// Returns the digest of what `feed` passes to a new hasher.
     fn run(
         feed: impl FnOnce(&mut StateHasher<'_>) -> Result<(), BoxError>,
-        pace: Pace<'_>,
+        throttle: Throttle<'_>,
     ) -> Result<StateDigest, BoxError> {
         let mut hasher = StateHasher {
             ordered: Sha256::default(),
             unordered: 0,
             unpaced: 0,
-            pace,
+            throttle,
             failed: false,
             is_partial: false,
         };
@@ -185,7 +185,7 @@ impl StateHasher<'_> {
             return Ok(());
         }
 
-        let paced = (self.pace)(std::mem::take(&mut self.unpaced));
+        let paced = (self.throttle)(std::mem::take(&mut self.unpaced));
         if paced.is_err() {
             self.failed = true;
         }

@@ -229,10 +229,10 @@ async fn serve_client(
         .serve_connection(TokioIo::new(&mut io), service);
     let mut serving = Box::pin(serving);
 
-    if draining.interrupt(in_turns(serving.as_mut(), &read)).await.is_none() {
+    if draining.interrupt(with_rationed_reads(serving.as_mut(), &read)).await.is_none() {
         serving.as_mut().graceful_shutdown();
         // An error of a connection concerns only its client.
-        if in_turns(serving.as_mut(), &read).await.is_ok() {
+        if with_rationed_reads(serving.as_mut(), &read).await.is_ok() {
             drop(serving);
             // Wait for the client to close. A closed socket would answer its next ping with a
             // reset, and the client would discard the responses that it has not read yet.
@@ -244,7 +244,7 @@ async fn serve_client(
 /// Runs a connection, and resets the byte count of its [`Rationed`] socket at each poll of its task.
 /// The future is a trait object, because with a type parameter the compiler cannot prove that the
 /// task is `Send`.
-async fn in_turns(
+async fn with_rationed_reads(
     mut serving: Pin<&mut (dyn Future<Output = hyper::Result<()>> + Send)>,
     read: &AtomicUsize,
 ) -> hyper::Result<()> {
@@ -255,11 +255,11 @@ async fn in_turns(
     .await
 }
 
-/// A socket that reads about [`MAX_UNCOUNTED`] bytes in one turn of its task. Otherwise each
+/// A socket that reads about [`MAX_UNCOUNTED`] bytes in one poll of its task. Otherwise each
 /// connection could buffer a whole window before any of its calls runs.
 struct Rationed {
     io: Connection,
-    /// The bytes that were read since `in_turns` last reset this count.
+    /// The bytes that were read since `with_rationed_reads` last reset this count.
     read: Arc<AtomicUsize>,
 }
 

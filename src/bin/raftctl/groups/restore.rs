@@ -338,8 +338,8 @@ impl Restore<'_> {
             progress(format!("sent {} of {} backups", results.len(), self.rows.len()));
         };
 
-        let turns = stream::iter(self.rows.iter().zip(self.nodes.iter().cycle()));
-        turns.map(upload).buffer_unordered(CONCURRENT).collect().await
+        let uploads = stream::iter(self.rows.iter().zip(self.nodes.iter().cycle()));
+        uploads.map(upload).buffer_unordered(CONCURRENT).collect().await
     }
 
     /// Uploads the file of one group, and returns its entry for `results`. The receiver stages the

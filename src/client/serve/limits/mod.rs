@@ -2,8 +2,8 @@
 //!
 //! `Limits` counts what all clients of the node use, and a `Peer` what one connection uses.
 //! `routes` creates a `Call` for each request, which adds to both until it is dropped. A *watcher*
-//! is an open stream of changes. A query also needs a *turn*: one of the few places for queries
-//! that run at the same time. The submodule `order` spreads the calls of a busy connection over
+//! is an open stream of changes. A query also needs a permit, because only a few queries
+//! run at the same time. The submodule `order` spreads the calls of a busy connection over
 //! *rounds* of the thread, and `responses` bounds the responses that clients have not read.
 //!
 //! Invariants:
@@ -11,7 +11,7 @@
 //! - It counts until the node has finished with it, even if the client has cancelled it. Only a
 //!   query ends with its cancellation.
 //! - One connection holds at most three times what is still free, so it leaves room for others.
-//! - A request that exceeds a limit is refused. It waits only for the turn of a query, and
+//! - A request that exceeds a limit is refused. It waits only for the permit of a query, and
 //!   for its round.
 //! - The calls of one group among many hold no more than is still free, so half at most. A group
 //!   that is hot or hangs then refuses only its own callers.
@@ -107,8 +107,8 @@ impl Peer {
 /// The place of a watcher on its node. The two references count it for its connection and for its
 /// client.
 pub(super) type WatchPermit = (OwnedSemaphorePermit, [Arc<()>; 2]);
-/// The turn of a query, on its connection and on its node.
-pub(super) type Turn = [OwnedSemaphorePermit; 2];
+/// The permit of a query, on its connection and on its node.
+pub(super) type QueryPermit = [OwnedSemaphorePermit; 2];
 
 /// What the clients of a node use now.
 #[derive(Debug)]
@@ -358,7 +358,7 @@ impl Call {
     }
 
     /// Waits until a query may run.
-    pub(super) async fn turn(&self) -> Result<Turn> {
+    pub(super) async fn query_permit(&self) -> Result<QueryPermit> {
         let closed = |_| Error::ShuttingDown;
         let own = self.peer.queries.clone().acquire_owned().await.map_err(closed)?;
         Ok([own, self.limits.queries.clone().acquire_owned().await.map_err(closed)?])

@@ -90,7 +90,7 @@ pub(super) fn propose(
     Ok(Box::pin(stream::iter([wire::ProposeBatchResponse::default()]).chain(responses).map(Ok)))
 }
 
-/// Runs the queries in a task, so that they do not keep their turns while the stream is paused.
+/// Runs the queries in a task, so that they do not keep their permits while the stream is paused.
 pub(super) fn query(
     served: Arc<Served>,
     request: Request<wire::QueryBatchRequest>,

@@ -96,7 +96,7 @@ impl Service {
             let result = tokio::select! {
                 biased;
                 result = work(served.clone(), request, call.clone()) => result,
-                // A query whose client has gone must not keep its turn from others.
+                // A query whose client has gone must not keep its permit from others.
                 () = respond.closed(), if matches!(method, Method::Query) => {
                     Err(Error::Timeout.into())
                 }

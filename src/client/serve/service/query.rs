@@ -1,8 +1,8 @@
 //! Answers a query, which may be one of a batch.
 //!
 //! A query for one of many groups is passed to that group. For the node's only state, it first
-//! waits until the state is recent enough, then for its *turn* among the queries of clients, and
-//! then runs.
+//! waits until the state is recent enough, then for one of the permits for the queries of clients,
+//! and then runs.
 
 use std::panic::AssertUnwindSafe;
 
@@ -66,14 +66,14 @@ impl Served {
         let replica = &self.mailbox.replica;
         let halfway = Halfway::of(deadline.saturating_duration_since(Instant::now()));
         let answering = async {
-            let turn = call.turn().await?;
+            let permit = call.query_permit().await?;
             // Under overload, this refuses a query that has waited for half of its time (R70).
             replica.admit_query(halfway)?;
             // A state in memory knows only the index of its last command, not that of a snapshot.
             let min_index = min_index.max(replica.status.borrow().applied);
             // Do not run the query if its connection has too many unread responses by now.
             call.check_room(0)?;
-            Ok((AssertUnwindSafe(typed.answer(&query, turn)).catch_unwind().await, min_index))
+            Ok((AssertUnwindSafe(typed.answer(&query, permit)).catch_unwind().await, min_index))
         };
         let in_time =
             async { timeout_at(deadline, answering).await.unwrap_or(Err(Error::Timeout)) };

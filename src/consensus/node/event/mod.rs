@@ -134,8 +134,8 @@ pub(crate) enum SnapshotEvent {
     /// A snapshot of this node's Store was not taken, because applies would wait long for it.
     CaptureDeclined,
     /// A snapshot of this node's Store was not taken, because too many other groups were writing
-    /// theirs. A turn is now reserved for it.
-    CaptureTurn,
+    /// theirs. A permit is now reserved for it.
+    CapturePermit,
     /// The Store holds everything up to this position on its own disk.
     Synced { position: Position },
     /// The Store declined a `Job::Sync`: it cannot make its state durable on demand.

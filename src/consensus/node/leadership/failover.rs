@@ -74,7 +74,7 @@ impl Failover {
     pub(in crate::consensus::node) fn on_started(&mut self, core: &Core) {
         if core.raw.raft.leader_id == 0 && core.tick >= self.electing_until {
             let vacancy = self.vacancy.get_or_insert_with(|| Vacancy::new(core, 0));
-            vacancy.advance(turn(core, &[vacancy.gone]));
+            vacancy.advance(campaign_tick(core, &[vacancy.gone]));
         }
     }
 
@@ -99,7 +99,7 @@ impl Failover {
         let log = &raft.raft_log;
         if m.term <= raft.term || !log.is_up_to_date(m.index, m.log_term) {
             // This node rejects the candidate, so the order continues without it.
-            vacancy.advance(turn(core, &[vacancy.gone, from]));
+            vacancy.advance(campaign_tick(core, &[vacancy.gone, from]));
             return true;
         }
 
@@ -146,7 +146,11 @@ impl Failover {
 
 impl Vacancy {
     fn new(core: &Core, gone: RaftId) -> Self {
-        Self { gone, due: turn(core, &[gone]), ends: core.tick + core.limits.election_tick }
+        Self {
+            gone,
+            due: campaign_tick(core, &[gone]),
+            ends: core.tick + core.limits.election_tick,
+        }
     }
 
     /// Moves the campaign forward to this tick, unless it is due earlier. None changes nothing.
@@ -178,7 +182,7 @@ fn rank(core: &Core, raft_id: RaftId) -> impl Ord + use<> {
 }
 
 /// The tick at which this node campaigns if the order begins now. None if it does not vote.
-fn turn(core: &Core, without: &[RaftId]) -> Option<u64> {
+fn campaign_tick(core: &Core, without: &[RaftId]) -> Option<u64> {
     let own = core.raft_id();
     let voters = core.incoming_voters();
     let is_ahead =

@@ -320,7 +320,7 @@ impl Changes {
         }
 
         let is_idle = self.queue.iter().all(|q| q.waits);
-        // Each of these calls may propose a change. The first one that does so ends the chain.
+        // Each of these calls may propose a change. The first one that does so skips the rest.
         let proposed = (is_idle
             && (catch_up::promote_learner(core) || catch_up::remove_dead_voter(core)))
             || placement::follow(core, leadership)

@@ -96,7 +96,7 @@ impl Proposals {
     ) -> bool {
         while let Some(next) = self.queue.front().filter(|_| !core.failed) {
             if *room == 0 {
-                self.pace.hold.get_or_insert_default();
+                self.store_load.hold.get_or_insert_default();
                 break;
             }
 

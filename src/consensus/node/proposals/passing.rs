@@ -24,10 +24,10 @@ impl Proposals {
     /// place, unless some command must fail in any case.
     pub(super) fn let_others_pass_a_list(&mut self, core: &Core, is_overloaded: bool) {
         let Some(first) = self.queue.front() else { return };
-        let forecast = self.forecast(core, self.pace.cost.per_command, 0.);
+        let forecast = self.forecast(core, self.store_load.cost.per_command, 0.);
         let list = || self.queue.iter().take_while(|held| held.is_listed_with(first));
         let left = time_left(first, core);
-        if forecast.work_of(list()) <= self.pace.portion(core) || left.is_infinite() {
+        if forecast.work_of(list()) <= self.store_load.portion(core) || left.is_infinite() {
             return;
         }
         let wait = forecast.log + forecast.work_of(&self.queue);

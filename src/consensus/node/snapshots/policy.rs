@@ -5,9 +5,10 @@
 //!
 //! `Node::poll` calls `maybe_capture`. A *checkpoint* lets a durable Store sync its own state, and
 //! writes no file. So it serves only to compact the log: whenever there is a `Need` for a file, a
-//! snapshot is taken. A snapshot that is due may still wait for its *turn*, which `slow` decides.
+//! snapshot is taken. A snapshot that is due may still wait for a better time, which `slow`
+//! decides.
 
-use super::slow::{Need, Turn};
+use super::slow::{Decision, Need};
 use super::{RETRY_TIMEOUTS, Snapshots, pins, retention};
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
@@ -39,14 +40,14 @@ pub(super) struct Schedule {
     /// Among many groups: a snapshot had to wait because too many others were being written, and
     /// may now begin in the next poll. Its first attempt has advanced the ticks above, so they do
     /// not apply.
-    has_turn: bool,
+    has_permit: bool,
 }
 
 impl Snapshots {
-    /// The driver has put the capture off, and has now reserved a turn for it.
-    pub(in crate::consensus::node) fn on_capture_turn(&mut self) {
+    /// The driver has put the capture off, and has now reserved a permit for it.
+    pub(in crate::consensus::node) fn on_capture_permit(&mut self) {
         self.capturing = false;
-        self.schedule.has_turn = true;
+        self.schedule.has_permit = true;
     }
 
     /// Asks the Store for a snapshot or a checkpoint if one is due.
@@ -56,7 +57,7 @@ impl Snapshots {
 
         let tick = core.tick;
         let emitted = core.store.emitted;
-        let has_turn = std::mem::take(&mut self.schedule.has_turn);
+        let has_permit = std::mem::take(&mut self.schedule.has_permit);
         let requested = !self.requests.is_empty();
         let paused = tick < self.schedule.retry_after && !requested;
         // If every snapshot fails, a checkpoint between two attempts still compacts the log.
@@ -93,7 +94,7 @@ impl Snapshots {
         // `take_wanted` clears the engine's request. A pause skips the call, so the request stays.
         let wanted =
             !paused && core.cache().take_wanted() && core.is_leader() && !lost && !current();
-        let resumes = has_turn && emitted >= newest && (lost || !current());
+        let resumes = has_permit && emitted >= newest && (lost || !current());
         let need = if replaces || resumes {
             Some(Need::FileNow)
         } else {
@@ -115,16 +116,17 @@ impl Snapshots {
     #[cold]
     fn capture(&mut self, core: &mut Core, newest: Index, pressed: bool, need: Option<Need>) {
         let Some(position) = position(core) else { return };
-        let turn = match need {
-            _ if pressed || core.uses_checkpoints() => Turn::Take,
-            None if !is_urgent(core, newest) => self.turn(core, newest),
-            _ => self.urgent_turn(core, newest, need),
+        let decision = match need {
+            _ if pressed || core.uses_checkpoints() => Decision::Take,
+            None if !is_urgent(core, newest) => self.decide(core, newest),
+            _ => self.decide_urgent(core, newest, need),
         };
-        let Some(membership) = core.membership.as_ref().filter(|_| turn != Turn::Wait) else {
+        let Some(membership) = core.membership.as_ref().filter(|_| decision != Decision::Wait)
+        else {
             return;
         };
 
-        let may_decline = turn == Turn::Offer;
+        let may_decline = decision == Decision::Offer;
         self.checkpoint.was_last = core.uses_checkpoints() && need.is_none();
         let job = if self.checkpoint.was_last {
             Job::Sync { position }

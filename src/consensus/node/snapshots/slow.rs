@@ -1,6 +1,6 @@
 //! Keeps slow snapshots away from the leader (R41).
 //!
-//! `policy` asks `turn` or `urgent_turn` before each snapshot, and `leadership` asks
+//! `policy` asks `decide` or `decide_urgent` before each snapshot, and `leadership` asks
 //! `choose_successor` on each tick. `Slow` goes from `No` to `Due`, `Taking` and `Resting`.
 //!
 //! A Store that applies nothing while it captures a large state declines a snapshot. The
@@ -16,7 +16,7 @@
 use std::cmp::Reverse;
 
 use super::{Snapshots, pins};
-use crate::base::protocol::{TURNS_AND_REPLAYS, VITALS};
+use crate::base::protocol::{ROTATION_AND_REPLAYS, VITALS};
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::event::Purpose;
@@ -72,7 +72,7 @@ pub(super) struct Postponed {
 
 /// What to do with a snapshot that is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Turn {
+pub(super) enum Decision {
     /// Ask the Store for the snapshot. The Store may decline.
     Offer,
     Wait,
@@ -95,7 +95,7 @@ impl Snapshots {
     }
 
     /// Decides about a periodic snapshot that is due above the one at `newest`.
-    pub(super) fn turn(&self, core: &Core, newest: Index) -> Turn {
+    pub(super) fn decide(&self, core: &Core, newest: Index) -> Decision {
         let can_avoid_leading = core.protocol() >= VITALS
             && core.member_role() == Some(MemberRole::Voter)
             && !core.is_sole_voter()
@@ -103,32 +103,37 @@ impl Snapshots {
         let is_log_full = core.bytes_emitted_after(newest) / 2 >= self.log_limit(core);
         // If snapshots keep failing, each attempt would move the leadership.
         if !can_avoid_leading || is_log_full || !self.failure.is_empty() {
-            return Turn::Take;
+            return Decision::Take;
         }
 
         let is_for_resync = matches!(self.postponed.need, Some(Need::Resync(_)));
         let timeouts = if is_for_resync { RESYNC_TIMEOUTS } else { WAIT_TIMEOUTS };
         let longest = timeouts * core.limits.election_tick;
         match self.slow {
-            Slow::Due { since, .. } if core.tick >= since + longest => Turn::Take,
+            Slow::Due { since, .. } if core.tick >= since + longest => Decision::Take,
             Slow::Due { since, has_transferred } if may_take(core, since, has_transferred) => {
-                Turn::Take
+                Decision::Take
             }
-            Slow::Due { .. } | Slow::Taking { .. } => Turn::Wait,
-            Slow::Resting { until } if core.tick < until => Turn::Wait,
-            Slow::Resting { .. } | Slow::No => Turn::Offer,
+            Slow::Due { .. } | Slow::Taking { .. } => Decision::Wait,
+            Slow::Resting { until } if core.tick < until => Decision::Wait,
+            Slow::Resting { .. } | Slow::No => Decision::Offer,
         }
     }
 
     /// Decides about a snapshot that is not merely periodic: it has a `need`, or the log holds an
     /// entry that must be compacted soon. It is postponed only on a leader that can expect a
     /// successor, and on a follower whose Store has already declined it.
-    pub(super) fn urgent_turn(&mut self, core: &Core, newest: Index, need: Option<Need>) -> Turn {
+    pub(super) fn decide_urgent(
+        &mut self,
+        core: &Core,
+        newest: Index,
+        need: Option<Need>,
+    ) -> Decision {
         let is_declined = matches!(self.slow, Slow::Due { .. });
         let is_repeated =
             need == Some(Need::Peer) && self.postponed.for_peer == least_for_peer(core);
         let may_wait = if core.is_leader() {
-            may_take_turns(core) && (is_declined || !is_repeated)
+            may_rotate(core) && (is_declined || !is_repeated)
         } else {
             is_declined
         };
@@ -138,13 +143,13 @@ impl Snapshots {
         let is_log_unreadable = core.cache().gone_through() > core.compacted();
         let is_pressing = need == Some(Need::Peer) && is_log_unreadable;
         if !may_wait || is_pressing || need == Some(Need::FileNow) {
-            return Turn::Take;
+            return Decision::Take;
         }
 
         if is_declined {
             self.postponed.need = need;
         }
-        self.turn(core, newest)
+        self.decide(core, newest)
     }
 
     /// A snapshot or a checkpoint begins. Unless the Store may decline it, it is as slow as the last.
@@ -217,8 +222,8 @@ impl Snapshots {
 }
 
 /// Whether the members of this group take turns at work that blocks their Stores.
-pub(in crate::consensus::node) fn has_turns(core: &Core) -> bool {
-    core.protocol() >= TURNS_AND_REPLAYS && core.incoming_voters().len() >= 3
+pub(in crate::consensus::node) fn has_rotation(core: &Core) -> bool {
+    core.protocol() >= ROTATION_AND_REPLAYS && core.incoming_voters().len() >= 3
 }
 
 /// Whether it is worth waiting for this member to take over.
@@ -228,11 +233,12 @@ fn may_succeed(core: &Core, id: RaftId) -> bool {
 }
 
 /// Whether this leader can leave work that blocks its Store to its time as a follower.
-fn may_take_turns(core: &Core) -> bool {
-    has_turns(core) && core.incoming_voters().iter().any(|id| may_succeed(core, *id))
+fn may_rotate(core: &Core) -> bool {
+    has_rotation(core) && core.incoming_voters().iter().any(|id| may_succeed(core, *id))
 }
 
-/// The best of the accepted voters that can take over now, for the turn of this leader.
+/// The best of the accepted voters that can take over now, so that this leader can take its
+/// snapshot.
 fn successor(core: &Core, accepts: impl Fn(RaftId) -> bool) -> Option<RaftId> {
     let may_transfer = core.is_established_leader() && !core.stopping && !core.is_joint();
     if !may_transfer || pins::must_keep_leading(core) {

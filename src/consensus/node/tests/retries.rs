@@ -83,10 +83,10 @@ fn a_heartbeat_ends_the_wait_for_a_snapshot_unless_the_log_is_behind() {
 }
 
 #[test]
-fn a_snapshot_that_has_waited_for_its_turn_is_taken_although_none_is_due_any_more() {
+fn a_snapshot_that_has_waited_for_a_permit_is_taken_although_none_is_due_any_more() {
     let mut c = Cluster::new(1).led(3);
     c.write(2);
-    c.event(1, Event::Snapshot(SnapshotEvent::CaptureTurn));
+    c.event(1, Event::Snapshot(SnapshotEvent::CapturePermit));
     let newest = c.core(1).cache().snapshot_meta().map(|meta| meta.position.index);
     assert_eq!(newest, Some(c.core(1).store.emitted));
 }

@@ -29,7 +29,7 @@ use crate::consensus::node::event::{Event, SnapshotEvent};
 use crate::consensus::replica::batch::{panicked, reason_of};
 use crate::error::{Error, Result, StorageError};
 use crate::runtime::driver::replica_handle::ReplicaHandle;
-use crate::runtime::host::pace::{Pace, Ticket};
+use crate::runtime::host::rates::{RateLimit, Ticket};
 use crate::storage::snapshot::dir::{SnapshotDir, SnapshotWriter};
 use crate::store::stream::{Capture, Snapshot};
 use crate::types::{Membership, Position, SnapshotMeta};
@@ -51,7 +51,7 @@ struct Pending {
     written: Result<SnapshotMeta, String>,
     /// The permit that limits how many snapshots the node writes at once. It is held here, and not
     /// by the writer, so that a view that hangs loses the permit after [`STALL`].
-    _turn: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl Drop for Pending {
@@ -79,8 +79,8 @@ pub(crate) struct SnapshotSlot {
     state: Mutex<State>,
     /// Wakes a rate-limited writer when its snapshot is cancelled.
     cancelled: Condvar,
-    pace: Pace,
-    /// Set while a snapshot waits for its turn among those of the node.
+    rate_limit: RateLimit,
+    /// Set while a snapshot waits for its permit among those of the node.
     pub(super) ticket: Mutex<Option<Ticket>>,
 }
 
@@ -95,8 +95,8 @@ struct State {
 }
 
 impl SnapshotSlot {
-    pub(crate) fn new(pace: Pace) -> Self {
-        Self { pace, ..Self::default() }
+    pub(crate) fn new(rate_limit: RateLimit) -> Self {
+        Self { rate_limit, ..Self::default() }
     }
 
     /// Occupies the slot until the guard is dropped. If another snapshot is still being written,
@@ -105,13 +105,13 @@ impl SnapshotSlot {
         self: &Arc<Self>,
         position: Position,
         replica: &Arc<ReplicaHandle>,
-        turn: OwnedSemaphorePermit,
+        permit: OwnedSemaphorePermit,
     ) -> Option<SlotGuard> {
         let pending = |reason: &str| Pending {
             position,
             replica: replica.clone(),
             written: Err(reason.to_owned()),
-            _turn: turn,
+            _permit: permit,
         };
         let mut state = lock(&self.state);
         if state.taken {
@@ -154,13 +154,13 @@ impl SnapshotSlot {
     /// Whether the rate limit is delaying the writer.
     #[cfg(test)]
     pub(crate) fn is_throttled(&self) -> bool {
-        self.pace.rest(0) > Duration::ZERO
+        self.rate_limit.rest(0) > Duration::ZERO
     }
 
     /// Blocks until the rate limit allows `bytes` more. Fails if the snapshot is cancelled.
     fn throttle(&self, bytes: usize) -> io::Result<()> {
         let state = lock(&self.state);
-        let rest = self.pace.rest(bytes);
+        let rest = self.rate_limit.rest(bytes);
         let rested =
             self.cancelled.wait_timeout_while(state, rest, |state| state.pending.is_some());
         let (mut state, _) = rested.unwrap_or_else(PoisonError::into_inner);

@@ -2,8 +2,8 @@
 //!
 //! The replicas compare their states by these digests. In each *round* of a comparison, every node
 //! gives its apply task a `Job::Digest` at the same index. The task asks the Store for a *view*, an
-//! unchanging picture of the state, and hashes that in the background. A *turn* is a permit for a
-//! view, where the node limits their number. `Digested::Superseded` leaves this replica out of the
+//! unchanging picture of the state, and hashes that in the background. A view needs a permit
+//! where the node limits their number. `Digested::Superseded` leaves this replica out of the
 //! round without blaming it.
 //!
 //! Invariants:
@@ -29,7 +29,7 @@ use crate::consensus::node::event::{ComparisonEvent, Digested, Event};
 use crate::consensus::replica::batch::{panicked, reason_of};
 use crate::error::Error;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
-use crate::runtime::host::pace::Pace;
+use crate::runtime::host::rates::RateLimit;
 use crate::storage::vfs::check_descriptors;
 use crate::store::Store;
 use crate::store::digest::{CANCELS_IN_PLACE, DigestView};
@@ -37,7 +37,7 @@ use crate::types::digest::RoundId;
 
 /// The most digests that run at once, including cancelled ones whose views hang.
 const MAX_RUNNING: usize = 3;
-/// A replica that gets no turn for its view in this time is left out of the comparison.
+/// A replica that gets no permit for its view in this time is left out of the comparison.
 const MAX_WAIT: std::time::Duration = std::time::Duration::from_millis(500);
 
 /// The number of the latest digest. Each running digest holds a clone of the `Arc`, and ends when
@@ -75,9 +75,9 @@ impl<S: Store> Task<S> {
         }
 
         // The view must be of this index, so commands wait meanwhile. A Store without a limit on
-        // its views needs no turn, and the future is then ready at once.
-        let turn = OptionFuture::from(self.view_turns().map(Semaphore::acquire_owned));
-        let Some(turn) = clock::timeout(MAX_WAIT, turn).await else {
+        // its views needs no permit, and the future is then ready at once.
+        let permit = OptionFuture::from(self.view_permits().map(Semaphore::acquire_owned));
+        let Some(permit) = clock::timeout(MAX_WAIT, permit).await else {
             // A busy node is no fault of this replica.
             return report(&self.shared.replica, round, Digested::Superseded);
         };
@@ -88,11 +88,12 @@ impl<S: Store> Task<S> {
 
         let number = self.digests.cancel();
         let latest = self.digests.0.clone();
-        let pace = Pace::new(lock(&self.shared.replica.checks).compare_bytes_per_second());
+        let rate_limit =
+            RateLimit::new(lock(&self.shared.replica.checks).compare_bytes_per_second());
         self.in_background(move |_, replica| {
             let is_cancelled = || latest.load(Ordering::Relaxed) != number;
             let rest = |bytes| {
-                std::thread::sleep(pace.rest(bytes));
+                std::thread::sleep(rate_limit.rest(bytes));
                 if is_cancelled() { Err(io::Error::other("cancelled")) } else { Ok(()) }
             };
             let digested = match catch_unwind(AssertUnwindSafe(|| view.compute_paced(&rest))) {
@@ -101,7 +102,7 @@ impl<S: Store> Task<S> {
                 Ok(Err(error)) => Digested::Failed(reason_of(Error::Fatal(error))),
                 Err(panic) => Digested::Failed(panicked("the Store's view", &*panic)),
             };
-            drop(turn);
+            drop(permit);
             report(replica, round, digested);
         });
     }

@@ -68,7 +68,7 @@ use queue::ApplyQueue;
 use slow_calls::SlowCallMonitor;
 
 /// The task yields to its runtime after this many proposals and queries.
-const WORK_PER_TURN: usize = 4096;
+const WORK_PER_YIELD: usize = 4096;
 
 /// What the apply task starts from: the Store's position, and what earlier runs have recorded.
 #[derive(Debug)]
@@ -386,10 +386,10 @@ impl<S: Store> Task<S> {
     }
 }
 
-/// Yields to the user's runtime after [`WORK_PER_TURN`] proposals and queries. A Store whose calls
+/// Yields to the user's runtime after [`WORK_PER_YIELD`] proposals and queries. A Store whose calls
 /// are always ready would otherwise keep its thread for as long as jobs arrive.
 async fn yield_if_busy(work: &mut usize) {
-    if *work >= WORK_PER_TURN {
+    if *work >= WORK_PER_YIELD {
         *work = 0;
         tokio::task::yield_now().await;
     }

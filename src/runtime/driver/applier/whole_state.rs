@@ -30,7 +30,7 @@ use crate::consensus::replica::whole_state::{
 };
 use crate::error::{Error, Result, StorageError};
 use crate::runtime::driver::replica_handle::ReplicaHandle;
-use crate::runtime::host::pace::Ticket;
+use crate::runtime::host::rates::Ticket;
 use crate::status::alarm::Kind;
 use crate::storage::snapshot::SnapshotReader;
 use crate::storage::snapshot::dir::SnapshotDir;
@@ -65,10 +65,13 @@ impl<S: Store> Task<S> {
             return replica.inbox.complete(Event::Snapshot(SnapshotEvent::CaptureDeclined));
         }
 
-        let turns = self.view_turns().unwrap_or_else(|| replica.host.rates.capture_turns.clone());
-        let Some(turn) = Ticket::redeem(ticket, &turns) else { return self.await_turn(turns) };
+        let permits =
+            self.view_permits().unwrap_or_else(|| replica.host.rates.capture_permits.clone());
+        let Some(permit) = Ticket::redeem(ticket, &permits) else {
+            return self.await_permit(permits);
+        };
         // If an earlier snapshot is still being written, `acquire` has reported the failure.
-        let Some(guard) = slot.acquire(position, replica, turn) else { return };
+        let Some(guard) = slot.acquire(position, replica, permit) else { return };
         // A database may need disk space even to create a view.
         if let Some(reason) = disk.lack() {
             return slot.cancel(&reason);
@@ -89,20 +92,20 @@ impl<S: Store> Task<S> {
         slot.cancel(&format!("the Store failed to capture its state: {reason}"));
     }
 
-    /// The permits (*turns*) for the views of this Store, if they count against a budget of the
+    /// The permits for the views of this Store, if they count against a budget of the
     /// node.
-    pub(super) fn view_turns(&self) -> Option<Arc<Semaphore>> {
+    pub(super) fn view_permits(&self) -> Option<Arc<Semaphore>> {
         self.store.internals().and_then(|store| store.demands().views)
     }
 
-    /// Waits in the background for a turn among the snapshots of the node. Applies continue, so the
-    /// node then orders the capture again, at its current position.
-    fn await_turn(&mut self, turns: Arc<Semaphore>) {
+    /// Waits in the background for a permit among the snapshots of the node. Applies continue, so
+    /// the node then orders the capture again, at its current position.
+    fn await_permit(&mut self, permits: Arc<Semaphore>) {
         while self.writes.try_join_next().is_some() {}
         let Applier { replica, slot, .. } = &*self.shared;
         let inbox = replica.inbox.clone();
-        let (ticket, wait) = Ticket::queue(turns, move || {
-            inbox.complete(Event::Snapshot(SnapshotEvent::CaptureTurn))
+        let (ticket, wait) = Ticket::queue(permits, move || {
+            inbox.complete(Event::Snapshot(SnapshotEvent::CapturePermit))
         });
         *lock(&slot.ticket) = Some(ticket);
         self.writes.spawn(wait.boxed());

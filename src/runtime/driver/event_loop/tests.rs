@@ -64,8 +64,8 @@ fn node(ReplicaHandle { host, .. }: &ReplicaHandle) -> (Node, Storage) {
 fn run(replica: &Arc<ReplicaHandle>, transport: Arc<FakeTransport>) -> JoinHandle<()> {
     let (node, Storage { log, snapshots, .. }) = node(replica);
     let link = super::super::replica_handle::link::direct(transport.clone());
-    let turns = super::super::snapshot_transfer::Turns::new(0, 0);
-    let parts = Parts::new(replica, (snapshots, Default::default()), link, turns);
+    let permits = super::super::snapshot_transfer::SendPermits::new(0, 0);
+    let parts = Parts::new(replica, (snapshots, Default::default()), link, permits);
     parts.apply.start((), origin(0, &new_notes()), std::sync::mpsc::channel().0);
     let log = Arc::new(LogQueue::new(log, replica.clone(), None));
     tokio::spawn(EventLoop::new(node, Ports { transport, log, parts }).run())

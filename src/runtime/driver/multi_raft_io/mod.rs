@@ -33,7 +33,7 @@ use super::log_writer::shared::Job;
 use super::metrics::groups::Counts;
 use super::replica_handle::ReplicaHandle;
 use super::replica_handle::hosted_groups::Operations;
-use super::snapshot_transfer::Turns;
+use super::snapshot_transfer::SendPermits;
 use crate::base::lock::lock;
 use crate::call::reply::admission::Admission;
 use crate::consensus::multi_raft::bundle::Rpc;
@@ -121,8 +121,8 @@ pub(crate) struct Hub {
     pub(crate) census: census::Census,
     pub(crate) counts: Counts,
     pub(crate) disks: disks::Disks,
-    /// The turns of all hosted groups to send a snapshot.
-    turns: Arc<Turns>,
+    /// The permits of all hosted groups to send a snapshot.
+    send_permits: Arc<SendPermits>,
     /// Limits the reads of entries that are no longer in memory to `MAX_READS`.
     reads: Semaphore,
     /// The threads of the Stores that block.
@@ -157,7 +157,7 @@ impl Hub {
             census: census::Census::default(),
             counts: Counts::default(),
             disks: disks::Disks::default(),
-            turns: Turns::new(MAX_SMALL_SNAPSHOT as u64, MAX_SMALL_TRANSFERS),
+            send_permits: SendPermits::new(MAX_SMALL_SNAPSHOT as u64, MAX_SMALL_TRANSFERS),
             reads: Semaphore::new(MAX_READS),
             stores: Pool::new(root.config.slow_apply),
             stores_to_wake: Mutex::default(),

@@ -95,7 +95,9 @@ impl ReplicaPort {
         let inbox = self.parts.replica.inbox.clone();
         tasks::spawn(async move {
             // Both fail only when the node stops.
-            let (Ok(read), Ok(_turn)) = (prepared.await, hub.reads.acquire().await) else { return };
+            let (Ok(read), Ok(_permit)) = (prepared.await, hub.reads.acquire().await) else {
+                return;
+            };
             let read =
                 move || read.map_or(Ok(Vec::new()), |read| read().map_err(|e| e.to_string()));
             inbox.complete(Event::LogRead(from, tasks::blocking(read).await.and_then(|read| read)));

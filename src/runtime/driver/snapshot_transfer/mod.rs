@@ -43,17 +43,17 @@ const MAX_SENDING: usize = 2;
 /// the end.
 const STALL: Duration = Duration::from_secs(60);
 
-/// Bounds the outgoing transfers. A *turn* is a permit of one of these semaphores, and a transfer
-/// opens its file only once it has a turn.
+/// Bounds the outgoing transfers. A transfer opens its file only once it has a permit of one of
+/// these semaphores.
 #[derive(Debug)]
-pub(crate) struct Turns {
+pub(crate) struct SendPermits {
     files: Semaphore,
     /// For snapshots below `small_size` bytes, which must not wait behind large ones.
     small: Semaphore,
     small_size: u64,
 }
 
-impl Turns {
+impl SendPermits {
     /// Allows `small` transfers of snapshots below `small_size` bytes at a time, beside the
     /// `MAX_SENDING` larger ones.
     pub(crate) fn new(small_size: u64, small: usize) -> Arc<Self> {
@@ -74,7 +74,7 @@ pub(crate) struct Snapshotter {
     replica: Arc<ReplicaHandle>,
     snapshots: SnapshotDir,
     link: Arc<dyn Link>,
-    turns: Arc<Turns>,
+    permits: Arc<SendPermits>,
     /// The snapshot index of each outgoing transfer.
     in_use: Mutex<Vec<Index>>,
     incoming: Arc<Incoming>,
@@ -84,18 +84,18 @@ pub(crate) struct Snapshotter {
 }
 
 impl Snapshotter {
-    /// Its transfers take `turns` with those of other groups.
+    /// Its transfers share `permits` with those of other groups.
     pub(crate) fn new(
         replica: Arc<ReplicaHandle>,
         snapshots: SnapshotDir,
         link: Arc<dyn Link>,
-        turns: Arc<Turns>,
+        permits: Arc<SendPermits>,
     ) -> Arc<Self> {
         Arc::new(Self {
             replica,
             snapshots,
             link,
-            turns,
+            permits,
             in_use: Mutex::default(),
             incoming: Arc::default(),
             expiry: Once::new(),
@@ -254,9 +254,9 @@ impl Drop for Sending {
 
 impl Sending {
     async fn run(mut self, message: Message) {
-        let Snapshotter { replica, snapshots, turns, .. } = &*self.snapshotter;
+        let Snapshotter { replica, snapshots, permits, .. } = &*self.snapshotter;
         // Fails only if the semaphore is closed, which never happens.
-        let Ok(_turn) = turns.of(&message).acquire().await else { return };
+        let Ok(_permit) = permits.of(&message).acquire().await else { return };
         let reading = Arc::new(Reading::default());
         match self.send(message, &reading).await {
             Ok(bytes) => {
@@ -279,7 +279,7 @@ impl Sending {
     /// Returns how many bytes it has sent.
     async fn send(&self, mut message: Message, reading: &Arc<Reading>) -> Result<u64, String> {
         let Snapshotter { replica, snapshots, link, .. } = &*self.snapshotter;
-        let pace = &replica.host.rates.sending;
+        let rate_limit = &replica.host.rates.sending;
         let snapshots = snapshots.clone();
         let position = self.position;
         let to = self.to;
@@ -287,7 +287,7 @@ impl Sending {
         let opened = blocking(move || snapshots.open_numbered(position)).await?;
         let (mut reader, file) = opened.map_err(|e| reading.fail(position, &e))?;
         let size = reader.meta().size;
-        let chunk = pace.chunk(CHUNK);
+        let chunk = rate_limit.chunk(CHUNK);
 
         let send = async {
             // If the transfer can be resumed, ask the receiver how much of this file it still has.
@@ -306,7 +306,7 @@ impl Sending {
             let report = move |percent| {
                 inbox.complete(Event::Snapshot(SnapshotEvent::Progress { to, percent }))
             };
-            let body = pace.limit(body_of(reader, chunk, reading.clone()));
+            let body = rate_limit.limit(body_of(reader, chunk, reading.clone()));
             let body = with_progress(body, offset, size, report).boxed();
             link.send_snapshot(message, body).await.map(|()| size - offset)
         };

@@ -9,8 +9,8 @@
 //! only as a whole, because SQLite keeps the descriptor of a closed connection until the last
 //! connection to that file is gone.
 //!
-//! A *view* is a read transaction. A *turn* is a permit of a semaphore that limits how many reads,
-//! views or opens run at once. A parameter `read` is the interrupt of a read of the program. It is
+//! A *view* is a read transaction. Semaphores limit how many reads, views or opens
+//! run at once. A parameter `read` is the interrupt of a read of the program. It is
 //! None for the node's own uses, such as a write or a snapshot, which cannot be interrupted.
 //!
 //! Invariants:
@@ -26,7 +26,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Semaphore;
 
-use super::turns::{Interrupt, MAX_READS, Threads};
+use super::permits::{Interrupt, MAX_READS, Threads};
 use crate::base::lock::lock;
 use crate::base::tasks;
 use crate::error::{Error, Result};
@@ -39,12 +39,12 @@ const MAX_OPEN: usize = 256;
 const SHARE: usize = 3;
 /// The limit of open files that is assumed if the process has a greater limit, or no limit.
 const MAX_DESCRIPTORS: usize = 1 << 30;
-/// The budget divided by this is the number of turns, within 2 and `MAX_READS`. For example, a
-/// limit of 256 open files gives a budget of 85 descriptors, and 5 turns.
+/// The budget divided by this is the number of permits, within 2 and `MAX_READS`. For example, a
+/// limit of 256 open files gives a budget of 85 descriptors, and 5 permits.
 ///
 /// That number is the limit for each of three things: the concurrent reads of one database, the
 /// node's views for snapshots and comparisons, and the node's first opens of databases.
-const DESCRIPTORS_PER_TURN: usize = 16;
+const DESCRIPTORS_PER_PERMIT: usize = 16;
 /// This many databases can be written at a time, however much of the budget the others hold.
 const MIN_WRITERS: usize = 4;
 /// A lease does not wait for a database that has been busy for longer than this. It is also the
@@ -93,9 +93,9 @@ pub(crate) struct Budget {
     pub(super) threads: Threads,
     /// How many reads of one database run at once.
     pub(super) reads: usize,
-    /// The turns for the views of snapshots and comparisons.
+    /// The permits for the views of snapshots and comparisons.
     pub(super) views: Arc<Semaphore>,
-    /// The turns for the first open of a database, which takes a blocking thread.
+    /// The permits for the first open of a database, which takes a blocking thread.
     #[cfg(feature = "groups")]
     pub(crate) opens: Arc<Semaphore>,
     /// The disk space that the databases need for their past commits.
@@ -169,16 +169,16 @@ impl Budget {
         is_stopping: impl Fn() -> bool + Send + Sync + 'static,
     ) -> Self {
         let descriptors = open_files.min(MAX_DESCRIPTORS) / SHARE;
-        let turns = (descriptors / DESCRIPTORS_PER_TURN).clamp(2, MAX_READS);
+        let permits = (descriptors / DESCRIPTORS_PER_PERMIT).clamp(2, MAX_READS);
         let budget = Self {
             descriptors,
             idle,
             is_stopping: Box::new(is_stopping),
             threads: Threads::new(),
-            reads: turns,
-            views: Arc::new(Semaphore::new(turns)),
+            reads: permits,
+            views: Arc::new(Semaphore::new(permits)),
             #[cfg(feature = "groups")]
-            opens: Arc::new(Semaphore::new(turns)),
+            opens: Arc::new(Semaphore::new(permits)),
             owed: Arc::default(),
             last_id: AtomicU64::new(0),
             ledger: Mutex::default(),

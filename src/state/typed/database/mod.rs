@@ -17,13 +17,13 @@ mod budget;
 mod convert;
 mod files;
 mod keys;
+mod permits;
 mod postponed;
 mod queue;
 mod quiet;
 mod reads;
 #[cfg(feature = "sqlite")]
 mod reserved;
-mod turns;
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -57,11 +57,11 @@ pub use convert::OldState;
 pub(crate) use convert::convert;
 use files::Files;
 pub(crate) use keys::hash_record;
+pub(crate) use permits::Interrupt;
 pub use reads::Reader;
 pub(crate) use reads::{Answering, Link};
 #[cfg(feature = "sqlite")]
 pub(crate) use reserved::{propose_first, propose_reserved};
-pub(crate) use turns::Interrupt;
 
 /// The commands of a backend begin with these bytes. No MessagePack or JSON value does.
 pub(crate) const RESERVED: &[u8] = b"\xc1\x00raftline.database:";

@@ -2,17 +2,17 @@
 //! next one, if possible in the same view, because starting a thread and opening a view each cost
 //! more than a short read.
 //!
-//! A *view* is a read transaction. A *turn* is the permission to take a thread: see `turns`.
+//! A *view* is a read transaction. A thread for reads needs a permit: see `permits`.
 //! `reads` calls `Queue::run` for each read, which takes these steps:
 //! 1. It queues the read.
 //! 2. If enough threads are at work and making progress, it waits `PATIENCE` for the answer.
-//! 3. If no thread has taken the read, it waits for a turn, and starts a thread that begins with
+//! 3. If no thread has taken the read, it waits for a permit, and starts a thread that begins with
 //!    this read.
 //!
 //! Invariants:
 //! - A read gets a view that was opened after the read was queued.
 //! - Each caller starts a thread if none takes its read. So a thread may leave at any time, and a
-//!   slow read delays another for at most [`PATIENCE`], as long as there is a turn for that.
+//!   slow read delays another for at most [`PATIENCE`], as long as there is a permit for that.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-use super::turns::{Interrupt, Turns};
+use super::permits::{Interrupt, ReadPermits};
 use crate::base::lock::lock;
 use crate::base::{system, tasks};
 use crate::call::reply::clock;
@@ -33,7 +33,7 @@ use crate::types::Index;
 
 /// How long a read waits for the threads that are at work, before it starts one.
 const PATIENCE: Duration = Duration::from_millis(2);
-/// After this time a thread takes no further read, and leaves its turn to other databases.
+/// After this time a thread takes no further read, and leaves its permit to other databases.
 const MAX_STAY: Duration = Duration::from_millis(50);
 /// With fewer threads at work than this, which is half of the cores, a read starts a thread at
 /// once.
@@ -121,7 +121,7 @@ impl<S> Drop for Caller<S> {
 
 pub(super) struct Queue<S> {
     source: Weak<S>,
-    turns: Arc<Turns>,
+    permits: Arc<ReadPermits>,
     state: Mutex<State<S>>,
 }
 
@@ -135,10 +135,10 @@ struct State<S> {
 }
 
 impl<S: Source> Queue<S> {
-    pub(super) fn new(source: Weak<S>, turns: Arc<Turns>) -> Arc<Self> {
+    pub(super) fn new(source: Weak<S>, permits: Arc<ReadPermits>) -> Arc<Self> {
         let state =
             State { jobs: VecDeque::new(), last_number: 0, threads: 0, progressed: Instant::now() };
-        Arc::new(Self { source, turns, state: Mutex::new(state) })
+        Arc::new(Self { source, permits, state: Mutex::new(state) })
     }
 
     /// Fails unless `read` begins within `limit`. It then runs for as long as its caller waits.
@@ -160,7 +160,7 @@ impl<S: Source> Queue<S> {
             limit -= PATIENCE;
         }
 
-        // Start a thread once there is a turn, unless another thread answers first. If
+        // Start a thread once there is a permit, unless another thread answers first. If
         // `start_thread` succeeds, the pattern `Err(..)` does not match, and `select!` goes on
         // waiting for `result`.
         let waited = async {
@@ -209,15 +209,15 @@ impl<S: Source> Queue<S> {
         if !job.waits() {
             return Ok(());
         }
-        let turn = self.turns.take().await;
+        let permit = self.permits.take().await;
         let Some(first) = job.clone().take() else { return Ok(()) };
 
         let thread = Thread::new(self.clone());
         let work = move || {
             let (last, error) = thread.serve(first);
-            // The turn ends before the result is sent, because the caller may then open the
+            // The permit ends before the result is sent, because the caller may then open the
             // database again.
-            drop(turn);
+            drop(permit);
             last.finish(error);
         };
         match Handle::try_current() {
@@ -335,7 +335,7 @@ fn a_view_serves_the_reads_that_were_queued_before_it_until_one_fails() {
         (queue.push(Box::new(Typed { read, result: Err(Error::Dropped), caller })).0, answer)
     }
     let source = Arc::new(Counter(Mutex::new(0)));
-    let queue = Queue::new(Arc::downgrade(&source), Turns::new(1, None));
+    let queue = Queue::new(Arc::downgrade(&source), ReadPermits::new(1, None));
     let mut early = [Ok(()), Ok(()), Err(Error::Dropped), Ok(())].map(|r| push(&queue, || r));
     drop(push::<()>(&queue, || panic!("its caller has gone")));
     let (inner, mut thread) = (queue.clone(), Thread::new(queue.clone()));

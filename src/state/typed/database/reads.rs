@@ -21,8 +21,8 @@ use std::sync::{Arc, Condvar, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use super::budget::{Account, Budget, Closable, Lease, POLL, TO_OPEN, wait};
+use super::permits::{Interrupt, MAX_READS, ReadPermits};
 use super::queue::{Queue, Source};
-use super::turns::{Interrupt, MAX_READS, Turns};
 use super::{Backend, Database, Readers, View, ViewOf};
 use crate::base::lock::lock;
 use crate::base::protocol::NEWEST;
@@ -97,17 +97,17 @@ impl<R: Readers> Pool<R> {
     /// Puts the database under a budget, before its first read.
     pub(super) fn join(self: &Arc<Self>, account: Arc<Account>) {
         account.files.get_or_init(|| self.files.clone());
-        self.queue(|| Turns::new(account.budget.reads, Some(&account.budget.threads)));
+        self.queue(|| ReadPermits::new(account.budget.reads, Some(&account.budget.threads)));
         if let Some(growth) = self.readers.growth() {
             growth.owed.join(&account.budget.owed);
         }
         self.account.get_or_init(|| account);
     }
 
-    /// The queue of reads. The first call creates it with these `turns`, and later calls ignore
+    /// The queue of reads. The first call creates it with these `permits`, and later calls ignore
     /// them.
-    fn queue(self: &Arc<Self>, turns: impl FnOnce() -> Arc<Turns>) -> &Arc<Queue<Self>> {
-        self.queue.get_or_init(|| Queue::new(Arc::downgrade(self), turns()))
+    fn queue(self: &Arc<Self>, permits: impl FnOnce() -> Arc<ReadPermits>) -> &Arc<Queue<Self>> {
+        self.queue.get_or_init(|| Queue::new(Arc::downgrade(self), permits()))
     }
 
     pub(super) fn budget(&self) -> Option<&Budget> {
@@ -369,7 +369,7 @@ impl<T, C: Codec> Handle<T, C> {
         T: Backend,
     {
         self.mailbox.replica.check_not_isolated_as_diverged()?;
-        let queue = self.pool()?.queue(|| Turns::new(MAX_READS, None)).clone();
+        let queue = self.pool()?.queue(|| ReadPermits::new(MAX_READS, None)).clone();
 
         let halfway = Halfway::of(limit);
         let result = queue.run(limit, move |pool, (view, _)| {

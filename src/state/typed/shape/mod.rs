@@ -92,15 +92,15 @@ pub(super) fn reply_digest<T: Serialize>(reply: &T) -> u64 {
 /// Returns the digest of a state. Unlike in a reply, the order of the lists that it stores counts.
 /// The digest is partial if it ignores the order of a value that may be stored.
 ///
-/// `pace` gets the approximate size of each piece, and may block.
+/// `throttle` gets the approximate size of each piece, and may block.
 ///
 /// # Errors
-/// If the state fails to serialize, or `pace` fails.
+/// If the state fails to serialize, or `throttle` fails.
 pub(super) fn state_digest<T: Serialize + ?Sized>(
     state: &T,
-    pace: &dyn Fn(usize) -> io::Result<()>,
+    throttle: &dyn Fn(usize) -> io::Result<()>,
 ) -> Result<StateDigest, String> {
-    let walk = StateWalk::new(pace);
+    let walk = StateWalk::new(throttle);
     let found = Found { limit: MAX_STORED_DEPTH, state: Some(&walk), ..Found::default() };
     let value = walk.mark_stack(|| found.walk().part(state, Origin::Stored));
     Ok(StateDigest { value: value.map_err(|e| e.to_string())?, is_partial: walk.is_partial.get() })

@@ -12,7 +12,7 @@
 //!
 //! Invariants:
 //! - The checksum of a header covers the checksum of the payload and that of the previous frame, so
-//!   the frames form a chain.
+//!   each frame is tied to all before it.
 //! - The number of the write never decreases, and is the same for all frames of one write.
 
 use super::record::{Frame, Kind};
@@ -139,7 +139,7 @@ pub(super) struct Encoder<'a> {
     pub(super) begins: bool,
     pub(super) write: u64,
     /// The checksum of the previous frame or segment header, which the next frame must contain.
-    pub(super) chain: u32,
+    pub(super) checksum: u32,
 }
 
 impl Encoder<'_> {
@@ -148,7 +148,7 @@ impl Encoder<'_> {
         for (i, frame) in frames.iter().enumerate() {
             self.put(*frame, frames.len() - 1 - i);
         }
-        self.chain
+        self.checksum
     }
 
     /// Adds one frame. `left` more frames of this write will follow.
@@ -168,12 +168,12 @@ impl Encoder<'_> {
         header[8..16].copy_from_slice(&self.generation.to_le_bytes());
         header[16..24].copy_from_slice(&self.write.to_le_bytes());
         header[24..28].copy_from_slice(&(left as u32).to_le_bytes());
-        header[28..32].copy_from_slice(&self.chain.to_le_bytes());
+        header[28..32].copy_from_slice(&self.checksum.to_le_bytes());
         header[32..40].copy_from_slice(&(length as u64).to_le_bytes());
         header[40..44].copy_from_slice(&payload_checksum.to_le_bytes());
 
-        self.chain = self.salt.checksum(&header[4..]);
-        header[..4].copy_from_slice(&self.chain.to_le_bytes());
+        self.checksum = self.salt.checksum(&header[4..]);
+        header[..4].copy_from_slice(&self.checksum.to_le_bytes());
 
         self.buf[start..start + FRAME_HEADER].copy_from_slice(&header);
         self.buf.resize(start + FRAME_HEADER + length.next_multiple_of(8), 0);

@@ -7,7 +7,7 @@
 //! *generation* is the sequence number of a segment. Files are reused without being cleared, so a
 //! frame with valid checksums may be left from an earlier use. A frame therefore counts only if it
 //! has the generation of the segment, the expected write number, and the checksum of the previous
-//! frame (the *chain*). A *stray* is a frame with a valid header that the scan has not reached.
+//! frame. A *stray* is a frame with a valid header that the scan has not reached.
 
 use std::path::{Path, PathBuf};
 
@@ -55,7 +55,7 @@ pub(super) struct Scan {
     /// The offset at which the valid frames end.
     pub(super) end: usize,
     /// The checksum of the last valid frame.
-    pub(super) chain: u32,
+    pub(super) checksum: u32,
 }
 
 impl Scan {
@@ -68,8 +68,8 @@ impl Scan {
         salt: Salt,
     ) -> Result<Self, StorageError> {
         // The first frame must contain the checksum of the segment header.
-        let chain = header.encode().1;
-        let mut scan = Self { path, header, frames: Vec::new(), end: SEGMENT_HEADER, chain };
+        let checksum = header.encode().1;
+        let mut scan = Self { path, header, frames: Vec::new(), end: SEGMENT_HEADER, checksum };
         while let Some((frame, payload)) = scan.next(bytes, salt) {
             let Some(kind) = frame.kind else {
                 return Err(StorageError::Foreign { path: scan.path, reason: UNKNOWN.to_owned() });
@@ -81,13 +81,13 @@ impl Scan {
 
             let offset = scan.end;
             scan.end += FRAME_HEADER + payload.len().next_multiple_of(8);
-            scan.chain = frame.checksum;
+            scan.checksum = frame.checksum;
             scan.frames.push(Scanned { offset, frame, record });
         }
         Ok(scan)
     }
 
-    /// The next frame, if it is valid and continues the chain.
+    /// The next frame, if it is valid and has the checksum of the previous one.
     fn next(&self, bytes: &Bytes, salt: Salt) -> Option<(FrameHeader, Bytes)> {
         let frame = FrameHeader::parse(salt, bytes.get(self.end..)?)?;
         if frame.kind.is_none() && zoo::has(Bug::UnknownFrameEndsLog) {
@@ -102,7 +102,7 @@ impl Scan {
         };
         let continues = frame.generation == self.header.generation
             && frame.begins == (frame.write == self.header.write)
-            && frame.previous == self.chain;
+            && frame.previous == self.checksum;
         let is_next = in_order && continues;
         if !is_next && !zoo::has(Bug::OldFrames) {
             return None;
@@ -164,7 +164,12 @@ impl Scan {
         let unfinished = self.frames.last().is_none_or(|last| last.frame.left > 0);
         let rest = bytes.get(self.end..).unwrap_or_default();
         unfinished
-            || FrameHeader::resembles(rest, self.header.generation, self.next_write(), self.chain)
+            || FrameHeader::resembles(
+                rest,
+                self.header.generation,
+                self.next_write(),
+                self.checksum,
+            )
     }
 }
 
@@ -231,7 +236,7 @@ fn a_stray_frame_is_found_at_every_offset_among_zeros() {
     for (from, tail) in [(0, 0), (3, block), (40, 2 * block + 1)] {
         for at in (40..3 * block).step_by(8) {
             let buf = &mut vec![0; at];
-            Encoder { buf, salt, generation: 1, begins: false, write: 2, chain: 0 }
+            Encoder { buf, salt, generation: 1, begins: false, write: 2, checksum: 0 }
                 .put(Frame::Seal { clean: false }, 0);
             buf.resize(buf.len() + tail, 0);
             assert_eq!(strays(buf, from, salt, 1, 1).later, Some(at as u64));

@@ -183,7 +183,7 @@ struct SegmentCheck {
 struct Cursor {
     offset: u64,
     /// The checksum that the next frame must contain.
-    chain: u32,
+    checksum: u32,
     /// The frame whose payload is being read. A payload can be larger than a step.
     payload: Option<Payload>,
 }
@@ -236,7 +236,7 @@ impl SegmentCheck {
         }
 
         if start == 0 {
-            cursor.chain = match SegmentHeader::parse(&bytes) {
+            cursor.checksum = match SegmentHeader::parse(&bytes) {
                 Start::Header(header) if header.generation == *generation => header.encode().1,
                 Start::Header(_) | Start::Newer(..) | Start::Nothing => {
                     return Err(corrupt(path, 0, "the header of the segment is invalid"));
@@ -263,7 +263,8 @@ impl SegmentCheck {
 }
 
 impl Cursor {
-    /// Begins a frame, which must continue the chain and have its payload before `end`.
+    /// Begins a frame, which must have the checksum of the previous one, and its payload before
+    /// `end`.
     fn read_header(
         &mut self,
         salt: Salt,
@@ -273,13 +274,13 @@ impl Cursor {
     ) -> Result<(), StorageError> {
         let frame_offset = self.offset;
         let body = self.offset + FRAME_HEADER as u64;
-        let fits = |f: &FrameHeader| f.previous == self.chain && f.length <= end - body;
+        let fits = |f: &FrameHeader| f.previous == self.checksum && f.length <= end - body;
         let Some(frame) = FrameHeader::parse(salt, bytes).filter(fits) else {
             return Err(corrupt(path, frame_offset, "the header of a record is invalid"));
         };
 
         self.offset = body;
-        self.chain = frame.checksum;
+        self.checksum = frame.checksum;
         let left = frame.length;
         let expected = frame.payload_checksum;
         self.payload = Some(Payload { frame_offset, left, expected, hasher: salt.hasher() });

@@ -25,7 +25,7 @@ pub(super) struct Link {
     /// The offset after the last frame of the segment.
     pub(super) end: u64,
     /// The checksum of the last frame of the segment.
-    pub(super) chain: u32,
+    pub(super) checksum: u32,
 }
 
 /// The header of a segment.
@@ -69,7 +69,7 @@ impl SegmentHeader {
         out[48..56].copy_from_slice(&self.oldest.to_le_bytes());
         out[56..64].copy_from_slice(&self.previous.generation.to_le_bytes());
         out[64..72].copy_from_slice(&self.previous.end.to_le_bytes());
-        out[72..76].copy_from_slice(&self.previous.chain.to_le_bytes());
+        out[72..76].copy_from_slice(&self.previous.checksum.to_le_bytes());
         let checksum = crc32fast::hash(&out[..76]);
         out[76..].copy_from_slice(&checksum.to_le_bytes());
         (out, checksum)
@@ -104,7 +104,7 @@ impl SegmentHeader {
             generation,
             write,
             oldest: u64_at(48)?,
-            previous: Link { generation: u64_at(56)?, end: u64_at(64)?, chain: u32_at(72)? },
+            previous: Link { generation: u64_at(56)?, end: u64_at(64)?, checksum: u32_at(72)? },
         }))
     }
 }
@@ -129,7 +129,7 @@ mod tests {
             generation: 9,
             write: 40,
             oldest: 7,
-            previous: Link { generation: 8, end: 4096, chain: 77 },
+            previous: Link { generation: 8, end: 4096, checksum: 77 },
         }
     }
 

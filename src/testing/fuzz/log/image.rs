@@ -118,11 +118,11 @@ impl Image {
         for (_, bytes) in order {
             let generation = generation(bytes);
             let link = (u64_at(bytes, 56).unwrap_or(0), u64_at(bytes, 64).unwrap_or(0));
-            if let Some(chain) = ends.get(&link) {
-                put(bytes, 72, *chain);
+            if let Some(last_checksum) = ends.get(&link) {
+                put(bytes, 72, *last_checksum);
             }
-            sign_segment(bytes, salt, |end, chain| {
-                ends.insert((generation, end as u64), chain);
+            sign_segment(bytes, salt, |end, last_checksum| {
+                ends.insert((generation, end as u64), last_checksum);
             });
         }
     }
@@ -161,10 +161,10 @@ pub(super) fn sign_identity(bytes: &mut Vec<u8>) {
 /// checksum at each possible end.
 fn sign_segment(bytes: &mut [u8], salt: u32, mut end: impl FnMut(usize, u32)) {
     let Some(header) = bytes.get(..76) else { return };
-    let mut chain = crc32fast::hash(header);
-    put(bytes, 76, chain);
+    let mut last_checksum = crc32fast::hash(header);
+    put(bytes, 76, last_checksum);
     let mut at = SEGMENT_HEADER;
-    end(at, chain);
+    end(at, last_checksum);
     while let Some(frame) = bytes.get_mut(at..).filter(|rest| rest.len() >= FRAME_HEADER) {
         let length = u64_at(frame, 32).and_then(|n| usize::try_from(n).ok());
         let payload = length
@@ -172,12 +172,12 @@ fn sign_segment(bytes: &mut [u8], salt: u32, mut end: impl FnMut(usize, u32)) {
             .and_then(|end| frame.get(FRAME_HEADER..end));
         let (Some(payload), 1..=4) = (payload, frame[4]) else { return };
         let (checksum, size) = (salted(salt, payload), payload.len());
-        put(frame, 28, chain);
+        put(frame, 28, last_checksum);
         put(frame, 40, checksum);
-        chain = salted(salt, &frame[4..FRAME_HEADER]);
-        put(frame, 0, chain);
+        last_checksum = salted(salt, &frame[4..FRAME_HEADER]);
+        put(frame, 0, last_checksum);
         at += FRAME_HEADER + size.next_multiple_of(8);
-        end(at, chain);
+        end(at, last_checksum);
     }
 }
 

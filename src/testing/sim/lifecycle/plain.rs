@@ -68,7 +68,7 @@ enum Lists {
     /// That of the first node.
     Star,
     /// That of the node before it.
-    Chain,
+    Previous,
 }
 
 impl World {
@@ -146,7 +146,7 @@ impl World {
                 Lists::All => addrs.clone(),
                 Lists::Others => [&addrs[..place], &addrs[place + 1..]].concat(),
                 Lists::Star => addrs[..place.min(1)].to_vec(),
-                Lists::Chain => addrs[place.saturating_sub(1)..place].to_vec(),
+                Lists::Previous => addrs[place.saturating_sub(1)..place].to_vec(),
             };
             let call = Call::Plain(list, self.some_time());
             (self.at(*id).call, self.at(*id).starts_at) = (call, at);
@@ -160,7 +160,7 @@ impl World {
     }
 
     fn start_empty(&mut self) {
-        let lists = self.rng.pick(&[Lists::All, Lists::Others, Lists::Star, Lists::Chain]);
+        let lists = self.rng.pick(&[Lists::All, Lists::Others, Lists::Star, Lists::Previous]);
         let order = self.shuffled_ids();
         self.schedule(&order, lists);
         // A node that lists nobody may also start late, if only one other runs by then.

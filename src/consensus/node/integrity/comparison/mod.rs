@@ -15,7 +15,7 @@
 //! This file is a member's part; the rest is in submodules:
 //! - `history`: the digests of this Store's recent replies.
 //! - `leader`, `replies`, `rounds`: the leader's questions, about replies and about states.
-//! - `turns`: comparing a state that is slow to hash.
+//! - `slow_hashes`: comparing a state that is slow to hash.
 //! - `replays`: members whose replay has changed a reply.
 //! - `rollout`: whether such a member stops a rollout.
 //! - `verdict`: which members are known to differ.
@@ -31,8 +31,8 @@ mod replays;
 mod replies;
 mod rollout;
 mod rounds;
+mod slow_hashes;
 mod soundness;
-mod turns;
 mod verdict;
 pub(crate) mod wire;
 
@@ -530,7 +530,7 @@ impl Comparer {
             if let Check::Wanted(ends) = core.soundness.check {
                 core.soundness.check = Check::Running(ends);
             }
-            let may_decline = !takes_part && turns::may_decline(core, self.left_out_since);
+            let may_decline = !takes_part && slow_hashes::may_decline(core, self.left_out_since);
             self.join(core, round, may_decline);
         }
     }

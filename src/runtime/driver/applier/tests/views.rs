@@ -171,7 +171,7 @@ async fn a_view_rests_by_the_capture_rate_while_the_store_goes_on_and_until_the_
     assert_eq!(applied(rig.event().await), 2);
     rig.applier.finish();
     assert!((&mut rig.task).await.unwrap().is_some());
-    assert!(rig.applier.slot.is_throttled(), "the end has waited for the view's turn");
+    assert!(rig.applier.slot.is_throttled(), "the end has waited for the view's permit");
     assert_eq!(reason(rig.event().await), "the node ends");
     assert!(rig.disk.names().is_empty(), "{:?}", rig.disk.names());
 }

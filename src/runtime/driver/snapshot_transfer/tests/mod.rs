@@ -37,7 +37,7 @@ impl Rig {
             replica,
             snapshots.clone(),
             super::super::replica_handle::link::direct(transport.clone()),
-            Turns::new(0, 0),
+            SendPermits::new(0, 0),
         );
         Self { snapshotter, transport, snapshots, disk, sent: VecDeque::new(), progress: vec![] }
     }

@@ -53,7 +53,7 @@ fn steps(vfs: &FaultyVfs) -> Vec<u64> {
 #[test]
 fn a_file_is_prepared_in_small_steps_until_the_log_needs_it() {
     let (vfs, mut pool) = preparing(4 * SEGMENT);
-    wait_for(&pool, |preparing| preparing.pace.filled() > 0);
+    wait_for(&pool, |preparing| preparing.preallocation.filled() > 0);
     assert_eq!(pool.take(1).unwrap().capacity, SEGMENT);
     let steps = steps(&vfs);
     assert_eq!((steps[0], steps.iter().max()), (256, Some(&1024)), "{steps:?}");
@@ -62,7 +62,7 @@ fn a_file_is_prepared_in_small_steps_until_the_log_needs_it() {
 #[test]
 fn a_file_is_ready_before_the_segment_is_full() {
     let (_, mut pool) = preparing(4 * SEGMENT);
-    wait_for(&pool, |preparing| preparing.pace.filled() > 0);
+    wait_for(&pool, |preparing| preparing.preallocation.filled() > 0);
     pool.prepare(SEGMENT / 8 * 7, SEGMENT);
     wait_for(&pool, |preparing| preparing.thread.is_finished());
 }
@@ -76,7 +76,7 @@ fn a_file_is_prepared_without_pauses_on_a_nearly_full_disk() {
 #[test]
 fn the_free_space_is_known_during_a_pause() {
     let (_, mut pool) = preparing(4 * SEGMENT);
-    wait_for(&pool, |preparing| preparing.pace.filled() > 0);
+    wait_for(&pool, |preparing| preparing.preallocation.filled() > 0);
     let (free, spare) = pool.free_and_spare().unwrap();
     // A step may be in progress, because a pause can end early.
     assert!(spare > 0 && (4 * SEGMENT - MAX_STEP..=4 * SEGMENT).contains(&(free + spare)));

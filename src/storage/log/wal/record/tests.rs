@@ -10,7 +10,7 @@ const SALT: Salt = Salt(77);
 
 fn encode(frame: Frame<'_>) -> Vec<u8> {
     let mut buf = Vec::new();
-    Encoder { buf: &mut buf, salt: SALT, generation: 3, begins: true, write: 9, chain: 5 }
+    Encoder { buf: &mut buf, salt: SALT, generation: 3, begins: true, write: 9, checksum: 5 }
         .put(frame, 2);
     assert_eq!(buf.len(), frame.size());
     buf

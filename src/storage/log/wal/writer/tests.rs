@@ -33,7 +33,8 @@ fn hints(write: usize) -> Vec<Range<u64>> {
     let (sender, hints) = channel();
     let segment = Segment { generation: 1, path: "".into(), length: 1 << 20, end: 0, max: 0 };
     let file = Box::new(Hints(sender));
-    let mut current = Current { segment, file, protocol: OLDEST, offset: 0, fetched: 0, chain: 0 };
+    let mut current =
+        Current { segment, file, protocol: OLDEST, offset: 0, fetched: 0, checksum: 0 };
     while current.has_space(write << 10) {
         current.write(&vec![0; write << 10]).unwrap();
     }

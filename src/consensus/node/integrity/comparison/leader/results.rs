@@ -2,7 +2,7 @@
 //!
 //! `Leader::judge` calls `finish_round` on each tick. The result of a round is its `groups`: the
 //! members with equal digests, the largest group first. One group means that no difference was
-//! found. A round is *declined* if the leader's Store has left it to the followers (`turns`).
+//! found. A round is *declined* if the leader's Store has left it to the followers (`slow_hashes`).
 //! `replays` defines the reports of changed replays, and the witnesses against them.
 
 use super::{Ended, Leader};
@@ -10,7 +10,9 @@ use crate::base::internal::Verdict;
 use crate::base::protocol::SETTLED_REPLAYS;
 use crate::consensus::node::core::Core;
 use crate::consensus::node::integrity::comparison::rounds::Round;
-use crate::consensus::node::integrity::comparison::turns::{is_other_side_away, needs_leader};
+use crate::consensus::node::integrity::comparison::slow_hashes::{
+    is_other_side_away, needs_leader,
+};
 use crate::consensus::node::integrity::comparison::verdict::Groups;
 use crate::status::comparison::{Comparison, LeftOut};
 

@@ -1,20 +1,20 @@
 //! Finds the base and the pieces that lead to a point.
 //!
 //! To rebuild a group at a *point*, which is a time or an index, a replay loads a *base* (a
-//! backup), and applies the *pieces* (runs of entries) that follow it. Together they are a *chain*.
-//! Both must be in one *span*, a part of the group's history without a gap or a restore. A *place*
-//! says where a piece is stored.
+//! backup), and applies the *pieces* (runs of entries) that follow it. Together they are a
+//! *lineage*. Both must be in one *span*, a part of the group's history without a gap or a restore.
+//! A *place* says where a piece is stored.
 //!
 //! Callers take three steps:
-//! 1. `Reading::chains` chooses a span and a base for each group, from the ledger alone.
-//! 2. `link` reads the lists of places, chapter by chapter, and adds the pieces to each chain.
-//! 3. `Chain::check_whole` checks that no piece is missing.
+//! 1. `Reading::lineages` chooses a span and a base for each group, from the ledger alone.
+//! 2. `link` reads the lists of places, chapter by chapter, and adds the pieces to each lineage.
+//! 3. `Lineage::check_whole` checks that no piece is missing.
 //!
 //! Suppose the point is index 130, and the base has index 100. Pieces hold the commands 91 to 110,
-//! 111 to 140, and 141 to 160. The chain takes the first two. `Chain::entries` drops the entries up
-//! to 100, and the replay drops those above 130.
+//! 111 to 140, and 141 to 160. The lineage takes the first two. `Lineage::entries` drops the
+//! entries up to 100, and the replay drops those above 130.
 //!
-//! Invariant (R55): a chain has every command between its base and its point. Otherwise the point
+//! Invariant (R55): a lineage has every command between its base and its point. Otherwise the point
 //! is refused, with the reason.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,15 +37,15 @@ use crate::error::{Error, Result};
 use crate::types::Index;
 
 /// Where the *spool*, the local file that a restore fills in `fetch.rs`, has its copies of the
-/// objects of a chain. It is empty if the chain reads from the destination.
+/// objects of a lineage. It is empty if the lineage reads from the destination.
 #[derive(Clone, Default)]
 pub(super) struct Copies {
     pub(super) spool: Option<Arc<Spool>>,
     /// One for each part of the base.
     pub(super) parts: Vec<Extent>,
-    /// The newest `Run`, which lists places of this chain and links to the run before it.
+    /// The newest `Run`, which lists places of this lineage and links to the run before it.
     pub(super) last_run: Extent,
-    /// One for each place, after [`Chain::with_places`].
+    /// One for each place, after [`Lineage::with_places`].
     pieces: Vec<Extent>,
 }
 
@@ -57,9 +57,9 @@ impl Copies {
 
 /// What a replay of one group needs to reach a point: a base, and the pieces after it.
 ///
-/// A new chain has only its base. [`link`] adds the places of the pieces.
+/// A new lineage has only its base. [`link`] adds the places of the pieces.
 #[derive(Clone)]
-pub(super) struct Chain<'a> {
+pub(super) struct Lineage<'a> {
     /// The id of the group.
     pub(super) id: u64,
     pub(super) group: &'a Group,
@@ -81,7 +81,7 @@ pub(super) struct Chain<'a> {
     damage: Option<String>,
 }
 
-impl<'a> Chain<'a> {
+impl<'a> Lineage<'a> {
     pub(super) fn new(
         id: u64,
         group: &'a Group,
@@ -107,22 +107,22 @@ impl<'a> Chain<'a> {
         }
     }
 
-    /// The chain to the same point from a base that is not known to be damaged.
+    /// The lineage to the same point from a base that is not known to be damaged.
     pub(super) fn with_other_base(&self, reading: &Reading) -> Option<Self> {
         let damaged = lock(&reading.damaged);
         let other = find(reading, &damaged, &[(self.id, self.group)], self.point);
         other.ok().filter(|other| !damaged.contains(&other.base.id))
     }
 
-    /// This chain with the places that were moved to its spool.
+    /// This lineage with the places that were moved to its spool.
     pub(super) async fn with_places(&self) -> Result<Self> {
-        let mut chain = self.clone();
-        let Some(spool) = &self.copies.spool else { return Ok(chain) };
+        let mut lineage = self.clone();
+        let Some(spool) = &self.copies.spool else { return Ok(lineage) };
         for run in spool.runs(self.copies.last_run).await? {
-            chain.places.extend(run.places.iter().map(|place| (run.chapter, *place)));
-            chain.copies.pieces.extend(run.copies);
+            lineage.places.extend(run.places.iter().map(|place| (run.chapter, *place)));
+            lineage.copies.pieces.extend(run.copies);
         }
-        Ok(chain)
+        Ok(lineage)
     }
 
     /// Whether an entry with this index and time is after the point.
@@ -134,12 +134,12 @@ impl<'a> Chain<'a> {
         }
     }
 
-    /// Whether the chain needs no further piece.
+    /// Whether the lineage needs no further piece.
     fn is_whole(&self) -> bool {
         self.reached >= self.span.changed || (self.is_past_point && self.further == 0)
     }
 
-    /// If this is the next piece of the chain, moves the end of the chain past it, and returns
+    /// If this is the next piece of the lineage, moves the end of the lineage past it, and returns
     /// true. The caller adds its place.
     pub(super) fn advance(&mut self, piece: &Piece) -> bool {
         // `changed` is the index of the last command in a piece or a span, and `previous` that of
@@ -153,8 +153,8 @@ impl<'a> Chain<'a> {
         self.further -= usize::from(self.is_past_point);
         self.reached = piece.changed;
         self.damage = None;
-        // The chain has reached an index if the entry after this piece is above it. It has passed a
-        // time only if the last command of the piece is later, because further ones may have the
+        // The lineage has reached an index if the entry after this piece is above it. It has passed
+        // a time only if the last command of the piece is later, because further ones may have the
         // same time.
         self.is_past_point |= self.is_after(piece.changed.saturating_add(1), piece.last_time);
         true
@@ -175,7 +175,7 @@ impl<'a> Chain<'a> {
         )))
     }
 
-    /// Fails if the chain lacks a piece, or if its point is a time that the group has had twice.
+    /// Fails if the lineage lacks a piece, or if its point is a time that the group has had twice.
     pub(super) fn check_whole(&self) -> Result<()> {
         let group = self.group.title();
         let reached = self.reached;
@@ -223,11 +223,11 @@ impl<'a> Chain<'a> {
     }
 }
 
-/// Adds their pieces to the chains of different groups, in one pass over the chapters. After
-/// that, [`Chain::check_whole`] tells whether a chain has all of them.
-pub(super) async fn link(reading: &Reading, chains: &mut [Chain<'_>]) -> Result<()> {
+/// Adds their pieces to the lineages of different groups, in one pass over the chapters. After
+/// that, [`Lineage::check_whole`] tells whether a lineage has all of them.
+pub(super) async fn link(reading: &Reading, lineages: &mut [Lineage<'_>]) -> Result<()> {
     for number in 0..=reading.current.ledger.chapters.len() {
-        link_chapter(reading, chains, number).await?;
+        link_chapter(reading, lineages, number).await?;
     }
     Ok(())
 }
@@ -235,47 +235,48 @@ pub(super) async fn link(reading: &Reading, chains: &mut [Chain<'_>]) -> Result<
 /// One step of [`link`]. The open chapter follows those of the ledger. Returns the chapter's id.
 pub(super) async fn link_chapter(
     reading: &Reading,
-    chains: &mut [Chain<'_>],
+    lineages: &mut [Lineage<'_>],
     number: usize,
 ) -> Result<Id> {
     let Reading { objects, current, .. } = reading;
     let Some(chapter) = current.ledger.chapters.get(number) else {
-        add_places(chains, current.ledger.id, &current.contents);
+        add_places(lineages, current.ledger.id, &current.contents);
         return Ok(current.ledger.id);
     };
 
     // No chapter before `base.chapter` has commands that follow the base.
     let needs_chapter =
-        |chain: &Chain<'_>| !chain.is_whole() && chain.base.chapter <= chapter.id.number;
-    if !chains.iter().any(needs_chapter) {
+        |lineage: &Lineage<'_>| !lineage.is_whole() && lineage.base.chapter <= chapter.id.number;
+    if !lineages.iter().any(needs_chapter) {
         return Ok(chapter.id);
     }
 
     let read = objects.record(&chapter.next.contents()).await;
     match reading.checked(read, None, chapter.id.number) {
         Err(Error::Invalid(damage)) => {
-            for chain in chains.iter_mut().filter(|chain| needs_chapter(chain)) {
-                chain.damage.get_or_insert_with(|| damage.clone());
+            for lineage in lineages.iter_mut().filter(|lineage| needs_chapter(lineage)) {
+                lineage.damage.get_or_insert_with(|| damage.clone());
             }
         }
-        read => add_places(chains, chapter.id, &read?.0),
+        read => add_places(lineages, chapter.id, &read?.0),
     }
     Ok(chapter.id)
 }
 
-fn add_places(chains: &mut [Chain<'_>], chapter: Id, contents: &Contents) {
-    let numbers: BTreeMap<u64, usize> = chains.iter().map(|chain| chain.id).zip(0..).collect();
+fn add_places(lineages: &mut [Lineage<'_>], chapter: Id, contents: &Contents) {
+    let numbers: BTreeMap<u64, usize> =
+        lineages.iter().map(|lineage| lineage.id).zip(0..).collect();
     for place @ Place { piece, .. } in &contents.places {
-        let Some(chain) = numbers.get(&piece.group).map(|number| &mut chains[*number]) else {
+        let Some(lineage) = numbers.get(&piece.group).map(|number| &mut lineages[*number]) else {
             continue;
         };
-        // A piece that lies wholly after the point shows that the chain is complete, but is not
+        // A piece that lies wholly after the point shows that the lineage is complete, but is not
         // read.
-        let is_needed = chain.further > 0
-            || !chain.is_after(piece.start.index.saturating_add(1), piece.first_time);
-        if chain.advance(piece) && is_needed {
-            chain.places.push((chapter, *place));
-            chain.program_version = chain.program_version.max(piece.program_version);
+        let is_needed = lineage.further > 0
+            || !lineage.is_after(piece.start.index.saturating_add(1), piece.first_time);
+        if lineage.advance(piece) && is_needed {
+            lineage.places.push((chapter, *place));
+            lineage.program_version = lineage.program_version.max(piece.program_version);
         }
     }
 }
@@ -300,7 +301,7 @@ fn find<'a>(
     damaged: &BTreeSet<Id>,
     groups: &[(u64, &'a Group)],
     point: Point,
-) -> Result<Chain<'a>> {
+) -> Result<Lineage<'a>> {
     let ledger = &reading.current.ledger;
     let is_foreign = reading.cluster != reading.member.cluster()?;
     let spans = || {
@@ -328,7 +329,7 @@ fn find<'a>(
         };
         // `max_by_key` returns the last of equal items, which is the newest base.
         let base = span.usable().filter(fits).max_by_key(|base| !damaged.contains(&base.id))?;
-        Some(Chain::new(id, group, span, base, point))
+        Some(Lineage::new(id, group, span, base, point))
     });
 
     let title = groups.last().map(|(_, group)| group.title()).unwrap_or_default();
@@ -336,7 +337,7 @@ fn find<'a>(
         (Some(_), Some(_), Point::Index(_)) => Err(Error::Invalid(format!(
             "{title} has had the index {point} twice, because it was recovered or created again: give a time"
         ))),
-        (Some(chain), ..) => Ok(chain),
+        (Some(lineage), ..) => Ok(lineage),
         (None, ..) => {
             let ranges =
                 spans().rev().filter_map(|(id, group, span)| ledger.range(id, group, span));
@@ -386,9 +387,9 @@ impl Reading {
         Ok(all)
     }
 
-    /// The chains of the selected groups that existed at a point, still without their pieces, and
+    /// The lineages of the selected groups that existed at a point, still without their pieces, and
     /// the names of those whose history lacks it.
-    pub(super) fn chains(&self, point: Point) -> Result<(Vec<Chain<'_>>, BTreeSet<&str>)> {
+    pub(super) fn lineages(&self, point: Point) -> Result<(Vec<Lineage<'_>>, BTreeSet<&str>)> {
         let Current { ledger, damage, .. } = &self.current;
         let selected = self.selected()?;
         // A point that is no time counts as later than every time.
@@ -432,7 +433,7 @@ impl Reading {
             return Err(needs_group());
         }
 
-        let mut chains = Vec::new();
+        let mut lineages = Vec::new();
         let mut left_out = BTreeSet::new();
         for (name, groups) in selected {
             let existed = |g: &Group| match point {
@@ -442,25 +443,27 @@ impl Reading {
             if is_one_group || groups.iter().any(|(_, group)| existed(group)) {
                 match find(self, &lock(&self.damaged), &groups, point) {
                     Err(_) if !is_one_group => _ = left_out.insert(name),
-                    chain => chains.push(chain?),
+                    lineage => lineages.push(lineage?),
                 }
             }
         }
 
-        if chains.is_empty() {
+        if lineages.is_empty() {
             return Err(Error::Invalid(format!(
                 "{point} is outside the kept history of every group: see `raftctl history`, and \
                  for an earlier cluster add --foreign"
             )));
         }
-        Ok((chains, left_out))
+        Ok((lineages, left_out))
     }
 
-    /// As [`Reading::chains`], for a call about one group.
-    pub(super) fn chain(&self, point: Point) -> Result<Chain<'_>> {
-        let chain = self.chains(point)?.0.pop();
+    /// As [`Reading::lineages`], for a call about one group.
+    pub(super) fn lineage(&self, point: Point) -> Result<Lineage<'_>> {
+        let lineage = self.lineages(point)?.0.pop();
         // A single Raft has the id 0, and needs no name.
-        chain.filter(|chain| chain.id == 0 || self.options.group.is_some()).ok_or_else(needs_group)
+        lineage
+            .filter(|lineage| lineage.id == 0 || self.options.group.is_some())
+            .ok_or_else(needs_group)
     }
 }
 

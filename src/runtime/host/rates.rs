@@ -4,9 +4,9 @@
 //! A low rate shrinks the chunks instead of lengthening the pauses, so that neither end mistakes a
 //! slow transfer for a stalled one.
 //!
-//! `Pace` is the rate limiter. The file also limits how many snapshots the replicas of a node write
-//! at once. A replica needs a permit, called a *turn*. If none is free, it queues with a `Ticket`,
-//! goes on applying entries, and is notified when a turn is reserved for it.
+//! `RateLimit` is the rate limiter. The file also limits how many snapshots the replicas of a node
+//! write at once. A replica needs a permit. If none is free, it queues with a `Ticket`, goes on
+//! applying entries, and is notified when a permit is reserved for it.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -29,66 +29,66 @@ const SLACK: Duration = Duration::from_millis(20);
 /// The most snapshots that a node takes at a time while their rate is limited. Each holds a view of
 /// its Store, and a blocking thread of the user's runtime. Further ones wait without either.
 const MAX_PACED_CAPTURES: usize = 16;
-/// A turn that is not used within this time passes on: its snapshot may no longer be needed, or its
-/// Store may hang.
-const TURN_RESERVED_FOR: Duration = Duration::from_secs(30);
+/// A permit that is not used within this time passes on: its snapshot may no longer be needed, or
+/// its Store may hang.
+const PERMIT_RESERVED_FOR: Duration = Duration::from_secs(30);
 
 /// The limits of a node's snapshots.
 #[derive(Debug)]
 pub(crate) struct Rates {
-    pub(crate) sending: Pace,
-    pub(crate) capturing: Pace,
-    /// A replica holds one of these permits (a *turn*) while it takes a snapshot.
-    pub(crate) capture_turns: Arc<Semaphore>,
+    pub(crate) sending: RateLimit,
+    pub(crate) capturing: RateLimit,
+    /// A replica holds one of these permits while it takes a snapshot.
+    pub(crate) capture_permits: Arc<Semaphore>,
 }
 
 impl Rates {
     pub(super) fn new(config: &Config) -> Self {
         let is_paced = config.capture_rate > 0;
-        let turns = if is_paced { MAX_PACED_CAPTURES } else { Semaphore::MAX_PERMITS };
+        let permits = if is_paced { MAX_PACED_CAPTURES } else { Semaphore::MAX_PERMITS };
         Self {
-            sending: Pace::new(config.snapshot_rate),
-            capturing: Pace::new(config.capture_rate),
-            capture_turns: Arc::new(Semaphore::new(turns)),
+            sending: RateLimit::new(config.snapshot_rate),
+            capturing: RateLimit::new(config.capture_rate),
+            capture_permits: Arc::new(Semaphore::new(permits)),
         }
     }
 }
 
-/// A place in the queue of snapshots. Dropping it ends the wait, and frees a reserved turn.
+/// A place in the queue of snapshots. Dropping it ends the wait, and frees a reserved permit.
 #[derive(Debug)]
 pub(crate) struct Ticket {
-    /// The turn that is reserved for this ticket. None while the ticket waits, and after
-    /// `TURN_RESERVED_FOR`.
-    turn: Arc<Mutex<Option<OwnedSemaphorePermit>>>,
+    /// The permit that is reserved for this ticket. None while the ticket waits, and after
+    /// `PERMIT_RESERVED_FOR`.
+    permit: Arc<Mutex<Option<OwnedSemaphorePermit>>>,
     /// Dropping this sender ends the future that `Ticket::queue` has returned.
     _held: oneshot::Sender<()>,
 }
 
 impl Ticket {
-    /// Takes a turn for a snapshot: the one that is reserved for the ticket, or else a free one.
+    /// Takes a permit for a snapshot: the one that is reserved for the ticket, or else a free one.
     /// None if there is neither.
     pub(crate) fn redeem(
         ticket: Option<Self>,
-        turns: &Arc<Semaphore>,
+        permits: &Arc<Semaphore>,
     ) -> Option<OwnedSemaphorePermit> {
-        let reserved = ticket.as_ref().and_then(|ticket| lock(&ticket.turn).take());
-        reserved.or_else(|| turns.clone().try_acquire_owned().ok())
+        let reserved = ticket.as_ref().and_then(|ticket| lock(&ticket.permit).take());
+        reserved.or_else(|| permits.clone().try_acquire_owned().ok())
     }
 
-    /// Queues for a turn. The future calls `notify` once one is reserved for the ticket.
+    /// Queues for a permit. The future calls `notify` once one is reserved for the ticket.
     pub(crate) fn queue<F: FnOnce()>(
-        turns: Arc<Semaphore>,
+        permits: Arc<Semaphore>,
         notify: F,
     ) -> (Ticket, impl Future<Output = ()> + use<F>) {
         let (_held, dropped) = oneshot::channel();
-        let ticket = Ticket { turn: Arc::default(), _held };
-        let reserved = ticket.turn.clone();
+        let ticket = Ticket { permit: Arc::default(), _held };
+        let reserved = ticket.permit.clone();
 
         let reserve = async move {
-            let turn = turns.acquire_owned().await.ok();
-            *lock(&reserved) = turn;
+            let permit = permits.acquire_owned().await.ok();
+            *lock(&reserved) = permit;
             notify();
-            clock::sleep(TURN_RESERVED_FOR).await;
+            clock::sleep(PERMIT_RESERVED_FOR).await;
             *lock(&reserved) = None;
         };
         let wait = async move {
@@ -104,7 +104,7 @@ impl Ticket {
 
 /// A rate limiter. Clones share the limit.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Pace {
+pub(crate) struct RateLimit {
     /// In bytes per second. 0: unlimited.
     rate: u64,
     /// When the most recently scheduled chunk may be sent.
@@ -114,7 +114,7 @@ pub(crate) struct Pace {
     pub(crate) total: Arc<Mutex<usize>>,
 }
 
-impl Pace {
+impl RateLimit {
     pub(crate) fn new(rate: u64) -> Self {
         Self { rate, ..Self::default() }
     }
@@ -132,11 +132,11 @@ impl Pace {
         if self.rate == 0 {
             return body;
         }
-        let pace = self.clone();
+        let limit = self.clone();
         body.then(move |chunk| {
-            let turn = pace.book(Instant::now(), chunk.as_ref().map_or(0, |bytes| bytes.len()));
+            let due = limit.book(Instant::now(), chunk.as_ref().map_or(0, |bytes| bytes.len()));
             async move {
-                sleep_until(turn).await;
+                sleep_until(due).await;
                 chunk
             }
         })

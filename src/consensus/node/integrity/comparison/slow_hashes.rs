@@ -26,7 +26,7 @@ pub(super) fn may_decline(core: &Core, left_out_since: Option<u64>) -> bool {
         left_out_since.zip(core.checks.compare_every).is_some_and(|(since, period)| {
             (core.tick - since) / LEFT_OUT_PERIODS >= core.config.ticks(period)
         });
-    slow::has_turns(core) && !is_overdue
+    slow::has_rotation(core) && !is_overdue
 }
 
 /// Whether a round of the followers leaves a difference open that the leader's digest can settle.

@@ -1,10 +1,10 @@
 //! Which reads may run, and how one is ended early.
 //!
-//! A *turn* is the permission to take a thread for reads. The *first* read of a database is the one
-//! that runs while it has no other. Any *further* read needs a permit from a smaller share.
+//! The *first* read of a database is the one that runs while it has no other. Any *further* read
+//! needs a permit from a smaller share.
 //!
-//! `queue` takes a turn before it starts a thread. A turn consists of up to three permits: one of
-//! the database, one of the node's share for further reads, and one of the node's total.
+//! `queue` takes up to three permits before it starts a thread: one of the database, one of the
+//! node's share for further reads, and one of the node's total.
 //!
 //! Invariant: half of a node's threads for reads are kept for the first read of each database, so
 //! busy groups do not starve a quiet one.
@@ -39,14 +39,14 @@ fn permits(count: usize) -> Arc<Semaphore> {
 }
 
 /// The permits of a database.
-pub(super) struct Turns {
+pub(super) struct ReadPermits {
     first: Arc<Semaphore>,
     further: Arc<Semaphore>,
     /// Set if the database belongs to a group.
     node: Option<Threads>,
 }
 
-impl Turns {
+impl ReadPermits {
     pub(super) fn new(reads: usize, node: Option<&Threads>) -> Arc<Self> {
         let node = node.map(|n| Threads { all: n.all.clone(), further: n.further.clone() });
         Arc::new(Self { first: permits(1), further: permits(reads - 1), node })

@@ -1,7 +1,7 @@
 //! Paces the thread that fills the next segment file with zeros.
 //!
 //! A write of the log waits for whatever the disk is doing, so the thread works in small steps and
-//! pauses between them. The pace never decides what is written or whether it is synced.
+//! pauses between them. This never decides what is written or whether it is synced.
 //!
 //! The `Pool` calls `follow` as the log is written, and the filling thread calls `next_step`. Bytes
 //! are *due* if they should be filled by now. For example, with segments of 16 MiB, nothing is due
@@ -25,7 +25,7 @@ pub(super) const PAUSE: Duration = Duration::from_millis(4);
 
 /// The progress of one file, shared by the log and the thread that fills it.
 #[derive(Debug)]
-pub(super) struct Pace {
+pub(super) struct Preallocation {
     /// The length that the file will have.
     size: u64,
     pause: Duration,
@@ -34,7 +34,7 @@ pub(super) struct Pace {
     due: AtomicU64,
 }
 
-impl Pace {
+impl Preallocation {
     pub(super) fn new(size: u64, pause: Duration) -> Self {
         Self { size, pause, filled: AtomicU64::new(0), due: AtomicU64::new(0) }
     }
@@ -86,9 +86,9 @@ mod tests {
     fn steps_grow_when_the_log_gets_ahead() {
         const KIB: u64 = 1 << 10;
         let step = |used: u64, filled: u64| {
-            let pace = Pace::new(16384 * KIB, Duration::ZERO);
-            pace.follow(used * KIB, 16384 * KIB, &thread::current());
-            pace.next_step(filled * KIB) / KIB
+            let preallocation = Preallocation::new(16384 * KIB, Duration::ZERO);
+            preallocation.follow(used * KIB, 16384 * KIB, &thread::current());
+            preallocation.next_step(filled * KIB) / KIB
         };
         assert_eq!([step(8192, 0), step(8192, 256)], [256, 256]);
         assert_eq!([8192, 7680, 0].map(|filled| step(11264, filled)), [256, 512, 1024]);
