@@ -103,8 +103,8 @@ impl<M: StateMachine> database::Writer<Sqlite<M>> for Writer {
         Batch::begin(self)
     }
 
-    fn keep_free(&mut self, bytes: u64) {
-        self.shared.space.keep_free(bytes);
+    fn keep_free(&mut self, bytes: u64, reserve: u64) {
+        self.shared.space.keep_free(bytes, reserve);
     }
 
     fn recover(&mut self) -> Result<()> {

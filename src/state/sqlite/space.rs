@@ -46,7 +46,7 @@ const COMMIT: u64 = 8 * PAGE;
 /// A WAL of up to this size is not worth the syncs of emptying it.
 const SMALL_WAL: u64 = 256 << 10;
 /// The disk is *tight*, so that free pages are given back, while the room is less than this plus
-/// four times `State::most_kept`.
+/// three times the reserve.
 const TIGHT: u64 = 16 << 20;
 
 /// What SQLite uses a file for.
@@ -73,9 +73,8 @@ pub(super) struct Space {
 struct State {
     /// What transactions must leave free. 0: no limit.
     keep: u64,
-    /// The highest `keep` so far. The reserve itself is not known here: `keep` is three quarters of
-    /// it for an ordinary command, and one quarter for a command that frees space.
-    most_kept: u64,
+    /// `Config::disk_reserve`. 0: there is none, or no write has passed it yet.
+    reserve: u64,
     /// The size of the database at its last commit.
     size: u64,
     /// The length of the database file, which reaches `size` at a checkpoint.
@@ -169,9 +168,10 @@ impl Space {
         self.descriptors.retry(|| File::options().write(true).open(self.wal_path()))
     }
 
-    pub(super) fn keep_free(&self, bytes: u64) {
+    /// From now on, transactions must leave `bytes` free, which are a part of `reserve`.
+    pub(super) fn keep_free(&self, bytes: u64, reserve: u64) {
         let mut state = lock(&self.state);
-        state.most_kept = state.most_kept.max(bytes);
+        state.reserve = reserve;
         // A delete may extend no file, and must still find out that the disk is tight.
         if state.keep != bytes {
             state.keep = bytes;
@@ -188,8 +188,8 @@ impl Space {
     /// Begins work that gives space back, and so may go further into the reserve than a delete.
     pub(super) fn begin_housekeeping(&self) {
         let mut state = lock(&self.state);
-        // A sixth of three quarters is an eighth of the reserve. A delete must leave a quarter.
-        state.attempt = Attempt { keep: state.most_kept / 6, ..Attempt::default() };
+        // A delete must leave a quarter.
+        state.attempt = Attempt { keep: state.reserve / 8, ..Attempt::default() };
     }
 
     /// Fails if the attempt has lacked space. The error is `OutOfSpace`, unless the attempt also
@@ -283,8 +283,8 @@ impl Space {
             state.file = self.path.metadata().map_or(0, |file| file.len());
         }
         self.publish(state);
-        // As long as nothing had to be kept free, the disk is not measured.
-        state.free = (state.most_kept > 0).then(|| free_space(self.directory())).flatten();
+        // Without a reserve, the disk is not measured.
+        state.free = (state.reserve > 0).then(|| free_space(self.directory())).flatten();
     }
 
     /// Reports what this database owes to the account that the node's databases share.
@@ -301,9 +301,8 @@ impl Space {
     /// The room that is left, if the disk is so tight that free pages should go back to it.
     pub(super) fn tight_room(&self) -> Option<u64> {
         let state = lock(&self.state);
-        // The condition is `room < TIGHT + 4 * most_kept`. The factor is 4, because a database that
-        // has only seen deletes has kept just a quarter of the reserve.
-        Some(self.room(&state)).filter(|room| room.saturating_sub(TIGHT) / 4 < state.most_kept)
+        let tight_below = state.reserve.saturating_mul(3).saturating_add(TIGHT);
+        Some(self.room(&state)).filter(|room| *room < tight_below)
     }
 
     pub(super) fn has_large_wal(&self) -> bool {
@@ -314,9 +313,7 @@ impl Space {
     /// empties it after each commit.
     pub(super) fn is_wal_in_the_way(&self) -> bool {
         let state = lock(&self.state);
-        // An ordinary command keeps three quarters of the reserve free.
-        let reserve = (state.most_kept / 3).saturating_mul(4);
-        state.wal > self.room(&state).saturating_sub(reserve) / 4
+        state.wal > self.room(&state).saturating_sub(state.reserve) / 4
     }
 
     /// Returns whether `bytes` more fit on the disk. The caller has already added them to the

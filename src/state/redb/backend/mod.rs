@@ -281,7 +281,7 @@ impl<M: StateMachine> database::Writer<Redb<M>> for Writer<M> {
         Ok(Batch { tx, writer: self, is_aborted: false, deleted: 0 })
     }
 
-    fn keep_free(&mut self, bytes: u64) {
+    fn keep_free(&mut self, bytes: u64, _reserve: u64) {
         self.db.space.keep_free = bytes;
     }
 

@@ -72,7 +72,7 @@ impl Fixture {
     fn new(rows: u64) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let (shared, mut writer) = open(&dir.path().join("db"), Rows).unwrap();
-        writer.keep_free(KEPT);
+        writer.keep_free(KEPT, KEPT);
         let mut db = Self { shared, writer, dir };
         db.apply(Change::Insert(0..rows - 1)).unwrap();
         let mut batch = db.writer.begin().unwrap();
@@ -252,7 +252,7 @@ fn a_file_that_is_not_sparse_and_cannot_double_is_reused_after_a_delete() {
     drop(writer);
     shared.usage = Arc::new(Usage { growth: Some(Arc::default()), ..Usage::default() });
     let mut db = Fixture { writer: Redb::reopen(&shared).unwrap(), shared, dir };
-    db.writer.keep_free(KEPT);
+    db.writer.keep_free(KEPT, KEPT);
     db.apply(Change::Insert(40..60)).unwrap();
     db.set_free(4 * KEPT);
     let view = db.writer.freeze().unwrap();

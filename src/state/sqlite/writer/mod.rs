@@ -319,7 +319,7 @@ pub(super) fn check_snapshot<M: StateMachine>(snapshot: &mut Snapshot) -> Result
     };
 
     let space = Space::new(directory.join("temporary"));
-    space.keep_free(TRIAL_KEEPS);
+    space.keep_free(TRIAL_KEEPS, TRIAL_KEEPS);
     space.begin();
     let tried = try_snapshot(snapshot, Some(&space), M::MIGRATIONS, M::extend);
     space.check()?;

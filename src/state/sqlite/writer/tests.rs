@@ -22,7 +22,8 @@ use crate::store::space::OutOfSpace;
 use crate::store::stream::Snapshot;
 
 const MIB: u64 = 1 << 20;
-const KEEP: u64 = 6 * MIB;
+const RESERVE: u64 = 8 * MIB;
+const KEEP: u64 = RESERVE / 4 * 3;
 
 /// Runs SQL. A comment at its end selects what happens to an error.
 struct Sql;
@@ -70,7 +71,7 @@ fn open(directory: &Path) -> Writer {
     let mut batch = Batch::begin(&mut writer).unwrap();
     batch.migrate(&migrate::up_to(Sql::MIGRATIONS, 1), &context()).unwrap();
     batch.finish(Some(mark()), true).unwrap();
-    typed(&mut writer).keep_free(KEEP);
+    typed(&mut writer).keep_free(KEEP, RESERVE);
     writer
 }
 
@@ -201,7 +202,7 @@ fn a_small_delete_on_a_tight_disk_shrinks_the_file() {
     typed(&mut writer).trim().unwrap();
     let before = length(dir.path(), "state.db");
     set_free(dir.path(), 4 * MIB);
-    typed(&mut writer).keep_free(KEEP / 3);
+    typed(&mut writer).keep_free(RESERVE / 4, RESERVE);
     apply(&mut writer, "DELETE FROM t WHERE rowid <= 3").unwrap();
     assert!(length(dir.path(), "state.db") + length(dir.path(), "state.db-wal") < before - MIB / 4);
 }

@@ -112,8 +112,9 @@ pub(crate) trait Writer<T: Backend>: Send + 'static {
     fn begin(&mut self) -> Result<Self::Transaction<'_>>;
 
     /// From now on, a transaction or a restore fails with `OutOfSpace` if it would leave fewer free
-    /// bytes on the disk, now or once its pages are in their final place. Initially 0.
-    fn keep_free(&mut self, _bytes: u64) {}
+    /// bytes on the disk, now or once its pages are in their final place. They are a part of
+    /// `reserve`, which is `Config::disk_reserve`. Initially both are 0.
+    fn keep_free(&mut self, _bytes: u64, _reserve: u64) {}
 
     /// Called after an `OutOfSpace`, once its transaction is dropped. Gives back the space that the
     /// attempt has taken. The state must then be that of the last commit.

@@ -191,15 +191,19 @@ impl<T: Backend> Frozen<T> {
     }
 }
 
-/// Makes a change that leaves `free` bytes on the disk. After an `OutOfSpace`, it gives back the
-/// space of the attempt (R58). The caller must hold a lease.
+/// Makes a change that leaves the part of the reserve free that `room` asks for. Without `room`, it
+/// may use the whole reserve. After an `OutOfSpace`, it gives back the space of the attempt (R58).
+/// The caller must hold a lease.
 fn write<T: Backend>(
     files: &Files<T>,
-    free: u64,
+    reserve: &OnceLock<u64>,
+    room: Option<Room>,
     change: impl FnOnce(&mut T::Writer) -> Result<(), BoxError>,
 ) -> Result<(), BoxError> {
+    let reserve = reserve.get().copied().unwrap_or(0);
+    let free = room.map_or(0, |room| kept_free(reserve, room));
     files.with_writer(|writer| {
-        writer.keep_free(free);
+        writer.keep_free(free, reserve);
         let changed = change(writer);
         if changed.as_ref().is_err_and(|error| OutOfSpace::find(&**error).is_some()) {
             writer.recover()?;
@@ -213,8 +217,8 @@ fn write<T: Backend>(
 ///
 /// A leader already refuses commands at the whole reserve. So only a command that writes far more
 /// than its own size reaches this limit.
-fn kept_free(reserve: &OnceLock<u64>, room: Room) -> u64 {
-    let quarter = reserve.get().map_or(0, |bytes| bytes / 4);
+fn kept_free(reserve: u64, room: Room) -> u64 {
+    let quarter = reserve / 4;
     if room == Room::Reserve { quarter } else { 3 * quarter }
 }
 
@@ -242,9 +246,8 @@ impl<T: Backend, C: Codec> DurableStore for Database<T, C> {
         let _applying = self.files.pool.begin_apply();
         let had_refused_wake = self.progress.refused_wake.is_some();
         let room = batch.first().map_or(Room::Reserve, |first| first.room);
-        let free = kept_free(&self.reserve, room);
         let mut reached = Reached::default();
-        let applied = write(&self.files, free, |writer| {
+        let applied = write(&self.files, &self.reserve, Some(room), |writer| {
             Ok(self.progress.apply::<T, C>(writer, batch, mark, &mut reached)?)
         });
 
@@ -288,8 +291,9 @@ impl<T: Backend, C: Codec> DurableStore for Database<T, C> {
             budget.await_descriptors(None)?;
         }
 
-        let free = kept_free(&self.reserve, Room::Reserve);
-        write(&self.files, free, |writer| writer.restore(snapshot, mark))?;
+        write(&self.files, &self.reserve, Some(Room::Reserve), |writer| {
+            writer.restore(snapshot, mark)
+        })?;
         *lock(&self.files.mark) = Some(mark);
 
         self.progress = self.files.with_writer(|writer| Progress::at::<T>(Some(mark), writer))?;
@@ -299,8 +303,9 @@ impl<T: Backend, C: Codec> DurableStore for Database<T, C> {
 
     fn sync_through(&mut self, mark: Mark) -> Result<bool, BoxError> {
         let _lease = self.files.pool.lease(None)?;
-        // With 0 bytes to keep free, this commit of the mark may use the whole reserve.
-        write(&self.files, 0, |writer| Ok(writer.begin()?.commit(mark, true)?))?;
+        write(&self.files, &self.reserve, None, |writer| {
+            Ok(writer.begin()?.commit(mark, true)?)
+        })?;
         *lock(&self.files.mark) = Some(mark);
         Ok(true)
     }
