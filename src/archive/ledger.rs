@@ -190,7 +190,7 @@ impl Ledger {
         // Each span covers the times from its first base on. A pair has the first covered time, and
         // the first time after the span.
         let covered = group.spans.iter().filter_map(|span| {
-            let from = span.usable().map(|base| base.time).min()?;
+            let from = span.usable_bases().map(|base| base.time).min()?;
             Some((from, self.until(id, span).saturating_add(1).max(from)))
         });
         let mut covered = Vec::from_iter(covered);
@@ -261,7 +261,7 @@ impl Ledger {
         let has_newest = |gap: &RangeInclusive<u64>| gap.contains(&newest) && *gap.end() < limit;
         self.groups.iter().filter(|(_, group)| group.deleted.is_none()).any(|(id, group)| {
             let span = group.spans.last();
-            let first = span.and_then(|span| span.usable().map(|base| base.time).min());
+            let first = span.and_then(|span| span.usable_bases().map(|base| base.time).min());
             // The open span is not yet complete up to its own first base.
             if first.is_some_and(|first| self.complete(*id) < first && first <= limit) {
                 return true;
@@ -277,7 +277,7 @@ impl Ledger {
     /// that determines it.
     pub(super) fn latest(&self) -> Option<(u64, &Group)> {
         let time_of = |span: &Span| {
-            let first_base = span.usable().filter(|b| b.is_sound()).map(|b| b.time).min();
+            let first_base = span.usable_bases().filter(|b| b.is_sound()).map(|b| b.time).min();
             span.last_time.max(first_base.unwrap_or(0))
         };
         let live = self.groups.values().filter(|group| group.deleted.is_none());
@@ -298,13 +298,13 @@ impl Ledger {
         self.lagging.retain(|id, _| self.groups.contains_key(id));
 
         for Group { spans, created, .. } in self.groups.values_mut() {
-            if spans.iter().flat_map(Span::usable).any(|base| base.time <= cutoff) {
+            if spans.iter().flat_map(Span::usable_bases).any(|base| base.time <= cutoff) {
                 // Its history has begun, so each kept time outside its spans is in a gap.
                 *created = (*created).max(BEFORE_KEPT_TIMES);
             }
 
             // The newest span with a base stays, however old it is.
-            let newest = spans.iter().rposition(|span| span.usable().next().is_some());
+            let newest = spans.iter().rposition(|span| span.usable_bases().next().is_some());
             let mut numbers = 0..;
             spans.retain(|span| numbers.next() == newest || span.until.is_none_or(|t| t >= cutoff));
             // A span needs only its last good base at or before the cutoff, and the later ones.
@@ -404,7 +404,7 @@ impl Group {
 
     /// The newest usable base of its last span, if that is sound.
     pub(super) fn sound_base(&self) -> Option<&Base> {
-        self.spans.last()?.usable().next_back().filter(|base| base.is_sound())
+        self.spans.last()?.usable_bases().next_back().filter(|base| base.is_sound())
     }
 
     pub(super) fn has_base(&self) -> bool {
@@ -441,7 +441,7 @@ impl Base {
 
 impl Span {
     /// The time in the undo point of a restore at its end, or in the gap after it.
-    pub(super) fn restore(&self) -> Option<u64> {
+    pub(super) fn undo_time(&self) -> Option<u64> {
         self.undo.or(self.lost_undo)
     }
 
@@ -451,7 +451,7 @@ impl Span {
     }
 
     /// The bases up to which the entries are archived, oldest first.
-    pub(super) fn usable(&self) -> impl DoubleEndedIterator<Item = &Base> {
+    pub(super) fn usable_bases(&self) -> impl DoubleEndedIterator<Item = &Base> {
         self.bases.iter().filter(|base| self.reaches(base.mark))
     }
 }

@@ -284,13 +284,13 @@ fn add_places(lineages: &mut [Lineage<'_>], chapter: Id, contents: &Contents) {
 /// Whether the point is an undo, and a restore at or after its time has ended this span.
 fn is_undone(span: &Span, point: Point) -> bool {
     // A span without a restore gives `None`, which is less than every `Some`.
-    matches!(point, Point::Undo(time) if span.restore() >= Some(millis_of(time)))
+    matches!(point, Point::Undo(time) if span.undo_time() >= Some(millis_of(time)))
 }
 
 /// Whether a restore has ended this span or a later one.
 fn is_replaced(group: &Group, span: &Span) -> bool {
     let mut since = group.spans.iter().skip_while(|other| !std::ptr::eq(*other, span));
-    since.any(|span| span.restore().is_some())
+    since.any(|span| span.undo_time().is_some())
 }
 
 /// Chooses the span and the base for a point. `groups` have one name, which was deleted and created
@@ -328,7 +328,8 @@ fn find<'a>(
             Point::Index(index) => (base.mark.index..=span.last.index).contains(&index),
         };
         // `max_by_key` returns the last of equal items, which is the newest base.
-        let base = span.usable().filter(fits).max_by_key(|base| !damaged.contains(&base.id))?;
+        let base =
+            span.usable_bases().filter(fits).max_by_key(|base| !damaged.contains(&base.id))?;
         Some(Lineage::new(id, group, span, base, point))
     });
 
@@ -419,7 +420,7 @@ impl Reading {
 
         let mut spans = ledger.groups.values().flat_map(|group| &group.spans);
         if let Point::Undo(time) = point
-            && !spans.any(|span| span.restore() == Some(millis_of(time)))
+            && !spans.any(|span| span.undo_time() == Some(millis_of(time)))
         {
             return Err(Error::Invalid(format!(
                 "{point} names no restore in the kept history of cluster {}: see `raftctl history`",

@@ -36,9 +36,9 @@ impl Ledger {
             None if group.deleted.is_some() => RangeEnd::Deletion,
             None => RangeEnd::Open,
         };
-        let first_index = span.usable().next()?.mark.index;
+        let first_index = span.usable_bases().next()?.mark.index;
         let last_index = span.last.index;
-        let from = span.usable().map(|base| base.time).min()?;
+        let from = span.usable_bases().map(|base| base.time).min()?;
         let from = time_at(from);
         let to = time_at(self.until(id, span));
         let is_suspect = span.bases.iter().any(|base| !base.is_sound());
@@ -99,7 +99,8 @@ impl Reading {
         // else at the first base of the span. The distance is an estimate, because an entry can
         // hold many commands or none.
         let is_early = |index: u64| index.saturating_add(2 * count as u64) <= base.mark.index;
-        let early = span.usable().rfind(|b| is_early(b.mark.index)).or(span.usable().next());
+        let early =
+            span.usable_bases().rfind(|b| is_early(b.mark.index)).or(span.usable_bases().next());
 
         // Each listed piece has at least one command, so `count` pieces beyond the point are
         // enough. `link` finds their places, and reads no commands yet.

@@ -23,6 +23,7 @@ mod restore;
 pub(super) mod scratch;
 mod spool;
 mod undo;
+mod undoable;
 mod unfinished;
 mod verify;
 

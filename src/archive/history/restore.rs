@@ -133,7 +133,7 @@ impl Reading {
             )));
         }
 
-        self.prepare_undo(&lineages, &mut own).await?;
+        self.await_replaced_states(&lineages, &mut own).await?;
         // Check the replicas again, because the other checks may have taken hours.
         left_out.extend(self.check_replicas(job, journal, &mut lineages).await?);
         // Before it replaces a group, a restore writes a *claim* to it into the record. A claim of
@@ -353,7 +353,7 @@ impl Reading {
             // The lock is held during the check, so no other group passes this point meanwhile.
             let OwnHistory { current: own, checked } = &mut *all.own.lock().await;
             if checked.elapsed() > UNDO_CHECK && !self.options.is_forced {
-                self.prepare_undo(std::slice::from_ref(lineage), own).await?;
+                self.await_replaced_states(std::slice::from_ref(lineage), own).await?;
                 *checked = Instant::now();
             }
         }

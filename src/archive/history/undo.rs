@@ -1,85 +1,22 @@
-//! Checks that a restore can be undone, and finds the point that undoes it.
+//! Finds the point that undoes a restore, from the ledger alone.
 //!
 //! A restore ends the current *span* of a group, a part of its history without a gap. The end of
 //! that span is the replaced state. The ledger gives each restore an *undo time*, which is higher
 //! than all earlier ones:
 //! - `Span::undo` has it if the archive has the replaced state.
 //! - `Span::lost_undo` has it if the restore has happened in a gap, so that this state is lost.
-//! - `Span::restore` returns whichever is set, and `Ledger::undo` is the highest so far.
+//! - `Span::undo_time` returns whichever is set, and `Ledger::undo` is the highest so far.
 //!
 //! `Point::Undo(t)` stands, in each group, for the state that the first restore from `t` on has
 //! replaced. `restore.rs` and `unfinished.rs` call this module.
-//!
-//! Invariant (R55): a restore replaces only states that the archive has. There are two exceptions:
-//! a forced restore, and one that brings the history of another cluster into a cluster that has not
-//! archived a ledger yet.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use tokio::time::Instant;
+use std::collections::BTreeMap;
 
 use super::lineage::Lineage;
 use super::reports::RestoredState;
-use super::{Reading, await_segment};
-use crate::archive::format::{Damage, Group, Ledger, Span, reason};
+use crate::archive::format::{Group, Ledger, Span};
 use crate::archive::journal::Unfinished;
 use crate::archive::point::{Point, time_at};
-use crate::archive::reader::Current;
-use crate::error::{Error, Result};
-
-impl Reading {
-    /// Brings the history of this node's cluster up to date.
-    pub(super) async fn reload(&self, own: &mut Current) -> Result<()> {
-        *own = self.member.objects()?.reload(std::mem::take(own)).await?;
-        Ok(())
-    }
-
-    /// Waits until the history of this node's cluster has the live states that these lineages are
-    /// to replace. `own` is that history, and `self.cluster` is the cluster whose history is
-    /// restored.
-    pub(super) async fn prepare_undo(
-        &self,
-        lineages: &[Lineage<'_>],
-        own: &mut Current,
-    ) -> Result<()> {
-        let objects = self.member.objects()?;
-        let limit = self.options.mailbox.timeout();
-        let is_foreign = self.cluster != self.member.cluster()?;
-        // `objects` are those of this node's cluster, which has no ledger if it is new. It must be
-        // able to restore the history of a lost cluster even if the destination is full or
-        // read-only. Its own state could never be archived there, so it does not wait for that.
-        if self.options.is_forced || (is_foreign && objects.ledgers().await?.is_empty()) {
-            return self.reload(own).await;
-        }
-
-        let names: BTreeSet<&String> = lineages.iter().map(|lineage| &lineage.group.name).collect();
-        let lacks = |g: &&Group| g.deleted.is_none() && names.contains(&g.name) && !g.has_base();
-
-        let began = Instant::now();
-        let cause = loop {
-            if let Err(error) = await_segment(&self.member, limit).await {
-                break reason(error);
-            }
-            self.reload(own).await?;
-            if let Some(damage) = own.damage.clone() {
-                let cause = format!("{damage}. The cluster now takes a new base");
-                // `u64::MAX` reports every chapter as damaged, so that the archiver orders new
-                // bases.
-                self.tell_archiver(Damage { bases: Vec::new(), chapter: u64::MAX, reason: damage });
-                break cause;
-            }
-            let Some(group) = own.ledger.groups.values().find(lacks) else { return Ok(()) };
-            if began.elapsed() >= limit {
-                break format!("{} waits for a base backup", group.title());
-            }
-        };
-
-        let advice = "Retry later, or use --force, or History::force";
-        Err(Error::NotReady {
-            reason: format!("this restore could not be undone: {cause}. {advice}"),
-        })
-    }
-}
 
 /// Compares the ledgers from `before` and `after` a restore. Gives each state the last index before
 /// its replacement, and returns the point that undoes the whole restore. That point covers all
@@ -97,9 +34,10 @@ pub(super) fn find(
         // has recorded has begun a new span, so the span that it has ended lies below `known`. If
         // several restores were archived since, the newest is taken for this one.
         let known = before.groups.get(id).map(Group::last).unwrap_or_default();
-        let span = group.spans.iter().rfind(|span| span.restore().is_some() && span.last >= known);
+        let span =
+            group.spans.iter().rfind(|span| span.undo_time().is_some() && span.last >= known);
         // The state at the end of a span can be rebuilt only from a base, a snapshot in that span.
-        if let Some(span) = span.filter(|span| span.usable().next().is_some()) {
+        if let Some(span) = span.filter(|span| span.usable_bases().next().is_some()) {
             replaced.insert(group.label(), span);
         }
     }
@@ -111,10 +49,9 @@ pub(super) fn find(
     first_point(lineages.iter().filter_map(|lineage| replaced.get(&lineage.group.label()).copied()))
 }
 
-/// The first span of a group that a restore with an undo time above `after` has ended. A span
-/// without a restore gives `None`, which is less than every `Some`.
+/// The first span of a group that a restore with an undo time above `after` has ended.
 pub(super) fn first_after(group: &Group, after: u64) -> Option<&Span> {
-    group.spans.iter().find(|span| span.restore() > Some(after))
+    group.spans.iter().find(|span| span.undo_time().is_some_and(|time| time > after))
 }
 
 /// The point that undoes all restores with an undo time above `after`. It ignores the groups in
@@ -131,7 +68,7 @@ pub(super) fn point_after(ledger: &Ledger, after: u64, kept: &[String]) -> Optio
 /// undo time 10, and group B normally at 11. `Undo(11)` would not cover the restore of A at all.
 /// `Undo(10)` covers it, so the undo reports A as left out.
 fn first_point<'a>(mut spans: impl Iterator<Item = &'a Span> + Clone) -> Option<Point> {
-    let first = spans.clone().filter_map(Span::restore).min()?;
+    let first = spans.clone().filter_map(Span::undo_time).min()?;
     spans.any(|span| span.undo.is_some()).then(|| Point::Undo(time_at(first)))
 }
 

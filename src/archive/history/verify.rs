@@ -176,7 +176,7 @@ fn all_lineages<'a>(
             // A span that has ended without a restore has ended at lost commands.
             found.gaps += u64::from(span.until.is_some() && span.undo.is_none());
             let lineage = span
-                .usable()
+                .usable_bases()
                 .next()
                 .map(|base| Lineage::new(*id, group, span, base, Point::Latest));
             lineages.entry(*id).or_default().extend(lineage);

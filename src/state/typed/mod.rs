@@ -17,6 +17,7 @@ pub(crate) mod database;
 mod depth;
 mod digest;
 mod dropped;
+mod entry;
 mod extent;
 mod handle;
 mod narrow;

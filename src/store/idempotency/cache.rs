@@ -1,7 +1,8 @@
 //! The cache of idempotency keys and their replies, and its limits.
 //!
 //! The keys are in three queues (see `generated`), in the order of their arrival. Each record has a
-//! number, and `by_key` maps a key to that number.
+//! number, and `by_key` maps a key to that number. `layout` has the form of the cache in a
+//! snapshot.
 //!
 //! `IdempotentStore` calls `classify` for each command with a key, and `record_reply` once the
 //! Store has applied a new one. Terms:
@@ -16,8 +17,8 @@
 //!
 //! Invariant: what it evicts depends only on the log, so every replica caches the same keys.
 
+use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::collections::{HashMap, VecDeque};
 use std::hash::Hasher;
 use std::time::SystemTime;
 
@@ -26,14 +27,14 @@ use sha2::{Digest as _, Sha256};
 
 use super::generated::{FIRST, PROGRAM, QUEUES, has_expired, queue_for, queue_of, required_key};
 use super::horizon::{Horizon, KEY_FORGOTTEN, key_index};
+use super::queue::Queue;
 use super::record::{Blob, Kept};
 use super::section;
-use super::values::{self, Comparison};
-use crate::base::pb::{self, kept::Answer};
+use super::values::Comparison;
+use crate::base::pb::kept::Answer;
 use crate::error::legacy::ANSWER_DROPPED;
 use crate::error::{Error, Result};
 use crate::store::Command;
-use crate::types::Index;
 
 /// Above this many keys in a queue, its oldest are evicted early. Documented in docs/guarantees.md.
 pub(crate) const MAX_KEYS: usize = 500_000;
@@ -60,93 +61,6 @@ pub(crate) const KEY_REUSED: &str = "this idempotency key came before with anoth
 /// in it.
 pub(super) type NewKeys = [Vec<(u64, usize)>; QUEUES];
 
-/// Keys and their replies, oldest first. Records are numbered consecutively from `first`.
-#[derive(Debug, Default)]
-pub(super) struct Queue {
-    pub(super) first: u64,
-    pub(super) kept: VecDeque<Kept>,
-    /// Total size of the keys.
-    pub(super) key_bytes: u64,
-    /// Total size of the cached replies.
-    pub(super) bytes: u64,
-    /// Total size of the replies that are larger than [`SMALL_BYTES`].
-    large_bytes: u64,
-    /// Eviction cursor: the replies of records below this number are evicted or small.
-    dropped: u64,
-}
-
-impl Queue {
-    /// Adds a reply of this size to the totals.
-    fn hold(&mut self, size: u64) {
-        self.bytes += size;
-        self.large_bytes += large(size);
-    }
-
-    fn release(&mut self, size: u64) {
-        self.bytes -= size;
-        self.large_bytes -= large(size);
-    }
-
-    fn next_number(&self) -> u64 {
-        self.first + self.kept.len() as u64
-    }
-
-    fn push(&mut self, kept: Kept) {
-        self.hold(kept.reply_size());
-        self.key_bytes += kept.key.len() as u64;
-        self.kept.push_back(kept);
-    }
-
-    fn pop(&mut self) -> Option<Kept> {
-        let kept = self.kept.pop_front()?;
-        self.release(kept.reply_size());
-        self.key_bytes -= kept.key.len() as u64;
-        self.first += 1;
-        Some(kept)
-    }
-
-    fn is_over_limit(&self, protocol: u32) -> bool {
-        self.kept.len() > MAX_KEYS || (protocol < V3 && self.key_bytes > MAX_KEY_BYTES)
-    }
-
-    fn at(&mut self, number: u64) -> Option<&mut Kept> {
-        self.kept.get_mut(usize::try_from(number.checked_sub(self.first)?).ok()?)
-    }
-
-    fn record_reply(&mut self, number: u64, reply: &Result<Vec<u8>>, protocol: u32) {
-        let answer = match reply {
-            Ok(reply) => Blob::new(reply),
-            Err(Error::Rejected(reason)) => Blob::new(reason.as_bytes()),
-            // A fatal error: the node is stopping.
-            Err(_) => return,
-        };
-        let Some(kept) = self.at(number) else { return };
-        kept.answer = Some(answer);
-        kept.is_rejected = reply.is_err();
-        let size = kept.reply_size();
-        self.hold(size);
-        self.evict_replies(number, protocol >= V3);
-    }
-
-    /// Evicts the oldest replies, but never that of `newest`, until the size limit is met.
-    ///
-    /// With `keeps_small`, replies of up to `SMALL_BYTES` neither count nor are evicted.
-    fn evict_replies(&mut self, newest: u64, keeps_small: bool) {
-        self.dropped = self.dropped.max(self.first);
-        let counted = |all: &Self| if keeps_small { all.large_bytes } else { all.bytes };
-        while counted(self) > MAX_REPLY_BYTES && self.dropped < newest {
-            let number = self.dropped;
-            self.dropped += 1;
-            let Some(kept) = self.at(number) else { return };
-            let size = kept.reply_size();
-            if large(size) > 0 || !keeps_small {
-                kept.answer = None;
-                self.release(size);
-            }
-        }
-    }
-}
-
 /// The cached keys and their replies.
 #[derive(Debug)]
 pub(super) struct IdempotencyCache {
@@ -161,7 +75,7 @@ pub(super) struct IdempotencyCache {
 impl Default for IdempotencyCache {
     fn default() -> Self {
         Self {
-            queues: FIRST.map(|first| Queue { first, ..Queue::default() }),
+            queues: FIRST.map(Queue::starting_at),
             horizon: Horizon::default(),
             by_key: HashMap::new(),
             ignores_payload: false,
@@ -173,32 +87,6 @@ impl Default for IdempotencyCache {
 impl IdempotencyCache {
     pub(super) fn new(ignores_payload: bool) -> Self {
         Self { ignores_payload, ..Self::default() }
-    }
-
-    /// The inverse of [`Self::records`].
-    pub(super) fn restored(records: Vec<pb::Kept>, ignores_payload: bool) -> Self {
-        let mut cache = Self::new(ignores_payload);
-
-        // `records` explains the layout: the last record without a key has the horizon and the
-        // index of each key. If there is another record without a key before it, that one has the
-        // digests.
-        let last = records.iter().rfind(|kept| is_horizon(kept)).cloned().unwrap_or_default();
-        cache.horizon = Horizon { long: last.check, short: last.time };
-        let indices =
-            if let Some(Answer::Reply(bytes)) = last.answer { bytes } else { Bytes::new() };
-        let mut indices = indices.as_chunks().0.iter().copied().map(Index::from_le_bytes);
-        let digests = records.iter().rev().filter(|kept| is_horizon(kept)).nth(1).cloned();
-
-        for kept in records.into_iter().filter(|kept| !is_horizon(kept)) {
-            // A snapshot without indices has only keys of the program's queue, with the index 0.
-            let index = indices.next().unwrap_or(0);
-            let queue = queue_of(index);
-            cache.push(queue, Kept::decode(kept, index - FIRST[queue]));
-        }
-        if let Some(digests) = digests {
-            cache.comparison = values::restore(digests, &mut cache.queues[PROGRAM].kept);
-        }
-        cache
     }
 
     /// Sets how typed commands are compared, and forgets the digests of any other program.
@@ -235,34 +123,6 @@ impl IdempotencyCache {
         part
     }
 
-    /// The records for a snapshot: first one for each key, queue after queue. `pb::Kept` is public
-    /// and can get no new field, so up to two records with an empty key follow:
-    /// - The digests of typed commands, if there are any.
-    /// - The horizon, in the fields `check` (long) and `time` (short). Its reply has 8 bytes for
-    ///   each key: the index of the key, with its queue in the highest bits. This record is left
-    ///   out if all of those values are 0 and there are no digests.
-    pub(super) fn records(&self) -> impl Iterator<Item = pb::Kept> + use<> {
-        // The highest bits of an index name the queue, like those of a number.
-        let queues = self.queues.iter().zip(FIRST);
-        let indices =
-            queues.flat_map(|(queue, first)| queue.kept.iter().map(move |kept| kept.index | first));
-        // Generated keys have no digests.
-        let digests = self.comparison.record(&self.queues[PROGRAM].kept);
-
-        let is_needed = digests.is_some()
-            || self.horizon != Horizon::default()
-            || indices.clone().any(|index| index > 0);
-        let horizon = is_needed.then(|| {
-            let indices: Vec<_> = indices.map(Index::to_le_bytes).collect();
-            let answer = Some(Answer::Reply(indices.into_flattened().into()));
-            let Horizon { long, short } = self.horizon;
-            pb::Kept { check: long, time: short, answer, ..pb::Kept::default() }
-        });
-
-        let copies = self.queues.each_ref().map(|queue| queue.kept.clone());
-        copies.into_iter().flatten().map(|kept| kept.encode()).chain(digests).chain(horizon)
-    }
-
     /// Evicts the keys that have expired at the time of `command`. Call it for every entry, not
     /// once per batch: the agreed time can be set back, and replicas batch differently.
     pub(super) fn expire(&mut self, command: &Command<'_>) {
@@ -296,7 +156,7 @@ impl IdempotencyCache {
         }
     }
 
-    fn push(&mut self, queue: usize, kept: Kept) {
+    pub(super) fn push(&mut self, queue: usize, kept: Kept) {
         self.by_key.insert(kept.key.clone(), self.queues[queue].next_number());
         self.queues[queue].push(kept);
     }
@@ -392,16 +252,6 @@ impl IdempotencyCache {
             None => Err(Error::rejected(ANSWER_DROPPED)),
         }
     }
-}
-
-/// Whether this record of a snapshot holds the horizon, or the digests before it. No key is empty.
-pub(super) fn is_horizon(kept: &pb::Kept) -> bool {
-    kept.key.is_empty()
-}
-
-/// How much a reply of this size adds to [`Queue::large_bytes`].
-fn large(size: u64) -> u64 {
-    if size > SMALL_BYTES as u64 { size } else { 0 }
 }
 
 /// The stored form of a long key. The prefix distinguishes it from a short key that is the caller's

@@ -6,7 +6,8 @@
 
 use std::io::{self, Read, Write};
 
-use super::cache::{IdempotencyCache, is_horizon};
+use super::cache::IdempotencyCache;
+use super::layout::is_trailer;
 use super::section::{self, MAGIC};
 use crate::store::stream::BoxError;
 
@@ -26,7 +27,7 @@ impl Carried {
         rest.read_to_end(&mut state)?;
 
         if !keeps_replies {
-            for kept in records.iter_mut().filter(|kept| !is_horizon(kept)) {
+            for kept in records.iter_mut().filter(|kept| !is_trailer(kept)) {
                 kept.answer = None;
             }
         }

@@ -23,8 +23,10 @@ pub(crate) mod carried;
 pub(crate) mod exported;
 pub(crate) mod generated;
 pub(crate) mod horizon;
+mod layout;
 #[cfg(test)]
 pub(crate) mod lifetimes;
+mod queue;
 mod record;
 mod section;
 mod values;
@@ -45,8 +47,9 @@ use super::wake::Journal;
 use super::{Command, SnapshotCheck, Store, panic_text};
 use crate::error::{Error, Result};
 use crate::types::{Incarnation, Index};
-use cache::{IdempotencyCache, NewKeys, Source, is_horizon};
+use cache::{IdempotencyCache, NewKeys, Source};
 use generated::{PROGRAM, queue_of};
+use layout::is_trailer;
 use section::{EscapeMagic, read, scan, write};
 use values::Comparison;
 
@@ -146,7 +149,7 @@ pub(crate) fn check_backup<S: Store>(snapshot: &mut Snapshot) -> Result<()> {
 fn check_snapshot(snapshot: &mut Snapshot, is_durable: bool, state: SnapshotCheck) -> Result<()> {
     let mut has_answers = false;
     // A record is a cached reply unless it holds the horizon or a skipped key.
-    let found = |kept| has_answers |= !is_horizon(&kept) && SkippedKey::decode(&kept).is_none();
+    let found = |kept| has_answers |= !is_trailer(&kept) && SkippedKey::decode(&kept).is_none();
     let bytes = snapshot.read_here(|body| scan(body, found))?;
     if is_durable && has_answers {
         return Err(Error::fatal(ANSWERS_UNUSABLE));
@@ -393,7 +396,7 @@ impl<S: Store + ?Sized> Store for IdempotentStore<S> {
         // A Store that persists its state takes only skipped keys. For one in memory, the cache
         // takes all records but the skipped wakes.
         if self.store.applied().is_some() {
-            let keys = kept.drain(..).filter(|kept| !is_horizon(kept));
+            let keys = kept.drain(..).filter(|kept| !is_trailer(kept));
             let keys: Option<Vec<_>> = keys.map(|kept| SkippedKey::decode(&kept)).collect();
             self.skipped_keys.add(keys.ok_or(Error::fatal(ANSWERS_UNUSABLE))?.into_iter())?;
         } else {

@@ -7,7 +7,8 @@
 //! - `checkpoint`: what replaces a periodic snapshot for a durable Store.
 //! - `transfer`: sending a snapshot to a peer.
 //! - `pins`: keeping a snapshot and the log above it for a peer.
-//! - `retention`: log compaction, and deleting old snapshots.
+//! - `compaction`: how far the log is compacted.
+//! - `old_files`: deleting old snapshots.
 //! - `unrecorded`: a file for a caller, while the old snapshot must stay.
 //! - `stragglers`: keeping the log for members that have fallen behind on full disks.
 //! - `log_eviction`: dropping applied entries from memory, and reading them back.
@@ -22,10 +23,11 @@
 //! its record and the log above it are kept.
 
 mod checkpoint;
+mod compaction;
 pub(super) mod log_eviction;
+mod old_files;
 pub(super) mod pins;
 mod policy;
-mod retention;
 pub(crate) mod slow;
 pub(super) mod stragglers;
 mod transfer;
@@ -149,7 +151,7 @@ impl Snapshots {
         if transfer::indices(core).next().is_some() {
             self.checkpoint.keep_file(core);
         } else if !core.cache().snapshot_is_lost() && core.store.installing.is_none() {
-            self.compaction_due |= retention::must_repeat(core, self.newest);
+            self.compaction_due |= compaction::must_repeat(core, self.newest);
         }
         transfer::fail_abandoned(core);
     }

@@ -1,8 +1,8 @@
 //! Pins a snapshot and the log above it for a peer that has received a part of it (R24).
 //!
-//! `transfer` creates a *pin* when a transfer makes progress, and `retention` spares what is
-//! pinned. The pins are reviewed on each tick. "With a database" means that the Store takes
-//! checkpoints, and that the log can evict entries from memory.
+//! `transfer` creates a *pin* when a transfer makes progress, and `compaction` and `old_files`
+//! spare what is pinned. The pins are reviewed on each tick. "With a database" means that the Store
+//! takes checkpoints, and that the log can evict entries from memory.
 //!
 //! The peer can resume only the same file, and needs the log above it afterwards. So the leader
 //! keeps offering the pinned snapshot even if there is a newer one. A pin is released when:

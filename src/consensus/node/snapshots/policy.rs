@@ -9,7 +9,7 @@
 //! decides.
 
 use super::slow::{Decision, Need};
-use super::{RETRY_TIMEOUTS, Snapshots, pins, retention};
+use super::{RETRY_TIMEOUTS, Snapshots, compaction, pins};
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::effect::{Effect, Job};
@@ -207,7 +207,7 @@ impl Snapshots {
 
 /// Whether the log above the snapshot at `newest` holds an entry that must be compacted soon.
 fn is_urgent(core: &Core, newest: Index) -> bool {
-    retention::last_to_drop(core, core.store.emitted) > newest
+    compaction::last_to_drop(core, core.store.emitted) > newest
 }
 
 /// The position of a snapshot that is queued for the Store now.

@@ -5,7 +5,7 @@
 //! log. The leader's heartbeats name the entries to keep, because leadership moves while the disks
 //! fill.
 //!
-//! `retention` normally keeps a trailing window of entries below the snapshot. If a nearly full
+//! `compaction` normally keeps a trailing window of entries below the snapshot. If a nearly full
 //! disk or a shared log makes it drop entries of that window, it spares those above `keep_above`.
 //! The leader computes that index from the progress of the members, and a follower takes it from
 //! the last heartbeat.

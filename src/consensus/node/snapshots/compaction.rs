@@ -1,8 +1,7 @@
-//! Decides how far the log is compacted, and which old snapshot files are deleted.
+//! Decides how far the log is compacted.
 //!
 //! `Node::poll` calls `compact_log`, which acts once something has set `compaction_due`, usually a
-//! new snapshot. Old files are reviewed on each tick, and before each new snapshot. The driver does
-//! the deleting.
+//! new snapshot.
 //!
 //! The log could be dropped up to the snapshot, but a follower that lacks a dropped entry needs a
 //! whole snapshot. So `compaction_point` weighs these needs, and a later one overrides an earlier
@@ -21,20 +20,14 @@
 //! *straggler* is a member that has fallen behind, and for which such a Store keeps entries
 //! (`stragglers`).
 //!
-//! Invariants:
-//! - The log is compacted only below a snapshot whose file and record are durable (R10), or below a
-//!   checkpoint (R26). A trailing window of entries is kept for followers that lag a little.
-//! - A snapshot file is deleted only if a newer one is readable and its record is durable (R10).
-//! - Apart from the files that peers need (R24), at most two are kept: the newest, and the previous
-//!   one as a fallback in case the newest is corrupt at startup.
-//! - The previous file is deleted before the next one is written, unless that is a periodic one and
-//!   the disk has plenty of free space. So a node needs space for two files, and a caller finds no
-//!   third one when its call returns.
+//! Invariant: the log is compacted only below a snapshot whose file and record are durable (R10),
+//! or below a checkpoint (R26). A trailing window of entries is kept for followers that lag a
+//! little.
 
-use super::{Snapshots, pins, readable, stragglers, transfer};
+use super::{Snapshots, pins, stragglers, transfer};
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
-use crate::consensus::node::effect::{Effect, Obsolete};
+use crate::consensus::node::effect::Effect;
 use crate::consensus::node::flow::backpressure;
 use crate::storage::log::LogBatch;
 use crate::types::Index;
@@ -74,56 +67,6 @@ impl Snapshots {
             core.out.push(Effect::Compact { through, keep_snapshot });
         }
     }
-
-    /// Asks the driver to delete the files below the newest snapshot, except those that peers need
-    /// and perhaps one fallback. Does nothing if the previous request was the same, or while the
-    /// newest snapshot is unreadable or being restored.
-    pub(super) fn delete_old_snapshots(&mut self, core: &mut Core) {
-        let Some(newest) = readable(core).filter(|_| core.store.installing.is_none()) else {
-            return;
-        };
-        let below = newest.position.index;
-        let size = newest.size;
-
-        let in_use = transfer::indices(core).chain(pins::files(core));
-        let kept: Vec<Index> = in_use.filter(|index| *index < below).collect();
-        // `spare` keeps the previous snapshot as a fallback. It is given up whenever it would be a
-        // third file: beside one that a peer needs, one that is arriving, or one that a caller
-        // awaits.
-        let expects_file =
-            self.receiving.is_some() || (self.capturing && !self.requests.is_empty());
-        let spare = kept.is_empty()
-            && !expects_file
-            && !self.spare_is_damaged
-            && !core.uses_checkpoints()
-            && core.disk.can_spare(size);
-
-        let obsolete = Obsolete { below, kept, spare };
-        if self.deleted.as_ref() != Some(&obsolete) {
-            self.deleted = Some(obsolete.clone());
-            core.out.push(Effect::DropSnapshots(obsolete));
-        }
-    }
-
-    /// Makes the next tick repeat the last deletion, which may have failed for lack of file
-    /// descriptors.
-    pub(in crate::consensus::node) fn retry_deletion(&mut self) {
-        self.deleted = None;
-    }
-
-    /// Sets whether an older snapshot file is damaged. While one is, no fallback is kept, so that
-    /// the next deletion removes the damaged file (R36).
-    pub(in crate::consensus::node) fn drop_spare(&mut self, is_damaged: bool) {
-        self.spare_is_damaged = is_damaged;
-    }
-
-    /// Deletes the old snapshot files now, even if that was requested before.
-    pub(in crate::consensus::node) fn delete_again(&mut self, core: &mut Core) {
-        self.retry_deletion();
-        self.delete_old_snapshots(core);
-        // After a checkpoint, it is the compaction that deletes the files.
-        self.compaction_due |= core.cache().snapshot_meta().is_none();
-    }
 }
 
 /// Whether the log must be compacted again below the existing snapshot at this index. Asked on each
@@ -145,32 +88,45 @@ fn compaction_point(core: &Core, snapshot: Index) -> Index {
         return core.store.emitted;
     }
 
-    let cache = core.cache();
-    let config = &core.config;
-    // Stragglers need the entries above this index. If it is Some, `stragglers` has already allowed
-    // for a nearly full disk. Otherwise such a disk shrinks the trailing window here.
-    let keep_above = stragglers::keep_above(core);
-    let must_shrink = core.disk.is_low() && keep_above.is_none();
-    let trailing_bytes = if !must_shrink {
-        config.snapshot_trailing_bytes
-    } else if core.uses_checkpoints() {
-        // A small window stays. Without it, a follower that is a little behind would need a
-        // snapshot file, for which there is no space.
-        stragglers::fallback_bytes(core)
-    } else {
+    let stragglers = stragglers::keep_above(core);
+    let Some(window_bytes) = window_bytes(core, stragglers) else {
         // Free as much as possible: no entry below the snapshot stays, not even for a peer.
         return snapshot;
     };
+    let through = below_window(core, snapshot, window_bytes);
+    let through = with_urgent_entries(core, snapshot, through, stragglers);
+    without_entries_for_transfers(core, snapshot, through)
+}
 
-    // Step 1: the trailing window is limited both in entries and in bytes.
-    let by_count = snapshot.saturating_sub(config.snapshot_trailing_entries);
+/// The most bytes in the trailing window. None if the disk is too full for any.
+fn window_bytes(core: &Core, stragglers: Option<Index>) -> Option<u64> {
+    // While there are stragglers, their module has already allowed for a nearly full disk.
+    if !core.disk.is_low() || stragglers.is_some() {
+        return Some(core.config.snapshot_trailing_bytes);
+    }
+    // With checkpoints, a small window stays. Without it, a follower that is a little behind would
+    // need a snapshot file, for which there is no space.
+    core.uses_checkpoints().then(|| stragglers::fallback_bytes(core))
+}
+
+/// The last entry below the trailing window, which is limited both in entries and in bytes.
+fn below_window(core: &Core, snapshot: Index, window_bytes: u64) -> Index {
+    let by_count = snapshot.saturating_sub(core.config.snapshot_trailing_entries);
     let range = by_count.max(core.compacted())..snapshot;
     // Entries that were applied during a checkpoint count towards the window.
     let end = if core.uses_checkpoints() { core.store.emitted } else { snapshot };
-    let start = stragglers::window_start(core, range, end, trailing_bytes);
+    stragglers::window_start(core, range, end, window_bytes)
+}
 
-    // Step 2: the urgent entries. The first kind is an entry that restores a backup (R27).
-    let mut through = start.max(core.replacements.last(snapshot));
+/// Raises `through` to the urgent entries. The stragglers need the entries above their index.
+fn with_urgent_entries(
+    core: &Core,
+    snapshot: Index,
+    through: Index,
+    stragglers: Option<Index>,
+) -> Index {
+    // An entry that restores a backup (R27).
+    let mut through = through.max(core.replacements.last(snapshot));
 
     // An entry in `Config::skip_apply` or in a damaged segment must leave the log. Compacting just
     // through that entry could be rounded down to below it, so the whole window is dropped: the
@@ -181,20 +137,23 @@ fn compaction_point(core: &Core, snapshot: Index) -> Index {
 
     // If a shared log must shrink, or the disk is nearly full, the window keeps only the entries
     // that some member still lacks. The other entries only take up space.
-    if last_trimmed(core, snapshot) > 0 || (core.disk.is_low() && keep_above.is_some()) {
+    if last_trimmed(core, snapshot) > 0 || (core.disk.is_low() && stragglers.is_some()) {
         let peers = core.members().iter().map(|m| m.raft_id).filter(|id| *id != core.raft_id());
         // A peer that keeps up holds back all entries that it lacks. Any other peer counts only
-        // through `keep_above`, which is bounded.
+        // as a straggler, whose entries are bounded.
         let heard = peers.filter(|id| core.is_leader() && core.keeps_up(*id));
-        let needed = heard.map(|id| core.matched(id)).chain(keep_above);
+        let needed = heard.map(|id| core.matched(id)).chain(stragglers);
         through = through.max(needed.fold(snapshot, Index::min));
     }
+    through
+}
 
-    // Step 3: the entries above a snapshot that is being sent are kept, unless they exceed
-    // `snapshot_bytes`. Those above a pinned snapshot are always kept, because a pin has its own
-    // limits.
+/// Lowers `through` to keep the entries above a snapshot that is being sent, unless they exceed
+/// `snapshot_bytes`. Those above a pinned snapshot are always kept, because a pin has its own
+/// limits.
+fn without_entries_for_transfers(core: &Core, snapshot: Index, mut through: Index) -> Index {
     let sending = transfer::indices(core).min().unwrap_or(through);
-    if cache.bytes_between(sending, snapshot) <= config.snapshot_bytes {
+    if core.cache().bytes_between(sending, snapshot) <= core.config.snapshot_bytes {
         through = through.min(sending);
     }
     pins::log_start(core).map_or(through, |pinned| through.min(pinned))
