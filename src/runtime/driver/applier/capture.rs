@@ -49,6 +49,8 @@ struct Pending {
     replica: Arc<ReplicaHandle>,
     /// The written snapshot, or the reason for the failure.
     written: Result<SnapshotMeta, String>,
+    /// Whether the node has ended first. That is no failure, and nothing tries again.
+    is_abandoned: bool,
     /// The permit that limits how many snapshots the node writes at once. It is held here, and not
     /// by the writer, so that a view that hangs loses the permit after [`STALL`].
     _permit: OwnedSemaphorePermit,
@@ -62,6 +64,11 @@ impl Drop for Pending {
                 info!(self.replica.logger, "snapshot taken"; "index" => index, "term" => term,
                     "bytes" => meta.size);
                 Event::Snapshot(SnapshotEvent::Built { meta: Box::new(meta) })
+            }
+            Err(reason) if self.is_abandoned => {
+                info!(self.replica.logger, "an unfinished snapshot is dropped, because the node ends";
+                    "index" => index);
+                Event::Snapshot(SnapshotEvent::Failed { reason })
             }
             Err(reason) => {
                 warn!(self.replica.logger, "the snapshot could not be written; it will be tried again";
@@ -111,6 +118,7 @@ impl SnapshotSlot {
             position,
             replica: replica.clone(),
             written: Err(reason.to_owned()),
+            is_abandoned: false,
             _permit: permit,
         };
         let mut state = lock(&self.state);
@@ -134,6 +142,14 @@ impl SnapshotSlot {
         if stalled {
             self.cancel(&format!("the Store's view has written nothing for {STALL:?}"));
         }
+    }
+
+    /// Cancels the snapshot because the node ends.
+    pub(crate) fn abandon(&self) {
+        if let Some(pending) = &mut lock(&self.state).pending {
+            pending.is_abandoned = true;
+        }
+        self.cancel("the node ends");
     }
 
     /// Reports the failure to the node now. The writer fails at its next write.

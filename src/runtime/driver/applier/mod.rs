@@ -274,7 +274,7 @@ impl Drop for ExitGuard {
         }
         // Dropping the jobs fails their callers, who would otherwise wait for their timeouts.
         drop(queue.close_and_clear());
-        slot.cancel("the node has ended");
+        slot.abandon();
     }
 }
 
@@ -292,7 +292,7 @@ async fn supervise<S: Store>(mut task: Task<S>, mut exit: ExitGuard) -> Option<S
     }
 
     // Background file writes must end before the data directory is unlocked.
-    task.shared.slot.cancel("the node ends");
+    task.shared.slot.abandon();
     task.digests.cancel();
     while task.writes.join_next().await.is_some() {}
 
