@@ -161,7 +161,8 @@ async fn a_view_rests_by_the_capture_rate_while_the_store_goes_on_and_until_the_
     // At this rate, the view would take 100 seconds.
     let config = Config { capture_rate: 10, ..Config::default() };
     let store = Viewed { state: Arc::new(vec![7; 1000]), ..Viewed::default() };
-    let mut rig = Rig::with(store, config);
+    let (replica, lines) = super::ends::logged_replica(config);
+    let mut rig = Rig::from(origin(1, &new_notes()), store, replica);
     rig.capture(1);
     while !rig.applier.slot.is_throttled() {
         assert!(rig.applier.snapshots.positions().unwrap().is_empty(), "it has not rested");
@@ -171,9 +172,11 @@ async fn a_view_rests_by_the_capture_rate_while_the_store_goes_on_and_until_the_
     assert_eq!(applied(rig.event().await), 2);
     rig.applier.finish();
     assert!((&mut rig.task).await.unwrap().is_some());
-    assert!(rig.applier.slot.is_throttled(), "the end has waited for the view's permit");
+    assert!(rig.applier.slot.is_throttled(), "the end has waited for the view's rest");
     assert_eq!(reason(rig.event().await), "the node ends");
     assert!(rig.disk.names().is_empty(), "{:?}", rig.disk.names());
+    let lines = lines.0.lock().unwrap();
+    assert_eq!(*lines, ["an unfinished snapshot is dropped, because the node ends"]);
 }
 
 #[tokio::test(start_paused = true)]
