@@ -1,6 +1,5 @@
 //! Small tools that every part uses. They import nothing from the rest of the crate.
 
-pub(crate) mod buffers;
 #[cfg(any(feature = "client", feature = "groups"))]
 pub(crate) mod client_wire;
 pub(crate) mod internal;

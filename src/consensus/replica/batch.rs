@@ -18,7 +18,6 @@ use smallvec::SmallVec;
 
 use super::skip::{ALL, Positions};
 use super::suspects::{Cause, Culprit, Failure};
-use crate::base::buffers;
 use crate::base::protocol::SKIPS_BY_COMMAND;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::effect::Committed;
@@ -365,8 +364,6 @@ pub(crate) fn answer(
         for answer in answers.by_ref().take(count) {
             if let Some(reply) = replies.next() {
                 reply.send(answer.map(|data| Applied { index, data }));
-            } else if let Ok(unclaimed) = answer {
-                buffers::recycle(unclaimed);
             }
         }
     }

@@ -11,9 +11,9 @@
 use bytes::BytesMut;
 use prost::Message as _;
 
+use crate::base::pb;
 use crate::base::pb::refused::Code;
 use crate::base::zoo::{self, Bug};
-use crate::base::{buffers, pb};
 use crate::consensus::node::event::{Again, Applied, Proposal};
 use crate::error::{Error, Leader, Outcome, Result};
 
@@ -158,7 +158,6 @@ pub(crate) fn outcome_in(result: Result<Applied>, buffer: &mut BytesMut) -> pb::
     match result {
         Ok(Applied { index, data }) if (1..=buffer.capacity()).contains(&data.len()) => {
             buffer.extend_from_slice(&data);
-            buffers::recycle(data);
             pb::Outcome { index, kind: Some(pb::outcome::Kind::Reply(buffer.split().freeze())) }
         }
         other => outcome(other, None),

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use super::remote::{self, Encoded, decode_reply, encode_command};
 use super::{Codec, Machine, MessagePack, Replicated, StateMachine};
-use crate::base::buffers;
 use crate::call::reply::clock;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
@@ -59,7 +58,6 @@ impl<M: Replicated, C: Codec> Handle<M, C> {
         let answer = self.mailbox.await_proposal(waiter, left).await?;
 
         let reply = decode_reply::<M, C>(&answer.data)?;
-        buffers::recycle(answer.data);
         Ok((reply, answer.index))
     }
 

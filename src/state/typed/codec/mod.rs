@@ -29,7 +29,6 @@ use super::dropped;
 use super::narrow::{Narrow, Style};
 use super::nils;
 use super::shape::{Shape, is_too_deep, reply_digest};
-use crate::base::buffers;
 use crate::base::protocol::{NIL_IN_SOME, NeedsProtocol, needed};
 pub(super) use explain::newest_part;
 pub(super) use packed::unpack;
@@ -258,7 +257,7 @@ fn encode_with(call: Call, shape: Shape, write: Writer<'_>) -> Result<Vec<u8>, S
     if bytes.capacity() > MAX_SCRATCH {
         return Ok(bytes);
     }
-    let exact = buffers::copy(&bytes);
+    let exact = bytes.to_vec();
     // It fails only on a thread that is ending.
     _ = SCRATCH.try_with(|scratch| scratch.set(bytes));
     Ok(exact)
@@ -506,7 +505,7 @@ pub(super) fn encode_reply<T: Serialize + DeserializeOwned, C: Codec>(
 ) -> (Result<Vec<u8>, String>, u64) {
     // A common reply, whose bytes are known. The compiler decides this condition.
     if type_name::<T>() == type_name::<()>() && TypeId::of::<C>() == TypeId::of::<MessagePack>() {
-        return (Ok(buffers::copy(&[NIL])), reply_digest(reply));
+        return (Ok(vec![NIL]), reply_digest(reply));
     }
 
     let encoded = match Unchecked::new::<T, C>(Subject::Message, reply) {
