@@ -3,6 +3,10 @@
 //! The standard library compiles its whole sort again for each type of item and each closure. This
 //! one sorts positions, and reaches the items through `dyn`. It allocates unless the items are in
 //! order already, so hot paths and long lists use the sort of the standard library.
+//!
+//! It saves 2 % of the library's machine code in a build without optimisation. To measure that, let
+//! `order_by` call `sort_by`, and compare `size -t target/debug/libraftline.rlib` after
+//! `cargo build -p raftline`.
 
 use std::cmp::Ordering;
 use std::mem;
