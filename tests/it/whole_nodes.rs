@@ -27,7 +27,7 @@ const REGRESSIONS: &[(Check, u64, &[&str])] = &[
     // Restores run at the same time, and their order must repeat.
     (archive::check, 3_596_022_448_048, &[]),
     // An undo meets a group whose replacement was neither reported nor archived (R60).
-    (archive::check, 703_927, &["undone behind a gap"]),
+    (archive::check, 410, &["undone behind a gap"]),
     // One group lags into the gap of another, which a restore extends (R59).
     (archive::check, 1_607_750_339_094, &[]),
     // A node with contents is killed between receiving its first snapshot and restoring it (R48).

@@ -103,5 +103,8 @@ impl World {
         let is_right = health.contains("contents-replaced") == is_larger;
         assert!(is_right || !is_calm, "L8: {contents:?} beside {initial:?}: {health}");
         self.note("kept contents", id);
+        if has_both {
+            self.note("contents kept twice", id);
+        }
     }
 }
