@@ -3,7 +3,7 @@
 //! Without these bounds, a busy client would exceed the limits of its node, and get refusals.
 //! `retries::choose` takes up to three things before each attempt, in this order:
 //! 1. *Room*, for a large command: a part of the bytes that the node admits for this client.
-//! 2. For a command, a place in the queue for permits.
+//! 2. A *place*, for a command, in the queue for permits.
 //! 3. A *permit*: one of `MAX_ATTEMPTS`. An attempt for a group, or a read without a group, first
 //!    needs one from its *half*: a semaphore of half that size. Each group has its own half.
 //!

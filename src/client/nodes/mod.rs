@@ -11,7 +11,7 @@
 //! Invariants:
 //! - The first node that answers determines the cluster, unless the program has named it. No
 //!   request goes to a node of another cluster.
-//! - The node that failed longest ago is tried first, so every node gets its turn.
+//! - The node that failed longest ago is tried first, so every node is tried at some time.
 //! - Addresses that have never answered hardly delay one that has. Behind a load balancer, those of
 //!   all members may be unreachable.
 //! - The configured addresses are never forgotten, and are resolved again for each connection.

@@ -152,8 +152,8 @@ pub(crate) fn outcome(result: Result<Applied>, leader: Option<Leader>) -> pb::Ou
     pb::Outcome { index, kind: Some(kind) }
 }
 
-/// As [`outcome`], but copies a reply that fits into `buffer`. The Store's thread then uses the
-/// reply's own buffer again, which costs less than freeing it on the node's thread.
+/// As [`outcome`], but copies a reply that fits into `buffer`. The Store's thread then frees the
+/// reply's own buffer, which costs less than freeing it on the node's thread.
 pub(crate) fn outcome_in(result: Result<Applied>, buffer: &mut BytesMut) -> pb::Outcome {
     match result {
         Ok(Applied { index, data }) if (1..=buffer.capacity()).contains(&data.len()) => {

@@ -73,7 +73,7 @@ pub(super) struct Space {
 struct State {
     /// What transactions must leave free. 0: no limit.
     keep: u64,
-    /// `Config::disk_reserve`. 0: there is none, or no write has passed it yet.
+    /// What `keep` is a part of, usually `Config::disk_reserve`. 0: none.
     reserve: u64,
     /// The size of the database at its last commit.
     size: u64,

@@ -1,7 +1,7 @@
 //! A [`Machine`] as the [`Store`] of a node, which passes bytes where the state machine has values.
 //!
-//! This file takes the locks and chooses the path. `wake` applies one entry, and `snapshot` encodes
-//! the state.
+//! This file takes the locks and chooses the path. `entry` applies one entry, and `snapshot`
+//! encodes the state.
 
 use std::io::Read as _;
 use std::time::SystemTime;

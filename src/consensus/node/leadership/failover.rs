@@ -126,7 +126,7 @@ impl Failover {
         }
     }
 
-    /// Campaigns if it is this node's turn. Returns whether it has called the engine.
+    /// Campaigns if this node's tick has come. Returns whether it has called the engine.
     pub(in crate::consensus::node) fn poll(&mut self, core: &mut Core) -> bool {
         self.vacancy.take_if(|vacancy| vacancy.ends <= core.tick);
         let Some(due) = self.vacancy.as_mut().and_then(|v| v.due.as_mut()) else { return false };
@@ -164,7 +164,7 @@ fn may_campaign(core: &Core) -> bool {
     let is_idle = matches!(raft.state, StateRole::Follower | StateRole::PreCandidate);
     // A sole voter wins at once, and the engine then requires a durable log (H6b).
     let is_durable = !core.is_sole_voter() || raft.raft_log.persisted == raft.raft_log.last_index();
-    // An unfit node would hand over again, so it leaves its turn to the others.
+    // An unfit node would hand over again, so it leaves the campaign to the others.
     let is_unfit = core.stopping
         || core.store.slow_snapshot
         || core.disk.refuses_commands()

@@ -95,7 +95,7 @@ fn compaction_point(core: &Core, snapshot: Index) -> Index {
     };
     let through = below_window(core, snapshot, window_bytes);
     let through = with_urgent_entries(core, snapshot, through, stragglers);
-    without_entries_for_transfers(core, snapshot, through)
+    sparing_transfers(core, snapshot, through)
 }
 
 /// The most bytes in the trailing window. None if the disk is too full for any.
@@ -151,7 +151,7 @@ fn with_urgent_entries(
 /// Lowers `through` to keep the entries above a snapshot that is being sent, unless they exceed
 /// `snapshot_bytes`. Those above a pinned snapshot are always kept, because a pin has its own
 /// limits.
-fn without_entries_for_transfers(core: &Core, snapshot: Index, mut through: Index) -> Index {
+fn sparing_transfers(core: &Core, snapshot: Index, mut through: Index) -> Index {
     let sending = transfer::indices(core).min().unwrap_or(through);
     if core.cache().bytes_between(sending, snapshot) <= core.config.snapshot_bytes {
         through = through.min(sending);

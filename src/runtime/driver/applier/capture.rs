@@ -49,7 +49,7 @@ struct Pending {
     replica: Arc<ReplicaHandle>,
     /// The written snapshot, or the reason for the failure.
     written: Result<SnapshotMeta, String>,
-    /// Whether the node has ended first. That is no failure, and nothing tries again.
+    /// Whether the replica has stopped first. That is no failure, and nothing tries again.
     is_abandoned: bool,
     /// The permit that limits how many snapshots the node writes at once. It is held here, and not
     /// by the writer, so that a view that hangs loses the permit after [`STALL`].
@@ -66,7 +66,7 @@ impl Drop for Pending {
                 Event::Snapshot(SnapshotEvent::Built { meta: Box::new(meta) })
             }
             Err(reason) if self.is_abandoned => {
-                info!(self.replica.logger, "an unfinished snapshot is dropped, because the node ends";
+                info!(self.replica.logger, "an unfinished snapshot is dropped, because the replica stops";
                     "index" => index);
                 Event::Snapshot(SnapshotEvent::Failed { reason })
             }
@@ -144,7 +144,7 @@ impl SnapshotSlot {
         }
     }
 
-    /// Cancels the snapshot because the node ends.
+    /// Cancels the snapshot because the replica stops.
     pub(crate) fn abandon(&self) {
         if let Some(pending) = &mut lock(&self.state).pending {
             pending.is_abandoned = true;

@@ -161,7 +161,7 @@ async fn a_view_rests_by_the_capture_rate_while_the_store_goes_on_and_until_the_
     // At this rate, the view would take 100 seconds.
     let config = Config { capture_rate: 10, ..Config::default() };
     let store = Viewed { state: Arc::new(vec![7; 1000]), ..Viewed::default() };
-    let (replica, lines) = super::ends::logged_replica(config);
+    let (replica, lines) = ends::logged_replica(config);
     let mut rig = Rig::from(origin(1, &new_notes()), store, replica);
     rig.capture(1);
     while !rig.applier.slot.is_throttled() {
@@ -176,7 +176,7 @@ async fn a_view_rests_by_the_capture_rate_while_the_store_goes_on_and_until_the_
     assert_eq!(reason(rig.event().await), "the node ends");
     assert!(rig.disk.names().is_empty(), "{:?}", rig.disk.names());
     let lines = lines.0.lock().unwrap();
-    assert_eq!(*lines, ["an unfinished snapshot is dropped, because the node ends"]);
+    assert_eq!(*lines, ["an unfinished snapshot is dropped, because the replica stops"]);
 }
 
 #[tokio::test(start_paused = true)]
