@@ -13,7 +13,7 @@ use tokio::runtime::Handle;
 
 use crate::support::{
     Calls, Hooks, Journal, Running, Spawn, assert_contains, assert_err, config, eventually, hooked,
-    in_memory, listen, over,
+    in_memory, listen, over, volatile,
 };
 
 const WORK: u8 = 0;
@@ -151,8 +151,8 @@ async fn a_log_that_hangs_is_reported_on_whichever_thread_it_is_written() {
 async fn a_follower_whose_log_hangs_is_not_ready_on_whichever_thread_it_is_written() {
     for local in EVERYWHERE {
         // The calls of the gRPC transport run on the thread of the node.
-        let leader = listen(config()).spawn_lead(1);
-        let other = listen(config()).spawn_via(2, Some(&leader));
+        let leader = listen(volatile()).spawn_lead(1);
+        let other = listen(volatile()).spawn_via(2, Some(&leader));
         let switch = Switch::default();
         let log = BadLog { log: MemoryLog::new(), switch: switch.clone(), local };
         // Calls must fail for this long before the node is not ready.
