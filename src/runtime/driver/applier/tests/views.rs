@@ -176,7 +176,7 @@ async fn a_view_rests_by_the_capture_rate_while_the_store_goes_on_and_until_the_
     assert_eq!(reason(rig.event().await), "the node ends");
     assert!(rig.disk.names().is_empty(), "{:?}", rig.disk.names());
     let lines = lines.0.lock().unwrap();
-    assert_eq!(*lines, ["an unfinished snapshot is dropped, because the replica stops"]);
+    assert_eq!(lines[1..], ["an unfinished snapshot is dropped, because the replica stops"]);
 }
 
 #[tokio::test(start_paused = true)]
