@@ -1,4 +1,4 @@
-//! The cache of idempotency keys and their replies, and its limits.
+//! The cache of idempotency keys and their replies.
 //!
 //! The keys are in three queues (see `generated`), in the order of their arrival. Each record has a
 //! number, and `by_key` maps a key to that number. `layout` has the form of the cache in a
@@ -27,7 +27,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::generated::{FIRST, PROGRAM, QUEUES, has_expired, queue_for, queue_of, required_key};
 use super::horizon::{Horizon, KEY_FORGOTTEN, key_index};
-use super::queue::Queue;
+use super::queue::{Queue, SMALL_BYTES, V3};
 use super::record::{Blob, Kept};
 use super::section;
 use super::values::Comparison;
@@ -36,24 +36,11 @@ use crate::error::legacy::ANSWER_DROPPED;
 use crate::error::{Error, Result};
 use crate::store::Command;
 
-/// Above this many keys in a queue, its oldest are evicted early. Documented in docs/guarantees.md.
-pub(crate) const MAX_KEYS: usize = 500_000;
-/// Above this total size in a queue, its oldest replies are evicted; their keys stay. Documented in
-/// docs/guarantees.md.
-pub(crate) const MAX_REPLY_BYTES: u64 = 64 << 20;
-/// From this protocol version on, large keys and replies no longer evict small ones. All replicas
-/// must evict alike, so entries of version 2 keep the old rules.
-pub(super) const V3: u32 = 3;
 /// From this protocol version on, a Store that ignores the bytes of a retry does not hash them. Its
 /// keys have [`ANY_COMMAND`] as their check, also for a later Store that would compare the bytes.
 const V4: u32 = 4;
 /// The check of a key whose retries may have any bytes.
 const ANY_COMMAND: u64 = 0;
-/// Longer keys are stored as hashes, and only longer replies are evicted. [`MAX_KEYS`] of this size
-/// take 61 MiB. Documented in docs/guarantees.md.
-pub(crate) const SMALL_BYTES: usize = 128;
-/// Below [`V3`], the oldest keys are evicted when all keys together exceed this size.
-pub(super) const MAX_KEY_BYTES: u64 = 64 << 20;
 pub(crate) const KEY_REUSED: &str = "this idempotency key came before with another command, which was applied. \
     If that command was yours, read the state; otherwise use a new key";
 

@@ -4,8 +4,9 @@
 //! (`state::typed::database::convert`), the keys must be taken out of the front of the snapshot.
 //! The *horizon* is the log index up to which keys may have been forgotten.
 
-use super::cache::{IdempotencyCache, SMALL_BYTES, hashed};
+use super::cache::{IdempotencyCache, hashed};
 use super::horizon::Horizon;
+use super::queue::SMALL_BYTES;
 use super::record::Kept;
 use super::section;
 use crate::base::pb::kept::Answer;

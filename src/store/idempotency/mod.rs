@@ -26,7 +26,7 @@ pub(crate) mod horizon;
 mod layout;
 #[cfg(test)]
 pub(crate) mod lifetimes;
-mod queue;
+pub(crate) mod queue;
 mod record;
 mod section;
 mod values;
@@ -230,7 +230,7 @@ impl<S: Store + ?Sized> IdempotentStore<S> {
     /// own state.
     fn refresh(&self) {
         let keys = &self.cache.queues[PROGRAM].kept;
-        self.oldest.is_full.store(keys.len() >= cache::MAX_KEYS, Ordering::Relaxed);
+        self.oldest.is_full.store(keys.len() >= queue::MAX_KEYS, Ordering::Relaxed);
         self.oldest.millis.store(keys.front().map_or(0, |kept| kept.time), Ordering::Relaxed);
         if self.in_memory.load(Ordering::Relaxed) && self.store.applied().is_some() {
             self.in_memory.store(false, Ordering::Relaxed);

@@ -5,9 +5,22 @@
 
 use std::collections::VecDeque;
 
-use super::cache::{MAX_KEY_BYTES, MAX_KEYS, MAX_REPLY_BYTES, SMALL_BYTES, V3};
 use super::record::{Blob, Kept};
 use crate::error::{Error, Result};
+
+/// Above this many keys in a queue, its oldest are evicted early. Documented in docs/guarantees.md.
+pub(crate) const MAX_KEYS: usize = 500_000;
+/// Above this total size in a queue, its oldest replies are evicted; their keys stay. Documented in
+/// docs/guarantees.md.
+pub(crate) const MAX_REPLY_BYTES: u64 = 64 << 20;
+/// From this protocol version on, large keys and replies no longer evict small ones. All replicas
+/// must evict alike, so entries of version 2 keep the old rules.
+pub(super) const V3: u32 = 3;
+/// Longer keys are stored as hashes, and only longer replies are evicted. [`MAX_KEYS`] of this size
+/// take 61 MiB. Documented in docs/guarantees.md.
+pub(crate) const SMALL_BYTES: usize = 128;
+/// Below [`V3`], the oldest keys are evicted when all keys together exceed this size.
+pub(super) const MAX_KEY_BYTES: u64 = 64 << 20;
 
 /// Keys and their replies, oldest first. Records are numbered consecutively from `first`.
 #[derive(Debug, Default)]

@@ -3,6 +3,7 @@ use std::io::Cursor;
 use super::cache::*;
 use super::generated::GENERATED;
 use super::lifetimes::Verdict;
+use super::queue::{MAX_KEY_BYTES, MAX_KEYS, MAX_REPLY_BYTES, SMALL_BYTES, V3};
 use super::section::MAGIC;
 use super::*;
 use crate::base::rng::{Rng, sized};

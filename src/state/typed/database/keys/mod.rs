@@ -30,14 +30,13 @@ use crate::error::legacy::ANSWER_DROPPED;
 use crate::error::{Error, Result};
 use crate::store::Command;
 use crate::store::digest::StateHasher;
-use crate::store::idempotency::cache::{
-    KEY_REUSED, MAX_KEYS, MAX_REPLY_BYTES, SMALL_BYTES, fingerprint, hashed,
-};
+use crate::store::idempotency::cache::{KEY_REUSED, fingerprint, hashed};
 use crate::store::idempotency::exported::Exported;
 use crate::store::idempotency::generated::{
     FIRST, GENERATED, PROGRAM, QUEUES, SHORT, has_expired, queue_for, queue_of, required_key,
 };
 use crate::store::idempotency::horizon::{Horizon, KEY_FORGOTTEN, key_index};
+use crate::store::idempotency::queue::{MAX_KEYS, MAX_REPLY_BYTES, SMALL_BYTES};
 use crate::types::Index;
 
 const HEAD: u8 = b'h';
