@@ -31,7 +31,7 @@ const REGRESSIONS: &[(Check, u64, &[&str])] = &[
     // One group lags into the gap of another, which a restore extends (R59).
     (archive::check, 1_607_750_339_094, &[]),
     // A node with contents is killed between receiving its first snapshot and restoring it (R48).
-    (plain::check, 7_027_230_300_000_173, &["kept contents"]),
+    (plain::check, 11_722, &["contents kept twice"]),
     // An injected IO error hits a read of the scrub (R36).
     (lifecycle::check, 7_027_230_300_003_000, &["disk faults"]),
     // A node that only joins sees a claim. The claimant bootstraps, and is killed at once (R47).
