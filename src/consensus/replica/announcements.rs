@@ -25,7 +25,7 @@ impl Announcements {
     /// When the next one is due. None if there is nothing to announce.
     #[inline]
     pub(super) fn deadline(&self, node: &Node) -> Option<Uptime> {
-        node.leads_beyond(self.index).then_some(self.next)
+        node.may_announce_above(self.index).then_some(self.next)
     }
 
     /// Lets the next poll of the node announce its commit index, if that is due.
