@@ -40,7 +40,11 @@ async fn r57_only_a_minority_of_the_nodes_turns_unready_for_its_groups() {
     for id in [2, 3] {
         let group = cluster.handle(id).unwrap().open(&id.to_string()).await.unwrap();
         group.propose_once("key", ()).await.unwrap();
-        group.mailbox().unwrap().read_index().await.unwrap();
+        // Only a replica that has applied the entry before its upgrade is a witness.
+        for node in 1..=3 {
+            let group = cluster.handle(node).unwrap().open(&id.to_string()).await.unwrap();
+            group.mailbox().unwrap().read_index().await.unwrap();
+        }
     }
     start.store(100, Relaxed);
     cluster.config_mut().program_version = 1;
