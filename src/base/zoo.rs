@@ -270,7 +270,7 @@ bugs! {
     SilentAwaited "silent-awaited" "R43" Groups(200), "a leader stays awake until a silent member accepts its offer";
 
     // Moves, and the planner.
-    UnlistEarly "unlist-early" "R44" Groups(1000), "a replica is dropped after one voter has recorded its removal";
+    UnlistEarly "unlist-early" "R44" Groups(4000), "a replica is dropped after one voter has recorded its removal";
     RemoveBeforeAdd "remove-before-add" "R44" Groups(200), "a move removes the old replica before the new one votes";
     ReplacementForgotten "replacement-forgotten" "R44" Groups(1000), "a node that is still dropping a replica never creates the next one of that group";
     StalePlan "stale-plan" "R45" Planner(1000), "the catalogue follows the plan of a deposed planner";
