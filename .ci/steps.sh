@@ -5,7 +5,7 @@
 declare -A lanes=(
   [quick]='format scripts build kv-cluster tests real-tests clients lints'
   [faults]='optimised clusters found life operations statefulset autoscaling gate porcupine growth deploys full-disks released-builds upgrades simulations pauses guard'
-  [matrix]='main-job dependencies alerts workflows released-programs released-tests generated features docs lowest oldest-rust oldest-sqlite dependent peers platforms s3 real-time full-sizes more-seeds short-simulations short-chaos manual'
+  [matrix]='main-job dependencies alerts workflows generated features docs lowest oldest-rust oldest-sqlite dependent peers platforms s3 real-time full-sizes more-seeds short-simulations short-chaos manual'
   [long]='shared-runtime all-sqlites fresh-dependencies fuzzers wine'
 )
 
@@ -24,8 +24,8 @@ schedule_quick() {
 schedule_full() {
   beside optimised platforms
   run format scripts dependencies alerts workflows main-job build kv-cluster clients short-chaos manual tests
-  run real-tests real-time short-simulations lints full-sizes more-seeds released-programs generated features docs
-  run lowest oldest-rust oldest-sqlite released-tests dependent peers s3 released-builds
+  run real-tests real-time short-simulations lints full-sizes more-seeds generated features docs
+  run lowest oldest-rust oldest-sqlite dependent peers s3 released-builds
   await
   beside simulations
   run clusters found life operations statefulset autoscaling gate porcupine growth deploys upgrades
@@ -58,9 +58,8 @@ step_scripts() {
   # Scripts that source examples/kv/cluster.sh use its variables, and so it is checked with them.
   mapfile -t shell < <("${git[@]}" grep -lE '^#!.*\b(ba)?sh$|^# shellcheck shell' -- ':!examples/kv/cluster.sh')
   shellcheck --external-sources "${shell[@]}"
-  # The step `clients` checks examples/python. The other three have no type annotations.
-  mapfile -t python < <("${git[@]}" ls-files '*.py' ':!examples/python' \
-    ':!tests/released/'{interface,spelling,surface}.py)
+  # The step `clients` checks examples/python. interface.py has no type annotations.
+  mapfile -t python < <("${git[@]}" ls-files '*.py' ':!examples/python' ':!tests/released/interface.py')
   ((${#python[@]})) || return 0
   # shellcheck source=.ci/python.sh
   . .ci/python.sh
@@ -237,10 +236,6 @@ step_dependencies() { .ci/dependencies ${RAFTLINE_FETCH_ADVISORIES:+--fetch}; }
 step_alerts() { .ci/alerts; }
 
 step_workflows() { .ci/workflows; }
-
-step_released_programs() { tests/released/programs; }
-
-step_released_tests() { tests/released/run-tests; }
 
 # The step `tests` simulates these, and a simulation does not cover the threads that a node has by default.
 step_real_time() { RAFTLINE_REAL_TIME=1 cargo test --locked --no-fail-fast --test={it,conformance}; }

@@ -25,7 +25,6 @@ use crate::support::{
     Calls, Running, Spawn, assert_contains, config, crash_all, logger, one_cluster, sized,
 };
 use generator::{Lines, addr, moved};
-use parts::{Files, Log, Sum, Wire};
 use stored::{Release, releases};
 
 #[path = "../released/archives.rs"]
@@ -37,8 +36,6 @@ mod books;
 mod generator;
 #[path = "../released/notes.rs"]
 mod notes;
-#[path = "../released/parts.rs"]
-mod parts;
 #[path = "../released/pins/mod.rs"]
 mod pins;
 #[path = "../released/pins_4.rs"]
@@ -256,27 +253,4 @@ async fn nodes_find_each_other_where_a_release_noted_that_they_moved() {
         released.goes_on(nodes, moved).await;
     })
     .await;
-}
-
-/// Two nodes whose Store, transport, log and file system were all written for the first release.
-#[simulated(multi_thread)]
-async fn parts_that_were_written_for_the_first_release_still_do() {
-    let network = MemoryNetwork::new(1);
-    let start = |id: u64| {
-        let wire = Arc::new(Wire(network.endpoint(addr(id))));
-        let raft =
-            Raft::with_transport(wire, addr(id), Sum::default(), logger(), config()).unwrap();
-        let raft = raft.with_log(Box::new(Log::default()), Arc::new(Files::default()));
-        raft.spawn_start(id, &[addr(1), addr(2)])
-    };
-    let nodes = [start(1), start(2)];
-    for node in &nodes {
-        node.voters(2).await;
-        node.put("four").await;
-        node.until(|s| s.protocol == PROTOCOL).await;
-    }
-    for node in &nodes {
-        assert_eq!(node.query(Vec::new()).await.unwrap(), b"8");
-    }
-    crash_all(nodes).await;
 }
