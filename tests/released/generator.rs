@@ -1,5 +1,5 @@
-//! Writes data directories with a release, for the tests of all later ones. `make` beside this file runs it
-//! as an example of the release. It calls only what release 0.1.0 has; `generator_2.rs` adds the states of 0.2.0.
+//! Writes data directories with a release, for the tests of all later ones. This file has the states that
+//! every release has written, and `states_*.rs` add the later ones.
 //!
 //! A process of its own writes each state: with real files, and a network in memory. It prints each command
 //! that was acknowledged. When it has reached the state, it prints so, and the first process kills it.
@@ -325,11 +325,6 @@ fn cut(root: &Path, below: &Path, manifest: &mut String) -> std::result::Result<
         writeln!(manifest, "length {} {}", name.display(), bytes.len())?;
     }
     Ok(())
-}
-
-#[tokio::main]
-pub(crate) async fn main() -> std::result::Result<(), Failure> {
-    run(&STATES, reach).await
 }
 
 /// The first process starts another one for each state, which calls `reach`.

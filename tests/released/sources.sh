@@ -1,16 +1,9 @@
 # shellcheck shell=bash
 # Puts the sources of a released commit into the target folder. The scripts beside this file source it.
 
-# The commits of releases 0.1.0 to 0.7.0.
-releases=(
-  d4fb9b8b72524dc2f096ef4ac6947dddb8c292eb
-  41bd29eab9866710cd12550c57563f9f809c7c2c
-  806c929ffaad26c6cb86928ec76f85aeade956c2
-  2abe80a0ae12c16c2318237c90304c5e4953c6e8
-  b74ac40b6ec09783a977791cd0d6fb298cc3e7c9
-  a6c79b3f8b6f9a29b8e2c89ade3f183ccc2c5752
-  685f72f43785e6d1a7864eb41bc31a35544e9c30
-)
+# The commit of the last release, 0.8.0.
+# shellcheck disable=SC2034 # The scripts read it.
+release=2bdfc0178a524dec552a10cd3b5adead61bc50f4
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 target=${CARGO_TARGET_DIR:-$root/target}
@@ -39,36 +32,24 @@ unpack() {
   echo "$dir"
 }
 
-# Whether the sources in a directory are a workspace with the package `tests`, as they are from release 0.4.0 on.
-is_workspace() { [ -e "$1/tests/Cargo.toml" ]; }
-
-# Prints the directory with the sources of a commit, and writes a manifest without targets there. It is that of
-# release 0.3.0 for all releases up to that one, so that they share one build of their dependencies. A later release
-# keeps its workspace, whose package `tests` selects the features, so it shares that build with today's tests.
+# Prints the directory with the sources of a commit, and writes a manifest without targets there. The package `tests`
+# of that workspace selects the features, so the release shares the build of its dependencies with today's tests.
 # The version carries a label: without it, Cargo would take the results of one directory for those of the other.
 sources() {
-  local dir from
+  local dir
   dir=$(unpack "$1") || return 1
-  from=$dir
-  is_workspace "$dir" || from=$(unpack "${releases[2]}") || return 1
   awk -v label="+$(basename "$dir")" -v root="$root" '
     /^protobuf-build = / { $0 = "protobuf-build = { path = \"" root "/protobuf-build\" }" }
     /^\[/ { package = $0 ~ /package]$/; skipped = /^\[\[/ }
     package && /^version = / { sub(/"$/, label "\"") }
-    /^debug = / { $0 = "debug = false" }
     !skipped && !/^raftline = /
-    $0 == "[package]" { print "autoexamples = false" }' "$from/released.toml" >"$dir/Cargo.toml"
-  is_workspace "$dir" || echo '[workspace]' >>"$dir/Cargo.toml"
-  [ -e "$dir/Cargo.lock" ] || cp "$from/released.lock" "$dir/Cargo.lock"
+    $0 == "[package]" { print "autoexamples = false" }' "$dir/released.toml" >"$dir/Cargo.toml"
+  [ -e "$dir/Cargo.lock" ] || cp "$dir/released.lock" "$dir/Cargo.lock"
   echo "$dir"
 }
 
-# Runs Cargo with each feature that has public items: cargo_in DIRECTORY COMMAND..
-cargo_in() {
-  local options=(--manifest-path "$1/Cargo.toml" --target-dir "$target")
-  is_workspace "$1" || options+=(--all-features)
-  cargo "${@:2}" "${options[@]}"
-}
+# Runs Cargo in the workspace of a release: cargo_in DIRECTORY COMMAND..
+cargo_in() { cargo "${@:2}" --manifest-path "$1/Cargo.toml" --target-dir "$target"; }
 
 # Describes the interface of the package in a directory. rustdoc does that for its own nightly builds only, unless
 # it is told to. Cargo does not hear of it, and so builds no dependency again.

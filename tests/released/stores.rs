@@ -1,4 +1,4 @@
-//! Stores of the kinds that release 0.2.0 added. `generator_2.rs` writes directories with them, and the tests read
+//! Stores of the kinds that release 0.2.0 added. `states_2.rs` writes directories with them, and the tests read
 //! those directories. Their types and formats must not change.
 
 use std::collections::BTreeMap;

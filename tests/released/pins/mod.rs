@@ -1,4 +1,4 @@
-//! Values that a release has computed, and that every later one must compute too. `generator_3.rs`
+//! Values that a release has computed, and that every later one must compute too. `write_pins.rs`
 //! runs these modules with a release and stores the lines; the tests run them with today's crate.
 //!
 //! The inputs must not change: add a new name for a new one.

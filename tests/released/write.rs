@@ -1,5 +1,4 @@
-//! Writes what `generator_5.rs` does, and the states of `states_6.rs`.
-//! `make` beside this file runs it as an example of a release from 0.6.0 on.
+//! Writes all states, or the pins. `make` beside this file runs it as an example of a release.
 #![expect(clippy::print_stdout, reason = "a program talks to the one that started it")]
 #![expect(unreachable_pub, reason = "the modules of the jobs example are also part of a library")]
 
@@ -7,8 +6,8 @@ mod archives;
 mod books;
 #[path = "../../examples/jobs/first.rs"]
 mod first;
-#[expect(dead_code, reason = "its main function is for release 0.1.0")]
 mod generator;
+mod held;
 mod notes;
 mod pins;
 mod pins_4;
@@ -23,6 +22,7 @@ mod states_3;
 mod states_4;
 mod states_5;
 mod states_6;
+mod states_held;
 #[path = "../../examples/jobs/store.rs"]
 mod store;
 mod stores;
@@ -54,9 +54,10 @@ async fn main() -> Result<(), Failure> {
                 &archives::STATES,
                 &[notes::STATE, seats::STATE, posts::STATE],
                 &states_6::SHORT_KEYS,
+                &states_held::STATES,
             ]
             .concat();
-            generator::run(&states, states_6::reach).await
+            generator::run(&states, states_held::reach).await
         }
     }
 }
