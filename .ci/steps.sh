@@ -4,7 +4,7 @@
 # shellcheck disable=SC2034 # .ci/run reads it.
 declare -A lanes=(
   [quick]='format scripts build kv-cluster tests real-tests clients lints'
-  [faults]='optimised clusters found life operations statefulset autoscaling gate porcupine growth deploys full-disks released-builds upgrades simulations pauses guard'
+  [faults]='optimised clusters found life operations statefulset autoscaling gate porcupine growth deploys full-disks released-build upgrades simulations pauses guard'
   [matrix]='main-job dependencies alerts workflows generated features docs lowest oldest-rust oldest-sqlite dependent peers platforms s3 real-time full-sizes more-seeds short-simulations short-chaos manual'
   [long]='shared-runtime all-sqlites fresh-dependencies fuzzers wine'
 )
@@ -25,7 +25,7 @@ schedule_full() {
   beside optimised platforms
   run format scripts dependencies alerts workflows main-job build kv-cluster clients short-chaos manual tests
   run real-tests real-time short-simulations lints full-sizes more-seeds generated features docs
-  run lowest oldest-rust oldest-sqlite dependent peers s3 released-builds
+  run lowest oldest-rust oldest-sqlite dependent peers s3 released-build
   await
   beside simulations
   run clusters found life operations statefulset autoscaling gate porcupine growth deploys upgrades
@@ -175,29 +175,17 @@ step_deploys() {
 
 step_full_disks() { chaos full-disks; }
 
-step_released_builds() {
-  # shellcheck source=tests/released/sources.sh
-  . tests/released/sources.sh
-  local release
-  for release in "${releases[@]}"; do tests/released/example "$release" kv; done
-}
+step_released_build() { tests/released/example kv; }
 
 step_upgrades() {
-  # shellcheck source=tests/released/sources.sh
-  . tests/released/sources.sh
-  local release example old
-  for release in "${releases[@]}"; do
-    old=$(tests/released/example "$release" kv)
-    chaos upgrade --old "$old"
-  done
+  local example old
   .ci/optimised build --release --example={tenants,locks,lockctl,receipts}
-  # The first two releases have neither groups nor clients.
-  for release in "${releases[@]:2}"; do
-    for example in tenants locks receipts; do
-      old=$(tests/released/example "$release" "$example")
-      chaos upgrade --example "$example" --old "$old"
-    done
+  for example in kv tenants locks receipts; do
+    old=$(tests/released/example "$example")
+    chaos upgrade --example "$example" --old "$old"
   done
+  old=$(tests/released/example kv)
+  chaos upgrade --old "$old" --held 4
 }
 
 step_simulations() {

@@ -80,9 +80,6 @@ pub struct Piece {
     pub gap_from: u64,
     #[prost(uint32, tag = "10")]
     pub program_version: u32,
-    /// Releases before 0.6 compare the content of replies only if they have the same id.
-    #[prost(fixed64, tag = "11")]
-    pub program_id: u64,
     #[prost(uint64, tag = "12")]
     pub size: u64,
     #[prost(fixed32, tag = "13")]

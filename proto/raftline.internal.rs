@@ -210,9 +210,6 @@ pub struct Question {
     pub entry: u64,
     #[prost(message, optional, tag = "4")]
     pub verdict: ::core::option::Option<Verdict>,
-    /// The answer to `Answer.turn`.
-    #[prost(message, optional, tag = "5")]
-    pub turn_end: ::core::option::Option<TurnEnd>,
 }
 /// What a member reports to its leader.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -236,8 +233,6 @@ pub struct Answer {
     /// The member has restarted, and its state has not been compared since.
     #[prost(bool, tag = "7")]
     pub is_unchecked: bool,
-    #[prost(message, optional, tag = "8")]
-    pub turn: ::core::option::Option<Turn>,
     /// The member has not finished the check of its replay, so the next two fields mean nothing.
     #[prost(bool, tag = "9")]
     pub is_replaying: bool,
@@ -253,12 +248,6 @@ pub struct Answer {
     #[prost(bool, optional, tag = "13")]
     pub has_opposed_replica: ::core::option::Option<bool>,
 }
-/// A former leader of release 0.5 has compared only its followers, and waits for a `TurnEnd` (R41).
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Turn {}
-/// Lets that member send its callers to the current leader.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TurnEnd {}
 /// A member has replayed entries to other replies than it gave before its restart (R57).
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChangedReplay {

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use futures::FutureExt;
 
 use crate::base::internal::BackupLabel;
-use crate::base::protocol::{IMPORTS, NeedsProtocol};
+use crate::base::protocol::FLOOR;
 use crate::base::{system, tasks};
 use crate::error::{Error, Result, StorageError};
 use crate::storage::snapshot::CHUNK;
@@ -58,13 +58,7 @@ use crate::types::{ClusterId, ConfState, Membership, Position};
 /// a directory `raftline-import-*` beside it, which you can delete.
 pub async fn import<S: Store>(store: &S, backup: impl AsRef<Path>) -> Result<()> {
     let backup = backup.as_ref().to_owned();
-    let mut written = write_store(store, snapshot_check(store), backup.clone(), IMPORTS).await;
-
-    // The Store may hold values that only a later protocol version can encode.
-    let needed = written.as_ref().err().and_then(|e| e.downcast_ref::<NeedsProtocol>());
-    if let Some(&NeedsProtocol { needed, .. }) = needed {
-        written = write_store(store, snapshot_check(store), backup.clone(), needed).await;
-    }
+    let written = write_store(store, snapshot_check(store), backup.clone()).await;
     written.map_err(|reason| failed("the Store", &backup, &reason))
 }
 
@@ -72,16 +66,14 @@ async fn write_store(
     store: &dyn Store,
     check: SnapshotCheck,
     path: PathBuf,
-    protocol: u32,
 ) -> Result<(), BoxError> {
     let captured = AssertUnwindSafe(async { store.capture().await }).catch_unwind().await;
     let capture =
         captured.map_err(|panic| format!("capture panicked: {}", panic_text(&*panic)))??;
 
     let write = move || {
-        let mut backup = NewBackup::begin(&path)?;
-        backup.membership.protocol = protocol;
-        let capture = without_keys(capture).for_protocol(protocol);
+        let backup = NewBackup::begin(&path)?;
+        let capture = without_keys(capture);
         backup.write(|out| capture.write_to(out), |written| Ok(check(written)?))
     };
     tasks::blocking(move || contained(write)).await?
@@ -119,7 +111,7 @@ impl NewBackup {
             conf_state: ConfState::default(),
             members: Vec::new(),
             next_raft_id: 1,
-            protocol: IMPORTS,
+            protocol: FLOOR,
         };
 
         let scratch = parent(path).join(format!("raftline-import-{:016x}", system::random()?));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::base::lock::lock;
-use crate::base::pb::{refused::Code, response::Kind as Answer};
+use crate::base::pb::response::Kind as Answer;
 use crate::call::retry::Retry;
 use crate::consensus::node::event::{ComparisonEvent, Event};
 use crate::consensus::node::integrity::comparison::wire;
@@ -65,18 +65,12 @@ impl Mailbox {
                 answer => answer?,
             };
 
-            // A leader of an earlier release refuses the unknown request as invalid.
             let report = match answer {
-                Answer::Refused(refused) if refused.code == i32::from(Code::Invalid) => None,
                 Answer::Refused(refused) => return Err(outcomes::error(&refused, 0, 0)),
                 other => reply_in(other),
             };
             report.and_then(|report| wire::decode(&report)).ok_or_else(|| Error::NotReady {
-                reason: format!(
-                    "the leader, node {}, runs a release that cannot compare replicas: upgrade \
-                     it, or transfer leadership",
-                    leader.id
-                ),
+                reason: format!("the leader, node {}, has sent an unexpected response", leader.id),
             })
         })
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::wire::{Command, NOT_UNDERSTOOD};
+use super::wire::Command;
 use crate::base::lock::lock;
 use crate::base::pb::response;
 use crate::base::tasks::join_all;
@@ -126,12 +126,8 @@ impl Mailbox {
         let command = Command::MayStop(node, stop == Stop::Restart, true);
         let limit = replica.config.election_timeout() * LEADER_TIMEOUTS;
         match self.inquire(&leader, command, limit).await {
-            Ok(Some(reason)) if reason.is_empty() => Ok(()),
-            Ok(Some(reason)) => refuse(String::from_utf8_lossy(&reason)),
-            Ok(None) => refuse(
-                "the leader runs a release before 0.5, which cannot answer that: `raftctl \
-                 transfer` to an upgraded node, or go by `raftctl status`",
-            ),
+            Ok(reason) if reason.is_empty() => Ok(()),
+            Ok(reason) => refuse(String::from_utf8_lossy(&reason)),
             Err(error) => refuse(format!("the leader does not answer ({error}): ask again")),
         }
     }
@@ -154,40 +150,37 @@ impl Mailbox {
         let peer = self.replica.view().reach(Leader { id: voter.id, addr: voter.addr.clone() });
         let limit = self.replica.config.election_timeout();
         let answer = if voter.id == own.id {
-            Ok(Some(self.own_fitness(own.term)))
+            Ok(self.own_fitness(own.term))
         } else {
             self.inquire(&peer, Command::Fitness(own.term), limit).await
         };
 
-        let fitness = match answer.as_ref().map(Option::as_deref) {
-            // None comes from an earlier release, which lacks the command. That shows that the node
-            // runs, and the leader's own view decides the rest.
-            Ok(Some(FIT) | None) => Fitness::Fit,
-            Ok(Some(HANGING)) => Fitness::Hanging,
+        let fitness = match answer.as_deref() {
+            Ok(FIT) => Fitness::Fit,
+            Ok(HANGING) => Fitness::Hanging,
             // `judge` checks that disk space is the cause.
-            Ok(Some(UNREADY)) => Fitness::Full,
-            Ok(Some(_)) | Err(_) => Fitness::Doubtful,
+            Ok(UNREADY) => Fitness::Full,
+            Ok(_) | Err(_) => Fitness::Doubtful,
         };
         (voter.id, fitness)
     }
 
-    /// The answer of another member. None if its release lacks the command.
+    /// The answer of another member.
     pub(super) async fn inquire(
         &self,
         peer: &Leader,
         command: Command,
         limit: Duration,
-    ) -> Result<Option<Bytes>> {
+    ) -> Result<Bytes> {
         let request = PeerRequest::Raftctl(command.encode()).encode();
         let reply = match self.replica.send(peer, request, limit).await? {
-            response::Kind::Refused(no) if no.message.ends_with(NOT_UNDERSTOOD) => return Ok(None),
             response::Kind::Refused(no) => return refuse(no.message),
             other => reply_in(other),
         };
         let Some(reply) = reply else {
             return refuse("it has sent an unexpected response");
         };
-        Ok(Some(reply))
+        Ok(reply)
     }
 }
 

@@ -108,7 +108,7 @@ impl Mailbox {
 
     /// The view that a peer returns for this command. None if it has none, or does not answer.
     async fn view_of(&self, peer: Leader, command: Command) -> Option<Verbatim> {
-        let view = self.inquire(&peer, command, PEER_TIMEOUT).await.ok()??;
+        let view = self.inquire(&peer, command, PEER_TIMEOUT).await.ok()?;
         str::from_utf8(&view).is_ok_and(|view| view != "null").then_some(Verbatim(view))
     }
 }

@@ -190,6 +190,7 @@ bugs! {
     RaisedTooEarly "raised-too-early" "R22" Sim(500), "the protocol version rises although a member cannot read it";
     OwnVersionApplied "own-version-applied" "R22" Sim(100), "a Store sees the program version of its node instead of that of the entry";
     SpokenTooEarly "spoken-too-early" "R22" Sim(500), "a leader writes entries of a version that the cluster does not use yet";
+    CommandBeforeRise "command-before-rise" "R22" Lean(200, "old=100 oldest=4"), "a leader appends a command before an old cluster has risen to the lowest version that it may write";
     LogVersionUntold "log-version-untold" "R22" Sim(500), "a log holds what an older release misreads, and does not say so";
     UnknownFrameEndsLog "unknown-frame-ends-log" "R22" Flips, "a record of a newer release is taken for the end of the log";
 

@@ -151,11 +151,8 @@ impl Calls {
         key: &Key<'_>,
         command: &Encoded,
     ) -> wire::ProposeRequest {
-        // A release that takes no batches cannot read the compact ("packed") encoding of byte lists
-        // either, so it gets the older encoding.
-        let reads_packed = attempt.node.commands.is_supported();
         wire::ProposeRequest {
-            command: if reads_packed { command.bytes.clone() } else { command.unpacked() },
+            command: command.bytes.clone(),
             key: Bytes::copy_from_slice(&key.bytes),
             since: key.since(attempt.since, self.timeout, self.nodes.takes_short_keys()),
             required_version: command.program,

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::{Config, MIB};
+use crate::base::protocol;
 use crate::error::{Error, Result};
 
 /// The resolution of tokio's timers.
@@ -77,9 +78,10 @@ impl Config {
             Some(("max_pending_requests", "must be at least 1"))
         } else if self.snapshot_entries == 0 {
             Some(("snapshot_entries", "must be at least 1"))
-        } else if self.max_protocol == Some(0) {
-            let reason =
-                "must be at least 1; leave it out to use the newest version that all members speak";
+        } else if self.max_protocol.is_some_and(|most| most < protocol::FLOOR) {
+            let reason = "must be at least 7, because this release writes no older version. With 7, \
+                the cluster can go back to raftline 0.7 or 0.8. Leave it out to use the newest \
+                version that all members speak";
             Some(("max_protocol", reason))
         } else if !(1..=MAX_CONNECTIONS).contains(&self.max_connections) {
             Some(("max_connections", "must be between 1 and 1048576"))

@@ -183,7 +183,7 @@ impl Directory<'_> {
             return Err(Error::DiskFull { node: own.id, free, reserve });
         }
 
-        let (clock_term, begins_at_clock) = self.shared.clock_term();
+        let clock_term = self.shared.clock_term();
         Ok(Create {
             kind: self.kind.to_owned(),
             name: name.to_owned(),
@@ -191,10 +191,10 @@ impl Directory<'_> {
             max_replicas: settings.max_replicas,
             shards,
             silent,
-            protocol: view.protocol(),
+            protocol: view.required_protocol(),
             draft: None,
             clock_term,
-            begins_at_clock,
+            begins_at_clock: true,
             unknown_from: view.membership.as_ref().map(|members| members.next_raft_id),
         })
     }

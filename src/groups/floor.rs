@@ -24,7 +24,6 @@ use std::time::Duration;
 
 use super::catalogue::propose;
 use super::shared::GroupsState;
-use crate::base::protocol::TOKEN_FLOOR;
 use crate::base::system::wall_clock;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::multi_raft::catalogue::records::{Command, Create, Leap};
@@ -40,38 +39,27 @@ const SHARED_FOR: Term = LAG / 2;
 pub(crate) const MAX_AHEAD: Term = 256;
 
 impl GroupsState {
-    /// Whether the cluster has reached the protocol version that keeps a floor.
-    fn has_floor(&self) -> bool {
-        self.hub.host.view().protocol() >= TOKEN_FLOOR
-    }
-
     fn cluster_id(&self) -> Option<ClusterId> {
         self.hub.host.view().cluster().map(|(id, _)| id)
     }
 
-    /// Returns `Create::clock_term` and `Create::begins_at_clock` for a new group: the term of the
-    /// clock, and whether the group begins at least there. If it does, the term is `LAG` behind the
-    /// clock, so that the creation need not wait.
-    pub(super) fn clock_term(&self) -> (Term, bool) {
-        let clock = numbering::term_of(wall_clock());
-        if self.has_floor() { (clock.saturating_sub(LAG), true) } else { (clock, false) }
+    /// `Create::clock_term` for a new group. It is `LAG` behind the clock, so that the creation need
+    /// not wait.
+    pub(super) fn clock_term(&self) -> Term {
+        numbering::term_of(wall_clock()).saturating_sub(LAG)
     }
 
     /// Waits until the clock is above the floor. A clock that is behind the floor would count as
     /// wrong.
     pub(super) async fn await_floor(&self) {
         let floor = self.catalogue.read().floor();
-        if self.has_floor() {
-            await_clock_above(floor).await;
-        }
+        await_clock_above(floor).await;
     }
 
     /// Waits until the clock is above the floor at which this group will begin.
     pub(super) async fn await_first_term(&self, create: &Create) {
-        if create.begins_at_clock {
-            let floor = self.catalogue.read().floor_at(create.clock_term, true);
-            await_clock_above(floor).await;
-        }
+        let floor = self.catalogue.read().floor_at(create.clock_term, true);
+        await_clock_above(floor).await;
     }
 
     /// The least term of a group that begins with this backup. A backup of another cluster also
@@ -81,7 +69,7 @@ impl GroupsState {
         let known = backup.position.term;
         let is_own = self.cluster_id() == Some(source);
 
-        if !self.has_floor() || zoo::has(Bug::FloorNotRaised) {
+        if zoo::has(Bug::FloorNotRaised) {
             return Ok(match is_own && self.catalogue.read().is_upgraded() {
                 true => known.max(numbering::term_of(wall_clock())),
                 false => numbering::term_above(known, wall_clock()),
@@ -144,10 +132,6 @@ impl GroupsState {
     /// The caller must record the term in the catalogue before the group uses it.
     pub(super) async fn term_after_loss(&self, group: GroupId, known: Term) -> Term {
         let known = known.max(self.catalogue.read().group(group).map_or(0, |entry| entry.term));
-        if !self.has_floor() {
-            return with_margin(known, wall_clock());
-        }
-
         await_clock_above(known).await;
         continuation(known, wall_clock())
     }
@@ -155,10 +139,6 @@ impl GroupsState {
     /// The term with which a group that has lost all replicas continues from this backup.
     pub(super) async fn refill_term(&self, group: GroupId, backup: &SnapshotMeta) -> Result<Term> {
         let first = self.first_term(backup).await?;
-        if !self.has_floor() {
-            return Ok(self.term_after_loss(group, first).await);
-        }
-
         // A margin on top of the floor would add up over many refills.
         let term = first.max(self.term_after_loss(group, backup.position.term).await);
         self.lift_floor(term).await?;
@@ -174,9 +154,6 @@ impl GroupsState {
     /// Makes new groups begin at least at this term, because they may be split from a group that
     /// has the term. It first waits for the clock, so that the new groups need not wait.
     async fn lift_floor(&self, term: Term) -> Result<()> {
-        if !self.has_floor() {
-            return Ok(());
-        }
         await_jump(term).await;
         let floor = self.catalogue.read().floor();
         if floor < term {
@@ -187,11 +164,7 @@ impl GroupsState {
 
     /// Records the term that a group is about to jump to. With group 0, it records the floor.
     pub(super) async fn record_term(&self, group: GroupId, term: Term) -> Result<()> {
-        // Release 0.3 does not know the command.
-        if group == 0 || self.catalogue.read().is_upgraded() {
-            propose(&self.root, Command::Leap(Leap { group, term })).await.map_err(unrecorded)?;
-        }
-        Ok(())
+        propose(&self.root, Command::Leap(Leap { group, term })).await.map(drop).map_err(unrecorded)
     }
 }
 

@@ -126,7 +126,7 @@ impl Untyped {
         let shards = names::check_restored(name)?;
         let meta = backup.meta.clone();
         let shared = &*self.shared;
-        self.root().await_versions(meta.membership.protocol, 0).await?;
+        self.root().await_protocol(meta.membership.protocol).await?;
         // This node has its raft id once it has caught up.
         self.root().read_index().await?;
 

@@ -124,7 +124,7 @@ impl Origin {
             conf_state: ConfState::default(),
             members: Vec::new(),
             next_raft_id: 1,
-            protocol: protocol::GROUPS,
+            protocol: protocol::FLOOR,
         };
         let (position, membership) = match self.meta.clone() {
             Some(meta) => (meta.position, meta.membership),
@@ -157,22 +157,21 @@ impl<M: StateMachine> Kind<M> {
 
         let keys = origin.keys.clone();
         let numbers = origin.keys_of(name);
-        let encode = move || -> Result<(Vec<u8>, u32, u32), BoxError> {
-            // Returns the body, a hash of its keys and its state, and the protocol version that the
-            // encoding needs.
+        let encode = move || -> Result<(Vec<u8>, u32), BoxError> {
+            // Returns the body, and a hash of its keys and its state.
             let mut body = Vec::new();
             keys.write(&numbers, &mut body)?;
             let check = crc32fast::hash(&body);
-            let (digest, needed) = value::encode(&state, &mut body)?;
-            Ok((body, check ^ digest as u32, needed))
+            let digest = value::encode(&state, &mut body)?;
+            Ok((body, check ^ digest as u32))
         };
         let encoded = on_thread("encode", move || Ok(encode())).await?;
-        let (body, check, needed) = encoded
+        let (body, check) = encoded
             .unwrap_or_else(|panic| Err(panic.into()))
             .map_err(|reason| Error::Invalid(format!("no group was created: {reason}")))?;
 
         let mut backup = origin.backup(body.into(), check);
-        backup.meta.membership.protocol = needed.max(backup.meta.membership.protocol);
+        backup.meta.membership.protocol = protocol::FLOOR.max(backup.meta.membership.protocol);
         Box::pin(self.kind.create_with(name, backup)).await.map(Group::new)
     }
 }

@@ -30,7 +30,7 @@ use crate::admin::chunks::on_thread;
 use crate::admin::restore::Restore;
 use crate::admin::wire::quoted;
 use crate::base::internal::groups::RestoreClaim;
-use crate::base::protocol::{GROUP_IDENTITY, RESTORE_RECORDS};
+use crate::base::protocol::FLOOR;
 use crate::base::zoo::{self, Bug};
 use crate::call::reply::clock::Time;
 use crate::consensus::multi_raft::catalogue::records::{Command, Entry, Refill};
@@ -193,14 +193,14 @@ impl Untyped {
             return Ok(is_filled.then_some(target));
         };
 
-        if let Some(run) = run {
-            if members.protocol < RESTORE_RECORDS {
-                // A group of an older version might forget this restore. The read wakes the group,
-                // and its leader then raises the version.
-                target.read(None, Consistency::Linearizable).await?;
-                return Err(not_ready("the group has not changed to protocol version 5 yet"));
-            }
+        if members.protocol < FLOOR {
+            // A group of an older version might forget this restore. The read wakes the group, and
+            // its leader then raises the version.
+            target.read(None, Consistency::Linearizable).await?;
+            return Err(not_ready("the group has not risen to protocol version 7 yet: try again"));
+        }
 
+        if let Some(run) = run {
             claim.membership = Some(members.index);
             // An earlier attempt may still commit its restore entry after this check. That entry
             // ends the membership `members`, and this attempt is bound to that membership, so this
@@ -251,7 +251,7 @@ impl Untyped {
     ) -> Result<Option<(Entry, Option<Membership>)>> {
         let shared = &*self.shared;
         let root = self.root();
-        root.await_versions(GROUP_IDENTITY.max(backup.meta.membership.protocol), 0).await?;
+        root.await_protocol(backup.meta.membership.protocol).await?;
         if !foreign && !zoo::has(Bug::OriginUnchecked) {
             root.check_origin(backup, &names::full(&self.name, name))?;
         }

@@ -19,7 +19,7 @@ use tokio::time::sleep;
 use super::catalogue::propose;
 use super::shared::{GroupsState, Settings};
 use super::survey::{self, PATIENCE, Question};
-use crate::base::protocol::GROUP_IDENTITY;
+use crate::base::protocol::FLOOR;
 use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::consensus::multi_raft::catalogue::records::{Command, NodeRecord, Program, Programs};
 use crate::error::Result;
@@ -47,11 +47,6 @@ impl Settings {
 }
 
 impl GroupsState {
-    /// Whether the cluster has reached the protocol version that records programs.
-    fn records_programs(&self) -> bool {
-        self.hub.host.view().protocol() >= GROUP_IDENTITY
-    }
-
     /// Whether an agreement needs the answer of this node. A silent node that has never reported
     /// its zone or its program is left out, because it may never run.
     fn must_answer(&self, node: &NodeRecord) -> bool {
@@ -62,9 +57,7 @@ impl GroupsState {
     pub(super) fn is_unrecorded(&self, catalogue: &Catalogue) -> bool {
         let node = self.node();
         let own_program = self.settings.get().map(Settings::program);
-        self.records_programs()
-            && catalogue.is_member(node)
-            && catalogue.program_of(node) != own_program.as_ref()
+        catalogue.is_member(node) && catalogue.program_of(node) != own_program.as_ref()
     }
 
     /// Whether a survey would change the catalogue.
@@ -74,10 +67,9 @@ impl GroupsState {
         let is_new = |node: &NodeRecord| node.program.is_none() && is_heard(node);
         let may_agree = catalogue.nodes().all(|node| is_heard(node) || !self.must_answer(node));
 
-        self.records_programs()
-            && (self.is_unrecorded(&catalogue)
-                || catalogue.nodes().any(is_new)
-                || (may_agree && catalogue.agreement() != *catalogue.agreed()))
+        self.is_unrecorded(&catalogue)
+            || catalogue.nodes().any(is_new)
+            || (may_agree && catalogue.agreement() != *catalogue.agreed())
     }
 
     /// Asks the nodes for their programs and records them, unless the catalogue is current.
@@ -120,7 +112,7 @@ impl GroupsState {
     /// needs the agreement of all nodes (R51).
     pub(super) fn objection_to_kind(&self, kind: &str) -> Option<String> {
         let catalogue = self.catalogue.read();
-        if !self.records_programs() || (catalogue.is_upgraded() && catalogue.admits(kind)) {
+        if catalogue.is_upgraded() && catalogue.admits(kind) {
             return None;
         }
 
@@ -153,10 +145,11 @@ impl GroupsState {
     /// The protocol version and the program version that all nodes have reached. Both hold for
     /// every kind.
     fn agreed_versions(&self) -> (u32, u32) {
-        // A group must not use the new protocol before the catalogue does.
-        let is_catalogue_ready = !self.records_programs() || self.catalogue.read().is_upgraded();
-        // The version 0 lets no group raise its protocol.
-        let protocol = if is_catalogue_ready { self.hub.host.view().protocol() } else { 0 };
+        // A group must not rise before the catalogue records terms, or its tokens could fall after
+        // a delete (R50). The version 0 lets no group rise.
+        let protocol = self.hub.host.view().protocol();
+        let is_ready = protocol >= FLOOR && self.catalogue.read().is_upgraded();
+        let protocol = if is_ready { protocol } else { 0 };
         let program = self.root.replica.status.borrow().program_version;
         (protocol, program)
     }
@@ -173,8 +166,7 @@ impl GroupsState {
             // The catalogue does not know the migrations of a `StoreFactory`, so the members of
             // such a group must confirm them.
             let opener = kind.and_then(|kind| self.settings.get()?.kinds.get(&kind));
-            let is_known =
-                self.records_programs() && opener.is_none_or(|o| o.program_version() > 0);
+            let is_known = opener.is_none_or(|o| o.program_version() > 0);
             let allowed = if is_known { Allowed::UpTo(migration) } else { Allowed::Confirmed };
             hosted.replica.allow_migrations(allowed);
         }

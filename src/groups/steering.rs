@@ -18,7 +18,6 @@ use super::conditions::Patience;
 use super::recent::Surveyed;
 use super::shared::{GroupsState, Settings};
 use super::{rollout, survey};
-use crate::base::protocol;
 use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::consensus::multi_raft::catalogue::records::{Command, Entry, Zone};
 use crate::consensus::multi_raft::node_of;
@@ -45,8 +44,7 @@ impl GroupsState {
         let overdue = self.conditions.overdue();
         let flaws = Flaws::default();
         let shunned = self.conditions.shunned();
-        let cancels_removals = self.hub.host.view().protocol() >= protocol::CANCELLED_REMOVALS;
-        Situation { nodes, max_replicas, overdue, flaws, shunned, cancels_removals }
+        Situation { nodes, max_replicas, overdue, flaws, shunned }
     }
 
     /// The whole input of the planner. A node that has not reported its replicas counts as silent.

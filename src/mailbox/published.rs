@@ -20,9 +20,6 @@ use crate::types::{Member, NodeId};
 const MAX_NAME_BYTES: usize = 64;
 const MAX_BYTES: usize = 4 << 10;
 
-/// From this protocol version on, every leader keeps the weight if new metadata has none.
-const KEEPS_WEIGHT: u32 = 5;
-
 impl Mailbox {
     /// Publishes a value of this node, such as its HTTP address. Every node reads it with
     /// [`Mailbox::published`]. An empty value removes the name.
@@ -121,12 +118,10 @@ impl Mailbox {
         // So read the current membership first.
         self.read_index().await?;
         let own = self.own_member()?;
-        if self.replica.view().protocol() >= KEEPS_WEIGHT {
-            // The leader weight is a line of the metadata too, and an operator may be changing it.
-            // An empty value drops that line from this change, so the leader keeps the current
-            // weight.
-            values.insert(weight_name().to_owned(), String::new());
-        }
+        // The leader weight is a line of the metadata too, and an operator may be changing it.
+        // An empty value drops that line from this change, so the leader keeps the current
+        // weight.
+        values.insert(weight_name().to_owned(), String::new());
 
         let merged = metadata::with_values(&own.metadata, &values).ok_or_else(|| {
             Error::membership(

@@ -6,7 +6,6 @@
 
 use super::Mailbox;
 use crate::base::pb::response::Kind as Answer;
-use crate::base::protocol::VITALS;
 use crate::consensus::node::event::{Event, TimeEvent};
 use crate::consensus::replica::outcomes;
 use crate::error::{Error, Result};
@@ -21,12 +20,9 @@ impl Mailbox {
     /// since the jump, such as the end of a lease, stay in the future.
     ///
     /// # Errors
-    /// `NotReady` if a member runs an earlier release; `Membership` if the clocks of no quorum
+    /// `Membership` if the clocks of no quorum
     /// agree. After any other error, call it again.
     pub async fn reset_time(&self) -> Result<()> {
-        // Every member must support the protocol version `VITALS`. Any program version (0) will do.
-        let left = self.await_versions(VITALS, 0).await?;
-
         // Read linearizably first, so that the leader is known and has applied the timestamps of
         // earlier leaders.
         self.read_index().await?;
@@ -35,7 +31,7 @@ impl Mailbox {
         }
 
         let leader = self.replica.leader().ok_or(Error::NoLeader)?;
-        match self.replica.send(&leader, Question::ResetTime.encode(), left).await? {
+        match self.replica.send(&leader, Question::ResetTime.encode(), self.timeout).await? {
             Answer::Done(_) => Ok(()),
             // The zeros are the size of the request and its limit, which only `TooLarge` reports.
             Answer::Refused(refused) => self.located(Err(outcomes::error(&refused, 0, 0))),

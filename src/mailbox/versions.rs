@@ -1,18 +1,17 @@
 //! Holds a command back until every member runs the versions that it needs.
 //!
 //! During a rolling upgrade, a member that is not upgraded yet could not apply a new kind of
-//! command. Two versions guard against that: the *protocol* version of raftline, and the *program*
-//! version, which the user sets in `Config::program_version`. The status has the versions that all
-//! members support. A call that needs the version 0 needs no particular one.
+//! command. The *program* version, which the user sets in `Config::program_version`, guards against
+//! that, and the *protocol* version of raftline does so for backups. The status has the versions
+//! that all members support. A call that needs the version 0 needs no particular one.
 
 use std::time::Duration;
 
 use super::{Call, Mailbox};
-use crate::base::protocol::Release;
+use crate::base::protocol::{FLOOR, Release};
 use crate::call::reply::clock::Time;
 use crate::error::{Error, Result};
 use crate::runtime::driver::replica_handle::KeyTracking;
-use crate::status::Status;
 
 impl Mailbox {
     /// The version of the program that every member must run before a command with an idempotency
@@ -31,60 +30,64 @@ impl Mailbox {
         if is_first { self.replica.config.program_version } else { 0 }
     }
 
-    /// [`Status::program_version`], without a call to the event loop.
+    /// `Status::program_version`, without a call to the event loop.
     #[cfg(feature = "sqlite")]
     pub(crate) fn program_version(&self) -> u32 {
         self.replica.status.borrow().program_version
     }
 
-    /// Waits until every member supports these versions of the protocol and of the user's program.
-    /// Returns what is left of the timeout. If the versions are still missing at the deadline, the
-    /// error is `NotReady`.
-    pub(crate) async fn await_versions(&self, protocol: u32, program: u32) -> Result<Duration> {
+    /// Waits until every member runs this version of the user's program. Returns what is left of
+    /// the timeout. If the version is still missing at the deadline, the error is `NotReady`.
+    pub(crate) async fn await_program(&self, program: u32) -> Result<Duration> {
         self.check_caller()?;
         // With SQLite, the command also waits for the schema migrations of its program version.
         // `gate` returns None if none is pending, and otherwise a future that gives the remaining
         // time.
         #[cfg(feature = "sqlite")]
         if let Some(migrated) = self.replica.database.gate(program, self.timeout) {
-            return self.with_timeout(migrated.await?).wait_for_versions(protocol, program).await;
+            return self.with_timeout(migrated.await?).wait_for_program(program).await;
         }
 
-        if (protocol, program) == (0, 0)
-            || has_versions(&self.replica.status.borrow(), protocol, program)
-        {
+        if program == 0 || self.replica.status.borrow().program_version >= program {
             return Ok(self.timeout);
         }
-        self.wait_for_versions(protocol, program).await
+        self.wait_for_program(program).await
     }
 
-    /// The slow path of [`Mailbox::await_versions`].
-    fn wait_for_versions(&self, protocol: u32, program: u32) -> Call<'_, Duration> {
+    /// The slow path of [`Mailbox::await_program`].
+    fn wait_for_program(&self, program: u32) -> Call<'_, Duration> {
         Box::pin(async move {
             let begin = Time::now();
-            let known = self.explain(self.wait_for(|s| has_versions(s, protocol, program)).await);
-            let status = self.replica.status.borrow();
-            let waited = Time::now().saturating_duration_since(begin);
-
-            let reason = match known {
-                Ok(_) => return Ok(self.timeout.saturating_sub(waited)),
-                Err(Error::Timeout) if status.protocol < protocol => format!(
-                    "a member of the cluster runs an older release, or Config::max_protocol holds \
-                     the cluster back: this call needs release {} on every node",
-                    Release::of(protocol).series()
-                ),
-                Err(Error::Timeout) => format!(
-                    "the command needs version {program} of the program (Config::program_version) \
-                     on every member, and some run version {}",
-                    status.program_version
-                ),
-                Err(e) => return Err(e),
-            };
-            Err(Error::NotReady { reason })
+            match self.explain(self.wait_for(|status| status.program_version >= program).await) {
+                Ok(_) => {
+                    Ok(self.timeout.saturating_sub(Time::now().saturating_duration_since(begin)))
+                }
+                Err(Error::Timeout) => Err(Error::NotReady {
+                    reason: format!(
+                        "the command needs version {program} of the program \
+                         (Config::program_version) on every member, and some run version {}",
+                        self.replica.status.borrow().program_version
+                    ),
+                }),
+                Err(error) => Err(error),
+            }
         })
     }
-}
 
-fn has_versions(status: &Status, protocol: u32, program: u32) -> bool {
-    status.protocol >= protocol && status.program_version >= program
+    /// Waits until the cluster can restore a backup of this protocol version. A member that cannot
+    /// read the version would accept the file, and stop when it has to restore it.
+    pub(crate) async fn await_protocol(&self, of_backup: u32) -> Result<()> {
+        self.check_caller()?;
+        let needed = of_backup.max(FLOOR);
+        match self.explain(self.wait_for(|status| status.protocol >= needed).await) {
+            Err(Error::Timeout) => Err(Error::NotReady {
+                reason: format!(
+                    "a member of the cluster runs an older release, or Config::max_protocol holds \
+                     the cluster back: this call needs release {} on every node",
+                    Release::of(needed).series()
+                ),
+            }),
+            reached => reached.map(drop),
+        }
+    }
 }

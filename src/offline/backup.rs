@@ -22,7 +22,7 @@ use super::addresses::check_addr;
 use super::{WAL, numbering, random, refuse};
 use crate::base::internal::BackupLabel;
 use crate::base::pb;
-use crate::base::protocol::TOKEN_FLOOR;
+use crate::base::protocol::FLOOR;
 use crate::error::{Result, StorageError};
 use crate::storage::log::wal::Wal;
 use crate::storage::log::{LogBatch, LogStorage, Recovered, SnapshotRecord};
@@ -143,10 +143,7 @@ pub(super) fn restore<R: Read>(
     let index = numbering::index_above(known, crate::base::system::wall_clock());
     let position = Position { index, term: backup.position.term };
     let mut membership = alone(reader.meta(), &identity, addr, cluster, index);
-    if backup.group.is_some() {
-        // In earlier versions, a single Raft has lower tokens than a group (R61).
-        membership.protocol = membership.protocol.max(TOKEN_FLOOR);
-    }
+    membership.protocol = membership.protocol.max(FLOOR);
 
     let snapshots = SnapshotDir::peek(vfs.clone(), dir.join(SnapshotDir::NAME));
     wal.identify(&identity)?;

@@ -27,19 +27,17 @@ use crate::types::Index;
 /// Checks the log against the snapshots and the Store. It blocks.
 pub(crate) fn check(opened: &mut Opened, applied: Option<Index>, scope: &Scope) -> Result<()> {
     // An *undo copy* is a file with the state of a database, which release 0.5 restored at each
-    // start. A kill during that restore may have left the Store empty. This release does not use
-    // the file, so if the check fails for an empty database, the error says how to get the state
-    // back.
+    // start. A kill during that restore may have left the Store empty. The copy then
+    // serves as a snapshot.
     if applied == Some(0)
         && opened.recovered.compacted.index > BOOTSTRAP.index
         && let Ok(Some(copy)) = opened.storage.snapshots.undo_copy()
-        && let Err(error) = opened.check(applied)
+        && copy.index >= opened.recovered.compacted.index
+        && opened.check(applied).is_err()
     {
-        return Err(opened.storage.refuse(format!(
-            "its database is empty, and {} holds the state: start this node once with raftline \
-             0.5, which restores that file and loses nothing. Otherwise: {error}",
-            copy.path.display()
-        )));
+        warn!(scope.logger, "the database is empty: the node restores its undo copy, and replays \
+            the log"; "path" => %copy.path.display());
+        opened.storage.snapshots.adopt(&copy)?;
     }
 
     if let Some((damage, instead)) = opened.check(applied)? {

@@ -228,7 +228,6 @@ pub(crate) struct Replicas {
     /// The log index at which a backup has last replaced the state; 0 if none is known.
     pub(crate) restored_at: Index,
     /// The release of this node and, on a leader, of each member that reports its release.
-    /// Releases before 0.3 do not; `MemberStatus::protocol` identifies those.
     pub(crate) releases: Vec<(NodeId, Release)>,
 }
 
@@ -258,31 +257,7 @@ impl Replicas {
 
     /// The release that a member runs, such as "0.3.1", if this node knows it.
     pub(crate) fn release_of(&self, member: &MemberStatus) -> Option<String> {
-        if let Some((_, release)) = self.releases.iter().find(|(id, _)| *id == member.id) {
-            return Some(release.corrected(member.protocol).number());
-        }
-        // The member has reported no release, so infer it from its protocol version. Version 1 may
-        // also be release 0.2, held back by `Config::max_protocol`. Only release 0.1 reports no
-        // applied index.
-        match (member.protocol?, member.applied) {
-            (1, None) => Some("0.1".to_owned()),
-            (1 | 2, _) => Some("0.2".to_owned()),
-            _ => None,
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_member_that_reports_0_3_0_and_speaks_version_4_runs_0_4_0() {
-        for (reported, spoken, runs) in [(3, 3, "0.3.0"), (3, 4, "0.4.0"), (5, 4, "0.5.0")] {
-            let releases = vec![(2, Release::of(reported))];
-            let replicas = Replicas { releases, ..Replicas::default() };
-            let member = MemberStatus { id: 2, protocol: Some(spoken), ..MemberStatus::default() };
-            assert_eq!(replicas.release_of(&member).as_deref(), Some(runs));
-        }
+        let (_, release) = self.releases.iter().find(|(id, _)| *id == member.id)?;
+        Some(release.number())
     }
 }

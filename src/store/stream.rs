@@ -6,7 +6,6 @@ use std::fmt;
 use std::io::{self, Read, Write};
 
 use crate::base::large_buffer::LargeBuffer;
-use crate::base::protocol::NEWEST;
 use crate::base::tasks;
 use crate::error::{Error, Result};
 use crate::types::Index;
@@ -17,9 +16,8 @@ pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 /// The bytes of a snapshot.
 pub(super) type Body = Box<dyn Read + Send>;
 
-/// Writes a frozen view of the state to a snapshot. The `u32` is the protocol version of the
-/// cluster, which limits the formats that the function may use.
-type WriteView = Box<dyn FnOnce(&mut dyn Write, u32) -> Result<(), BoxError> + Send>;
+/// Writes a frozen view of the state to a snapshot.
+type WriteView = Box<dyn FnOnce(&mut dyn Write) -> Result<(), BoxError> + Send>;
 
 /// A frozen view of a Store's state, which is written to a snapshot later.
 ///
@@ -46,7 +44,6 @@ type WriteView = Box<dyn FnOnce(&mut dyn Write, u32) -> Result<(), BoxError> + S
 pub struct Capture {
     write: WriteView,
     size: Option<u64>,
-    protocol: u32,
     /// Whether the write function verifies its own output, so that `check_snapshot` can be skipped.
     is_checked: bool,
 }
@@ -61,28 +58,21 @@ impl Capture {
     pub fn new(
         write: impl FnOnce(&mut dyn Write) -> Result<(), BoxError> + Send + 'static,
     ) -> Self {
-        let write = Box::new(move |out: &mut dyn Write, _| write(out));
-        Self { write, size: None, protocol: NEWEST, is_checked: false }
+        Self { write: Box::new(write), size: None, is_checked: false }
     }
 
     /// Creates a capture of about `size` bytes whose function verifies its own output, so that
-    /// `check_snapshot` can be skipped. The function also receives the protocol version of the
-    /// cluster.
+    /// `check_snapshot` can be skipped.
     #[cfg(feature = "typed")]
     pub(crate) fn checked(
         size: Option<u64>,
-        write: impl FnOnce(&mut dyn Write, u32) -> Result<(), BoxError> + Send + 'static,
+        write: impl FnOnce(&mut dyn Write) -> Result<(), BoxError> + Send + 'static,
     ) -> Self {
-        Self { write: Box::new(write), size, protocol: NEWEST, is_checked: true }
+        Self { write: Box::new(write), size, is_checked: true }
     }
 
     pub(crate) fn is_checked(&self) -> bool {
         self.is_checked
-    }
-
-    /// Sets the protocol version that the cluster uses.
-    pub(crate) fn for_protocol(self, protocol: u32) -> Self {
-        Self { protocol, ..self }
     }
 
     /// The expected size in bytes, if known.
@@ -95,7 +85,7 @@ impl Capture {
     /// # Errors
     /// If the view or `out` fails.
     pub fn write_to(self, out: &mut dyn Write) -> Result<(), BoxError> {
-        (self.write)(out, self.protocol)
+        (self.write)(out)
     }
 }
 
@@ -116,10 +106,9 @@ impl Capture {
         write: impl FnOnce(Self, &mut dyn Write) -> Result<(), BoxError> + Send + 'static,
     ) -> Self {
         let size = self.size.map(|size| size + more);
-        let protocol = self.protocol;
         let is_checked = self.is_checked;
-        let write = move |out: &mut dyn Write, protocol| write(self.for_protocol(protocol), out);
-        Self { write: Box::new(write), size, protocol, is_checked }
+        let write = move |out: &mut dyn Write| write(self, out);
+        Self { write: Box::new(write), size, is_checked }
     }
 }
 

@@ -69,7 +69,7 @@ impl Peers {
     /// The handshake message from this node to a peer.
     pub fn hello(&self, to: &Peer) -> pb::Hello {
         pb::Hello {
-            protocol: protocol::OLDEST,
+            protocol: protocol::FLOOR,
             newest: PROTOCOL,
             group: 0,
             cluster_id: Bytes::copy_from_slice(&self.cluster_id.to_bytes()),
@@ -412,7 +412,7 @@ pub trait Handler: Send + Sync + 'static {
     fn admit(&self, hello: &pb::Hello) -> Result<pb::Hello, Refusal>;
 
     /// The hello that this node sends to a peer. The default is that of [`Peers::hello`], which
-    /// names the oldest protocol version.
+    /// names the lowest protocol version that this release speaks.
     fn hello(&self, peers: &Peers, to: &Peer) -> pb::Hello {
         peers.hello(to)
     }

@@ -28,8 +28,8 @@ const OUTAGE: Duration = Duration::from_secs(45);
 /// For how long the term must stay the same after the change of leader. This outlasts the ten
 /// election timeouts in which the former leader does not campaign.
 const STEADY: Duration = Duration::from_secs(30);
-/// For how long the leader may keep a silent connection. Its keep-alives need 7 s, and those
-/// of release 0.7.0 at least 20 s. This is real time, as a [`Deadline`] could stretch beyond both.
+/// For how long the leader may keep a silent connection. Its keep-alives need 7 s. This is real
+/// time, as a [`Deadline`] could stretch beyond other timeouts that end the connection.
 const SILENCE: Duration = Duration::from_secs(17);
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -38,7 +38,7 @@ pub(crate) struct Options {
     /// The rounds. Default: all.
     #[arg(long, value_delimiter = ',')]
     only: Vec<Fault>,
-    /// The kv example of an earlier release, which `tests/released/example` builds.
+    /// The kv example of the last release, which `tests/released/example` builds.
     #[arg(long, requires = "old_nodes")]
     old: Option<PathBuf>,
     /// The nodes that run it.

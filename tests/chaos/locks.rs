@@ -48,7 +48,8 @@ struct Lockctl<'a> {
     rounds: Cell<u64>,
 }
 
-/// Runs the scenario and returns a summary. Each `lockctl` lies beside its `locks`.
+/// Runs the scenario and returns a summary. Each `lockctl` lies beside its `locks`, and so does the
+/// old `raftctl`.
 ///
 /// # Errors
 /// If a call fails, a value is lost, or a lock, lease or token misbehaves.
@@ -78,7 +79,9 @@ pub(crate) async fn run(old: &Path, new: &Path, dir: &Path, seed: u64) -> Result
                 client.check_kept(step, &kept).await?;
                 roll.wait_for(&client.rounds, ROUNDS).await?;
             }
-            compare(&mut roll.cluster).await?;
+            for program in [&old.with_file_name("raftctl"), Path::new(support::raftctl!())] {
+                compare(&mut roll.cluster, program).await?;
+            }
             if step < STEPS {
                 replace_during_lease(&mut roll, step, &clients).await?;
             }
@@ -137,20 +140,24 @@ fn grows(earlier: &str, later: &str) -> Result<(), Failure> {
     if earlier < later { Ok(()) } else { Err(format!("token {later} follows {earlier}").into()) }
 }
 
-/// Compares the databases until all nodes take part.
-async fn compare(cluster: &mut Cluster) -> Result<(), Failure> {
+/// Compares the databases with this raftctl until all nodes take part, and reads the status.
+async fn compare(cluster: &mut Cluster, program: &Path) -> Result<(), Failure> {
     let (at, deadline) = (cluster.node(1)?.place.listen.clone(), Deadline::new(TIMEOUT));
     loop {
-        let output = raftctl(support::raftctl!(), &at, "--json compare").output().await?;
+        let output = raftctl(program, &at, "--json compare").output().await?;
         let found: Value = serde_json::from_slice(&output.stdout)?;
         match found["groups"].as_array().map(Vec::as_slice) {
             Some([_, _, ..]) => return Err(format!("the replicas differ: {found}").into()),
-            Some([all]) if all.as_array().is_some_and(|all| all.len() == NODES as usize) => {
-                return Ok(());
-            }
+            Some([all]) if all.as_array().is_some_and(|all| all.len() == NODES as usize) => break,
             _ => deadline.check(format_args!("the nodes were not compared in time: {found}"))?,
         }
         sleep(10 * PAUSE).await;
+    }
+
+    let status = raftctl(program, &at, "status").output().await?;
+    match String::from_utf8_lossy(&status.stdout).contains("(leader) says") {
+        true => Ok(()),
+        false => Err(format!("{} shows no status: {status:?}", program.display()).into()),
     }
 }
 

@@ -78,9 +78,7 @@ pub(crate) async fn run(old: &Path, new: &Path, dir: &Path, seed: u64) -> Result
             }
             roll.wait_for(&clients.writes, WRITES).await?;
         }
-        if roll.goes_back() {
-            clients.read_all().await?;
-        }
+        clients.read_all().await?;
         roll.lift_limit().await?;
         clients.read_all().await?;
         roll.wait_for(&clients.writes, WRITES).await?;

@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 use support::client::Client;
 use support::deadline::Deadline;
 use tokio::time::sleep;
@@ -37,40 +37,27 @@ pub(crate) fn check_log(log: &Path) -> Result<(), Failure> {
 }
 
 /// The end of every scenario: all members take part in one comparison, and agree.
-///
-/// # Errors
-/// As [`agree_except`].
-pub(crate) async fn agree(cluster: &mut Cluster) -> Result<(), Failure> {
-    agree_except(cluster, &[]).await
-}
-
-/// Compares until every member takes part, except the `old` ones, which must be left out because
-/// of their release. A node that has just restarted may miss a comparison.
+/// A node that has just restarted may miss a comparison.
 ///
 /// # Errors
 /// If that takes too long, if replicas differ, or if a node has ever reported that they do.
-pub(crate) async fn agree_except(cluster: &mut Cluster, old: &[u64]) -> Result<(), Failure> {
-    let new: Vec<u64> = cluster.ids().into_iter().filter(|id| !old.contains(id)).collect();
-    let left_out: Value = old.iter().map(|id| json!([id, "older-release"])).collect();
-    let first = *new.first().ok_or("no node compares")?;
+pub(crate) async fn agree(cluster: &mut Cluster) -> Result<(), Failure> {
+    let ids = cluster.ids();
+    let first = *ids.first().ok_or("no node compares")?;
     let mut client = Client::new(&cluster.node(first)?.place.http);
     let deadline = Deadline::new(TIMEOUT);
     loop {
         cluster.alive()?;
-        if !old.is_empty() {
-            // An old leader compares nothing. If the transfer fails, so does the comparison.
-            drop(client.request("POST", &format!("/members/transfer?to={first}"), b"").await);
-        }
         let last = compare(&mut client).await;
         if let Ok(found) = &last {
             let groups: Vec<Vec<u64>> = serde_json::from_value(found["groups"].clone())?;
             match &groups[..] {
                 [_, _, ..] => return Err(format!("the replicas differ: {found}").into()),
-                [all] if all.len() == new.len() && found["left_out"] == left_out => break,
+                [all] if all.len() == ids.len() => break,
                 _ => {}
             }
         }
-        deadline.check(format_args!("nodes {new:?} were not compared in time: {last:?}"))?;
+        deadline.check(format_args!("nodes {ids:?} were not compared in time: {last:?}"))?;
         sleep(PAUSE).await;
     }
     for id in cluster.ids() {

@@ -1,9 +1,8 @@
 //! The steps of a rolling upgrade of three nodes, for `tenants`, `locks` and `receipts`.
 //!
 //! A follower is upgraded first, so that it meets an old leader. When all are new, one node is
-//! rolled back, and meets a new leader. If the earlier release has the current protocol version,
-//! the other nodes follow it back. Otherwise it is upgraded again. Then all nodes are killed, and
-//! start with the current build.
+//! rolled back, and meets a new leader. The other nodes follow it back. Then all nodes are
+//! killed, and start with the current build.
 
 use std::cell::Cell;
 use std::path::Path;
@@ -75,7 +74,7 @@ impl<'a> Roll<'a> {
             self.version = Some(status["protocol"].as_u64().ok_or("no protocol version")?);
         }
 
-        if step == STEPS - 1 && self.goes_back() {
+        if step == STEPS - 1 {
             for other in self.cluster.ids().into_iter().filter(|other| *other != id) {
                 self.replace_node(other, self.old).await?;
             }
@@ -83,12 +82,6 @@ impl<'a> Roll<'a> {
             return Ok(());
         }
         self.replace_node(id, if step == NODES as usize { self.old } else { self.new }).await
-    }
-
-    /// Whether the last step takes the whole cluster back to the earlier release. It is known from
-    /// the first step until the limit is lifted.
-    pub(crate) fn goes_back(&self) -> bool {
-        self.version == Some(PROTOCOL.into())
     }
 
     /// Stops or sometimes kills a node, and restarts it with this program. Returns when it has
@@ -142,7 +135,7 @@ impl<'a> Roll<'a> {
 
     fn start_node(&mut self, id: u64, program: &Path) -> Result<(), Failure> {
         // The way back to a release with the same version must need no setting.
-        let limit = self.version.filter(|_| !self.goes_back());
+        let limit = self.version.filter(|version| *version < PROTOCOL.into());
         let flags = (self.flags)(&self.cluster.node(id)?.place, limit)?;
         self.cluster.equip(id, program, &flags.iter().map(String::as_str).collect::<Vec<_>>())?;
         self.cluster.start(id)

@@ -108,15 +108,16 @@ enum What {
         #[arg(long)]
         groups: bool,
     },
-    /// Does a rolling upgrade from an earlier release under load, with a rollback of one node. If
-    /// that release has the current protocol version, all nodes go back to it.
+    /// Does a rolling upgrade from the last release under load, and takes all nodes back to it.
     Upgrade {
         #[arg(long, default_value = "kv")]
         example: Example,
-        /// That example of the earlier release, which `tests/released/example` builds. `lockctl`
-        /// must lie beside `locks`.
+        /// That example of the last release, which `tests/released/example` builds.
         #[arg(long)]
         old: PathBuf,
+        /// With `kv`: the old cluster uses this protocol version, so all its nodes restart at once.
+        #[arg(long)]
+        held: Option<u32>,
     },
     /// Checks that retried writes are applied exactly once while the leader is killed every few
     /// seconds.
@@ -387,8 +388,9 @@ async fn perform(
 ) -> Result<String, Failure> {
     let plan = |ops, faults, kinds| Plan { ops, faults, kinds, seed, dir: dir.to_owned() };
     match *scenario {
-        What::Upgrade { example, ref old } => match (example, &existing(old)?, &program.path) {
-            (Example::Kv, old, new) => upgrade::run(old, new, dir, seed).await,
+        What::Upgrade { example, ref old, held } => match (example, &existing(old)?, &program.path)
+        {
+            (Example::Kv, old, new) => upgrade::run((old, new), held, dir, seed).await,
             (Example::Tenants, old, new) => tenants::run(old, new, dir, seed).await,
             (Example::Receipts, old, new) => receipts::run(old, new, dir, seed).await,
             (Example::Locks, old, new) => locks::run(old, new, dir, seed).await,

@@ -1,9 +1,6 @@
-//! A rolling upgrade under load, from an earlier release to the current build. One node is rolled
-//! back, must agree in a comparison or be too old for it, and is upgraded again. Then the cluster
-//! raises its protocol version, after which a release with an older one must refuse to start.
-//!
-//! If the earlier release has the current protocol version, the whole cluster goes back to it
-//! instead, without `--max-protocol`, and is then upgraded again.
+//! A rolling upgrade under load, from the last release to the current build, back, and forward again.
+//! Then the cluster raises its protocol version, after which a release with an older one must refuse
+//! to start.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -29,8 +26,6 @@ use crate::run::{ended, finish, recover};
 use crate::verdict::verify;
 
 const NODES: u64 = 3;
-/// The protocol version of the first release that takes part in comparisons.
-const COMPARES: u64 = 3;
 /// Think time between two operations of a client.
 const THINK: Duration = Duration::from_millis(10);
 /// Minimum number of acknowledged writes between two steps.
@@ -39,22 +34,36 @@ const WRITES: usize = 100;
 /// request.
 const ELECTION: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(20);
-/// The advice in the error about a newer log: from release 0.1, and from later releases.
-const REMEDIES: [&str; 2] = ["start the release that wrote it", "start this node with raftline"];
+/// The advice in the error about a newer log.
+const REMEDY: &str = "start this node with raftline";
+/// The protocol version that a rolling upgrade needs.
+const FLOOR: u64 = 7;
 
-/// Runs the scenario and returns a summary.
+/// Runs the scenario and returns a summary. With `held`, the old cluster uses that protocol version.
 ///
 /// # Errors
 /// If writes stall, a write is lost, or the earlier release starts on data that it cannot read.
-pub(crate) async fn run(old: &Path, new: &Path, dir: &Path, seed: u64) -> Result<String, Failure> {
+pub(crate) async fn run(
+    (old, new): (&Path, &Path),
+    held: Option<u32>,
+    dir: &Path,
+    seed: u64,
+) -> Result<String, Failure> {
     let mut cluster = places::with_settings(NODES, &Program::example(old), dir, SETTINGS)?;
+    let limit = held.map(|version| format!("--max-protocol={version}"));
     for id in cluster.ids() {
-        cluster.equip(id, old, &[])?;
+        cluster.equip(id, old, limit.as_deref().as_slice())?;
     }
     cluster.bootstrap().await?;
     let mut rng = Rng::new(seed);
     let work = Arc::new(Workload::new(THINK));
     let mut clients = work.spawn(&cluster.http_addrs(), &mut rng);
+    if held.is_some() {
+        tokio::select! {
+            () = write(&work) => restart_all(&mut cluster, new).await?,
+            stopped = never_stops(&work, &mut clients) => return Err(stopped),
+        }
+    }
     let replaced = tokio::select! {
         replaced = replace_all(&mut cluster, &work, (old, new), &mut rng) => replaced,
         stopped = never_stops(&work, &mut clients) => Err(stopped),
@@ -75,7 +84,7 @@ pub(crate) async fn run(old: &Path, new: &Path, dir: &Path, seed: u64) -> Result
     let verdict = verify(&records)?;
     let end = match has_risen {
         true => go_back(&mut cluster, old, dir).await.map(|()| "does not start on newer data")?,
-        false => "has the current protocol version, and all nodes went back to it",
+        false => "has the current protocol version",
     };
     Ok(format!(
         "{} operations, {} writes acknowledged, none for {:.1} s at most; {verdict}; {} {end}",
@@ -104,39 +113,44 @@ async fn never_stops(work: &Workload, clients: &mut JoinSet<Result<(), Failure>>
     }
 }
 
-/// Returns whether the protocol version has risen.
+/// Upgrades a cluster whose protocol version is too old for a rolling upgrade.
+async fn restart_all(cluster: &mut Cluster, new: &Path) -> Result<(), Failure> {
+    cluster.ids().into_iter().try_for_each(|id| cluster.kill(id))?;
+    for id in cluster.ids() {
+        cluster.equip(id, new, &[&format!("--max-protocol={FLOOR}")])?;
+        cluster.start(id)?;
+    }
+    for id in cluster.ids() {
+        cluster.wait_until(id, "past the rise", |status| status["protocol"] == FLOOR).await?;
+    }
+    Ok(())
+}
+
+/// Returns whether the protocol version has risen above that of the last release.
 async fn replace_all(
     cluster: &mut Cluster,
     work: &Workload,
     (old, new): (&Path, &Path),
     rng: &mut Rng,
 ) -> Result<bool, Failure> {
-    let mut ids = cluster.ids();
-    let first = usize::try_from(rng.below(NODES))?;
-    ids.rotate_left(first);
+    if std::fs::read(old)? == std::fs::read(new)? {
+        return Err(format!("{} is the current build", old.display()).into());
+    }
+    let ids = cluster.ids();
     write(work).await;
-    // The protocol version of the earlier release. Release 0.1 does not report it.
     let status = cluster.wait_until(ids[0], "answering", |_| true).await?;
-    let version = status["protocol"].as_u64().unwrap_or(1);
-    if version == u64::from(PROTOCOL) {
-        if std::fs::read(old)? == std::fs::read(new)? {
-            return Err(format!("{} is the current build", old.display()).into());
-        }
-        for program in [new, old, new] {
-            roll_to(cluster, work, rng, program).await?;
-        }
+    let version = status["protocol"].as_u64().ok_or("no protocol version")?;
+
+    // The way back to a release with the same version must need no setting.
+    let limit = (version < PROTOCOL.into()).then(|| format!("--max-protocol={version}"));
+    let flags = [&replicas::FLAGS[..], limit.as_deref().as_slice()].concat();
+    for program in [new, old, new] {
+        roll_to(cluster, work, rng, (program, &flags)).await?;
+    }
+    if limit.is_none() {
         return Ok(false);
     }
 
-    let limit = version.to_string();
-    let held: &[&str] = &[["--max-protocol", &limit], replicas::FLAGS].concat();
-    for id in &ids {
-        replace(cluster, work, rng, *id, (new, held)).await?;
-    }
-    let back = 1 + rng.below(NODES);
-    replace(cluster, work, rng, back, (old, &[])).await?;
-    replicas::agree_except(cluster, (version < COMPARES).then_some(back).as_slice()).await?;
-    replace(cluster, work, rng, back, (new, held)).await?;
     for id in &ids {
         // The version must not rise while any member still has `--max-protocol`.
         for member in &ids {
@@ -153,18 +167,18 @@ async fn replace_all(
     Ok(true)
 }
 
-/// Replaces every node by a program with the same protocol version, and compares the replicas after
-/// each. Returns when all have written a snapshot, so that the next program must read it.
+/// Replaces every node by a program, and compares the replicas after each.
+/// Returns when all have written a snapshot, so that the next program must read it.
 async fn roll_to(
     cluster: &mut Cluster,
     work: &Workload,
     rng: &mut Rng,
-    program: &Path,
+    program: (&Path, &[&str]),
 ) -> Result<(), Failure> {
     let mut ids = cluster.ids();
     ids.rotate_left(usize::try_from(rng.below(NODES))?);
     for id in &ids {
-        replace(cluster, work, rng, *id, (program, &replicas::FLAGS)).await?;
+        replace(cluster, work, rng, *id, program).await?;
         replicas::agree(cluster).await?;
     }
 
@@ -224,8 +238,8 @@ async fn go_back(cluster: &mut Cluster, old: &Path, dir: &Path) -> Result<(), Fa
         for data in [copy, data] {
             let before = contents(&data)?;
             let error = start_in_vain(old, id, &data, dir).await?;
-            if !REMEDIES.iter().any(|remedy| error.contains(remedy)) {
-                return Err(format!("on newer data it says none of {REMEDIES:?}: {error}").into());
+            if !error.contains(REMEDY) {
+                return Err(format!("on newer data it does not say {REMEDY:?}: {error}").into());
             }
             if contents(&data)? != before {
                 return Err(format!("it changed {} before it refused it", data.display()).into());

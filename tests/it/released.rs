@@ -4,6 +4,7 @@
 mod fifth;
 mod fourth;
 mod pinned;
+mod rise;
 mod second;
 mod sixth;
 mod stored;
@@ -11,7 +12,7 @@ mod third;
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use futures::future::{FutureExt, join_all};
@@ -22,10 +23,10 @@ use raftline::{Config, Raft, Status, Store};
 use tempfile::TempDir;
 
 use crate::support::{
-    Calls, Running, Spawn, assert_contains, config, crash_all, logger, one_cluster, sized,
+    Calls, Running, Spawn, assert_contains, config, crash_all, logger, one_cluster,
 };
 use generator::{Lines, addr, moved};
-use stored::{Release, releases};
+use stored::{Release, release, releases};
 
 #[path = "../released/archives.rs"]
 mod archives;
@@ -34,6 +35,9 @@ mod books;
 #[expect(dead_code, reason = "it writes the directories; this module only reads them")]
 #[path = "../released/generator.rs"]
 mod generator;
+#[expect(dead_code, reason = "one of its programs only writes a directory")]
+#[path = "../released/held.rs"]
+mod held;
 #[path = "../released/notes.rs"]
 mod notes;
 #[path = "../released/pins/mod.rs"]
@@ -54,6 +58,12 @@ async fn each(copies: impl IntoIterator<Item = Released>, check: impl AsyncFn(Re
     join_all(checks).await;
 }
 
+/// A copy of the directories of a cluster that was held at an old protocol version.
+/// tests/released/README.md describes the states.
+pub(crate) fn held_state(state: &str) -> TempDir {
+    Released::held(state).copy
+}
+
 /// Copies of the directories that one release wrote in one state.
 struct Released {
     copy: TempDir,
@@ -64,17 +74,23 @@ struct Released {
 }
 
 impl Released {
-    /// The directories of every release for this state. A small run has only the oldest and the
-    /// newest release.
+    /// The directories of every release for this state.
     fn all(state: &str) -> Vec<Self> {
         Self::without(&[], state)
     }
 
     /// Like [`Self::all`], without the `earlier` releases, which cannot produce this state.
     fn without(earlier: &[&str], state: &str) -> Vec<Self> {
-        let all = releases(earlier);
-        let step = sized((all.len() - 1).max(1), 1);
-        all.iter().step_by(step).map(|release| Self::copy(release, state)).collect()
+        releases(earlier).iter().map(|release| Self::copy(release, state)).collect()
+    }
+
+    /// The directories of a cluster that release 0.8.0 has held at an old protocol version.
+    fn held(state: &str) -> Self {
+        Self::copy(release("0.8.0"), state)
+    }
+
+    fn root(&self) -> &Path {
+        self.copy.path()
     }
 
     fn copy(release: &Release, state: &str) -> Self {

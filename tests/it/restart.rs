@@ -243,13 +243,10 @@ async fn a_directory_lets_one_node_in_at_a_time_from_the_start() {
     first.task.abort();
 }
 
-/// Release 0.1 reads only version 1, and must refuse newer data. So segment headers record the
-/// version.
+/// An older release must refuse newer data, so segment headers record the version.
 #[simulated(multi_thread)]
 async fn the_files_record_which_protocol_version_a_reader_needs() {
-    for (max_protocol, version) in
-        [(None, raftline::transport::PROTOCOL), (Some(2), 2), (Some(1), 1)]
-    {
+    for (max_protocol, version) in [(None, raftline::transport::PROTOCOL), (Some(7), 7)] {
         let root = tempfile::tempdir().unwrap();
         let dir = root.path().join("1");
         let config = Config { max_protocol, ..on_disk(&dir) };

@@ -4,7 +4,6 @@ use std::io::Read as _;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use ::support::certificates::certificates;
 use raftline::log::wal::{Wal, WalOptions};
@@ -386,12 +385,4 @@ async fn with_tls_a_step_needs_a_certificate_of_the_ca_and_names_its_receiver() 
         assert_eq!(is_done, is_accepted, "{answer:?}");
     }
     node.stop().await;
-}
-
-#[simulated(multi_thread)]
-async fn an_earlier_release_refuses() {
-    let config = Config { max_protocol: Some(2), ..config() };
-    let cluster = cluster_of(2, config, |_| Shared::default()).await;
-    let mailbox = cluster.mailbox(1).unwrap().with_timeout(Duration::from_millis(50));
-    assert_fails(mailbox.resync(2).await, "needs release 0.3 on every node");
 }

@@ -134,7 +134,6 @@ struct Site {
     /// The nodes whose program does not panic.
     fixed: Vec<u64>,
     skip_apply: Vec<Index>,
-    max_protocol: u32,
 }
 
 impl Site {
@@ -146,14 +145,17 @@ impl Site {
             databases: is_durable.then(|| (1..=4).map(|id| (id, Words::default())).collect()),
             fixed: Vec::new(),
             skip_apply: Vec::new(),
-            max_protocol: 3,
         }
     }
 
+    /// One node whose log has `0`, and then `a`, `boom` and `c` in an entry of protocol version 2.
+    fn of_version_2() -> Self {
+        Self { root: crate::released::held_state("words-2"), ..Self::new(1, true) }
+    }
+
     fn start(&self, id: u64) -> Running {
-        let (skip_apply, max_protocol) = (self.skip_apply.clone(), Some(self.max_protocol));
-        let config =
-            Config { skip_apply, max_protocol, ..on_disk(self.root.path().join(id.to_string())) };
+        let skip_apply = self.skip_apply.clone();
+        let config = Config { skip_apply, ..on_disk(self.root.path().join(id.to_string())) };
         let (is_fixed, peers) = (self.fixed.contains(&id), addrs(self.size));
         let Some(databases) = &self.databases else {
             let store = Words { is_fixed, ..Words::default() };
@@ -163,12 +165,14 @@ impl Site {
         in_memory(&self.network, id, store, config).spawn_start(id, &peers)
     }
 
-    /// Starts all nodes, and waits until they use the protocol version that they may use.
+    /// Starts all nodes, and waits until they use the newest protocol version.
     async fn bootstrap(&self) -> Vec<Running> {
         let nodes: Vec<_> = (1..=self.size).map(|id| self.start(id)).collect();
         let is_ready = |status: &Status| {
             let voters = status.members.iter().filter(|member| member.voter).count();
-            voters == nodes.len() && status.has_leader() && status.protocol == self.max_protocol
+            voters == nodes.len()
+                && status.has_leader()
+                && status.protocol == raftline::transport::PROTOCOL
         };
         for node in &nodes {
             if let Err(error) = node.wait_for(is_ready).await {
@@ -178,6 +182,12 @@ impl Site {
             }
         }
         nodes
+    }
+
+    /// Starts the only node twice. The first failure may name all entries of a batch.
+    async fn fail_in_replay(&self) -> (Index, String) {
+        first_failure(vec![self.start(1)]).await;
+        first_failure(vec![self.start(1)]).await
     }
 
     /// Restarts each node whose Store fails, as a supervisor would, until all hold these words.
@@ -338,10 +348,10 @@ async fn one_restart_is_enough_if_all_nodes_are_stopped_when_the_leader_fails() 
 }
 
 #[simulated(multi_thread)]
-async fn an_entry_that_release_0_2_reads_is_skipped_whole() {
-    let mut site = Site { max_protocol: 2, ..Site::new(1, true) };
-    let (index, error) = poison(site.bootstrap().await).await;
-    assert_contains(error, &["a skip drops all its 3 commands", "skip_apply"]);
+async fn an_entry_of_protocol_version_2_is_skipped_whole() {
+    let mut site = Site::of_version_2();
+    let (index, error) = site.fail_in_replay().await;
+    assert_contains(error, &["a skip drops all its 3 commands"]);
     site.skip_apply = vec![index];
     let node = site.start(1);
     assert_eq!(node.put("d").await, b"0d");

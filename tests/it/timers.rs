@@ -171,17 +171,6 @@ async fn r38_a_deadline_that_stays_in_the_past_is_reported_and_does_not_flood_th
 }
 
 #[simulated(multi_thread)]
-async fn r38_nothing_wakes_while_release_0_2_could_read_the_log() {
-    let (node, handle) = single::<false>(Config { max_protocol: Some(2), ..volatile() });
-    node.until(|s| s.protocol == 2).await;
-    handle.propose(lease("a", 0)).await.unwrap();
-    let last = node.status().await.unwrap().last_index;
-    assert_eq!(node.reports("timers need release 0.3").await.last_index, last);
-    assert_eq!(handle.propose(lease("b", 0)).await.unwrap().0, ["a"]);
-    node.stop().await;
-}
-
-#[simulated(multi_thread)]
 async fn a_panic_in_wake_stops_the_node_and_a_fixed_program_continues() {
     let dir = tempfile::tempdir().unwrap();
     let (node, handle) = single::<false>(on_disk(&dir));

@@ -6,7 +6,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures::{FutureExt, StreamExt};
-use raftline::testing::cluster::Cluster;
 use raftline::typed::{Codec, Handle, Machine, MessagePack};
 use raftline::{Config, Context, Error, Outcome, Raft, Result, StateMachine, Status};
 use serde::{Deserialize, Serialize};
@@ -327,34 +326,15 @@ async fn a_tagged_address_travels_in_commands_replies_and_snapshots() {
 
 #[simulated(multi_thread)]
 async fn r20_the_log_stays_if_the_state_cannot_be_read_back() {
-    let ip: IpAddr = [10, 0, 0, 1].into();
-    let cases = [(None, Add::Id(1), "u128"), (Some(2), Add::Ip(ip), "needs protocol version 3")];
-    for (max_protocol, command, cause) in cases {
-        let dir = tempfile::tempdir().unwrap();
-        let (hosts, node) = start_with::<Hosts>(Config { max_protocol, ..on_disk(&dir) });
-        let replied = hosts.propose(command).await;
-        assert_eq!(
-            replied.map_err(|e| e.outcome()),
-            max_protocol.map(|_| Some(Host::Up { ip })).ok_or(Outcome::Applied)
-        );
-        let error = hosts.mailbox().snapshot_now().await.unwrap_err();
-        assert!(error.to_string().contains(cause), "{error}");
-        let status = hosts.mailbox().reports(cause).await;
-        assert!(status.snapshot <= 1, "{status:?}");
-        node.stop().await;
-        let (hosts, node) = start::<Hosts>(dir.path());
-        assert_eq!(hosts.read(|hosts| hosts.0.len()).await.unwrap(), 1);
-        node.stop().await;
-    }
-}
-
-#[simulated(multi_thread)]
-async fn a_command_in_format_2_waits_for_protocol_version_3() {
     let dir = tempfile::tempdir().unwrap();
-    let config = Config { max_protocol: Some(2), ..on_disk(&dir) };
-    let (hosts, node) = with_short_timeout::<Hosts>(config).await;
-    let error = hosts.propose(Add::Host(Host::Up { ip: [10, 0, 0, 1].into() })).await.unwrap_err();
-    assert!(matches!(error, Error::NotReady { .. }), "{error:?}");
+    let (hosts, node) = start::<Hosts>(dir.path());
+    assert_eq!(hosts.propose(Add::Id(1)).await.unwrap_err().outcome(), Outcome::Applied);
+    assert_fails(hosts.mailbox().snapshot_now().await, "u128");
+    let status = hosts.mailbox().reports("u128").await;
+    assert!(status.snapshot <= 1, "{status:?}");
+    node.stop().await;
+    let (hosts, node) = start::<Hosts>(dir.path());
+    assert_eq!(hosts.read(|hosts| hosts.0.len()).await.unwrap(), 1);
     node.stop().await;
 }
 
@@ -368,68 +348,4 @@ async fn no_reader_sees_an_entry_that_ends_at_an_undecodable_command() {
         raftline::Store::apply_commands(&mut machine, &[&good[..], b"?"].map(command)).await;
     assert_err!(replies.pop().unwrap(), Error::StoreFailed { index: 1, .. });
     assert_err!(handle.peek(|stock| stock.0.len()), Error::ShuttingDown);
-}
-
-#[derive(Default, Serialize, Deserialize)]
-struct Edits(u64);
-
-impl StateMachine for Edits {
-    type Command = Option<Option<u8>>;
-    type Reply = ();
-
-    fn apply(&mut self, _: Self::Command, _: &Context) {
-        self.0 += 1;
-    }
-}
-
-#[simulated(multi_thread)]
-async fn raw_bytes_in_format_4_need_protocol_version_5() {
-    // `Some(None)`, as `Mailbox::changes` of a newer cluster has it.
-    let bytes = || vec![0xc1_u8, 4, 0, 0, 0, 1, 1, 0xc0];
-    for (protocol, applied) in [(4, 1), (5, 4)] {
-        let dir = tempfile::tempdir().unwrap();
-        let config = Config { max_protocol: Some(protocol), ..on_disk(&dir) };
-        let (edits, node) = start_with::<Edits>(config);
-        node.until(|status| status.protocol == protocol).await;
-        let results = [
-            node.propose(bytes()).await,
-            node.propose_once("key", bytes()).await.map(|answer| answer.data),
-            node.propose_many(vec![bytes()]).await.remove(0),
-        ];
-        for result in results {
-            assert_eq!(matches!(result, Err(Error::NotReady { .. })), protocol == 4, "{result:?}");
-        }
-        node.propose(vec![0xc0_u8]).await.unwrap();
-        assert_eq!(edits.read(|edits| edits.0).await.unwrap(), applied);
-        node.stop().await;
-    }
-}
-
-impl raftline::Queries for Edits {
-    type Query = ();
-    type Answer = u64;
-
-    fn query(&self, (): ()) -> u64 {
-        self.0
-    }
-}
-
-#[simulated]
-async fn a_routed_command_in_format_4_needs_protocol_version_5() {
-    let config = Config { max_protocol: Some(4), ..crate::support::config() };
-    let mut cluster = Cluster::groups(1, config, |_, mut node| {
-        let kind = node.typed("edits", |_| Edits::default());
-        (node, kind)
-    });
-    // One of four nodes has no replica.
-    cluster.start(4).await.unwrap();
-    for id in 1..=4 {
-        let group = cluster.handle(id).unwrap().open("a").await.unwrap();
-        let brief = group.with_timeout(Duration::from_millis(100));
-        let many = brief.propose_many([Some(None)]).await.remove(0);
-        for result in [brief.propose(Some(None)).await, many] {
-            assert_eq!(result.unwrap_err().outcome(), Outcome::NotApplied);
-        }
-        assert_eq!(group.query(()).await.unwrap(), 0);
-    }
 }

@@ -1,5 +1,5 @@
 //! A node for `chaos upgrade --example receipts`. It is built with today's crate, and by the script
-//! `example` with each release from 0.3.0 on.
+//! `example` with the last release.
 //!
 //! Each command and each wake adds a row with its token and its seed, and in SQLite with random
 //! bytes. So a release that applies an entry in another way has other rows.

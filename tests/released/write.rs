@@ -54,7 +54,7 @@ async fn main() -> Result<(), Failure> {
                 &archives::STATES,
                 &[notes::STATE, seats::STATE, posts::STATE],
                 &states_6::SHORT_KEYS,
-                &states_held::STATES,
+                if env!("CARGO_PKG_VERSION").starts_with("0.8.") { &states_held::STATES } else { &[] },
             ]
             .concat();
             generator::run(&states, states_held::reach).await

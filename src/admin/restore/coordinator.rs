@@ -18,7 +18,7 @@ use crate::base::pb::{self, refused::Code, response::Kind as Answer};
 use crate::base::tasks::join_all;
 use crate::call::retry::Retry;
 use crate::consensus::replica::{forward, outcomes};
-use crate::error::{Error, Leader, Result, legacy};
+use crate::error::{Error, Leader, Result};
 use crate::runtime::driver::data_dir::random_number;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::driver::replica_handle::link::Link;
@@ -249,7 +249,7 @@ impl Restore {
                 Err(Error::Invalid(refused.message))
             }
             Answer::Refused(refused) => {
-                self.lacks_space.fetch_or(legacy::is_no_space(&refused), Ordering::Relaxed);
+                self.lacks_space.fetch_or(refused.disk.is_some(), Ordering::Relaxed);
                 Err(outcomes::error(&refused, 0, 0))
             }
             _ => Err(Error::unknown("the member sent an unexpected response")),

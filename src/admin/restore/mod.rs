@@ -20,10 +20,8 @@ use bytes::Bytes;
 use super::chunks::{Chunks, on_thread};
 use crate::base::internal::BackupLabel;
 use crate::base::lock::make_sync;
-use crate::base::protocol::{GROUP_IDENTITY, TOKEN_FLOOR};
 use crate::call::reply::clock;
 use crate::config::LONGEST_TIMEOUT;
-use crate::consensus::node::envelope::V2;
 use crate::consensus::node::event::Freshness;
 use crate::error::{Error, Result, StorageError};
 use crate::mailbox::{Call, Mailbox};
@@ -226,18 +224,8 @@ impl Mailbox {
     /// the check of its origin, and adds the wait for the clock.
     pub(crate) fn replace_state(&self, mut backup: Incoming, foreign: bool) -> Call<'_, Index> {
         Box::pin(async move {
-            // 1. Wait until every member supports the protocol version that the backup needs. A
-            // member on an older release would accept the file, and stop when it has to restore it.
-            let is_of_a_group = backup.label.group != 0;
-            let min_protocol = if self.replica.is_hosted() {
-                GROUP_IDENTITY
-            } else if is_of_a_group {
-                // In earlier versions, a single Raft has lower tokens than a group.
-                TOKEN_FLOOR
-            } else {
-                V2
-            };
-            self.await_versions(min_protocol.max(backup.meta.membership.protocol), 0).await?;
+            // 1. Wait until every member supports the protocol version that the backup needs.
+            self.await_protocol(backup.meta.membership.protocol).await?;
             if !foreign {
                 self.check_origin(&backup, &self.replica.name)?;
             }

@@ -21,7 +21,6 @@ use tokio::sync::oneshot;
 
 use crate::base::lock::lock;
 use crate::base::pb::response::Kind as Answer;
-use crate::base::protocol::VITALS;
 use crate::call::retry::Retry;
 use crate::consensus::node::event::{Event, ResyncStep};
 use crate::error::{Error, Result};
@@ -91,7 +90,7 @@ impl Mailbox {
         source: Option<NodeId>,
     ) -> BoxFuture<'_, Result<Resynced>> {
         Box::pin(async move {
-            let mailbox = self.with_timeout(self.await_versions(VITALS, 0).await?);
+            self.check_caller()?;
             if source == Some(node) {
                 return Err(Error::Membership(format!("node {node} cannot be its own source")));
             }
@@ -102,7 +101,7 @@ impl Mailbox {
             // A failed replica of a group is rebuilt by the catalogue instead.
             if let Some(catalogue) = self.replica.catalogue.as_ref().and_then(Weak::upgrade)
                 && let Some((index, source)) =
-                    catalogue.rebuild(self.replica.group_id, node, mailbox.timeout()).await?
+                    catalogue.rebuild(self.replica.group_id, node, self.timeout()).await?
             {
                 return Ok(Resynced { index, source, backup: None });
             }
@@ -111,6 +110,7 @@ impl Mailbox {
             // the guard is dropped.
             let caller = self.replica.host.caller().ok_or(Error::ShuttingDown)?;
             let number = random_number()?;
+            let mailbox = self.clone();
             let (_caller_guard, dropped) = oneshot::channel::<()>();
             let work = async move {
                 tokio::select! {

@@ -41,8 +41,6 @@ pub(super) struct Tail {
     pub(super) replica: Weak<ReplicaHandle>,
     /// The agreed time of the last command.
     pub(super) time: u64,
-    /// Is only passed on in each piece, for the releases before 0.6 that read it.
-    program_id: u64,
     /// An earlier run may have applied the entries up to this index.
     replayed: Index,
     /// The last entry that the replica has applied or got in a snapshot.
@@ -90,10 +88,8 @@ impl Tail {
         let program_version =
             self.replica.upgrade().map_or(0, |r| r.status.borrow().program_version);
         let group = want.group;
-        let program_id = self.program_id;
         let last = start;
-        let mut piece =
-            Piece { group, start, last, program_id, program_version, ..Piece::default() };
+        let mut piece = Piece { group, start, last, program_version, ..Piece::default() };
         // After a gap, the archiver must learn whether a restore lies in it.
         if start.index != want.after.index {
             piece.restored_at = self.replica.upgrade().map_or(0, |r| lock(&r.replicas).restored_at);
@@ -151,16 +147,10 @@ impl Tails {
 
     /// Registers a replica that has started. An earlier run may have applied the entries up to
     /// `replayed`.
-    pub(in crate::archive) fn start(
-        &mut self,
-        replica: &Arc<ReplicaHandle>,
-        replayed: Index,
-        program_id: u64,
-    ) {
+    pub(in crate::archive) fn start(&mut self, replica: &Arc<ReplicaHandle>, replayed: Index) {
         let tail = self.all.entry(replica.group_id).or_default();
         tail.replica = Arc::downgrade(replica);
         tail.replayed = replayed;
-        tail.program_id = program_id;
         if !replica.takes_backups() {
             self.unfit.insert(replica.group_id);
         }

@@ -1,19 +1,24 @@
 //! Protocol versions: one number for everything that nodes send to each other and write to disk.
 //!
-//! A release reads every version up to [`NEWEST`]. The version that a cluster uses is part of its
-//! replicated membership. It rises by itself once every member can read the next one, and never
-//! falls. Until then, newer releases write what the oldest member can read. [`manual::upgrading`](crate::manual::upgrading)
-//! says what each version has brought, and how to hold one back.
+//! A release reads every version up to [`NEWEST`], and speaks and writes those from [`FLOOR`] on.
+//! The version that a cluster uses is part of its replicated membership. It rises by itself once
+//! every member can read the next one, and never falls. [`manual::upgrading`](crate::manual::upgrading)
+//! says how to hold one back.
+//!
+//! The other constants name the version from which a stored entry has a certain result. They are
+//! compared with the version of an *entry*, so that an old log replays to the same state.
 //!
 //! A release adds a version only if a feature needs it, because a cluster that uses the new version
 //! cannot go back to an earlier release.
 
-pub(crate) mod needed;
-
 use std::time::Duration;
 
 /// The newest version that this release reads and writes.
-pub(crate) const NEWEST: u32 = 7;
+pub(crate) const NEWEST: u32 = 8;
+
+/// The lowest version that a peer must speak, and in which commands are written. Data of a lower
+/// version is raised to this one before the first new command (R22).
+pub(crate) const FLOOR: u32 = 7;
 
 /// The oldest protocol version. It is assumed when data or a peer specifies no version.
 pub(crate) const OLDEST: u32 = 1;
@@ -26,21 +31,8 @@ pub(crate) const KEY_TTL: Duration = Duration::from_secs(24 * 3600);
 /// skipped whole (R35).
 pub(crate) const SKIPS_BY_COMMAND: u32 = 3;
 
-/// The first protocol version in which members report their clocks and the state of their
-/// connections, and in which the agreed time can be set back.
-pub(crate) const VITALS: u32 = 3;
-
-/// The first protocol version in which members probe their links for the leader (R30).
-pub(crate) const LINK_PROBES: u32 = 4;
-
-/// The first protocol version in which a leader leaves slow work to its followers (R41),
-/// and takes reports of changed replays (R57).
-pub(crate) const ROTATION_AND_REPLAYS: u32 = 5;
-
-/// The first protocol version in which a member whose replies had changed in a replay can be a
-/// witness again, once its own report of that change has ended. A *witness* is a member whose state
-/// does not result from the replay that another member reports (R57).
-pub(crate) const SETTLED_REPLAYS: u32 = 6;
+/// The first protocol version in which an entry can set the agreed time back.
+pub(crate) const TIME_RESETS: u32 = 3;
 
 /// The first protocol version in which typed commands are compared, and snapshots hold their digests.
 pub(crate) const COMMAND_DIGESTS: u32 = 5;
@@ -70,25 +62,15 @@ pub(crate) const WAKES: u32 = 3;
 /// The first protocol version in which a command with a key can carry a client's `since` (R39).
 pub(crate) const KEY_HORIZON: u32 = 3;
 
-/// The first protocol version in which a node can run many groups.
-#[cfg(feature = "groups")]
-pub(crate) const GROUPS: u32 = 3;
-
 /// The first protocol version in which tokens name their group, and the catalogue records the terms
 /// of deleted groups and the programs of the nodes (R50, R51).
 pub(crate) const GROUP_IDENTITY: u32 = 4;
-
-/// The first protocol version in which typed commands and snapshots pack their lists of bytes. An
-/// earlier release reads those, but would pass them to clients in other languages as they are.
-#[cfg(feature = "typed")]
-pub(crate) const PACKED_BYTES: u32 = 4;
 
 /// The first protocol version in which typed commands, replies and snapshots can hold `Some(None)`.
 #[cfg(feature = "typed")]
 pub(crate) const NIL_IN_SOME: u32 = 5;
 
-/// The first protocol version in which new groups take their terms from the clock, and a restored
-/// `Raft` has the tokens of a group (R61).
+/// The first protocol version in which a restored `Raft` has the tokens of a group (R61).
 pub(crate) const TOKEN_FLOOR: u32 = 5;
 
 /// Whether a single `Raft` in this term may have taken over the state of a group. That holds for
@@ -106,17 +88,6 @@ pub(crate) const PROBES: u32 = 4;
 #[cfg(any(feature = "redb", feature = "sqlite"))]
 pub(crate) const DATABASE_RULES: u32 = 4;
 
-/// The first protocol version in which the catalogue can cancel the removal of a replica (R44).
-#[cfg(feature = "groups")]
-pub(crate) const CANCELLED_REMOVALS: u32 = 4;
-
-/// The first protocol version in which the catalogue records a restore of many groups (R60).
-pub(crate) const RESTORE_RECORDS: u32 = 5;
-
-/// The protocol version of an imported backup: the first with today's formats of snapshots, so that
-/// a cluster which is held back can restore it. A state that needs a later version gets that one.
-pub(crate) const IMPORTS: u32 = 4;
-
 /// The first release that reads version 1, version 2, and so on. Not every release adds a version.
 const RELEASES: [Release; NEWEST as usize] = [
     Release(0x0001_0000),
@@ -126,6 +97,7 @@ const RELEASES: [Release; NEWEST as usize] = [
     Release(0x0005_0000),
     Release(0x0006_0000),
     Release(0x0007_0000),
+    Release(0x0009_0000),
 ];
 
 /// A release number: one byte each for major and minor, then two for the patch. So `0x0003_0001` is
@@ -159,12 +131,6 @@ impl Release {
         let known = (version as usize).checked_sub(1).and_then(|at| RELEASES.get(at));
         known.copied().unwrap_or(Self(0))
     }
-
-    /// The real release of a node that reports `self`, and speaks protocol versions up to `spoken`.
-    /// Release 0.4.0 wrongly reports 0.3.0, and only its protocol version tells them apart.
-    pub(crate) fn corrected(self, spoken: Option<u32>) -> Self {
-        if self == Self::of(3) && spoken == Some(4) { Self::of(4) } else { self }
-    }
 }
 
 impl std::fmt::Display for Release {
@@ -176,7 +142,8 @@ impl std::fmt::Display for Release {
     }
 }
 
-/// A value cannot be written in the protocol version that the cluster uses.
+/// A reply cannot be written in the protocol version of its entry. The text is stored as the reply
+/// to a key, so it must not change.
 #[derive(Debug)]
 pub(crate) struct NeedsProtocol {
     /// The subject of the message.
@@ -205,8 +172,7 @@ const fn number(digits: &str) -> u32 {
     }
 }
 
-/// Reads a protocol version from a message field. Release 0.1 leaves it at 0, which means version
-/// 1.
+/// Reads a protocol version from a field, in which 0 stands for version 1.
 pub(crate) fn or_oldest(field: u32) -> u32 {
     field.max(OLDEST)
 }

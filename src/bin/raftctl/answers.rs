@@ -63,9 +63,7 @@ impl Problem {
 
     /// Whether the problem sums up the unhealthy groups of a node, as `groups-degraded` does.
     pub(crate) fn is_of_groups(&self) -> bool {
-        // Release 0.3.0 has the code only at the start of the text.
-        let code = self.code.as_deref().or_else(|| self.what.strip_prefix('['));
-        code.is_some_and(|code| code.starts_with("groups-"))
+        self.code.as_deref().is_some_and(|code| code.starts_with("groups-"))
     }
 }
 

@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use raftline::admin_wire::{Action, Command, NOT_UNDERSTOOD, NodeStatus, OnGroups, OnState};
+use raftline::admin_wire::{Action, Command, NodeStatus, OnGroups, OnState};
 use raftline::pb::{self, outcome, refused::Code, response};
 use raftline::transport::grpc::{GrpcOptions, GrpcTransport};
 use raftline::transport::{Refusal, Transport, TransportError};
@@ -439,25 +439,14 @@ impl Connection {
     pub(crate) async fn act<T: DeserializeOwned>(&self, action: Action) -> Result<T, BoxError> {
         let is_slow = matches!(action, Action::State(OnState::Compare | OnState::Resync(..)));
         let refuse = |why| Err(format!("{} {why}. Nothing was changed", self.addr).into());
-        if is_slow && self.overview.node.replicas.is_none() {
-            return refuse(
-                "runs a release of raftline before 0.3, which neither compares nor repairs \
-                 replicas: upgrade it, or name an upgraded node with --at",
-            );
-        }
         // The node would wait for a leader until the long timeout has passed.
         if is_slow && self.fitness() == Fitness::NoLeader {
             return refuse("reaches no leader: see `raftctl status`");
         }
 
-        // With many groups, the comparison of the catalogue has a command of its own. An older
-        // raftctl would take the answer to the general command for that of all groups.
+        // With many groups, the comparison of the catalogue has a command of its own.
         if action == Action::State(OnState::Compare) && self.has_groups() {
-            match self.on_groups(OnGroups::CompareCatalogue).await {
-                // Release 0.3.0 has only the general command.
-                Err(error) if error.to_string().ends_with(NOT_UNDERSTOOD) => {}
-                answer => return answer,
-            }
+            return self.on_groups(OnGroups::CompareCatalogue).await;
         }
 
         let seconds = self.timeout.unwrap_or(if is_slow { SLOW_TIMEOUT } else { TIMEOUT });
@@ -493,15 +482,7 @@ impl Connection {
         // longer.
         let seconds = u32::try_from(limit.as_secs()).unwrap_or(u32::MAX);
         let relay = Command::Relay(peer.id, seconds, command.encode());
-        match self.call(&self.addr, &relay, limit + QUICK).await {
-            Err(error) if error.to_string().ends_with(NOT_UNDERSTOOD) => Err(format!(
-                "node {} does not answer at {}, and one of the two nodes is too old for a detour \
-                 through {}: upgrade them. Nothing was changed",
-                peer.id, peer.addr, self.addr
-            )
-            .into()),
-            answer => answer,
-        }
+        self.call(&self.addr, &relay, limit + QUICK).await
     }
 
     /// Whether raftctl fails to reach `peer` at its address. An answer alone is not enough: outside

@@ -11,8 +11,7 @@ use std::time::Duration;
 
 use raftline::BoxError;
 use raftline::admin_wire::{
-    ArchiveTask, Command, FORGOTTEN, LastRestore, NOT_UNDERSTOOD, OnArchive, OnGroups, OnRestore,
-    PROGRESS, RESULT,
+    ArchiveTask, Command, FORGOTTEN, LastRestore, OnArchive, OnGroups, OnRestore, PROGRESS, RESULT,
 };
 use raftline::archive::{Archive, Point};
 use raftline::transport::TransportError;
@@ -247,14 +246,7 @@ async fn begin(node: &Connection, scope: Scope<'_>, task: ArchiveTask) -> Result
     // An empty name stands for no `--group`.
     let group = group.unwrap_or_default().into();
     let begin = OnArchive::Begin(source, force, accept_changed_replies, task, group);
-    match node.ask(&Command::Archive(begin)).await {
-        Err(error) if accept_changed_replies && error.to_string().ends_with(NOT_UNDERSTOOD) => {
-            let reason = "--accept-changed-replies needs a node with raftline 0.6 or later: name \
-                one with --at. Nothing was changed";
-            Err(reason.into())
-        }
-        answer => answer,
-    }
+    node.ask(&Command::Archive(begin)).await
 }
 
 /// Polls a task until it ends. An answer is a line of progress or a chunk of the result, and any

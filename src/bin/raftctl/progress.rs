@@ -38,8 +38,7 @@ pub(crate) async fn how_to_check(node: &Connection, group: Option<&str>) -> Stri
     }
     format!(
         "It replaces the state on all replicas or on none, and has done so once `raftctl \
-         status{option}` shows a last restore above index {last} (before protocol version 5, \
-         the nodes only log it){otherwise}"
+         status{option}` shows a last restore above index {last}{otherwise}"
     )
 }
 

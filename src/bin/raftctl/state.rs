@@ -6,7 +6,7 @@
 //! These are `compare`, `resync`, `snapshot` and `reset-time`. `run` selects the Raft groups,
 //! `execute` carries the command out for one of them, and `everywhere` sums up the results of all.
 
-use raftline::admin_wire::{Action, GroupStatus, NOT_UNDERSTOOD, OnGroups, OnState};
+use raftline::admin_wire::{Action, GroupStatus, OnGroups, OnState};
 use raftline::admin_wire::{ReplicaState, Selection};
 use raftline::{BoxError, Level, NodeId, Resynced, VotingRole};
 use serde::de::DeserializeOwned;
@@ -155,14 +155,7 @@ async fn send_to<T: DeserializeOwned>(
     node: &Connection,
     group: &GroupStatus,
 ) -> Result<(NodeId, T), BoxError> {
-    match node.to(id).on_groups(OnGroups::State(command, group.name.as_str().into())).await {
-        Err(error) if error.to_string().ends_with(NOT_UNDERSTOOD) => Err(format!(
-            "node {id} runs release 0.3.0 of raftline, which has this command only for the \
-             catalogue: upgrade it. Nothing was changed"
-        )
-        .into()),
-        answer => Ok((id, answer?)),
-    }
+    Ok((id, node.to(id).on_groups(OnGroups::State(command, group.name.as_str().into())).await?))
 }
 
 /// The new and the old voters, which differ only during joint consensus. The status of a group does

@@ -48,10 +48,12 @@ pub(crate) fn restored_at(overview: &Overview) -> u64 {
 
 /// The text of `raftctl status`: the health that each view reports, and then the members.
 pub(crate) fn status(overview: &Overview) -> String {
-    let Status { cluster_id, term, commit, program_version: program, .. } = &view(overview).status;
+    let Status { cluster_id, term, commit, protocol, program_version: program, .. } =
+        &view(overview).status;
     let cluster = text(cluster_id);
-    let mut lines =
-        vec![format!("cluster {cluster}, term {term}, commit {commit}, program version {program}")];
+    let mut lines = vec![format!(
+        "cluster {cluster}, term {term}, commit {commit}, protocol version {protocol}, program version {program}"
+    )];
 
     // Every node with a replica of an unhealthy group reports that group. To avoid repetition,
     // `levels` holds the health levels at which such a report was shown. A further node at one of
@@ -104,8 +106,8 @@ pub(crate) fn status(overview: &Overview) -> String {
     format!("{}\n\n{}", lines.join("\n"), members(overview))
 }
 
-/// The lines about the known difference, or else about the last comparison. None for a release that
-/// does not compare, and for a difference while the leader withholds a snapshot.
+/// The lines about the known difference, or else about the last comparison. None for a difference
+/// while the leader withholds a snapshot.
 fn comparison(overview: &Overview) -> Option<String> {
     if let Some(known) = views(overview).find_map(|v| v.replicas.as_ref()?.difference.as_ref()) {
         // While the leader withholds a snapshot, the resync that these lines advise has no source.
@@ -117,13 +119,8 @@ fn comparison(overview: &Overview) -> Option<String> {
     Some(differences::last(replicas.compared_at, replicas.is_partial))
 }
 
-/// The release of a member. A node before 0.3 reports only protocol versions, which give a lower
-/// bound.
 fn release(view: &View, member: &MemberStatus) -> Option<String> {
-    match &view.replicas {
-        None => member.protocol.map(|protocol| format!("0.{protocol}+")),
-        Some(replicas) => replicas.releases.get(&member.id.to_string()).cloned(),
-    }
+    view.replicas.as_ref()?.releases.get(&member.id.to_string()).cloned()
 }
 
 /// The members in the JSON of an overview, each with the id of the node that reported it.

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use super::envelope;
 use crate::config::Config;
 use crate::storage::log::MAX_WRITE_BYTES;
 
@@ -44,7 +43,7 @@ impl Limits {
             eviction_window: None,
             speaks,
             protocol: c.newest_protocol().min(speaks),
-            program: if speaks >= envelope::V2 { c.program_version } else { 0 },
+            program: c.program_version,
             max_inbound: usize::try_from(c.largest_message()).unwrap_or(usize::MAX),
         }
     }

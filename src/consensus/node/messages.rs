@@ -13,7 +13,7 @@ use super::leadership::bridge;
 use super::snapshots::{pins, stragglers};
 use super::validate::{self, GateView, Reject, Severity};
 use super::{Node, read_requests};
-use crate::base::protocol::{self, Release, VITALS};
+use crate::base::protocol::{self, Release};
 use crate::base::zoo::{self, Bug};
 use crate::error::Error;
 use crate::status::Level;
@@ -296,7 +296,7 @@ impl Node {
             return false;
         }
         // An idle leader sends no appends. Only these heartbeats would report a log that is behind.
-        let heartbeats_report = core.protocol() >= VITALS && !core.hosting.is_hosted();
+        let heartbeats_report = !core.hosting.is_hosted();
         let (caught_up, wait) = match core.raw.raft.leader_id {
             0 => (false, 2 * core.limits.election_tick),
             _ => (

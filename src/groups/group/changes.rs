@@ -97,7 +97,7 @@ impl Poller {
                 decode_changes(body).ok_or_else(|| "a malformed response".to_owned())
             }
             Some(Ok(_)) if !shared.hub.hears(node) => Err("its node is silent".to_owned()),
-            Some(Ok(_)) => Err("its node runs release 0.3, and must be upgraded".to_owned()),
+            Some(Ok(_)) => Err("an unexpected response".to_owned()),
             Some(Err(error)) => Err(error.to_string()),
             None => Err("no response in time".to_owned()),
         }

@@ -181,7 +181,7 @@ pub(super) async fn propose(
     command: Bytes,
     program: u32,
 ) -> Result<Applied> {
-    target.shared.root.check_with(target.check, &command)?;
+    (target.check)(&command).map_err(Error::into_invalid)?;
     let Some((key, since)) = key else {
         return propose_numbered(target, command, false, program).await;
     };
@@ -230,7 +230,7 @@ pub(super) async fn propose_many(target: &Target, commands: &[Bytes], program: u
     };
     let shared = &target.shared;
     let admit = |data: &Bytes| {
-        shared.root.check_with(target.check, data).and_then(|()| route.admit(target, data))
+        (target.check)(data).map_err(Error::into_invalid).and_then(|()| route.admit(target, data))
     };
 
     let mut call = InOrder::new(commands, target.timeout, &shared.hub.host);

@@ -160,11 +160,10 @@ impl Target {
         key: Option<(&[u8], Index)>,
         command: Encoded,
     ) -> Result<Answer> {
-        let versions = (command.protocol, command.program);
-        let data = command.for_log(&self.shared.root);
+        let Encoded { bytes: data, program, .. } = command;
         let mut call = self.attempts();
         loop {
-            match call.target.try_propose(key, &data, versions).await {
+            match call.target.try_propose(key, &data, program).await {
                 // A commit involves a quorum, so it confirms the group as a linearizable read does.
                 Ok(answer) => return Ok(call.answered(answer, Consistency::Linearizable)),
                 Err(error) => call.recover(error).await?,
@@ -176,11 +175,11 @@ impl Target {
         &self,
         key: Option<(&[u8], Index)>,
         data: &Bytes,
-        versions: (u32, u32),
+        program: u32,
     ) -> Result<Answer> {
         if let Some(mailbox) = self.mailbox(self.serving()) {
             let proposed = async {
-                let mailbox = self.gated(mailbox, versions).await?;
+                let mailbox = self.gated(mailbox, program).await?;
                 match key {
                     Some((key, since)) => mailbox.propose_since(key, since, data.clone()).await,
                     None => mailbox.propose_indexed(data.clone()).await,
@@ -191,24 +190,19 @@ impl Target {
             }
         }
 
-        let routed = async {
-            let target = self.gated_for_routing(versions.0).await?;
-            router::propose(&target, key, data.clone(), versions.1).await
-        };
-        Box::pin(routed).await.map(Answer::from)
+        Box::pin(router::propose(self, key, data.clone(), program)).await.map(Answer::from)
     }
 
     /// Proposes commands in order, and returns an outcome for each.
     pub(super) async fn propose_many(&self, commands: Vec<Encoded>) -> Replies {
-        let versions = remote::versions(&commands);
+        let program = remote::version(&commands);
         let mut call = self.attempts();
         let needed = remote::needed(&commands);
-        let commands: Vec<Bytes> =
-            commands.into_iter().map(|c| c.for_log(&self.shared.root)).collect();
+        let commands: Vec<Bytes> = commands.into_iter().map(|c| c.bytes).collect();
 
         let is_gone = |reply: &Result<_>| matches!(reply, Err(Error::NoSuchGroup { .. }));
         loop {
-            let mut replies = call.target.try_propose_many(&commands, &needed, versions).await;
+            let mut replies = call.target.try_propose_many(&commands, &needed, program).await;
 
             // Whether this command has had an effect, or may have had one.
             let is_sent =
@@ -241,14 +235,9 @@ impl Target {
     /// Proposes the commands at the local replica, and routes those that it has not taken. `needed`
     /// has the program version of each command. If the wait for the versions fails, `none_sent`
     /// uses it to give the error to the command that needs the newest version.
-    async fn try_propose_many(
-        &self,
-        commands: &[Bytes],
-        needed: &[u32],
-        versions: (u32, u32),
-    ) -> Replies {
+    async fn try_propose_many(&self, commands: &[Bytes], needed: &[u32], program: u32) -> Replies {
         let local = match self.mailbox(self.serving()) {
-            Some(mailbox) => self.settle(self.gated(mailbox, versions).await),
+            Some(mailbox) => self.settle(self.gated(mailbox, program).await),
             None => Ok(None),
         };
         let local = match local {
@@ -271,35 +260,17 @@ impl Target {
         }
 
         let rest = commands.get(replies.len()..).unwrap_or_default();
-        let needed = needed.get(replies.len()..).unwrap_or_default();
-        let routed = async {
-            match self.gated_for_routing(versions.0).await {
-                Ok(target) => router::propose_many(&target, rest, versions.1).await,
-                Err(error) => remote::none_sent(needed, error),
-            }
-        };
         if !rest.is_empty() {
-            replies.extend(Box::pin(routed).await);
+            replies.extend(Box::pin(router::propose_many(self, rest, program)).await);
         }
         replies
     }
 
-    /// Waits until every node reads this protocol version, because a routed request names only the
-    /// version of the program. Returns the target with the rest of its timeout.
-    async fn gated_for_routing(&self, protocol: u32) -> Result<Self> {
-        let root = self.shared.root.with_timeout(self.timeout);
-        Ok(Self { timeout: root.await_versions(protocol, 0).await?, ..self.clone() })
-    }
-
-    /// Waits until every member can apply a command that needs these versions of the protocol and
-    /// the program, and until the schema of a database is migrated. Returns the Mailbox with the
+    /// Waits until every member can apply a command that needs this version of the
+    /// program, and until the schema of a database is migrated. Returns the Mailbox with the
     /// rest of its timeout.
-    async fn gated(
-        &self,
-        mut mailbox: Mailbox,
-        (protocol, program): (u32, u32),
-    ) -> Result<Mailbox> {
-        mailbox.timeout = mailbox.await_versions(protocol, program).await?;
+    async fn gated(&self, mut mailbox: Mailbox, program: u32) -> Result<Mailbox> {
+        mailbox.timeout = mailbox.await_program(program).await?;
         let hosted = self.shared.hub.hosted(self.id);
         if let Some(migration) = hosted.and_then(|h| h.service.migration(mailbox.timeout)) {
             migration.await?;

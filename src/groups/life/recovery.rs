@@ -11,7 +11,6 @@
 use slog::warn;
 
 use super::{Life, Wanted};
-use crate::base::protocol::GROUP_IDENTITY;
 use crate::consensus::node::integrity::soundness;
 use crate::error::{Error, Result};
 use crate::runtime::driver::replica_handle::ReplicaHandle;
@@ -47,15 +46,12 @@ pub(super) async fn apply(life: &Life, loaded: Loaded, next_raft_id: RaftId) -> 
     let begin = log.compacted.index;
     let last = log.last_position();
     let sessions = sessions::recorded(record.clone(), begin).map_err(Error::fatal)?;
-    // The survivor may have missed a raise of the protocol version, and its tokens would fall (R50).
-    let least_protocol = if shared.catalogue.read().is_upgraded() { GROUP_IDENTITY } else { 0 };
     let membership = Membership {
         // With the last index, no membership change in the log is applied again.
         index: last.index,
         conf_state: ConfState { voters: vec![replica.raft_id], ..ConfState::default() },
         members: shared.catalogue.read().members(&[replica.raft_id]),
         next_raft_id,
-        protocol: old.protocol.max(least_protocol),
         ..old
     };
 

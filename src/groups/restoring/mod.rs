@@ -28,7 +28,6 @@ use super::shared::GroupsState;
 use crate::base::internal::groups::restore_step::Step;
 use crate::base::internal::groups::{RestoreBegin, RestoreStep, RestoreStop, Restoring};
 use crate::base::lock::lock;
-use crate::base::protocol::RESTORE_RECORDS;
 use crate::call::retry::Retry;
 use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::consensus::multi_raft::catalogue::records::{Command, Entry};
@@ -52,11 +51,6 @@ pub(super) struct Record {
 }
 
 impl Record {
-    /// Whether every member can apply the commands of the record.
-    pub(super) fn is_supported(&self) -> bool {
-        self.root.replica.view().protocol() >= RESTORE_RECORDS
-    }
-
     /// Reads the unfinished restore linearizably.
     pub(super) async fn read<T>(
         &self,
@@ -107,7 +101,6 @@ impl Record {
     /// Records a restore. Each of its nodes must already have a [`Run`] or an uploaded batch with
     /// this id, or the node reports that it has lost the restore.
     pub(super) async fn begin(&self, id: u64, begin: RestoreBegin) -> Result<()> {
-        self.root.await_versions(RESTORE_RECORDS, 0).await?;
         self.step(id, Step::Begin(begin)).await?;
         self.root.read_index().await.map_err(|error| {
             Error::unknown(format!("the restore may have begun ({error}): see `raftctl status`"))

@@ -13,7 +13,6 @@
 //! permission to give up replicas that have failed, so that the group can be refilled.
 
 use crate::admin::wire::quoted;
-use crate::base::protocol::GROUP_IDENTITY;
 use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::consensus::multi_raft::catalogue::records::Entry;
 use crate::consensus::multi_raft::node_of;
@@ -54,8 +53,7 @@ pub(in crate::groups) async fn unfit_groups(
     groups: &[String],
     drop_failed: bool,
 ) -> Result<Vec<(String, String)>> {
-    // Wait for protocol version 4, which a restore needs, and for a current catalogue.
-    root.await_versions(GROUP_IDENTITY, 0).await?;
+    // Wait for a current catalogue.
     root.read_index().await?;
 
     let find = |group: &String| {
@@ -148,9 +146,5 @@ pub(in crate::groups) fn members(
         )));
     }
 
-    let newest = known.into_iter().max_by_key(|members| members.index);
-    if newest.as_ref().is_some_and(|members| members.protocol < GROUP_IDENTITY) {
-        return Err(not_ready("the group has not changed to protocol version 4 yet: try again"));
-    }
-    Ok(newest)
+    Ok(known.into_iter().max_by_key(|members| members.index))
 }

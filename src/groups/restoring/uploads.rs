@@ -47,7 +47,7 @@ pub(in crate::groups) async fn execute(record: Record, command: OnRestore) -> Re
         OnRestore::Last => return Ok(json(&last(&record).await?)),
         OnRestore::NewId => {
             // No id if the cluster cannot record restores. The id 0 stands for no restore.
-            return Ok(json(&record.is_supported().then_some(random_number()?.max(1))));
+            return Ok(json(&random_number()?.max(1)));
         }
         OnRestore::IsDone(group) => {
             let done = record.read(|catalogue, last| is_done(catalogue, last, &group)).await?;

@@ -10,7 +10,6 @@
 //! `proto/internal_groups.proto` describes the fields of the three messages.
 
 mod damage;
-mod flaws;
 mod quorums;
 
 use std::collections::BTreeMap;
@@ -81,7 +80,7 @@ pub(super) async fn ask(shared: &GroupsState, question: &Question, limit: Durati
         Report::decode(report).ok()
     };
 
-    let ask = async |node: RaftId| Some((node, flaws::ask(question, |q| call(node, q)).await?));
+    let ask = async |node: RaftId| Some((node, call(node, question.clone()).await?));
     join_all(nodes.into_iter().map(ask).collect::<Vec<_>>()).await.into_iter().flatten().collect()
 }
 

@@ -51,6 +51,11 @@ impl View {
         self.membership.as_ref().map_or(protocol::OLDEST, |m| m.protocol)
     }
 
+    /// The protocol version that a peer must speak, and that the next command will have at least.
+    pub(crate) fn required_protocol(&self) -> u32 {
+        self.protocol().max(protocol::FLOOR)
+    }
+
     /// The leader with its current address, which may be newer than the one in the membership.
     pub(crate) fn reach(&self, leader: Leader) -> Leader {
         self.addresses.reach(self.membership.as_ref(), leader)

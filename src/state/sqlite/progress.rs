@@ -16,9 +16,9 @@ use bytes::Bytes;
 use rusqlite::Connection;
 
 use super::schema::{self, Applied, Migrations};
-use super::{cascades, text, tokens};
+use super::{text, tokens};
 use crate::base::lock::lock;
-use crate::base::protocol::{CASCADING_DROPS, DATABASE_RULES};
+use crate::base::protocol::DATABASE_RULES;
 use crate::call::reply::clock::Time;
 use crate::consensus::node::event::{Database, Event};
 use crate::error::{Error, Result};
@@ -37,8 +37,6 @@ pub(super) struct Progress {
     pub(super) known: OnceLock<Migrations>,
     /// The digests of the enabled migrations, which the members compare: see `agreement`.
     pub(super) digests: OnceLock<Bytes>,
-    /// See [`cascades::hazards`].
-    hazards: OnceLock<Vec<bool>>,
     /// The migrations that the database has had with another text, such as with their "down" part.
     pub(super) deviating: Mutex<Vec<Applied>>,
     /// The number of migrations in the last commit.
@@ -103,21 +101,6 @@ impl Progress {
 
     pub(super) fn pending(&self) -> Migrations {
         self.enabled().get(self.count()..).unwrap_or_default()
-    }
-
-    /// The position of the first pending migration that could lose rows under the protocol version of
-    /// the cluster. It waits for the next version, unless the database is new.
-    pub(super) fn held_back(&self) -> Option<usize> {
-        let count = self.count();
-        if count == 0 || self.mailbox.get()?.replica.view().protocol() != CASCADING_DROPS {
-            return None;
-        }
-        let hazards = self.hazards.get_or_init(|| cascades::hazards(self.enabled()));
-        Some(count + hazards.iter().skip(count).position(|is_hazard| *is_hazard)?)
-    }
-
-    pub(super) fn is_next_held_back(&self) -> bool {
-        !self.pending().is_empty() && self.held_back() == Some(self.count())
     }
 
     pub(super) fn count(&self) -> usize {

@@ -51,10 +51,10 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
         // A view is a cheap copy from `StateMachine::view`. It is encoded later, while commands are
         // applied.
         if let Some(view) = self.extent.view(&state.machine) {
-            return Ok(Capture::checked(None, move |out, protocol| {
+            return Ok(Capture::checked(None, move |out| {
                 let encoded = encode_state::<M, C>(&view)?;
                 drop(view);
-                write_state::<M, C>(encoded, out, protocol)
+                write_state::<M, C>(encoded, out)
             }));
         }
 
@@ -62,9 +62,7 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
         // to the same state runs later.
         let encoded = encode_state::<M, C>(&state.machine).map_err(Error::fatal)?;
         self.extent.set_size(&state.machine, encoded.size());
-        Ok(Capture::checked(Some(encoded.size()), move |out, protocol| {
-            write_state::<M, C>(encoded, out, protocol)
-        }))
+        Ok(Capture::checked(Some(encoded.size()), move |out| write_state::<M, C>(encoded, out)))
     }
 
     async fn digest(&self) -> Result<Option<DigestView>> {

@@ -1,7 +1,7 @@
 //! Turns the values in the calls of every typed handle into bytes, and back.
 //!
 //! `Handle`, `Group` and `Client` all use it. A command is *packed* if its long lists of bytes are
-//! written as MessagePack's `bin`, which needs the protocol version `PACKED_BYTES`.
+//! written as MessagePack's `bin`.
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -9,16 +9,12 @@ use serde::de::DeserializeOwned;
 
 use super::codec::{self, Checked, Subject, Unchecked};
 use super::{Codec, Replicated, depth, lost_reply};
-use crate::base::protocol::PACKED_BYTES;
 use crate::error::{Error, Result};
-use crate::mailbox::Mailbox;
 
-/// An encoded command, and the versions that every member must run before it is proposed.
+/// An encoded command, and the version that every member must run before it is proposed.
 #[derive(Debug)]
 pub(crate) struct Encoded {
     pub(crate) bytes: Bytes,
-    /// The protocol version that the bytes need, or 0 for any.
-    pub(crate) protocol: u32,
     /// The `Config::program_version` that the command needs, or 0 for any.
     pub(crate) program: u32,
     is_packed: bool,
@@ -28,16 +24,10 @@ impl Encoded {
     /// The command of a Store of bytes.
     #[cfg(feature = "groups")]
     pub(crate) fn plain(bytes: impl Into<Vec<u8>>) -> Self {
-        Self { bytes: bytes.into().into(), protocol: 0, program: 0, is_packed: false }
+        Self { bytes: bytes.into().into(), program: 0, is_packed: false }
     }
 
-    /// The bytes for the log of this node's cluster: unpacked if its protocol version is too old.
-    pub(crate) fn for_log(self, node: &Mailbox) -> Bytes {
-        let is_too_new = self.is_packed && node.replica.view().protocol() < PACKED_BYTES;
-        if is_too_new { self.unpacked() } else { self.bytes }
-    }
-
-    /// The bytes as release 0.3.0 encodes them.
+    /// The bytes without packing.
     pub(crate) fn unpacked(&self) -> Bytes {
         let unpacked = self.is_packed.then(|| codec::unpack(&self.bytes)).flatten();
         unpacked.map_or_else(|| self.bytes.clone(), Bytes::from)
@@ -65,11 +55,9 @@ pub(crate) async fn propose_many<M: Replicated, C: Codec, F: Future<Output = Rep
     encodings.into_iter().map(|encoding| encoding.and_then(|()| next_reply())).collect()
 }
 
-/// The versions of the protocol and of the program that all of these commands need.
-pub(crate) fn versions(commands: &[Encoded]) -> (u32, u32) {
-    commands.iter().fold((0, 0), |(protocol, program), command| {
-        (command.protocol.max(protocol), command.program.max(program))
-    })
+/// The version of the program that all of these commands need.
+pub(crate) fn version(commands: &[Encoded]) -> u32 {
+    commands.iter().map(|command| command.program).max().unwrap_or(0)
 }
 
 /// The outcomes if no command is sent. `needed` has the program version that each command needs.
@@ -90,8 +78,8 @@ pub(crate) fn encode_command<M: Replicated, C: Codec>(command: M::Command) -> Re
     let program = M::required_version(&command);
     // As a `Message`, a command is never packed, so a retry has the same bytes in every release.
     let subject = if M::HAS_FIXED_BYTES { Subject::Message } else { Subject::Command };
-    let Checked { bytes, protocol, is_packed } = encode::<_, C>(subject, "command", command)?;
-    Ok(Encoded { bytes: bytes.into(), protocol, program, is_packed })
+    let Checked { bytes, is_packed } = encode::<_, C>(subject, "command", command)?;
+    Ok(Encoded { bytes: bytes.into(), program, is_packed })
 }
 
 /// Encodes a query or an answer. `what` names it in the error.

@@ -5,10 +5,9 @@
 
 use std::io::Write;
 
-use super::codec::{Subject, Unchecked, newest_part, unpack};
+use super::codec::{Subject, Unchecked};
 use super::{Codec, StateMachine};
 use crate::base::large_buffer::LargeBuffer;
-use crate::base::protocol::{NeedsProtocol, PACKED_BYTES};
 use crate::error::Error;
 use crate::store::stream::BoxError;
 
@@ -43,21 +42,12 @@ pub(super) fn encode_state<M: StateMachine, C: Codec>(state: &M) -> Result<Unche
     Unchecked::new::<M, C>(Subject::State, state).map_err(|reason| unencodable(&reason))
 }
 
-/// Checks an encoded state, and writes it in a format that the cluster's `protocol` allows.
+/// Checks an encoded state, and writes it.
 pub(super) fn write_state<M: StateMachine, C: Codec>(
     encoded: Unchecked,
     out: &mut dyn Write,
-    protocol: u32,
 ) -> Result<(), BoxError> {
     let checked = encoded.check::<M, C>().map_err(|reason| unencodable(&reason))?;
-    if checked.protocol > protocol {
-        let what = unencodable(&newest_part(&checked.bytes));
-        return Err(NeedsProtocol { what, needed: checked.protocol, used: protocol }.into());
-    }
-
-    // A *packed* state has its long lists of bytes as MessagePack's `bin`. A cluster with an older
-    // protocol version gets them as arrays.
-    let plain = (checked.is_packed && protocol < PACKED_BYTES).then(|| unpack(&checked.bytes));
-    let bytes = LargeBuffer(plain.flatten().unwrap_or(checked.bytes));
+    let bytes = LargeBuffer(checked.bytes);
     Ok(out.write_all(bytes.as_ref())?)
 }

@@ -10,7 +10,7 @@ use super::codec::{Subject, Unchecked, decode_noting};
 #[cfg(feature = "groups")]
 use super::{MessagePack, StateMachine, encode_state, snapshot::write_state};
 #[cfg(feature = "groups")]
-use crate::{base::protocol, store::digest::DigestView, store::stream::BoxError};
+use crate::{store::digest::DigestView, store::stream::BoxError};
 
 /// # Errors
 /// If the bytes do not decode, or have a field that `T` would drop.
@@ -28,15 +28,11 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned, C: Codec>(bytes: &[u8]) ->
 }
 
 /// Appends the state of a group to `out`. Returns its digest, which, unlike the bytes, does not
-/// depend on the order of a `HashMap`, and the protocol version that the bytes need.
+/// depend on the order of a `HashMap`.
 #[cfg(feature = "groups")]
-pub(crate) fn encode<M: StateMachine>(
-    state: &M,
-    out: &mut Vec<u8>,
-) -> Result<(u64, u32), BoxError> {
+pub(crate) fn encode<M: StateMachine>(state: &M, out: &mut Vec<u8>) -> Result<u64, BoxError> {
     let encoded = encode_state::<M, MessagePack>(state)?;
-    let needed = encoded.protocol().max(protocol::GROUPS);
-    write_state::<M, MessagePack>(encoded, out, needed)?;
+    write_state::<M, MessagePack>(encoded, out)?;
     // Not `feed_digest`, which may leave parts out.
-    Ok((DigestView::in_place(|hasher| hasher.serialize(state))?.compute()?, needed))
+    DigestView::in_place(|hasher| hasher.serialize(state))?.compute()
 }

@@ -7,7 +7,6 @@ use super::queue::{MAX_KEY_BYTES, MAX_KEYS, MAX_REPLY_BYTES, SMALL_BYTES, V3};
 use super::section::MAGIC;
 use super::*;
 use crate::base::rng::{Rng, sized};
-use crate::consensus::node::envelope;
 use crate::store::Context;
 use crate::types::generated_key::{SHORT_LIVED, chained, key_at};
 
@@ -344,14 +343,6 @@ async fn r65_a_chain_is_applied_only_in_order_from_version_5_on() {
     }
 }
 
-#[test]
-fn r65_only_the_first_command_of_a_chain_enters_an_entry_below_version_5() {
-    for (position, protocol, is_accepted) in [(0, 4, true), (1, 4, false), (1, 5, true)] {
-        let command = envelope::with_key(&chained(&key_at(0, [0; 12]), position), 1, b"").unwrap();
-        assert_eq!(envelope::accepts_keyed(&command, protocol), is_accepted);
-    }
-}
-
 /// A client sends the rest of such a chain again under new keys, so it would be applied twice.
 async fn a_refusal_for_space_ends_a_chain(store: Box<dyn Store>) {
     let keys = [0, 1, 2].map(|position| chained(&key_at(0, [0; 12]), position));
@@ -410,12 +401,6 @@ async fn r65_short_lived_keys_expire_alone_in_memory_and_in_snapshots() {
         }
         assert_eq!(store.cache.by_key.len(), 1);
     }
-}
-
-#[test]
-fn r65_no_short_lived_key_enters_an_entry_below_version_6() {
-    let command = envelope::with_key(&key_at(0, [0; 12]), 1 | SHORT_LIVED, b"").unwrap();
-    assert_eq!([5, 6].map(|protocol| envelope::accepts_keyed(&command, protocol)), [false, true]);
 }
 
 /// The state after the first two short-lived keys have expired, with keys in every queue.

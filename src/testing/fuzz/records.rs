@@ -32,6 +32,11 @@ pub fn records(data: &[u8]) {
 
 fn payload(data: &Bytes) {
     match envelope::open(data) {
+        // Version 1 is only read.
+        Ok(Envelope::Commands(body, _)) if protocol::of_entry(data) == protocol::OLDEST => {
+            let sizes = envelope::marked_commands(&body).map(|(command, _)| 4 + command.len());
+            assert_eq!(sizes.sum::<usize>(), body.len());
+        }
         Ok(Envelope::Commands(body, notes)) => {
             let protocol = protocol::of_entry(data);
             let mut packer = Packer::new(protocol, body.len());

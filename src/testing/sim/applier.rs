@@ -312,7 +312,7 @@ impl World {
         check_restore(&snapshot, Ok(restored)).map_err(|e| Cause::Store(e.of_snapshot(), None))?;
         r.applied = index;
         if self.subject.mixed && self.divergence.is_none() {
-            let restored = self.caller.must(id, "capture", None, state_of(&*r.store, |view| view));
+            let restored = self.caller.must(id, "capture", None, state_of(&*r.store));
             let states = [Some(&data), restored.as_ref().ok()];
             self.oracle.restored(id, index, states.map(|s| s.map_or(0, |s| mix(DIGEST, s))));
         }
@@ -342,13 +342,10 @@ fn call_store(
     called.map_err(|panicked| Box::new(panicked.to_string()) as Panic)
 }
 
-/// Captures a Store and writes the view, as `adapt` returns it, to memory.
-pub(super) async fn state_of(
-    store: &dyn Store,
-    adapt: impl FnOnce(Capture) -> Capture,
-) -> Result<Vec<u8>, Error> {
+/// Captures a Store, and writes the view to memory.
+pub(super) async fn state_of(store: &dyn Store) -> Result<Vec<u8>, Error> {
     let mut data = Vec::new();
-    adapt(store.capture().await?).write_to(&mut data)?;
+    store.capture().await?.write_to(&mut data)?;
     Ok(data)
 }
 

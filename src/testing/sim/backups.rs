@@ -27,7 +27,7 @@ impl World {
         if resumes(&*r.store) {
             return;
         }
-        let capture = state_of(&*r.store, |view| view.for_protocol(members.protocol));
+        let capture = state_of(&*r.store);
         let body = self.caller.must(id, "capture", None, capture);
         let body = body.unwrap_or_else(|e| panic!("capture fails in the Store: {e}"));
         let mut backup = BackupId { membership: members.index, number };

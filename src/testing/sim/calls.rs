@@ -11,6 +11,7 @@ use super::refusals::Refusals;
 use super::schedule::Time;
 use super::world::{What, World};
 use crate::base::pb::{self, refused::Code, request::Kind, response::Kind as Answer};
+use crate::base::protocol::FLOOR;
 use crate::call::reply::batch::BatchWaiter;
 use crate::call::reply::{Waiter, reply};
 use crate::consensus::node::effect::Forward;
@@ -73,6 +74,10 @@ impl World {
     pub(super) fn forward(&mut self, id: NodeId, leader: Leader, work: Forward) {
         let message_size = 1500 + self.plan.get(Knob::MessageBytes);
         let Some(r) = self.at(id).running() else { return };
+        let used = r.replica.node().members().map_or(0, |members| members.protocol);
+        let has_commands = matches!(work, Forward::Propose(_));
+        assert!(used >= FLOOR || !has_commands, "R22: node {id} forwards at version {used}");
+
         let leader = r.hints.reach(r.view.as_ref(), leader);
         for forwarding in Forwarding::plan(&leader, work, message_size) {
             self.send_request(id, forwarding);

@@ -10,6 +10,7 @@ use super::marks::Mark;
 use super::plan::Knob;
 use super::schedule::{MS, SECOND, Time};
 use super::world::{What, World};
+use crate::base::protocol::FLOOR;
 use crate::call::reply::{Waiter, reply};
 use crate::consensus::node::envelope;
 use crate::consensus::node::event::{Again, Applied, Event, Freshness, Proposal, Read};
@@ -79,7 +80,7 @@ struct Invocation {
     burst: bool,
     node: NodeId,
     /// Whether the cluster supported idempotency keys when the call began.
-    knew_keys: bool,
+    had_risen: bool,
     ask: ClientRequest,
     invoked: Time,
     began: u64,
@@ -214,23 +215,15 @@ impl World {
             ClientRequest::Read { query: (self.subject.query)(rng, self.clients.count), freshness }
         } else {
             let command = (self.subject.command)(rng, self.clients.count).into();
-            ClientRequest::Write(self.with_key(node, command))
+            ClientRequest::Write(self.with_key(command))
         };
         self.ask(client, node, ask, false);
     }
 
-    /// Sometimes puts a key in front of a command, or repeats an earlier command with its key. If
-    /// the cluster does not support keys yet, the node must hold the command until it does.
-    fn with_key(&mut self, node: NodeId, command: Bytes) -> Bytes {
-        // In other runs, a machine that stays old or is gone for good may hold the protocol version
-        // back.
-        let will_rise = self.at(node).speaks >= envelope::V2
-            && self.plan.get(Knob::StayMixed) == 0
-            && self.plan.get(Knob::HealSome) == 0
-            && self.plan.has_churn();
-        let possible = will_rise || self.knows_keys(node);
+    /// Sometimes puts a key in front of a command, or repeats an earlier command with its key.
+    fn with_key(&mut self, command: Bytes) -> Bytes {
         let share = self.clients.keyed_percent;
-        if share == 0 || !possible || self.chance.client.below(100) >= share {
+        if share == 0 || self.chance.client.below(100) >= share {
             return command;
         }
         let (rng, keyed) = (&mut self.chance.client, &mut self.clients.keyed);
@@ -250,9 +243,9 @@ impl World {
         command
     }
 
-    fn knows_keys(&self, node: NodeId) -> bool {
+    fn has_risen(&self, node: NodeId) -> bool {
         let members = self.machines[&node].node().and_then(|node| node.members());
-        members.is_some_and(|m| m.protocol >= envelope::V2)
+        members.is_none_or(|m| m.protocol >= FLOOR)
     }
 
     /// Sends many proposals to one node, either separately or as one ordered group.
@@ -349,8 +342,8 @@ impl World {
         self.clients.count += 1;
         let number = self.clients.count;
         let (invoked, began) = (self.now(), self.stats.events);
-        let knew_keys = self.knows_keys(node);
-        let asked = Invocation { client, burst, node, knew_keys, ask, invoked, began };
+        let had_risen = self.has_risen(node);
+        let asked = Invocation { client, burst, node, had_risen, ask, invoked, began };
         self.clients.open.insert(number, (asked, waiter));
         self.stats.operations += 1;
         self.schedule.after(timeout, What::ClientDeadline(number));
@@ -417,7 +410,7 @@ impl World {
                 let durable = self.plan.get(Knob::DurableStore) > 0;
                 self.marks
                     .hit_if(if durable { Mark::DurableKeyAgain } else { Mark::KeyAgain }, again);
-                self.marks.hit_if(Mark::KeyEarly, !op.knew_keys);
+                self.marks.hit_if(Mark::KeyEarly, !op.had_risen);
             }
         }
         self.trace.line(self.now(), || {

@@ -218,7 +218,7 @@ impl World {
         let Some(Comparison { groups, .. }) = self.compare() else { return };
         for group in groups {
             let state = |id: &NodeId| {
-                let call = state_of(&*self.machines[id].process()?.store, |view| view);
+                let call = state_of(&*self.machines[id].process()?.store);
                 Some(mix(DIGEST, &self.caller.must(*id, "capture", None, call).ok()?))
             };
             let states = group.iter().filter_map(state);

@@ -90,7 +90,7 @@ impl World {
             }
         };
         apply(&mut *store, FIRST, SAMPLES, IGNORES);
-        let snapshot = self.caller.must(0, "capture", None, state_of(&*store, |view| view));
+        let snapshot = self.caller.must(0, "capture", None, state_of(&*store));
         let snapshot = snapshot.unwrap_or_else(|e| panic!("capture fails in the Store: {e}"));
         apply(&mut *store, FIRST + 1, SAMPLES, IGNORES);
         drop(store);

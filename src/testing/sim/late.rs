@@ -50,7 +50,7 @@ impl World {
             self.apply_everywhere(replica, &ids, &command);
 
             if late.is_jump {
-                let state = self.caller.must(0, "capture", None, state_of(replica, |view| view));
+                let state = self.caller.must(0, "capture", None, state_of(replica));
                 let state = state.unwrap_or_else(|e| panic!("capture fails {WHEN}: {e}"));
                 timetable.weigh(state.len());
             }

@@ -10,7 +10,9 @@ use super::oracle::Oracle;
 use super::plan::Knob;
 use super::world::World;
 use crate::base::pb;
+use crate::base::protocol::{self, FLOOR, NEWEST};
 use crate::consensus::node::Node;
+use crate::consensus::node::envelope::{self, Envelope};
 use crate::types::{
     ConfState, Entry, EntryKind, Incarnation, Index, Member, MemberRole, Membership, NodeId,
     RaftId, Term,
@@ -65,6 +67,14 @@ impl Oracle {
     /// configurations before and after, if the change is new.
     pub(super) fn appends(&mut self, entry: &Entry, node: &Node) -> Option<[ConfState; 2]> {
         let at = (entry.index, entry.term);
+        if entry.kind == EntryKind::Normal
+            && let Ok(Envelope::Commands(..) | Envelope::Wake(_)) =
+                envelope::read(&entry.data, NEWEST)
+        {
+            let version = protocol::of_entry(&entry.data);
+            assert!(version >= FLOOR, "R22: entry {} has protocol version {version}", entry.index);
+        }
+
         if entry.kind != EntryKind::ConfChangeV2 || self.ledger.appended.contains_key(&at) {
             return None;
         }

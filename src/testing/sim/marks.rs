@@ -136,10 +136,9 @@ marks! {
     PausedLeader "a leader is paused for longer than an election takes";
     ReadBack "a leader reads entries back from its log for a peer";
     DurableKeyAgain "a durable Store answers a command with a key twice";
-    KeyEarly "a command with a key is proposed before the cluster knows keys, and is applied";
-    MixedAtOne "a healed cluster of different releases works with protocol version 1";
-    MixedAtTwo "a healed cluster of different releases works with protocol version 2";
-    ThreeReleases "a healed cluster of three different releases works";
+    KeyEarly "a command with a key is proposed before an old cluster has risen, and is applied";
+    CrashInRise "a node crashes when the rise of an old cluster is committed, and not recorded";
+    Mixed "a healed cluster of different releases works";
     FastClockLeads "a node whose clock is an hour ahead leads other voters";
     HandedToHeavier "a leader hands over to a voter with a higher weight";
     ForwardAbandoned "a follower stops waiting for a leader that was replaced";

@@ -16,7 +16,6 @@ use super::marks::Mark;
 use super::plan::Knob;
 use super::schedule::{MS, Time};
 use super::world::World;
-use crate::consensus::node::envelope::V2;
 use crate::consensus::node::event::{Again, Event, Proposal};
 use crate::error::Error;
 use crate::types::deadline::Deadline;
@@ -47,9 +46,8 @@ impl World {
     pub(super) fn pipeline(&mut self, id: NodeId, count: u64, timeout: Time) {
         let Some(node) = self.machines[&id].node() else { return };
         let state = node.inspect();
-        // Without sessions, or after its disk was rolled back, a node sends no command again.
-        let retries = node.members().is_some_and(|members| members.protocol >= V2)
-            && self.plan.get(Knob::Rollback) == 0;
+        // After its disk was rolled back, a node sends no command again.
+        let retries = node.members().is_some() && self.plan.get(Knob::Rollback) == 0;
 
         let calls = 2 + self.chance.client.below(MAX_CALLS - 1);
         for call in 0..calls {

@@ -1,5 +1,6 @@
 //! Machines that run an earlier release. They are upgraded, sometimes go back, join late, or stay
-//! as they are (R22).
+//! as they are (R22). Their cluster may begin at a version that none of them writes, as after a
+//! restart of all nodes on old data.
 //!
 //! A machine with an earlier release speaks the protocol versions of that release: it cannot read
 //! newer entries, and its log refuses newer files. In everything else it behaves like the current
@@ -13,20 +14,16 @@ use super::marks::Mark;
 use super::nemesis::is_in_cluster;
 use super::plan::Knob;
 use super::world::World;
-use crate::base::protocol::{self, NEWEST, OLDEST};
+use crate::base::protocol::{self, FLOOR, NEWEST, OLDEST};
 use crate::error::{Error, StorageError};
 use crate::types::{Membership, NodeId};
 
 impl World {
-    /// The protocol version with which the cluster is bootstrapped. No machine runs an earlier
-    /// release.
+    /// The protocol version with which the cluster is bootstrapped.
     pub(super) fn first_protocol(&self) -> u32 {
-        // The oldest version has no agreed time. A user's Store would see 1970, and a periodic
-        // timer would have to catch up on decades after the upgrade.
-        let oldest = if self.subject.is_own { OLDEST } else { OLDEST + 1 };
         match self.plan.get(Knob::Old) {
             0 => NEWEST,
-            _ => self.plan.get(Knob::Oldest).clamp(oldest.into(), (NEWEST - 1).into()) as u32,
+            _ => self.plan.get(Knob::Oldest).clamp(OLDEST.into(), FLOOR.into()) as u32,
         }
     }
 
@@ -39,7 +36,7 @@ impl World {
     pub(super) fn draw_release(&mut self) -> u32 {
         let old = self.plan.get(Knob::Old);
         let is_old = old > 0 && self.chance.fault.below(100) < old;
-        if is_old { self.draw_version(self.first_protocol(), NEWEST - 1) } else { NEWEST }
+        if is_old { self.draw_version(FLOOR, NEWEST - 1) } else { NEWEST }
     }
 
     /// The newest release that a machine is meant to run. In a cluster that stays mixed, every
@@ -59,8 +56,8 @@ impl World {
         let (speaks, last) = (self.at(id).speaks, self.last_release(id));
         let version = if speaks < last {
             self.draw_version(speaks + 1, last)
-        } else if speaks > OLDEST && self.chance.fault.one_in(3) {
-            self.draw_version(self.first_protocol().min(speaks - 1), speaks - 1)
+        } else if speaks > FLOOR && self.chance.fault.one_in(3) {
+            self.draw_version(FLOOR, speaks - 1)
         } else {
             return;
         };
@@ -81,7 +78,8 @@ impl World {
         if before < used && self.oracle.membership_record(id) < index && self.chance.fault.one_in(3)
         {
             self.crash(id, Crash::Kill);
-            self.install_release(id, before);
+            self.marks.hit_if(Mark::CrashInRise, before < FLOOR);
+            self.install_release(id, before.max(FLOOR));
         }
     }
 
@@ -156,21 +154,19 @@ impl World {
     }
 
     /// Whether the cluster uses the newest version that all its members speak. One that is down for
-    /// good holds the version back.
+    /// good holds the version back, but not below `FLOOR`.
     pub(super) fn uses_newest_common_protocol(&self, members: &Membership) -> bool {
         let holds_back = |id: NodeId| {
             self.machines.get(&id).is_none_or(|m| !m.is_up() || m.speaks <= members.protocol)
         };
-        members.members.iter().any(|m| m.has_joined() && holds_back(m.node_id))
+        members.protocol >= FLOOR
+            && members.members.iter().any(|m| m.has_joined() && holds_back(m.node_id))
     }
 
     /// Notes the releases of the members that have just answered a write and a read in the healed
     /// cluster.
     pub(super) fn mark_releases(&mut self, ids: &[NodeId]) {
         let spoken: BTreeSet<u32> = ids.iter().map(|id| self.machines[id].speaks).collect();
-        let used = self.oracle.memberships.last_key_value().map_or(OLDEST, |(_, m)| m.protocol);
-        self.marks.hit_if(Mark::MixedAtOne, spoken.len() > 1 && used == 1);
-        self.marks.hit_if(Mark::MixedAtTwo, spoken.len() > 1 && used == 2);
-        self.marks.hit_if(Mark::ThreeReleases, spoken.len() > 2);
+        self.marks.hit_if(Mark::Mixed, spoken.len() > 1);
     }
 }

@@ -1,11 +1,9 @@
 //! Resyncs: a node takes the state of another one (R34). This models `admin::resync`, with the real
 //! files of both nodes. The states are equal, so every check of the oracle must still hold.
 
-use super::machine::Machine;
 use super::marks::Mark;
 use super::schedule::{MS, SECOND, Time};
 use super::world::{What, World};
-use crate::base::protocol::VITALS;
 use crate::call::reply::{Reply, Waiter, reply};
 use crate::consensus::node::event::{Event, Purpose, ResyncStep, SnapshotEvent};
 use crate::types::sessions::Sessions;
@@ -40,9 +38,7 @@ enum Stage {
 
 impl World {
     pub(super) fn begin_resync(&mut self, ticket: u64) {
-        let knows =
-            |m: &Machine| m.node().and_then(|n| n.members()).is_some_and(|m| m.protocol >= VITALS);
-        let mut ids = self.ids(knows);
+        let mut ids = self.ids(|m| m.node().is_some_and(|node| node.members().is_some()));
         let Some(id) = self.one_of(&ids) else { return };
         ids.retain(|other| *other != id);
         let Some(source) = self.one_of(&ids) else { return };

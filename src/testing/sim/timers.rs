@@ -7,7 +7,6 @@ use super::plan::Plan;
 use super::schedule::{MS, SECOND, Time};
 use super::subject::{self, Subject};
 use super::world::World;
-use crate::base::protocol::WAKES;
 use crate::consensus::node::event::{Event, TimeEvent};
 use crate::store::{Command, wake};
 use crate::types::{Index, NodeId};
@@ -69,10 +68,8 @@ impl World {
     pub(super) fn demand_wakes(&mut self) {
         for _ in 0..DEMANDED {
             let Some(leader) = self.leader() else { break };
-            let members = self.machines[&leader].node().and_then(|node| node.members());
-            let has_wakes = members.is_some_and(|m| m.protocol >= WAKES);
             let now = self.true_time();
-            let next = self.deadline_of(leader).filter(|(_, at)| has_wakes && *at < now + HORIZON);
+            let next = self.deadline_of(leader).filter(|(_, at)| *at < now + HORIZON);
             let Some((applied, deadline)) = next else { break };
             let end = self.now() + deadline.saturating_sub(now) * MS + SERVED_WITHIN;
             while !self.is_served(applied, deadline) {

@@ -1,11 +1,7 @@
 //! The exchange with which two nodes resume a snapshot transfer (R24).
 //!
-//! The values travel as decimal numbers in the metadata of the `Snapshot` call. The generated
-//! service and its messages are public, so a new call or field would break programs that implement
-//! or construct them.
-//!
-//! A `SnapshotStart` without a message asks how much the receiver holds. A release that cannot
-//! resume refuses it as malformed, before its handler sees a snapshot.
+//! The values travel as decimal numbers in the metadata of the `Snapshot` call.
+//! A `SnapshotStart` without a message asks how much the receiver holds.
 
 use std::str::FromStr;
 
@@ -42,15 +38,9 @@ pub(super) async fn ask(
     let answer = timeout(limit, asked).await;
     let answer = answer.map_err(|_| TransportError::unanswered(&peer.addr, limit))?;
 
-    match answer.map_err(|s| status::failure(&peer.addr, &s)) {
-        Ok(answer) => {
-            let metadata = answer.metadata();
-            Ok(Held { bytes: number(metadata, OFFSET)?, crc32: number(metadata, CRC32)? })
-        }
-        // The peer runs a release that cannot resume.
-        Err(TransportError::Refused(Refusal::Malformed(_))) => Ok(Held::default()),
-        Err(error) => Err(error),
-    }
+    let answer = answer.map_err(|s| status::failure(&peer.addr, &s))?;
+    let metadata = answer.metadata();
+    Ok(Held { bytes: number(metadata, OFFSET)?, crc32: number(metadata, CRC32)? })
 }
 
 /// The answer to [`ask`].

@@ -131,11 +131,3 @@ async fn r68_many_commands_are_applied_once_and_in_order_although_replies_are_lo
     assert!(replies.into_iter().map(Result::unwrap).eq(1..=300));
     assert_eq!(node.list().await, Vec::from_iter(0..300));
 }
-
-#[real(sockets)]
-async fn r68_many_commands_go_one_by_one_below_protocol_version_5() {
-    let config = Config { max_protocol: Some(4), ..volatile() };
-    let node = Node::alone(config, ServeOptions::default()).await;
-    let replies = client_of(&node.addr).propose_many(0..3).await;
-    assert!(replies.into_iter().map(Result::unwrap).eq(1..=3));
-}

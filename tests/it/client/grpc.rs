@@ -346,22 +346,18 @@ impl Queries for Blob {
 }
 
 #[real(sockets)]
-async fn only_a_log_of_protocol_4_packs_bytes_and_other_languages_never_see_that() {
+async fn the_log_packs_bytes_and_other_languages_never_see_that() {
     let bytes = vec![200_u8; 100];
     let plain = Bytes::from(MessagePack::encode(&bytes).unwrap());
-    for (protocol, size) in [(3, plain.len()), (4, 104)] {
-        let config = Config { max_protocol: protocol.into(), ..volatile() };
-        let (raft, handle) = Raft::typed(ANY_PORT, Blob::default(), logger(), config).unwrap();
-        let port = handle.serve_clients(ANY_PORT, ServeOptions::default()).unwrap().to_string();
-        let (node, client) = (raft.spawn_lead(1), Client::<Blob>::new([&port], None).unwrap());
-        node.until(|status| status.protocol == protocol).await;
-        assert_eq!(client.propose(bytes.clone()).await.unwrap(), bytes);
-        assert_eq!(node.changes(0).next().await.unwrap().unwrap().command.len(), size);
-        assert_eq!(client.changes(0).next().await.unwrap().unwrap().command, Some(bytes.clone()));
-        let mut request = tonic::Request::new(watch(0));
-        request.metadata_mut().insert("raftline-format", "plain".parse().unwrap());
-        let responses = connect(&port).await.watch(request).await.unwrap().into_inner();
-        let change = responses.flat_map(|r| futures::stream::iter(r.unwrap().changes)).next().await;
-        assert_eq!(change.unwrap().command, Some(plain.clone()));
-    }
+    let (raft, handle) = Raft::typed(ANY_PORT, Blob::default(), logger(), volatile()).unwrap();
+    let port = handle.serve_clients(ANY_PORT, ServeOptions::default()).unwrap().to_string();
+    let (node, client) = (raft.spawn_lead(1), Client::<Blob>::new([&port], None).unwrap());
+    assert_eq!(client.propose(bytes.clone()).await.unwrap(), bytes);
+    assert_eq!(node.changes(0).next().await.unwrap().unwrap().command.len(), 104);
+    assert_eq!(client.changes(0).next().await.unwrap().unwrap().command, Some(bytes.clone()));
+    let mut request = tonic::Request::new(watch(0));
+    request.metadata_mut().insert("raftline-format", "plain".parse().unwrap());
+    let responses = connect(&port).await.watch(request).await.unwrap().into_inner();
+    let change = responses.flat_map(|r| futures::stream::iter(r.unwrap().changes)).next().await;
+    assert_eq!(change.unwrap().command, Some(plain.clone()));
 }

@@ -137,17 +137,6 @@ async fn r39_the_horizon_in_a_backup_of_a_longer_log_refuses_nothing() {
     assert_eq!(attempt(&node.addr, 8, node.running.read_index().await.unwrap()).await, Ok(54));
 }
 
-#[real(sockets)]
-async fn r39_no_command_with_since_enters_a_log_that_release_0_2_reads() {
-    let config = Config { max_protocol: Some(2), ..volatile() };
-    let node = Node::alone(config, ServeOptions::default()).await;
-    assert_eq!(attempt(&node.addr, 7, 0).await, Ok(1));
-    let request = wire::ProposeRequest { since: 1, timeout_ms: 20, ..append(8) };
-    let status = connect(&node.addr).await.propose(request).await.unwrap_err();
-    assert_eq!(kind(&status), Kind::NotReady);
-    assert_contains(status.message(), &["needs release 0.3 on every node"]);
-}
-
 /// As [`List`], in SQLite.
 pub(super) struct Table;
 

@@ -45,23 +45,14 @@ where
     expired
 }
 
-async fn node_at(protocol: u32, options: ServeOptions) -> Node {
-    let config = Config { max_protocol: Some(protocol), ..on_this_thread(volatile()) };
-    let node = Node::alone(config, options).await;
-    node.running.until(|status| status.protocol == protocol).await;
-    node
+async fn alone(options: ServeOptions) -> Node {
+    Node::alone(on_this_thread(volatile()), options).await
 }
 
 #[real(sockets)]
 async fn r65_only_the_own_keys_of_ordinary_calls_are_short_lived() {
-    let node = node_at(PROTOCOL, ServeOptions::default()).await;
+    let node = alone(ServeOptions::default()).await;
     assert_eq!(expired_keys(&client_of(&node.addr)).await, OWN_KEYS_EXPIRE);
-}
-
-#[real(sockets)]
-async fn r65_no_key_is_short_lived_while_release_0_5_may_be_a_member() {
-    let node = node_at(5, ServeOptions::default()).await;
-    assert_eq!(expired_keys(&client_of(&node.addr)).await, [0_u64; 0]);
 }
 
 #[real(sockets)]
@@ -117,7 +108,7 @@ async fn r65_redb_forgets_only_short_lived_keys_early() {
 async fn r65_a_late_retry_ends_as_unknown_only_if_its_key_is_short_lived() {
     for (timeout, expected) in [(10 * MINUTE, Err(Outcome::Unknown)), (60 * MINUTE, Ok(1))] {
         let proxy = Proxy::new().await;
-        let node = node_at(PROTOCOL, behind(&proxy)).await;
+        let node = alone(behind(&proxy)).await;
         proxy.lead_to(&node.addr);
         let client = client_of(&proxy.addr);
         let caller = client.with_timeout(timeout);
@@ -139,7 +130,7 @@ async fn r65_a_late_retry_ends_as_unknown_only_if_its_key_is_short_lived() {
 /// If the first attempt were refused and its response lost, the call would end as `Unknown`.
 #[real(sockets)]
 async fn r39_an_idle_client_renews_its_index_before_a_short_lived_key() {
-    let node = node_at(PROTOCOL, ServeOptions::default()).await;
+    let node = alone(ServeOptions::default()).await;
     let idle = client_of(&node.addr);
     // As in a synchronous program, the runtime of this client runs only during its calls.
     let first = spawn_blocking(move || {

@@ -12,7 +12,7 @@ use raftline::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::support::{Calls, assert_err, assert_times_out, config, within_limit};
+use crate::support::{assert_err, assert_times_out, config, within_limit};
 
 /// Counts its commands. Each is the version of the program that it needs.
 #[derive(Default, Serialize, Deserialize)]
@@ -127,22 +127,6 @@ async fn r50_the_cursor_of_another_group_misses_changes() {
     }
     let next = within_limit(b.changes(cursor).next()).await.unwrap();
     assert!(matches!(next, Err(ChangesError::Missed(_))));
-}
-
-#[simulated(multi_thread)]
-async fn r50_an_older_group_keeps_its_tokens_and_changes_over_with_the_cluster() {
-    let mut nodes = start(1, 1, Config { max_protocol: Some(3), ..config() }).await;
-    let old = stamp(&kind(&nodes, 1).open("a").await.unwrap(), "1").await;
-    assert!(old.token.to_string().starts_with("00000000"), "{old:?}");
-    nodes.config_mut().max_protocol = None;
-    nodes.crash(1).await.unwrap();
-    nodes.restart(1).unwrap();
-    let group = kind(&nodes, 1).open("a").await.unwrap();
-    group.mailbox().unwrap().until(|status| status.protocol >= 4).await;
-    let (replayed, new) = (stamp(&group, "1").await, stamp(&group, "2").await);
-    assert_eq!((replayed.token, replayed.seed), (old.token, old.seed));
-    assert_eq!(new.token.to_string()[8..16], format!("{:08x}", group.id()));
-    assert!(!new.token.to_string().starts_with("00000000"), "{new:?}");
 }
 
 #[simulated(multi_thread)]

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::path::Path;
 
 use futures::StreamExt;
-use raftline::{Config, Raft, Token, offline};
+use raftline::{Raft, Token, offline};
 
 use super::identity::{Nodes, Stamps, kind, stamp, start};
 use crate::support::{ANY_PORT, config, logger, on_disk, within_limit};
@@ -38,18 +38,16 @@ async fn r61_each_cluster_that_restores_a_backup_begins_above_all_groups_of_the_
     }
 }
 
-/// The backup has protocol version 4, and the single `Raft` cannot raise it, so the restore must.
 #[simulated(multi_thread)]
 async fn r61_tokens_grow_from_a_group_to_a_single_raft_and_back() {
     let dir = tempfile::tempdir().unwrap();
     let [backup, data] = ["backup", "data"].map(|name| dir.path().join(name));
-    let old = start(1, 1, Config { max_protocol: Some(4), ..config() }).await;
+    let old = start(1, 1, config()).await;
     back_up(&old, "a", &backup).await;
     let first = next_token(&old, "a", "1").await;
 
     offline::restore_backup(&backup, &data, 1, "127.0.0.1:1").unwrap();
-    let held = Config { max_protocol: Some(4), ..on_disk(data) };
-    let (raft, handle) = Raft::typed(ANY_PORT, Stamps::default(), logger(), held).unwrap();
+    let (raft, handle) = Raft::typed(ANY_PORT, Stamps::default(), logger(), on_disk(data)).unwrap();
     handle.mailbox().keep_changes();
     let alone = async {
         let second = handle.propose(0).await?.token;
@@ -73,10 +71,15 @@ async fn r61_tokens_grow_from_a_group_to_a_single_raft_and_back() {
 /// Otherwise a service that deletes many groups would run ahead of the clock.
 #[simulated(multi_thread)]
 async fn r61_a_delete_does_not_use_up_a_term() {
-    // This version takes nothing from the clock.
-    let nodes = start(1, 1, Config { max_protocol: Some(4), ..config() }).await;
-    let first = next_token(&nodes, "a", "1").await;
-    kind(&nodes, 1).delete("a").await.unwrap();
-    let second = next_token(&nodes, "a", "1").await;
-    assert!(second > first && second.to_bytes()[..4] == first.to_bytes()[..4], "{first} {second}");
+    let nodes = start(1, 1, config()).await;
+    let term = |token: Token| u32::from_be_bytes(*token.to_bytes().first_chunk().unwrap());
+    let began = tokio::time::Instant::now();
+    let mut tokens = Vec::new();
+    for _ in 0..10 {
+        tokens.push(next_token(&nodes, "a", "1").await);
+        kind(&nodes, 1).delete("a").await.unwrap();
+    }
+    assert!(tokens.is_sorted_by(|a, b| a < b), "{tokens:?}");
+    let used = term(tokens[9]) - term(tokens[0]);
+    assert!(u64::from(used) <= began.elapsed().as_secs() + 1, "{tokens:?}");
 }

@@ -42,12 +42,12 @@ impl Host {
     }
 }
 
-/// Starts nodes with the group `k/g`, which holds the row `a` and has no room for a large one.
-async fn start(dir: &Path, count: u64, replicas: usize, protocol: u32) -> Vec<Host> {
+/// Starts nodes, and opens the group `k/g`.
+async fn open(dir: &Path, count: u64, replicas: usize) -> Vec<Host> {
     let network = MemoryNetwork::new(1);
     let start_host = async |id: u64| {
         let config = steady(on_disk(dir.join(id.to_string())));
-        let config = Config { disk_reserve: RESERVE, max_protocol: Some(protocol), ..config };
+        let config = Config { disk_reserve: RESERVE, ..config };
         let transport = Arc::new(network.endpoint(addr(id)));
         let node = Groups::with_transport(transport, addr(id), logger(), config).unwrap();
         let mut node = node.replicas(replicas);
@@ -61,12 +61,16 @@ async fn start(dir: &Path, count: u64, replicas: usize, protocol: u32) -> Vec<Ho
         let group = kind.open("g").await.unwrap();
         Host { running, cluster, group, client_addr: served.to_string() }
     };
-    let hosts = join_all((1..=count).map(start_host)).await;
+    join_all((1..=count).map(start_host)).await
+}
+
+/// Starts nodes with the group `k/g`, which holds the row `a` and has no room for a large one.
+async fn start(dir: &Path, count: u64, replicas: usize) -> Vec<Host> {
+    let hosts = open(dir, count, replicas).await;
     hosts[0].write("a").await;
     for host in &hosts {
         assert_eq!(host.rows().await, ["a"]);
-        if let Ok(replica) = host.group.mailbox() {
-            replica.until(|status| status.protocol == protocol).await;
+        if host.group.mailbox().is_ok() {
             // The directory of the database exists once the replica itself answers.
             retrying(async || host.group.local()?.query(()).await).await.unwrap();
         }
@@ -87,7 +91,7 @@ fn tighten_databases(path: &Path) -> usize {
 #[real(sockets, multi_thread)]
 async fn r58_a_routed_call_and_a_client_get_the_refusal_and_the_group_goes_on() {
     let dir = tempfile::tempdir().unwrap();
-    let hosts = start(dir.path(), 2, 1, 5).await;
+    let hosts = start(dir.path(), 2, 1).await;
     let router = hosts.iter().find(|host| host.group.mailbox().is_err()).unwrap();
     let routed = retrying(async || router.group.propose(put("large", LARGE)).await).await;
     assert_err!(routed, Error::DiskFull { node: 0, reserve: RESERVE, .. });
@@ -105,14 +109,13 @@ async fn r58_a_routed_call_and_a_client_get_the_refusal_and_the_group_goes_on() 
 
 #[real(sockets, multi_thread)]
 async fn r35_a_group_skips_an_entry_that_waits_for_space_while_its_nodes_run() {
-    let dir = tempfile::tempdir().unwrap();
-    let hosts = start(dir.path(), 3, 3, 4).await;
-    // An entry that cannot be refused may use the reserve, which would hold a large row.
-    let command = put("larger", 2 * LARGE);
-    let index = tokio::select! {
-        reply = hosts[0].group.propose_once("key", command) => panic!("{reply:?}"),
-        entries = join_all(hosts.iter().map(Host::waiting_entry)) => entries[0],
-    };
+    // Its entry has protocol version 4, so it cannot be refused. The databases have lost it.
+    let dir = crate::released::held_state("large-row-4");
+    for id in 1..=3 {
+        set_free_space(&dir.path().join(format!("{id}/groups/1-{id}/store")), ABOVE_RESERVE);
+    }
+    let hosts = open(dir.path(), 3, 3).await;
+    let index = join_all(hosts.iter().map(Host::waiting_entry)).await[0];
     assert!(hosts[0].cluster.retry("k/g", &[index + 1]).await.unwrap().is_empty());
     assert_eq!(hosts[0].cluster.retry("k/g", &[index]).await.unwrap().len(), 3);
     hosts[0].write("b").await;

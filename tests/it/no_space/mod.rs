@@ -19,6 +19,7 @@ use raftline::{Config, Consistency, Error};
 use rows::{Put, Rows, TIMER, Table, Task};
 use tempfile::TempDir;
 
+use crate::released::held_state;
 use crate::support::{
     Calls, assert_contains, assert_err, on_disk, pause, sized, steady, within_limit,
 };
@@ -271,14 +272,8 @@ async fn r58_a_migration_that_fits_nowhere_fails_and_runs_when_there_is_room() {
 
 #[simulated]
 async fn r35_a_skipped_migration_has_failed_and_runs_again_when_the_operator_asks() {
-    let mut old = Site::<Sqlite<Rows>>::stopped(tempfile::tempdir().unwrap(), 1, 1);
     // With this version, the migration waits for space and is not refused.
-    old.config.max_protocol = Some(4);
-    old.start(1);
-    old.write(put("a", 1)).await.unwrap();
-    old.stop_all().await;
-    let mut site = Site::<Sqlite<Rows<2>>>::stopped(old.dir, 1, 2);
-    site.config.max_protocol = Some(4);
+    let mut site = Site::<Sqlite<Rows<2>>>::stopped(held_state("large-migration-4"), 1, 2);
     site.set_free(ABOVE_RESERVE);
     site.start(1);
     let health = site.node(1).mailbox().reports("is not refused").await.health;

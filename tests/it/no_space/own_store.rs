@@ -108,19 +108,14 @@ async fn r58_a_replay_and_a_restore_wait_for_room() {
 
 #[simulated(multi_thread)]
 async fn r35_an_operator_can_skip_a_command_that_is_not_refused() {
-    let dir = tempfile::tempdir().unwrap();
-    let config = Config { max_protocol: Some(4), ..on_disk(&dir) };
+    let dir = crate::released::held_state("words-4");
+    let config = on_disk(dir.path().join("1"));
     let text = Text::new(4);
     let node = isolated(Durable::new(text.clone()).unwrap(), config.clone()).spawn_lead(1);
-    node.until(|status| status.protocol == 4).await;
-    node.put("a").await;
-    let status = tokio::select! {
-        reply = node.propose("too long") => panic!("{reply:?}"),
-        status = node.reports("protocol version") => status,
-    };
+    let status = node.reports("protocol version").await;
     let skip_apply = vec![status.applied + 1];
     node.crash().await;
     let node = isolated(Durable::new(text).unwrap(), Config { skip_apply, ..config }).spawn_lead(1);
-    assert_eq!(node.put("b").await, b"ab");
+    assert_eq!(node.put("b").await, b"0acb");
     node.stop().await;
 }

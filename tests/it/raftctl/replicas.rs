@@ -209,25 +209,6 @@ async fn a_comparison_without_every_member_is_no_success() {
 }
 
 #[real(sockets, multi_thread)]
-async fn a_node_of_release_0_2_shows_its_status_and_is_not_asked_to_compare() {
-    let status = json!({ "members": [{ "id": 1, "protocol": 2, "program_version": 4 }] });
-    let view = json!({ "status": status, "health": { "level": "healthy" } });
-    let text = canned(view.clone(), Value::Null, "status", 0).await;
-    assert!(text.contains(" 2 4 0.2+\n") && !text.contains("compar"), "{text}");
-    assert_contains(canned(view, Value::Null, "compare", 1).await, &["before 0.3"]);
-}
-
-#[real(sockets, multi_thread)]
-async fn a_node_of_release_0_3_is_named_if_it_lacks_a_command_for_a_group() {
-    let replicas = json!([{ "node": 2, "last_index": 1 }]);
-    let group = json!({ "name": "k/a", "leader": 2, "replicas": replicas });
-    for line in ["reset-time --group k/a", "resync 2 --group k/a --yes"] {
-        let text = canned(json!({ "groups": {} }), group.clone(), line, 1).await;
-        assert_contains(text, &["node 2 runs release 0.3.0"]);
-    }
-}
-
-#[real(sockets, multi_thread)]
 async fn fields_and_values_of_a_later_release_are_passed_on() {
     let member = json!({ "id": 1, "role": "witness", "replication": "paused", "rack": 7 });
     let status = json!({ "role": "observer", "store": "frozen", "members": [member] });

@@ -65,7 +65,7 @@ async fn a_new_cluster_restores_each_point_that_a_release_archived() {
 async fn an_upgraded_node_continues_the_state_and_the_archive_of_a_release() {
     for state in STATES {
         each(Released::without(EARLIER, state), async |released| {
-            let (node, books) = released.start_archived(state, released.copy.path()).await;
+            let (node, books) = released.start_archived(state, released.root()).await;
             let (points, names) = (released.points(), books.names());
             assert_eq!(books.rows(&names).await.unwrap(), points.last().unwrap().rows, "{state}");
             for name in &names {

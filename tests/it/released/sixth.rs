@@ -16,7 +16,7 @@ const EARLIER: &[&str] = &["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"];
 async fn short_lived_keys_of_a_release_expire_at_the_same_entries_in_a_replay() {
     for kind in ["format-2", "sqlite", "redb"] {
         each(Released::without(EARLIER, &format!("short-keys-{kind}")), async |released| {
-            let (node, book) = books::lead(kind, released.copy.path(), small_segments()).unwrap();
+            let (node, book) = books::lead(kind, released.root(), small_segments()).unwrap();
             assert_eq!(book.rows().await.unwrap(), released.rows(kind), "{kind}");
             node.crash().await.unwrap();
         })
@@ -27,7 +27,7 @@ async fn short_lived_keys_of_a_release_expire_at_the_same_entries_in_a_replay() 
 #[simulated(multi_thread)]
 async fn a_replay_has_the_program_versions_of_a_release_and_its_rebuild_keeps_the_rows() {
     each(Released::without(EARLIER, posts::STATE), async |released| {
-        let (node, handle) = posts::lead::<2>(released.copy.path(), small_segments()).unwrap();
+        let (node, handle) = posts::lead::<2>(released.root(), small_segments()).unwrap();
         assert_eq!(handle.query(()).await.unwrap(), released.rows(posts::STATE));
         node.crash().await.unwrap();
     })
@@ -37,7 +37,7 @@ async fn a_replay_has_the_program_versions_of_a_release_and_its_rebuild_keeps_th
 #[simulated(multi_thread)]
 async fn a_changed_replay_that_a_release_has_committed_is_still_reported() {
     each(Released::without(EARLIER, seats::STATE), async |released| {
-        let root = released.copy.path();
+        let root = released.root();
         let (node, handle) = seats::lead(Rule::New, root, small_segments()).unwrap();
         assert_eq!(handle.query(()).await.unwrap(), seats::after_replay());
         node.0.until(|s| s.protocol == PROTOCOL && s.health.contains("[replay-differs 1]")).await;

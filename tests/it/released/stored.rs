@@ -29,6 +29,10 @@ pub(super) fn releases(earlier: &[&str]) -> Vec<&'static Release> {
     later
 }
 
+pub(super) fn release(name: &str) -> &'static Release {
+    releases(&[]).into_iter().find(|release| release.name == name).unwrap()
+}
+
 impl Release {
     /// None if the file is no archive.
     fn read(path: &Path) -> Option<Self> {

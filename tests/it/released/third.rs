@@ -66,7 +66,7 @@ async fn a_typed_state_of_a_release_replays_the_same_tokens_seeds_timers_and_key
     for state in ["format-2", "sqlite", "redb"] {
         each(all(state), async |released| {
             assert!(released.report(1).log.compacted.index > 1, "{state}");
-            let start = || lead(state, released.copy.path(), small_segments()).unwrap();
+            let start = || lead(state, released.root(), small_segments()).unwrap();
             let (node, book) = start();
             let rows = released.continue_book(state, &*book).await;
             node.crash().await.unwrap();
@@ -91,7 +91,7 @@ async fn a_typed_backup_of_a_release_is_restored_online_and_offline() {
     for state in ["format-2", "sqlite", "redb"] {
         each(all(state), async |released| {
             let backup = released.backup_of(state);
-            let start = || lead(state, released.copy.path(), small_segments()).unwrap();
+            let start = || lead(state, released.root(), small_segments()).unwrap();
             let (node, book) = start();
             book.rows().await.unwrap();
             within_limit(restore(&node.0, &backup)).await;
@@ -108,7 +108,7 @@ async fn a_typed_backup_of_a_release_is_restored_online_and_offline() {
 }
 
 async fn start(released: &Released, count: u64) -> Vec<Node> {
-    shelves::start(released.copy.path(), count, &small_segments()).await.unwrap()
+    shelves::start(released.root(), count, &small_segments()).await.unwrap()
 }
 
 async fn crash(nodes: Vec<Node>) {

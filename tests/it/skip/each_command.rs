@@ -8,22 +8,22 @@ fn database() -> Words {
     Words { commits_each: true, forbids_splits: true, ..Words::default() }
 }
 
-fn site(size: u64, max_protocol: u32) -> Site {
+fn site(size: u64) -> Site {
     let databases = Some((1..=size).map(|id| (id, database())).collect());
-    Site { databases, max_protocol, ..Site::new(size, true) }
+    Site { databases, ..Site::new(size, true) }
 }
 
 #[simulated(multi_thread)]
 async fn r35_a_node_that_ends_before_any_command_of_an_entry_resumes_with_it() {
-    for (protocol, at) in [2, 4].into_iter().flat_map(|p| (0..4).map(move |at| (p, at))) {
-        let mut site = site(1, protocol);
+    for at in 0..4 {
+        let mut site = site(1);
         let nodes = site.bootstrap().await;
         let mut entry = ["a", "b", "c", "d"];
         entry[at] = "boom";
         let mailbox = nodes[0].mailbox.clone();
         tokio::spawn(async move { mailbox.propose_many(entry).await });
         let (_, error) = first_failure(nodes).await;
-        assert_eq!(error.contains("Do not skip"), protocol == 2 && at > 0, "{error}");
+        assert!(!error.contains("Do not skip"), "{error}");
         assert_eq!(site.databases.as_ref().unwrap()[&1].words(), entry[..at].concat().as_bytes());
         site.fixed = vec![1];
         let node = site.start(1);
@@ -34,7 +34,7 @@ async fn r35_a_node_that_ends_before_any_command_of_an_entry_resumes_with_it() {
 
 #[simulated(multi_thread)]
 async fn r35_the_first_failure_names_the_command_and_every_replica_skips_only_that() {
-    let mut site = site(3, 4);
+    let mut site = site(3);
     let (index, error) = poison(site.bootstrap().await).await;
     assert_contains(error, &["command 2 of 3 in the entry"]);
     site.skip_apply = vec![index];
@@ -45,8 +45,10 @@ async fn r35_the_first_failure_names_the_command_and_every_replica_skips_only_th
 
 #[simulated(multi_thread)]
 async fn r35_a_partly_applied_entry_that_is_skipped_whole_stops_the_node() {
-    let mut site = site(1, 2);
-    site.skip_apply = vec![poison(site.bootstrap().await).await.0];
+    let mut site = Site { databases: site(1).databases, ..Site::of_version_2() };
+    let (index, error) = site.fail_in_replay().await;
+    assert_contains(error, &["Do not skip"]);
+    site.skip_apply = vec![index];
     let node = site.start(1);
     let error = node.propose("d").await.unwrap_err();
     assert!(!matches!(error, Error::Rejected(_)), "{error}");

@@ -16,7 +16,7 @@ use super::{BROKEN, Program};
 use crate::raftctl::raftctl;
 use crate::support::{
     ANY_PORT, Calls, Running, Spawn, addrs, assert_contains, assert_err, assert_fails,
-    assert_times_out, config, in_memory, insist, logger, on_disk, stop_all,
+    assert_times_out, config, in_memory, logger, on_disk, stop_all,
 };
 
 const DUPLICATE: &str = "INSERT INTO days VALUES(1), (1)";
@@ -133,26 +133,6 @@ async fn a_failed_migration_runs_again_only_when_the_operator_asks() {
     raftctl(dir.path(), &node.0.addr, "retry", 0).await;
     assert_eq!(read(&node, "SELECT * FROM days").await, "2: 1");
     node.0.stop().await;
-}
-
-#[simulated(multi_thread)]
-async fn a_migration_that_has_failed_runs_again_with_the_newer_protocol() {
-    let (mut site, newest) = (Site::new(3), config());
-    site.config.max_protocol = Some(3);
-    let old = [1, 2, 3].map(|id| site.raft::<1>(id, 1));
-    join_all(old.iter().map(|node| node.0.voters(3))).await;
-    write(&old[0], DUPLICATE).await;
-    stop_all(old.map(|node| node.0)).await;
-
-    let three = site.raft::<BROKEN>(3, 2);
-    site.config = newest;
-    let nodes = [1, 2].map(|id| site.raft::<BROKEN>(id, 2));
-    join_all(nodes.iter().map(|node| node.0.reports("migration-failed"))).await;
-    three.0.stop().await;
-    write(&nodes[0], REPAIR).await;
-    insist(|| nodes[0].0.remove(3)).await;
-    nodes[0].0.until(|status| status.program_version == 2).await;
-    stop_all(nodes.map(|node| node.0)).await;
 }
 
 #[simulated(multi_thread)]

@@ -15,7 +15,6 @@ use crate::base::tasks;
 use crate::config::Config;
 use crate::consensus::node::event::{Event, RestoreEvent};
 use crate::consensus::replica::outcomes;
-use crate::error::legacy::NO_SPACE_FOR_BACKUP;
 use crate::error::{Error, Result};
 use crate::runtime::driver::data_dir::blocking;
 use crate::runtime::driver::replica_handle::{ReplicaHandle, wrong_receiver};
@@ -35,8 +34,6 @@ pub(crate) async fn respond(replica: &Arc<ReplicaHandle>, request: pb::Restore) 
     let begins = matches!(request.step, Some(Step::Begin(_)));
     match serve(replica, request).await {
         Ok(index) => Answer::Done(pb::Done { index, waits: None }),
-        // A coordinator on release 0.2 recognizes a full disk by the code and text of `no_space`,
-        // and ignores the field `disk`.
         Err(Error::DiskFull { node, free, reserve }) if begins => {
             let disk = Some(pb::DiskFull { node, free, reserve });
             Answer::Refused(pb::Refused { disk, ..outcomes::refuse(&no_space(reserve), None) })
@@ -47,7 +44,9 @@ pub(crate) async fn respond(replica: &Arc<ReplicaHandle>, request: pb::Restore) 
 
 /// The refusal of a backup that needs this many free bytes.
 pub(crate) fn no_space(needed: u64) -> Error {
-    Error::Membership(format!("{NO_SPACE_FOR_BACKUP}, {needed} bytes: free some space"))
+    Error::Membership(format!(
+        "its disk lacks room for twice the backup, {needed} bytes: free some space"
+    ))
 }
 
 /// Executes one step. Returns the index of the entry for `Step::Commit`, otherwise 0.

@@ -85,7 +85,6 @@ async fn a_backup_is_refused_without_room_or_after_a_change_of_the_members() {
         refused.message,
         "its disk lacks room for twice the backup, 12 bytes: free some space"
     );
-    assert!(crate::error::legacy::is_no_space(&pb::Refused { disk: None, ..refused }));
 }
 
 #[tokio::test]

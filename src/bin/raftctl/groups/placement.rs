@@ -45,15 +45,9 @@ pub(super) async fn may_stop(
     id: NodeId,
     restart: bool,
 ) -> Result<Output, BoxError> {
-    // Release 0.4 knows only `OnGroups::MayStop`, so that command is used wherever it is enough.
-    let objection: Option<String> = if node.has_groups() && !restart {
-        node.on_groups(OnGroups::MayStop(id)).await?
-    } else {
-        // False: the receiver need not lead, and may pass the question on. An empty answer means
-        // yes.
-        let reason = node.send(&Command::MayStop(id, restart, false)).await?;
-        (!reason.is_empty()).then(|| String::from_utf8_lossy(&reason).into_owned())
-    };
+    // False: the receiver need not lead, and may pass the question on. An empty answer means yes.
+    let reason = node.send(&Command::MayStop(id, restart, false)).await?;
+    let objection = (!reason.is_empty()).then(|| String::from_utf8_lossy(&reason).into_owned());
 
     let (code, text) = match &objection {
         None if restart => (0, format!("Node {id} may be restarted now, with its data.")),

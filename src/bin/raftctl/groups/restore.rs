@@ -26,8 +26,8 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use futures::{StreamExt, stream};
+use raftline::admin_wire::quoted;
 use raftline::admin_wire::{Command, GroupStatus, LastRestore, OnGroups, OnRestore};
-use raftline::admin_wire::{NOT_UNDERSTOOD, quoted};
 use raftline::{BoxError, NodeId};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -41,7 +41,6 @@ use super::super::listing::CONCURRENT;
 use super::super::output::{done, unconfirmed};
 use super::super::progress::{CANCELLED, FOLLOW, GOES_ON, progress, unless_interrupted};
 use super::archive::{add_doubts, file_in, file_of, read_index, report};
-use super::usage;
 
 const UNCHANGED: &str = "A group that this backup has created before is LEFT AS IT IS, with all later \
     writes. To set it back, add --replace.";
@@ -150,19 +149,13 @@ pub(super) async fn restore_all(
     mode: Mode,
 ) -> Result<Output, BoxError> {
     let rows = read_index(dir)?;
-    let id = match ask(node, OnRestore::NewId).await {
-        Err(error) if error.to_string().ends_with(NOT_UNDERSTOOD) => None,
-        id => id?,
-    };
+    let id = ask(node, OnRestore::NewId).await?;
 
     let nodes = receivers(node).await;
     let results = RefCell::default();
     let restore =
         Restore { node, nodes, dir, rows, mode, id, results, has_begun: Cell::new(false) };
-    match id {
-        Some(id) => restore.hand_over(id).await,
-        None => restore.one_by_one().await,
-    }
+    restore.hand_over().await
 }
 
 /// The restore of all groups of a backup.
@@ -175,9 +168,8 @@ struct Restore<'a> {
     /// The rows of the index.
     rows: Vec<Value>,
     mode: Mode,
-    /// The id of this restore. None if a member runs a release before 0.5, so that each upload
-    /// restores its group.
-    id: Option<u64>,
+    /// The id of this restore.
+    id: u64,
     /// A JSON object for each upload that has ended. It has `group`, and then `error`, or
     /// `skipped`, or both `existed` and `node`, the receiver of the file.
     results: RefCell<Vec<Value>>,
@@ -186,36 +178,14 @@ struct Restore<'a> {
 }
 
 impl Restore<'_> {
-    /// The restore for a cluster with a release before 0.5: each upload restores its group at once.
-    async fn one_by_one(&self) -> Result<Output, BoxError> {
-        if self.mode.resume {
-            return usage("a cluster records restores only once all its nodes run release 0.5");
-        }
-        // `open` verifies the file. So no state is replaced if any file is damaged.
-        if self.mode.replace && !self.mode.force {
-            for file in self.rows.iter().filter_map(|row| file_of(self.dir, row).ok()) {
-                backups::open(&file).map_err(|error| format!("{error}. Nothing was changed"))?;
-            }
-        }
-
-        if unless_interrupted(self.upload_all()).await.is_none() {
-            return Err(Box::new(Unknown(format!(
-                "interrupted after about {} of {} groups: repeat the restore. The cluster neither \
-                 finishes nor reports it, because a node runs a release before 0.5",
-                self.results.borrow().len(),
-                self.rows.len()
-            ))));
-        }
-        Ok(self.summary())
-    }
-
     /// Uploads all files, and then leaves the restore to the cluster. If the restore does not
     /// begin, the nodes are asked to discard the files.
-    async fn hand_over(&self, id: u64) -> Result<Output, BoxError> {
+    async fn hand_over(&self) -> Result<Output, BoxError> {
+        let id = self.id;
         let work = async {
             tokio::select! {
-                ended = self.run(id) => ended,
-                never = self.hold(id) => match never {},
+                ended = self.run() => ended,
+                never = self.hold() => match never {},
             }
         };
         let ended = unless_interrupted(work).await;
@@ -228,7 +198,8 @@ impl Restore<'_> {
     }
 
     /// Asks the nodes periodically to keep the uploaded files, until the restore has begun.
-    async fn hold(&self, id: u64) -> Infallible {
+    async fn hold(&self) -> Infallible {
+        let id = self.id;
         loop {
             sleep(HOLD).await;
             if !self.has_begun.get() {
@@ -244,7 +215,8 @@ impl Restore<'_> {
     }
 
     /// Steps 2 to 5 of the module doc.
-    async fn run(&self, id: u64) -> Result<Output, BoxError> {
+    async fn run(&self) -> Result<Output, BoxError> {
+        let id = self.id;
         // `source` identifies this backup in the record of the restore. It is a checksum of the
         // index, so that the backup is also recognised at another path.
         let add = |sum: u64, byte: u8| sum.wrapping_mul(257).wrapping_add(byte.into());
@@ -290,7 +262,7 @@ impl Restore<'_> {
         self.has_begun.set(true);
         ask::<Value>(self.node, begin).await?;
 
-        self.watch(id).await?;
+        self.watch().await?;
         Ok(self.summary())
     }
 
@@ -355,9 +327,8 @@ impl Restore<'_> {
         let path = file_of(self.dir, row)?;
         let file = File::open(&path).map_err(|e| format!("cannot read {}: {e}", path.display()))?;
         let existed = id_of(node, group).await?.is_some();
-        let stage = |id| OnRestore::Stage(id, replace, foreign, drop_failed, group.into());
-        let begin = self.id.map(stage).map_or(direct(group, self.mode), OnGroups::Restoring);
-        let upload = node.on_groups(begin).await?;
+        let stage = OnRestore::Stage(self.id, replace, foreign, drop_failed, group.into());
+        let upload = node.on_groups(OnGroups::Restoring(stage)).await?;
         backups::upload(node, chunks_of(upload), file).await?;
         Ok(json!({ "existed": existed, "node": receiver }))
     }
@@ -388,7 +359,8 @@ impl Restore<'_> {
     }
 
     /// Shows the progress until the cluster has restored all groups.
-    async fn watch(&self, id: u64) -> Result<(), Unknown> {
+    async fn watch(&self) -> Result<(), Unknown> {
+        let id = self.id;
         let progress = progress();
         let mut answered = Instant::now();
         loop {

@@ -23,7 +23,6 @@ use tonic::metadata::MetadataMap;
 use tonic::{Request, Status};
 
 use super::{Served, named};
-use crate::base::protocol::GENERATED_KEYS;
 use crate::client::failure::Failure;
 use crate::client::serve::access::{ClientOperation, authorize, split};
 use crate::client::serve::limits::Call;
@@ -176,17 +175,15 @@ impl<O: Message> Batch<O> {
 }
 
 impl Batch<wire::Outcome> {
-    /// Whether the replicas would keep the order of these commands. That needs a recent protocol
-    /// version, and typed states: a Store of bytes may keep its keys itself, and then knows no
-    /// chains (R65).
+    /// Whether the replicas would keep the order of these commands. That needs typed states: a
+    /// Store of bytes may keep its keys itself, and then knows no chains (R65).
     fn are_chains_enforced(&self, commands: &[Admitted<wire::ProposeRequest>]) -> bool {
-        let Served { mailbox, state, .. } = &*self.served;
-        let protocol = mailbox.replica.status.borrow().protocol;
+        let Served { state, .. } = &*self.served;
         let mut groups = commands.iter().filter_map(|(request, _)| request.group.as_ref());
         // Every typed kind uses MessagePack, so a kind without it is a Store of bytes.
         let has_bytes =
             groups.any(|group| state.types(Some(group)).is_ok_and(|types| !types.is_message_pack));
-        protocol >= GENERATED_KEYS && !has_bytes
+        !has_bytes
     }
 
     /// Proposes the commands, and queues their outcomes for the client. Returns the calls whose

@@ -31,7 +31,6 @@ use super::limits::{Call, Limits};
 use super::metrics::Method;
 use super::state::{Kinds, State};
 use super::watch;
-use crate::base::protocol::{GENERATED_KEYS, SHORT_KEYS};
 use crate::client::deadline::ready_by;
 use crate::client::failure::Failure;
 use crate::client::wire::find_group_request::Find;
@@ -142,10 +141,10 @@ impl Served {
         self.mailbox.with_timeout(deadline.saturating_duration_since(Instant::now()))
     }
 
-    /// Waits until every member runs these versions. 0 stands for any version.
-    async fn await_versions(&self, protocol: u32, program: u32, deadline: Instant) -> Result<()> {
-        if protocol != 0 || program != 0 {
-            self.until(deadline).await_versions(protocol, program).await?;
+    /// Waits until every member runs this version of the program. 0 stands for any version.
+    async fn await_program(&self, program: u32, deadline: Instant) -> Result<()> {
+        if program != 0 {
+            self.until(deadline).await_program(program).await?;
         }
         Ok(())
     }
@@ -182,9 +181,9 @@ impl Served {
         let typed = self.state.one()?;
         self.mailbox.replica.check_sound()?;
         // Until every member runs the client's version, this node may misread the command.
-        self.await_versions(0, request.required_version, deadline).await?;
+        self.await_program(request.required_version, deadline).await?;
         let command = callbacks::command(call, &typed.types(), &request.command)?;
-        self.await_versions(command.protocol, command.program, deadline).await?;
+        self.await_program(command.program, deadline).await?;
         // This comes after the wait for the versions, so that a command follows the migration that
         // it needs.
         self.migrate(deadline).await?;
@@ -333,9 +332,6 @@ impl Cluster for Service {
             (status.cluster_id.clone(), leader_id, index)
         };
 
-        // A client keeps the keys of a chain for its retries, and a cluster with an earlier
-        // protocol version refuses such keys. So it must not begin a chain there.
-        let takes_chains = replica.view().protocol() >= GENERATED_KEYS;
         Ok(Response::new(wire::DescribeResponse {
             cluster_id,
             leader_id,
@@ -344,8 +340,8 @@ impl Cluster for Service {
             max_message_size: limits.options.max_message_size as u64,
             max_batch: batch::MAX_BATCH as u32,
             max_query_batch: batch::MAX_BATCH as u32,
-            max_chain: if takes_chains { batch::MAX_BATCH as u32 } else { 0 },
-            takes_short_keys: replica.view().protocol() >= SHORT_KEYS,
+            max_chain: batch::MAX_BATCH as u32,
+            takes_short_keys: true,
             max_request_bytes: limits.max_request_bytes() as u64,
             interval_ms: replica.config.election_timeout().as_millis() as u64,
         }))

@@ -289,13 +289,13 @@ fn r49_a_blocked_removal_is_cancelled_and_late_reports_end_no_later_one() {
         let order = Order { group: 1, from: 1, to: 0 };
         assert!(apply(&mut catalogue, Command::Pin(Pin { order, leader: 0 })).is_ok());
         assert!(!undo(&mut catalogue, generation));
-        let plan = |flaws: &Flaws, cancels_removals| {
+        let plan = |flaws: &Flaws| {
             let (nodes, flaws) = ((1..=3).map(|n| (n, Condition::Steady)).collect(), flaws.clone());
-            let situation = Situation { nodes, flaws, cancels_removals, ..Situation::default() };
+            let situation = Situation { nodes, flaws, ..Situation::default() };
             planner::plan(&catalogue, &situation, 1).command(&catalogue)
         };
-        assert!(plan(&flaws, false).is_none() && plan(&Flaws::default(), true).is_none());
-        let cancel = Command::Plan(plan(&flaws, true).unwrap_or_default());
+        assert!(plan(&Flaws::default()).is_none());
+        let cancel = Command::Plan(plan(&flaws).unwrap_or_default());
         assert_eq!(apply(&mut catalogue, cancel), Ok(vec![1]));
         assert!(!undo(&mut catalogue, generation) && undo(&mut catalogue, generation + 1));
         assert_eq!(replicas(&catalogue, 1), [1, 2, 3]);

@@ -62,8 +62,6 @@ pub(crate) struct Situation {
     pub(crate) flaws: Flaws,
     /// The nodes on which a new replica of a group has recently failed.
     pub(crate) shunned: BTreeSet<(GroupId, RaftId)>,
-    /// Whether all nodes know how a removal is cancelled. Release 0.3.0 does not.
-    pub(crate) cancels_removals: bool,
 }
 
 impl Situation {
@@ -299,7 +297,7 @@ impl<'a> Planner<'a> {
             // A cancellation names the new replica in `from`, or 0 for a removal.
             let cancel = |from| Step { group: entry.id, from, to: 0, reason: Reason::Cancel };
             self.out.steps.extend(new.filter(is_unfit).map(cancel));
-            if situation.cancels_removals && situation.blocks_removal(entry) {
+            if situation.blocks_removal(entry) {
                 self.out.steps.push(cancel(0));
             }
         }

@@ -25,12 +25,10 @@ mod notes;
 use bytes::Bytes;
 
 use crate::base::pb;
-use crate::base::protocol::{
-    self, GENERATED_KEYS, KEY_HORIZON, REFUSALS, Release, SHORT_KEYS, VITALS, WAKES,
-};
+use crate::base::protocol::{self, KEY_HORIZON, REFUSALS, Release, TIME_RESETS, WAKES};
 use crate::types::fields::Part as _;
 use crate::types::spare::Spare;
-use crate::types::{BackupId, Index, generated_key, sessions};
+use crate::types::{BackupId, Index, sessions};
 pub(super) use blocks::Blocks;
 
 const COMMANDS: u8 = 1;
@@ -43,7 +41,7 @@ const DECISION: u8 = 7;
 /// The size of an entry's header: one byte for the protocol version, and one for the kind.
 const HEADER: usize = 2;
 /// Protocol version 2, which adds sessions, idempotency keys and timestamps to commands.
-pub(crate) const V2: u32 = 2;
+const V2: u32 = 2;
 /// The size of the length field that precedes the commands from version 2 on.
 const LENGTH: usize = 4;
 /// A flag in the length of a command: it starts with an idempotency key. `max_entry_size` leaves
@@ -109,7 +107,6 @@ impl Decision {
 #[derive(Debug)]
 pub(crate) struct Packer {
     data: Vec<u8>,
-    has_notes: bool,
 }
 
 impl Packer {
@@ -119,13 +116,10 @@ impl Packer {
     }
 
     fn in_buffer(protocol: u32, capacity: usize, mut data: Vec<u8>) -> Self {
-        let has_notes = protocol >= V2;
         data.reserve_exact(capacity + HEADER + LENGTH);
         data.extend_from_slice(&[version_byte(protocol), COMMANDS]);
-        if has_notes {
-            data.extend_from_slice(&[0; LENGTH]);
-        }
-        Self { data, has_notes }
+        data.extend_from_slice(&[0; LENGTH]);
+        Self { data }
     }
 
     /// Adds a command. Its length fits into a u32, because `max_entry_size` is at most 1 GiB.
@@ -138,20 +132,17 @@ impl Packer {
         self.data.len()
     }
 
-    /// Returns the finished payload. The leader's metadata, `notes`, is included from protocol
-    /// version 2 on.
+    /// Returns the finished payload, with the leader's metadata, `notes`.
     pub(crate) fn finish(self, notes: &pb::Notes) -> Bytes {
         self.into_buffer(notes).into()
     }
 
     fn into_buffer(mut self, notes: &pb::Notes) -> Vec<u8> {
-        if self.has_notes {
-            let length = length_of(self.data.len() - HEADER - LENGTH).to_le_bytes();
-            self.data.iter_mut().skip(HEADER).zip(length).for_each(|(byte, l)| *byte = l);
-            // The entry stays in memory, so its buffer must not double for a few bytes.
-            self.data.reserve_exact(notes.length());
-            notes.write(&mut self.data);
-        }
+        let length = length_of(self.data.len() - HEADER - LENGTH).to_le_bytes();
+        self.data.iter_mut().skip(HEADER).zip(length).for_each(|(byte, l)| *byte = l);
+        // The entry stays in memory, so its buffer must not double for a few bytes.
+        self.data.reserve_exact(notes.length());
+        notes.write(&mut self.data);
         self.data
     }
 }
@@ -189,20 +180,8 @@ pub(crate) fn split_key(command: &[u8]) -> Option<(&[u8], Index, &[u8])> {
 }
 
 /// Whether a command with a key has a `since` that an entry of this protocol version cannot hold.
-pub(crate) fn is_too_new(command: &[u8], protocol: u32) -> bool {
+fn is_too_new(command: &[u8], protocol: u32) -> bool {
     protocol < KEY_HORIZON && split_key(command).is_some_and(|(_, since, _)| since > 0)
-}
-
-/// Whether a new entry of this protocol version can take a command with a key. Below
-/// [`GENERATED_KEYS`], replicas would apply the commands of a chain in any order. Below
-/// [`SHORT_KEYS`], they would take the mark of a short-lived key for a part of its index (R65).
-pub(crate) fn accepts_keyed(command: &[u8], protocol: u32) -> bool {
-    protocol >= SHORT_KEYS
-        || split_key(command).is_none_or(|(key, since, _)| {
-            !is_too_new(command, protocol)
-                && !generated_key::is_short_lived(key, since)
-                && (protocol >= GENERATED_KEYS || generated_key::previous(key, since).is_none())
-        })
 }
 
 fn length_of(bytes: usize) -> u32 {
@@ -230,7 +209,7 @@ fn payload(protocol: u32, kind: u8, body: &[u8]) -> Bytes {
     [&[version_byte(protocol), kind], body].concat().into()
 }
 
-/// The payload of a membership update. Every release reads it.
+/// The payload of a membership update. Its version byte is part of its kind.
 pub(crate) fn membership(change: &[u8]) -> Bytes {
     payload(protocol::OLDEST, MEMBERSHIP, change)
 }
@@ -247,7 +226,7 @@ pub(crate) fn replace(BackupId { membership, number }: BackupId) -> Bytes {
 
 /// The payload of the entry that sets the replicated clock (the agreed time) back to `millis`.
 pub(crate) fn set_time(millis: u64) -> Bytes {
-    payload(VITALS, TIME, &millis.to_le_bytes())
+    payload(TIME_RESETS, TIME, &millis.to_le_bytes())
 }
 
 /// The payload of a no-op with this timestamp.
@@ -306,7 +285,7 @@ pub(super) fn read_with(
             let [membership, number] = numbers(body).ok_or("the entry's backup id is damaged")?;
             Ok(Envelope::Replace(BackupId { membership, number }))
         }
-        (VITALS.., TIME) => {
+        (TIME_RESETS.., TIME) => {
             let [millis] = numbers(body).ok_or("the entry's timestamp is damaged")?;
             Ok(Envelope::Time(millis))
         }
@@ -418,7 +397,7 @@ mod tests {
 
     #[test]
     fn packed_commands_come_back_in_order_and_empty_ones_count() {
-        for protocol in protocol::OLDEST..=protocol::NEWEST {
+        for protocol in V2..=protocol::NEWEST {
             let mut packer = Packer::new(protocol, 0);
             for c in [&b"a"[..], b"", b"ccc"] {
                 packer.push(c, false);
@@ -430,7 +409,7 @@ mod tests {
                 panic!("not commands")
             };
             assert_eq!(commands(&body).collect::<Vec<_>>(), [&b"a"[..], b"", b"ccc"]);
-            assert_eq!(found == notes, protocol >= V2);
+            assert_eq!(found, notes);
             assert_eq!(commands(&without(&body, &[0, 2])).collect::<Vec<_>>(), [b""]);
         }
     }
@@ -468,7 +447,7 @@ mod tests {
     fn newer_and_torn_payloads_are_refused_with_a_reason() {
         assert_eq!(open(&Bytes::new()), Ok(Envelope::Empty));
         for (bytes, complaint) in [
-            (&[9, 1][..], "version 9, and this program reads versions up to 7"),
+            (&[9, 1][..], "version 9, and this program reads versions up to 8"),
             (&[0, 1], "has no kind"),
             (&[2, 2], "has no kind 2"),
             (&[1, 3, 0, 0, 0, 0], "has no kind 3"),

@@ -18,7 +18,8 @@ fn commands_have_the_released_bytes_in_each_version() {
         assert!(matches!(open(&data), Ok(Envelope::Commands(..))), "{protocol}");
         data
     };
-    assert_bytes(&pack(1), "010105000000706c61696e");
+    let first = open(&Bytes::from_static(b"\x01\x01\x05\0\0\0plain"));
+    assert!(matches!(first, Ok(Envelope::Commands(body, _)) if commands(&body).eq([b"plain"])));
     let released = "\
         02011700000005000000706c61696e0a00008003006b65796b657965640a1108071002188080808080202004\
         280530021080808080802018032001";

@@ -12,7 +12,6 @@
 
 use std::panic::catch_unwind;
 
-use crate::base::protocol::REFUSALS;
 use crate::consensus::node::core::Core;
 use crate::consensus::node::disk_space::{GROWTH, Resources, StoreWait};
 use crate::consensus::node::envelope::{self, Decision};
@@ -46,7 +45,6 @@ pub(in crate::consensus::node) fn on_store_waits(core: &mut Core, wait: StoreWai
 pub(in crate::consensus::node) fn append_decision(core: &mut Core, decision: Decision) {
     let is_pending = |last: Position| last.term == core.term() && last.index > core.store.emitted;
     let can_append = core.is_leader()
-        && core.protocol() >= REFUSALS
         && !core.disk.last_decision.is_some_and(is_pending)
         && !exhausts_log(core, 0);
     if can_append && core.propose_data(decision.encode()).is_ok() {

@@ -3,7 +3,6 @@
 //! Followers send each other nothing, so the leader asks for the probes of `bridge` once in an
 //! election timeout, and more often while one is unanswered. Among many groups only group 0 does.
 
-use crate::base::protocol::LINK_PROBES;
 use crate::consensus::node::core::Core;
 use crate::status::alarm::{Alarm, Kind};
 use crate::status::quorum::{Link, cut_off};
@@ -39,7 +38,7 @@ impl Mesh {
         let is_open = self.links.iter().any(|link| link.unanswered > 0);
         let pause = core.limits.election_tick / if is_open { 3 } else { 1 };
         let is_due = is_new || core.tick >= self.asked + pause;
-        if !is_due || self.links.is_empty() || core.protocol() < LINK_PROBES {
+        if !is_due || self.links.is_empty() {
             return false;
         }
 
@@ -72,13 +71,12 @@ impl Mesh {
 
     /// The links that are broken, or whose first probe is still unanswered, by node ids.
     pub(in crate::consensus::node) fn unproven(&self, core: &Core) -> Vec<Link> {
-        let can_probe = core.protocol() >= LINK_PROBES;
-        self.select(core, |link| link.is_broken(core) || (can_probe && !link.has_answered))
+        self.select(core, |link| link.is_broken() || !link.has_answered)
     }
 
     /// One alarm for each voter that does not count because of its links.
     pub(in crate::consensus::node) fn alarms(&self, core: &Core) -> Vec<Alarm> {
-        let broken = self.select(core, |link| link.is_broken(core));
+        let broken = self.select(core, |link| link.is_broken());
         let alarm = |node| {
             let own = broken.iter().filter(|link| link.0 == node || link.1 == node);
             let pairs: Vec<String> = own.map(|(a, b)| format!("nodes {a} and {b}")).collect();
@@ -110,12 +108,10 @@ impl Mesh {
 }
 
 impl Probed {
-    /// The reports of the two ends count only where there are no probes, because they also name a
-    /// voter that has just stopped or restarted. A link is [`Mesh::unproven`] in the meantime.
-    fn is_broken(&self, core: &Core) -> bool {
-        let (a, b) = self.ends;
-        let is_reported = core.peers[a].cannot_reach(b) || core.peers[b].cannot_reach(a);
-        self.unanswered > MAX_UNANSWERED || (is_reported && core.protocol() < LINK_PROBES)
+    /// The reports of the two ends do not count, because they also name a voter that has just
+    /// stopped or restarted. A link is [`Mesh::unproven`] in the meantime.
+    fn is_broken(&self) -> bool {
+        self.unanswered > MAX_UNANSWERED
     }
 }
 

@@ -2,7 +2,6 @@
 
 use raft_rs::ProgressState;
 
-use crate::base::protocol::RESTORE_RECORDS;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::effect::Effect;
@@ -100,12 +99,7 @@ impl Node {
             uncompared: self.comparer.why_uncompared(core, &compared),
             is_only_in_replay: core.differs_only_in_replay(),
             replay_hold: core.replay_hold(),
-            // A member of an earlier release may have passed on an outdated index.
-            restored_at: if core.protocol() >= RESTORE_RECORDS {
-                core.sessions.current.restored_at
-            } else {
-                0
-            },
+            restored_at: core.sessions.current.restored_at,
             unproven_links: mesh.map(|mesh| mesh.unproven(core)).unwrap_or_default(),
             is_catching_up: !(self.vitals.has_caught_up
                 || core.is_leader()

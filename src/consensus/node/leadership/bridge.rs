@@ -21,7 +21,6 @@ use prost::Message as _;
 
 use crate::base::internal::Attachment;
 use crate::base::internal::attachment::Probe;
-use crate::base::protocol::LINK_PROBES;
 use crate::consensus::node::core::Core;
 use crate::consensus::node::effect::Effect;
 use crate::consensus::node::health::mesh::{self, Mesh};
@@ -138,7 +137,7 @@ impl Bridge {
 
         let asks = core.is_leader() && others(core).any(|id| is_missing(core, id));
         let pings = core.peers.iter().any(|(_, peer)| peer.is_cut_off);
-        if (asks || pings) && tick >= self.next_probe && core.protocol() >= LINK_PROBES {
+        if (asks || pings) && tick >= self.next_probe {
             self.next_probe = tick + timeout / 3;
             send(core, Probe::Ask(true), |core, id| asks && is_good_choice(core, id));
             send(core, Probe::Ping(true), |core, id| core.peers[id].is_cut_off);

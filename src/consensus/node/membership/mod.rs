@@ -321,8 +321,8 @@ impl Changes {
 
         let is_idle = self.queue.iter().all(|q| q.waits);
         // Each of these calls may propose a change. The first one that does so skips the rest.
-        let proposed = (is_idle
-            && (catch_up::promote_learner(core) || catch_up::remove_dead_voter(core)))
+        let proposed = (core.is_outdated() && replayed && versions::raise_protocol(core))
+            || (is_idle && (catch_up::promote_learner(core) || catch_up::remove_dead_voter(core)))
             || placement::follow(core, leadership)
             || (replayed && versions::raise_protocol(core));
         if proposed {
@@ -339,14 +339,15 @@ impl Changes {
         leadership: &Leadership,
         replayed: bool,
     ) -> bool {
+        if core.is_outdated() {
+            return !zoo::has(Bug::CommandBeforeRise);
+        }
         if core.limits.program > core.sessions.current.program() && core.is_leader() {
             let is_settled =
                 self.may_change(core, leadership) && self.queue.iter().all(|q| q.waits);
-            if self.program.poll(core, replayed, is_settled) {
-                return true;
-            }
+            return self.program.poll(core, replayed, is_settled);
         }
-        versions::may_be_outdated(core)
+        false
     }
 
     /// Appends the entry that replaces the state of every Store by a backup (R27). The caller is
@@ -359,7 +360,7 @@ impl Changes {
         backup: BackupId,
         reply: Reply<Applied>,
     ) {
-        if !self.may_change(core, leadership) || core.protocol() < envelope::V2 {
+        if !self.may_change(core, leadership) || core.is_outdated() {
             return reply.send(Err(Error::NotLeader { leader: None }));
         }
 

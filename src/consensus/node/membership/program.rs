@@ -13,7 +13,7 @@
 use super::versions;
 use crate::base::pb;
 use crate::consensus::node::core::Core;
-use crate::consensus::node::envelope::{Packer, V2};
+use crate::consensus::node::envelope::Packer;
 
 /// Once all members have answered, the first commands wait at most this many election timeouts for
 /// the changes that precede the raise. After that they run under the old version.
@@ -68,7 +68,7 @@ impl Raise {
             return core.hosting.agreed.program.min(core.limits.program) > reached;
         }
         let mut reports = core.members().iter().filter_map(|m| versions::of(core, m.raft_id));
-        reports.all(|report| report.program > reached && report.protocol.max(core.protocol()) >= V2)
+        reports.all(|report| report.program > reached)
     }
 }
 
@@ -80,5 +80,5 @@ fn patience(core: &Core, is_blocked: bool) -> u64 {
     }
     // A follower may have applied a migration that still limits the version here.
     let may_migrate = core.database.pending.is_some() && core.store.applied < core.commit();
-    if is_blocked || core.protocol() < V2 || may_migrate { MAX_WAIT_TIMEOUTS } else { 0 }
+    if is_blocked || may_migrate { MAX_WAIT_TIMEOUTS } else { 0 }
 }

@@ -10,7 +10,6 @@
 //! membership change, after which the files that were sent can no longer be named, and are deleted.
 
 use crate::base::pb;
-use crate::base::protocol::RESTORE_RECORDS;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::effect::{Effect, Job};
@@ -26,8 +25,7 @@ use crate::types::{BackupId, Index};
 /// is, have recorded nothing else. An agreed time is enough to end that. So this appends an entry
 /// without commands whose time is 1, the lowest agreed time.
 pub(super) fn prepare(core: &mut Core) -> Result<(), Error> {
-    let is_needed = core.hosting.is_hosted() && core.protocol() >= RESTORE_RECORDS;
-    if !is_needed || !core.sessions.current.is_blank() {
+    if !core.hosting.is_hosted() || !core.sessions.current.is_blank() {
         return Ok(());
     }
     let notes = pb::Notes { time: 1, ..pb::Notes::default() };

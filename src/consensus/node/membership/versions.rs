@@ -2,8 +2,10 @@
 //! the user's program (R22).
 //!
 //! Invariants:
-//! - A version is raised only if every member that has joined is active, and has reported in its
-//!   last heartbeat response that it supports the new version.
+//! - A leader raises a protocol version below `FLOOR` to that one without asking, because the
+//!   handshake admits no peer that cannot read it. No command is appended or forwarded before that.
+//! - Any other version is raised only if every member that has joined is active, and has
+//!   reported in its last heartbeat response that it supports the new version.
 //! - The protocol version is raised by an entry that older releases refuse to apply
 //!   ([`envelope::raise`]). So a member that is downgraded at that very moment stops, with an error
 //!   that names the release it needs.
@@ -12,11 +14,11 @@
 //! - The version of the program is raised in the same way, by an entry without commands (`program`).
 //! - One of many groups takes both versions from the catalogue, whatever its members report (R51).
 
-use crate::base::protocol::{GROUP_IDENTITY, OLDEST, TOKEN_FLOOR, may_follow_a_group};
+use crate::base::protocol::FLOOR;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::database;
-use crate::consensus::node::envelope::{self, V2};
+use crate::consensus::node::envelope;
 use crate::consensus::node::peers::Versions;
 use crate::error::Error;
 use crate::types::{Index, Member, RaftId};
@@ -31,9 +33,7 @@ pub(in crate::consensus::node) fn of(core: &Core, id: RaftId) -> Option<Versions
 /// The program version that this member reports. While its replay may stop the rollout, that is the
 /// version of the cluster, so that the old program can still start (R57).
 pub(in crate::consensus::node) fn offered_program(core: &Core) -> u32 {
-    // Below `GROUP_IDENTITY`, each group raises its own version, and would run ahead of the
-    // catalogue (R51).
-    let waits_for_groups = core.hold_of_groups().is_some() && core.protocol() >= GROUP_IDENTITY;
+    let waits_for_groups = core.hold_of_groups().is_some();
     if core.soundness.is_checking_replay() || core.keeps_history() || waits_for_groups {
         core.limits.program.min(core.sessions.current.program())
     } else {
@@ -55,32 +55,15 @@ pub(in crate::consensus::node) fn is_behind(core: &Core) -> bool {
     next_protocol(core).is_some() || next_program(core).is_some()
 }
 
-/// Whether a leader may lack a raise that changes the form of its fencing tokens. They would then be
-/// lower than those of its predecessor (R50), or of a cluster that it replaces (R61).
-///
-/// Other versions need no such wait, because their rules allow an older entry after a newer one.
-pub(in crate::consensus::node) fn may_be_outdated(core: &Core) -> bool {
-    let lags = || core.raw.raft.raft_log.applied < core.commit().min(core.election.inherited);
-    if core.hosting.is_hosted() {
-        return core.protocol() < GROUP_IDENTITY && lags();
-    }
-    core.protocol() < TOKEN_FLOOR
-        && core.limits.protocol >= TOKEN_FLOOR
-        && may_follow_a_group(core.term())
-        && (lags() || is_raise_near(core))
-}
-
-/// Whether this leader can raise the protocol version now, or has just started alone and only waits
-/// for the reports of the nodes that are joining.
-fn is_raise_near(core: &Core) -> bool {
-    /// After this many election timeouts, a silent learner no longer delays commands.
-    const REPORT_TIMEOUTS: u64 = 4;
-    let is_new = core.is_sole_voter() && core.tick < REPORT_TIMEOUTS * core.limits.election_tick;
-    next_protocol(core).is_some() || (is_new && lowest(core, |v| v.protocol).is_none())
-}
-
 /// The protocol version to which this leader can raise the cluster now, if any.
 fn next_protocol(core: &Core) -> Option<u32> {
+    // Commands wait for this raise, so neither a silent member nor a low disk may prevent it. A
+    // group must not rise before the catalogue records its terms, or its tokens could fall (R50).
+    if core.is_outdated() {
+        let may_rise = !core.hosting.is_hosted() || core.hosting.agreed.protocol >= FLOOR;
+        return may_rise.then_some(FLOOR);
+    }
+
     // The entry makes every log start a new segment, which needs disk space.
     let is_full = |m: &Member| core.peers[m.raft_id].disk_low;
     let is_newest = core.limits.protocol <= core.protocol();
@@ -100,18 +83,14 @@ fn next_protocol(core: &Core) -> Option<u32> {
 
 /// Whether the version of the program follows the reports of the members, not only the catalogue.
 pub(super) fn follows_members(core: &Core) -> bool {
-    // An older catalogue does not know the migrations of the kinds.
-    let is_older = |protocol| (OLDEST..GROUP_IDENTITY).contains(&protocol);
-    !core.hosting.is_hosted()
-        || (is_older(core.hosting.agreed.protocol) && is_older(core.protocol()))
-        || zoo::has(Bug::GroupRunsAhead)
+    !core.hosting.is_hosted() || zoo::has(Bug::GroupRunsAhead)
 }
 
 /// The version to which this leader can raise the program now, if any.
 pub(super) fn next_program(core: &Core) -> Option<u32> {
     let known = core.sessions.current.program();
     let agreed = core.hosting.agreed;
-    if core.limits.program <= known || core.protocol() < V2 || core.disk.refuses_commands() {
+    if core.limits.program <= known || core.is_outdated() || core.disk.refuses_commands() {
         return None;
     }
 

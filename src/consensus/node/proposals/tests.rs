@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::*;
+use crate::base::protocol::NEWEST;
 use crate::call::reply::{Reply, Waiter, reply};
 use crate::consensus::node::envelope::{Envelope, commands, open};
 use crate::consensus::node::event::Applied;
@@ -52,7 +53,8 @@ fn many_commands_share_an_entry_and_a_large_one_has_its_own() {
         let Ok(Envelope::Commands(body, _)) = open(&packed.data) else { panic!("not commands") };
         commands(&body).map(<[u8]>::len).collect()
     };
-    let sizes = Vec::from_iter(p.pack(usize::MAX, &mut ample_room(), 1, 0).into_iter().map(sizes));
+    let sizes =
+        Vec::from_iter(p.pack(usize::MAX, &mut ample_room(), NEWEST, 0).into_iter().map(sizes));
     assert_eq!(sizes, [vec![10, 0], vec![PACK_BYTES], vec![5]]);
 }
 
@@ -62,34 +64,17 @@ fn many_commands_share_an_entry_and_a_large_one_has_its_own() {
 fn what_is_proposed_at_once_fits_into_one_message() {
     let mut p = proposals();
     let _waiters: Vec<_> = (0..9).map(|_| propose(&mut p, &[0; 90_000])).collect();
-    let mut packs = || p.pack(200_000, &mut ample_room(), 1, 0).len();
+    let mut packs = || p.pack(200_000, &mut ample_room(), NEWEST, 0).len();
     assert_eq!([packs(), packs(), packs(), packs(), packs(), packs()], [2, 2, 2, 2, 1, 0]);
     let _waiter = propose(&mut p, &[0; 300_000]);
-    assert_eq!(p.pack(200_000, &mut ample_room(), 1, 0).len(), 1, "alone, however large");
-}
-
-/// Release 0.1 would take the key for a part of the command.
-#[test]
-fn a_command_with_a_key_waits_until_every_member_knows_keys() {
-    let mut p = proposals();
-    for leads in [true, false] {
-        let (r, _waiter) = reply(None);
-        p.push(Proposal { keyed: true, again: Again::Allowed, ..plain(r) });
-        match leads {
-            true => assert!(p.pack(usize::MAX, &mut ample_room(), 1, 0).is_empty()),
-            false => assert!(p.take_for_leader(false).is_empty()),
-        }
-        assert!(!p.has_queued());
-        p.sweep(Duration::ZERO);
-        assert_eq!(p.pack(usize::MAX, &mut ample_room(), V2, 0).len(), 1);
-    }
+    assert_eq!(p.pack(200_000, &mut ample_room(), NEWEST, 0).len(), 1, "alone, however large");
 }
 
 #[test]
 fn an_abandoned_proposal_is_never_packed() {
     let mut p = proposals();
     assert!(propose(&mut p, b"gone").give_up(Duration::ZERO).is_err());
-    assert!(p.pack(usize::MAX, &mut ample_room(), 1, 0).is_empty());
+    assert!(p.pack(usize::MAX, &mut ample_room(), NEWEST, 0).is_empty());
 }
 
 #[test]

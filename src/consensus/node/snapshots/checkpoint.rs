@@ -47,7 +47,7 @@ impl Snapshots {
     /// In how many milliseconds a checkpoint may delete the snapshot file, if that is still ahead.
     #[cfg(feature = "groups")]
     pub(in crate::consensus::node) fn file_expires_in(&self, core: &Core) -> Option<u64> {
-        let has_file = core.uses_checkpoints() && core.cache().snapshot_meta().is_some();
+        let has_file = core.store.syncs && core.cache().snapshot_meta().is_some();
         let ticks = self.checkpoint.keep_until.checked_sub(core.tick).filter(|_| has_file)?;
         Some((ticks + 1).saturating_mul(core.limits.heartbeat.as_millis() as u64))
     }

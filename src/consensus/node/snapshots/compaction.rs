@@ -106,7 +106,7 @@ fn window_bytes(core: &Core, stragglers: Option<Index>) -> Option<u64> {
     }
     // With checkpoints, a small window stays. Without it, a follower that is a little behind would
     // need a snapshot file, for which there is no space.
-    core.uses_checkpoints().then(|| stragglers::fallback_bytes(core))
+    core.store.syncs.then(|| stragglers::fallback_bytes(core))
 }
 
 /// The last entry below the trailing window, which is limited both in entries and in bytes.
@@ -114,7 +114,7 @@ fn below_window(core: &Core, snapshot: Index, window_bytes: u64) -> Index {
     let by_count = snapshot.saturating_sub(core.config.snapshot_trailing_entries);
     let range = by_count.max(core.compacted())..snapshot;
     // Entries that were applied during a checkpoint count towards the window.
-    let end = if core.uses_checkpoints() { core.store.emitted } else { snapshot };
+    let end = if core.store.syncs { core.store.emitted } else { snapshot };
     stragglers::window_start(core, range, end, window_bytes)
 }
 

@@ -36,7 +36,7 @@ impl Snapshots {
         let spare = kept.is_empty()
             && !expects_file
             && !self.spare_is_damaged
-            && !core.uses_checkpoints()
+            && !core.store.syncs
             && core.disk.can_spare(size);
 
         let obsolete = Obsolete { below, kept, spare };

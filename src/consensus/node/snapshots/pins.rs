@@ -37,7 +37,7 @@ const MAX_TRANSFER_DELAY: Duration = Duration::from_secs(3600);
 /// The eviction window, if the state is in a database and the log can read entries back. Only then
 /// does a pin outlast the restore: for any other Store, it postpones the periodic snapshots.
 fn database_window(core: &Core) -> Option<u64> {
-    core.limits.eviction_window.filter(|_| core.uses_checkpoints())
+    core.limits.eviction_window.filter(|_| core.store.syncs)
 }
 
 impl Pin {
@@ -63,7 +63,7 @@ impl Pin {
             kept <= self.max_log_bytes(core) && self.index >= core.cache().gone_through();
 
         // Leave room for the next snapshot: without one, the log could never be compacted.
-        let next = if core.uses_checkpoints() { 0 } else { self.size };
+        let next = if core.store.syncs { 0 } else { self.size };
         let needed = next.saturating_add(kept).saturating_add(core.disk.space.reserve);
         let fits = core.disk.free().is_none_or(|free| free > needed);
         in_use && is_cheaper && fits && core.is_leader()

@@ -61,7 +61,7 @@ impl Snapshots {
         let requested = !self.requests.is_empty();
         let paused = tick < self.schedule.retry_after && !requested;
         // If every snapshot fails, a checkpoint between two attempts still compacts the log.
-        let checkpoints_between = core.uses_checkpoints() && !self.checkpoint.was_last;
+        let checkpoints_between = core.store.syncs && !self.checkpoint.was_last;
         if self.capturing || self.unrecorded.is_some() || (paused && !checkpoints_between) {
             return;
         }
@@ -117,7 +117,7 @@ impl Snapshots {
     fn capture(&mut self, core: &mut Core, newest: Index, pressed: bool, need: Option<Need>) {
         let Some(position) = position(core) else { return };
         let decision = match need {
-            _ if pressed || core.uses_checkpoints() => Decision::Take,
+            _ if pressed || core.store.syncs => Decision::Take,
             None if !is_urgent(core, newest) => self.decide(core, newest),
             _ => self.decide_urgent(core, newest, need),
         };
@@ -127,7 +127,7 @@ impl Snapshots {
         };
 
         let may_decline = decision == Decision::Offer;
-        self.checkpoint.was_last = core.uses_checkpoints() && need.is_none();
+        self.checkpoint.was_last = core.store.syncs && need.is_none();
         let job = if self.checkpoint.was_last {
             Job::Sync { position }
         } else {
@@ -153,15 +153,15 @@ impl Snapshots {
     /// it fits. After a failure it clears the health problem before the next periodic snapshot.
     fn is_under_pressure(&self, core: &Core) -> bool {
         let helps = if core.disk.is_low() {
-            core.disk.space.free > self.newest_size || core.uses_checkpoints()
+            core.disk.space.free > self.newest_size || core.store.syncs
         } else {
-            !self.failure.is_empty() && !core.uses_checkpoints()
+            !self.failure.is_empty() && !core.store.syncs
         };
         // A checkpoint is cheap. So it ignores `pressure_after` once the log has grown by an eighth
         // of the disk reserve.
         let has_grown = || {
             let bytes = core.bytes_emitted_after(self.newest.max(core.compacted()));
-            core.uses_checkpoints()
+            core.store.syncs
                 && bytes > core.config.disk_reserve / 8
                 && !self.checkpoint.is_file_in_use(core)
         };
@@ -172,7 +172,7 @@ impl Snapshots {
     fn is_periodic_due(&self, core: &Core, newest: Index) -> bool {
         let grown = core.store.emitted > newest
             && (is_urgent(core, newest) || self.has_grown_enough(core, newest));
-        if !core.uses_checkpoints() {
+        if !core.store.syncs {
             // While a snapshot is pinned, another one would take space and free none of the log.
             let is_time = core.tick >= self.schedule.periodic_after;
             return grown && is_time && pins::files(core).next().is_none();
@@ -195,7 +195,7 @@ impl Snapshots {
 
     /// The bytes of log after which a periodic snapshot or checkpoint is due.
     pub(super) fn log_limit(&self, core: &Core) -> u64 {
-        if core.uses_checkpoints() {
+        if core.store.syncs {
             // A checkpoint costs less than a snapshot, so it is taken after a quarter of the bytes.
             core.config.snapshot_bytes / 4
         } else {

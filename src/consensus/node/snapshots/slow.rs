@@ -16,7 +16,6 @@
 use std::cmp::Reverse;
 
 use super::{Snapshots, pins};
-use crate::base::protocol::{ROTATION_AND_REPLAYS, VITALS};
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::event::Purpose;
@@ -96,8 +95,7 @@ impl Snapshots {
 
     /// Decides about a periodic snapshot that is due above the one at `newest`.
     pub(super) fn decide(&self, core: &Core, newest: Index) -> Decision {
-        let can_avoid_leading = core.protocol() >= VITALS
-            && core.member_role() == Some(MemberRole::Voter)
+        let can_avoid_leading = core.member_role() == Some(MemberRole::Voter)
             && !core.is_sole_voter()
             && !times_a_silent_voter(core);
         let is_log_full = core.bytes_emitted_after(newest) / 2 >= self.log_limit(core);
@@ -223,7 +221,7 @@ impl Snapshots {
 
 /// Whether the members of this group take turns at work that blocks their Stores.
 pub(in crate::consensus::node) fn has_rotation(core: &Core) -> bool {
-    core.protocol() >= ROTATION_AND_REPLAYS && core.incoming_voters().len() >= 3
+    core.incoming_voters().len() >= 3
 }
 
 /// Whether it is worth waiting for this member to take over.

@@ -2,12 +2,9 @@
 
 use super::cluster::Cluster;
 use super::comparison::compare;
-use crate::base::internal::{Answer, Turn};
 use crate::base::rng::sized;
 use crate::config::Checks;
-use crate::consensus::node::Node;
 use crate::status::comparison::{Comparison, LeftOut};
-use crate::types::MessageType;
 
 /// The ticks between two routine comparisons.
 const PERIOD: usize = 100;
@@ -130,18 +127,6 @@ fn r41_a_changed_replay_is_cleared_at_once_whichever_member_leads() {
         let reports = [1, 2, 3].map(|id| c.core(id).soundness.reports_changed_replay());
         assert_eq!(reports, [false, leader_reports, false], "{reporters:?}");
         assert_eq!((pauses(&c) > 0, c.leader()), (reporters.len() > 1, Some(1)), "{reporters:?}");
-    }
-}
-
-#[test]
-fn r41_a_former_leader_of_release_0_5_gets_the_end_of_its_turn() {
-    let mut c = led(3);
-    let Node { core, comparer, .. } = c.node(1);
-    for turn in [Some(Turn {}), None] {
-        comparer.on_answer(core, 2, &Answer { turn, ..Answer::default() });
-        core.tick += 1;
-        let question = comparer.question(core, 2, MessageType::MsgHeartbeat).expect("it leads");
-        assert_eq!(question.turn_end.is_some(), turn.is_some());
     }
 }
 

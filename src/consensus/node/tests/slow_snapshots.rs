@@ -84,16 +84,10 @@ fn r41_a_leader_that_may_have_to_remove_a_silent_voter_stays() {
 }
 
 #[test]
-fn r41_a_quick_snapshot_a_sole_voter_and_an_old_protocol_wait_for_nothing() {
+fn r41_a_quick_snapshot_and_a_sole_voter_wait_for_nothing() {
     let mut quick = led(3, &[1]);
     quick.at(1).store.is_slow = false;
-    let mut old = led(3, &[1]);
-    for id in 1..=3 {
-        old.core(id).limits.protocol = 2;
-        old.core(id).membership.as_mut().expect("a member").protocol = 2;
-    }
-    old.tick_all(5);
-    for mut c in [quick, led(1, &[1]), old] {
+    for mut c in [quick, led(1, &[1])] {
         write(&mut c, ENTRIES);
         assert!(newest(&mut c, 1) > 0);
         c.tick_all(20);

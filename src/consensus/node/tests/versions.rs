@@ -2,7 +2,7 @@
 
 use super::calls::join;
 use super::cluster::Cluster;
-use crate::base::protocol::{NEWEST, OLDEST};
+use crate::base::protocol::NEWEST;
 use crate::consensus::node::envelope::{self, Envelope};
 use crate::consensus::node::event::{Database, Event, TimeEvent};
 use crate::testing::stepped::disk::incarnation;
@@ -67,16 +67,6 @@ fn r22_a_silent_member_delays_only_the_first_command_by_an_election_timeout() {
         c.tick_all(1);
     }
     assert_eq!(write(&mut c, 2), (0, 0));
-}
-
-#[test]
-fn r22_the_first_command_waits_for_a_protocol_that_has_versions() {
-    for (allowed, first) in [(NEWEST, (2, 1)), (OLDEST, (0, 0))] {
-        let mut c = running(&[2]);
-        c.core(1).membership.as_mut().expect("members").protocol = OLDEST;
-        c.core(1).limits.protocol = allowed;
-        assert_eq!(write(&mut c, 1), first);
-    }
 }
 
 #[test]

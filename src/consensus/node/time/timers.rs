@@ -13,7 +13,6 @@
 //! - A deadline that stays overdue raises an alarm, whatever the cause.
 
 use super::clocks;
-use crate::base::protocol::WAKES;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::envelope;
@@ -55,7 +54,6 @@ struct Due {
 /// Why a deadline is still due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Delay {
-    OldProtocol,
     NoSpace,
     /// The leader cannot append now, or its last entries are not applied yet.
     Waiting,
@@ -66,9 +64,6 @@ enum Delay {
 impl Delay {
     fn text(self) -> &'static str {
         match self {
-            Self::OldProtocol => {
-                "timers need release 0.3 on every member, and no lower Config::max_protocol"
-            }
             Self::NoSpace => "the leader lacks disk space or file descriptors for an entry",
             Self::Waiting => "the log is not committed or applied in time",
             Self::Unmoved => "wake is called, but next_wake stays in the past, or wake is skipped",
@@ -119,9 +114,6 @@ impl Timers {
 
     /// Appends a no-op for a due deadline if it may. Returns what to blame if it stays due.
     fn serve(&mut self, core: &mut Core, timestamp: Option<u64>) -> Delay {
-        if core.protocol() < WAKES {
-            return Delay::OldProtocol;
-        }
         if backpressure::refuses(core, 0) || core.disk.out_of_files() {
             return Delay::NoSpace;
         }

@@ -428,11 +428,8 @@ fn choose(me: &BootstrapPeer, answers: &Answers) -> Result<BTreeSet<String>, Str
 
     let seeds = all_seeds(me, answers);
     let is_seed = |c: &BootstrapPeer| seeds.contains(c.addr.as_str());
-    // A release before 0.5 orders the seeds by node id alone. If one takes part, all nodes must do
-    // the same, so that they choose the same members.
-    let is_ranked = all.iter().all(|c| !c.is_legacy);
     // If a seed is willing to vote, learners that are no seeds are not chosen. They join later.
-    if is_ranked && all.iter().any(|c| is_seed(c) && !c.is_learner) {
+    if all.iter().any(|c| is_seed(c) && !c.is_learner) {
         all.retain(|c| is_seed(c) || !c.is_learner);
     }
 
@@ -440,7 +437,7 @@ fn choose(me: &BootstrapPeer, answers: &Answers) -> Result<BTreeSet<String>, Str
     // voters come before learners, and then the larger states, with an unknown state last. The node
     // id breaks ties.
     let rank = |c: &BootstrapPeer| (c.is_learner, Reverse(c.state.map(|state| state.size)));
-    all.order_by_key(|c| (!is_seed(c), (is_ranked && is_seed(c)).then(|| rank(c)), c.node_id));
+    all.order_by_key(|c| (!is_seed(c), is_seed(c).then(|| rank(c)), c.node_id));
     all.truncate(count);
 
     let chosen: BTreeSet<&str> = all.iter().map(|c| c.addr.as_str()).collect();
@@ -472,7 +469,7 @@ fn all_seeds<'a>(me: &'a BootstrapPeer, answers: &'a Answers) -> BTreeSet<&'a st
 
 /// The step of the proposer: it collects the agreement of the others, then commits.
 fn propose(me: &BootstrapPeer, group: &[&BootstrapPeer], fresh: ClusterId) -> Step {
-    let protocol = group.iter().map(|c| c.protocol).min().unwrap_or(protocol::OLDEST);
+    let protocol = group.iter().map(|c| c.protocol).min().unwrap_or(protocol::FLOOR);
     let members = |cluster| {
         let members = group.iter().map(|c| (c.node_id, c.incarnation, c.addr.as_str()));
         voters::assign(record(cluster, protocol, members), group)

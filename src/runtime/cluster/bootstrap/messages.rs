@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use litemap::LiteMap;
 
 use super::peer::{Answer, Answers, BootstrapPeer, peers, proposer};
+use crate::base::protocol::{FLOOR, Release};
 use crate::error::Error;
 use crate::runtime::cluster::join::CHECK_PEER;
 use crate::types::{ClusterId, Membership, NodeId};
@@ -96,11 +97,13 @@ pub(super) fn itself(me: &BootstrapPeer, addr: &str) -> Error {
     Error::Config { field: "advertise_addr", reason }
 }
 
-pub(super) fn cannot_compare(peer: &BootstrapPeer) -> String {
+pub(super) fn too_old(peer: &BootstrapPeer) -> String {
     format!(
-        "the Store of this node holds data, and the release of the node at {} cannot compare it \
-         with its own: upgrade that node to raftline 0.5 or newer",
-        peer.addr
+        "the node at {} speaks protocol versions up to {}, and this node needs {FLOOR}: start that \
+         node with {}, and without a lower Config::max_protocol",
+        peer.addr,
+        peer.protocol,
+        Release::of(FLOOR)
     )
 }
 

@@ -149,7 +149,6 @@ pub(crate) async fn run(
         state: cx.host().view().standing.own.map(Into::into),
         is_durable: cx.host().view().standing.is_durable,
         is_learner,
-        is_legacy: false,
     };
 
     let bootstrap = Bootstrap {

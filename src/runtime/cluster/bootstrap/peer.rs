@@ -22,15 +22,12 @@ pub(crate) struct BootstrapPeer {
     /// Addresses of further peers that the node has learned of.
     pub(crate) heard: Vec<String>,
     /// A fingerprint of the state with which the node's Store begins. None if the Store cannot take
-    /// a snapshot, or an earlier release does not report it.
+    /// a snapshot.
     pub(crate) state: Option<InitialState>,
     /// Whether its Store keeps that state across restarts.
     pub(crate) is_durable: bool,
     /// Whether the node is meant not to vote (`Config::auto_promote`).
     pub(crate) is_learner: bool,
-    /// Whether the node runs a release before 0.5. If one does, all initial members must choose the
-    /// voters by the rules of that release.
-    pub(crate) is_legacy: bool,
 }
 
 /// What one address answered.

@@ -15,7 +15,7 @@ use litemap::LiteMap;
 use super::config::BootstrapConfig;
 use super::decide::is_conclusive;
 use super::messages::{self, Failures};
-use super::peer::{Answer, Answers, BootstrapPeer, peers, proposer};
+use super::peer::{Answer, Answers, BootstrapPeer, proposer};
 use crate::base::pb::{self, request::Kind};
 use crate::base::protocol;
 use crate::base::tasks::join_all;
@@ -44,7 +44,7 @@ pub(super) struct Round {
 impl Round {
     /// Decodes the reply of the machine at `place`, and records its claim, its obstacle and its
     /// contents in the round. `own` is this node's address. The error says why there is no answer.
-    fn read(&mut self, place: &str, reply: Reply, own: &str) -> Result<Answer, String> {
+    pub(super) fn read(&mut self, place: &str, reply: Reply, own: &str) -> Result<Answer, String> {
         let (peer, answer) = match reply {
             Reply::Info(info) => {
                 if info.cluster_id.is_empty() && has_claim(&info) {
@@ -61,6 +61,13 @@ impl Round {
         // text stays, whichever answer has arrived first.
         self.obstacle = self.obstacle.take().max(peer.obstacle());
         self.contents.push((place.to_owned(), peer.contents));
+
+        // An older node answers, so it must not count as silent: it may create a cluster itself.
+        if let Ok(Answer::Empty(founder)) = &answer
+            && founder.protocol < protocol::FLOOR
+        {
+            self.obstacle = self.obstacle.take().max(Some(messages::too_old(founder)));
+        }
         answer
     }
 }
@@ -126,10 +133,6 @@ pub(super) async fn ask(
         }
     }
 
-    // A peer of a release before 0.5 may not report its state, so the states cannot be compared.
-    let holds_data = me.state.is_some_and(|state| state.size > Contents::MARGIN);
-    let unchecked = peers(&round.answers).find(|c| holds_data && c.is_legacy && c.state.is_none());
-    round.obstacle = round.obstacle.or(unchecked.map(messages::cannot_compare));
     round
 }
 
@@ -164,11 +167,10 @@ pub(super) fn peer_from_pb(p: pb::Founder) -> Option<BootstrapPeer> {
         protocol: protocol::or_oldest(p.protocol),
         agreed: p.agreed.map(Membership::from_pb).transpose().ok()?,
         heard: p.heard,
-        // A `Founder` lacks these four fields. `from_pb` fills them in from the rest of an answer.
+        // A `Founder` lacks these three fields. `from_pb` fills them in from the rest of an answer.
         state: None,
         is_durable: false,
         is_learner: false,
-        is_legacy: false,
     })
 }
 
@@ -183,9 +185,8 @@ fn from_pb(info: pb::InfoAnswer) -> Answer {
     let standing = Standing::of(&info);
     let is_learner = standing.is_some_and(|standing| standing.is_learner);
     let is_durable = standing.is_some_and(|standing| standing.is_durable);
-    let is_legacy = standing.is_none();
     let peer = info.founder.and_then(peer_from_pb);
     peer.map_or(Answer::Other, |peer| {
-        Answer::Empty(BootstrapPeer { state, is_durable, is_learner, is_legacy, ..peer })
+        Answer::Empty(BootstrapPeer { state, is_durable, is_learner, ..peer })
     })
 }

@@ -161,11 +161,10 @@ pub(crate) async fn find_standing(cx: &Context) -> Standing {
     let addrs = cx.others(members.chain(&view.seeds));
 
     // The standing in an answer, if it comes from a member that has finished determining the
-    // initial contents. An earlier release sends no standing, and counts as finished.
+    // initial contents.
     let settled = |info: &pb::InfoAnswer| {
-        let earlier_release = Standing { is_settled: true, ..Standing::default() };
         let is_member = info.cluster_id[..] == membership.cluster_id.to_bytes();
-        Some(Standing::of(info).unwrap_or(earlier_release)).filter(|s| is_member && s.is_settled)
+        Standing::of(info).filter(|s| is_member && s.is_settled)
     };
     let knows = |info: &pb::InfoAnswer| settled(info).is_some_and(|s| s.initial.is_some());
 

@@ -293,7 +293,6 @@ pub(crate) fn write_view(
     capture: Capture,
     throttle: impl Fn(usize) -> io::Result<()>,
 ) -> Result<SnapshotWriter> {
-    let capture = capture.for_protocol(membership.protocol);
     let mut writer = dir.create(position, membership)?;
     if let Some(size) = capture.size() {
         writer.require_space(size)?;

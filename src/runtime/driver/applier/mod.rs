@@ -178,9 +178,7 @@ impl Applier {
     ) -> BoxFuture<'static, Option<S>> {
         #[cfg(feature = "archive")]
         if let Some(archive) = self.replica.archiving() {
-            let replica = &self.replica;
-            let program = crate::store::digest::program(replica.config.program_version, &store);
-            archive.started(replica, origin.last, program.id);
+            archive.started(&self.replica, origin.last);
         }
 
         // The guard is created here, so that it also reports a runtime that never polls the task.

@@ -183,15 +183,13 @@ mod tests {
         };
         let (mut gauges, mut replicas) =
             (ReplicaGauges::new(&Labels::default()), Replicas::default());
-        let mut member = MemberStatus { id: 2, protocol: Some(1), ..MemberStatus::default() };
+        let mut member = MemberStatus { id: 2, ..MemberStatus::default() };
+        replicas.releases = vec![(2, Release(0x0008_0000))];
         gauges.show(&replicas, &[member.clone()]);
-        assert_eq!(set(), r#"release{member="2",release="0.1"} 1"#);
-        member.applied = Some(5);
-        gauges.show(&replicas, &[member.clone()]);
-        assert_eq!(set(), r#"release{member="2",release="0.2"} 1"#, "with Config::max_protocol");
-        (replicas.releases, member.program_version) = (vec![(2, Release(0x0003_0001))], Some(7));
+        assert_eq!(set(), r#"release{member="2",release="0.8.0"} 1"#);
+        (replicas.releases, member.program_version) = (vec![(2, Release(0x0009_0001))], Some(7));
         gauges.show(&replicas, &[member]);
-        let upgraded = r#"program_version{member="2"} 7; release{member="2",release="0.3.1"} 1"#;
+        let upgraded = r#"program_version{member="2"} 7; release{member="2",release="0.9.1"} 1"#;
         assert_eq!(set(), upgraded);
         gauges.show(&replicas, &[]);
         assert_eq!(set(), "");

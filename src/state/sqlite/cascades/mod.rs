@@ -21,7 +21,6 @@ mod tests;
 use rusqlite::Connection;
 
 use super::guard::Guard;
-use super::schema::Migrations;
 use super::script::{self, Drops, Rows};
 use super::text::{self, Tool};
 use super::tokens;
@@ -60,39 +59,7 @@ pub(super) fn run(db: &Connection, guard: &Guard, sql: &str, is_new: bool) -> Re
     Ok(library("RELEASE raftline_file")?)
 }
 
-/// For each migration, whether protocol version 5 might cascade where its tool does not. Such a
-/// migration waits for version 6. This judges only by the words of the SQL.
-pub(super) fn hazards(migrations: Migrations) -> Vec<bool> {
-    // Whether this migration or an earlier one declares an `ON DELETE` that changes rows.
-    let mut has_actions = false;
-    let is_hazard = |(_, sql): &(u32, &str)| {
-        let sql = &text::proposed(sql);
-        has_actions |= has_words(sql, "delete", "cascade") || has_words(sql, "delete", "set");
-        let Some(tool) = text::tool(sql) else { return false };
-        let Some(sql) = after_keys_on(sql) else { return false };
-        let deletes = has_words(sql, "delete", "from") || has_words(sql, "replace", "into");
-        let may_ignore_pragma = matches!(tool, Tool::AddsTransaction | Tool::MayHaveKeysOff);
-        let may_cascade = has_words(sql, "drop", "table") || (deletes && may_ignore_pragma);
-        has_actions && may_cascade
-    };
-    migrations.iter().map(is_hazard).collect()
-}
-
 /// Whether the file names `foreign_keys`. If it does not, foreign keys stay off.
 fn mentions_pragma(sql: &str) -> bool {
     tokens::of(sql).any(|token| token.names("foreign_keys"))
-}
-
-/// The rest of a file from the first pragma that may turn foreign keys on.
-fn after_keys_on(sql: &str) -> Option<&str> {
-    // Each token is paired with the second token after it, as in `foreign_keys = ON`.
-    let mut settings = tokens::of(sql).zip(tokens::of(sql).skip(2));
-    let (name, _) = settings.find(|(name, value)| {
-        name.names("foreign_keys") && !value.names("off") && !value.names("0")
-    })?;
-    sql.get(name.start..)
-}
-
-fn has_words(sql: &str, first: &str, second: &str) -> bool {
-    tokens::of(sql).zip(tokens::of(sql).skip(1)).any(|(a, b)| a.is(first) && b.is(second))
 }

@@ -118,18 +118,3 @@ fn a_file_that_its_tool_refuses_still_runs_if_it_harms_no_row() {
     let file = [SQLX, "BEGIN; DROP TABLE invoices; COMMIT"];
     assert_eq!(migrate(&file, ["CASCADE"; 2], false), OrderRow::Kept);
 }
-
-#[test]
-fn only_a_file_that_may_cascade_waits_for_the_protocol() {
-    let migrations: Migrations = &[
-        (1, "/* raftline: f */PRAGMA foreign_keys = ON; DROP TABLE a"),
-        (2, "CREATE TABLE b(a REFERENCES a ON DELETE SET NULL)"),
-        (3, "PRAGMA foreign_keys = ON; DROP TABLE a"),
-        (4, "/* raftline: f */DROP TABLE a"),
-        (5, "PRAGMA foreign_keys = ON; BEGIN; /* raftline: f */DELETE FROM a"),
-        (6, "PRAGMA foreign_keys = ON; BEGIN; /* raftline: f */DROP TABLE a"),
-        (7, "/* raftline: f, in a transaction */PRAGMA foreign_keys = ON; DELETE FROM a"),
-        (8, "/* raftline: f */PRAGMA foreign_keys = OFF; DROP TABLE a; PRAGMA foreign_keys = ON"),
-    ];
-    assert_eq!(hazards(migrations), [false, false, false, false, false, true, true, false]);
-}

@@ -82,12 +82,3 @@ pub(super) fn changed(
         }
     }
 }
-
-/// Names the part of an encoded state that determines its protocol version.
-pub(in crate::state::typed) fn newest_part(bytes: &[u8]) -> String {
-    let (counts, _) = nils::split(bytes);
-    if counts.is_empty() {
-        return "its encoding".to_owned();
-    }
-    format!("the None, () or null inside a Some at {}", path::of_nil_in_some(bare(bytes), counts))
-}

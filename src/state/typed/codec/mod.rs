@@ -29,8 +29,7 @@ use super::dropped;
 use super::narrow::{Narrow, Style};
 use super::nils;
 use super::shape::{Shape, is_too_deep, reply_digest};
-use crate::base::protocol::{NIL_IN_SOME, NeedsProtocol, needed};
-pub(super) use explain::newest_part;
+use crate::base::protocol::{NIL_IN_SOME, NeedsProtocol};
 pub(super) use packed::unpack;
 
 /// Data in any format after format 1 begins with this byte, followed by the format number. No
@@ -41,8 +40,6 @@ const READABLE: u8 = 2;
 const NIL: u8 = 0xc0;
 /// What precedes the MessagePack value in format 2.
 pub(super) const READABLE_PREFIX: [u8; 2] = [LATER_FORMAT, READABLE];
-/// The protocol version from which every member reads format 2.
-const READABLE_PROTOCOL: u32 = 3;
 
 /// A thread keeps a buffer of up to this many bytes, so that a value takes one exact allocation.
 const MAX_SCRATCH: usize = 64 << 10;
@@ -285,11 +282,6 @@ fn locate(bytes: &[u8], subject: Subject) -> Result<Located<'_>, String> {
 
     // Format 4 has a header before any other format.
     let (counts, body) = nils::split(bytes);
-    let has_header = body.len() < bytes.len();
-    if has_header {
-        // Record for the caller that these bytes need the protocol version of format 4.
-        needed::note(NIL_IN_SOME);
-    }
 
     // The body is a value in format 2 alone, or a value in format 1 and then `rest`: nothing, the
     // suffix of a packed value, or the same value in format 2.
@@ -358,8 +350,6 @@ pub(super) struct Unchecked {
 /// An encoding that has passed the round-trip check.
 pub(super) struct Checked {
     pub(super) bytes: Vec<u8>,
-    /// The protocol version that the cluster needs for these bytes, or 0 for any.
-    pub(super) protocol: u32,
     pub(super) is_packed: bool,
 }
 
@@ -392,12 +382,6 @@ impl Unchecked {
         let is_packed = packs && shape.is_some_and(|shape| shape.can_pack);
         let shape = shape.filter(|_| is_default);
         Ok(Self { is_packed, has_nil_in_some, subject, compact, readable, shape })
-    }
-
-    /// The protocol version that every candidate needs, or 0 for any.
-    #[inline]
-    pub(super) fn protocol(&self) -> u32 {
-        if self.has_nil_in_some { NIL_IN_SOME } else { 0 }
     }
 
     /// The size in the first format, in bytes.
@@ -451,21 +435,18 @@ impl Unchecked {
             header_to_drop.set(bytes.len() - bare.len());
             Ok(())
         })?;
-        // `checked.protocol` stays that of format 4 even without the header. It thus agrees with
-        // `Unchecked::protocol`, which callers read before the check.
         checked.bytes.drain(..header_to_drop.get());
         Ok(checked)
     }
 
     /// Returns the first candidate that passes `check`: the packed, the compact or the readable one.
     fn choose_style(self, check: Check<'_>) -> Result<Checked, String> {
-        let protocol = self.protocol();
         let is_state = self.subject == Subject::State;
         // `explain` names the path of the value at fault only for a state, and only the error of
         // the last candidate is returned.
         let is_last_candidate = !self.is_packed && self.readable.is_none();
         let Err(reason) = check(&self.compact, is_state && is_last_candidate) else {
-            return Ok(Checked { bytes: self.compact, protocol, is_packed: self.is_packed });
+            return Ok(Checked { bytes: self.compact, is_packed: self.is_packed });
         };
 
         if let Some(compact) = self.is_packed.then(|| unpack(&self.compact)).flatten() {
@@ -474,8 +455,7 @@ impl Unchecked {
         }
 
         let bytes = self.readable.ok_or(reason)?;
-        let protocol = protocol.max(READABLE_PROTOCOL);
-        check(&bytes, is_state).map(|()| Checked { bytes, protocol, is_packed: false })
+        check(&bytes, is_state).map(|()| Checked { bytes, is_packed: false })
     }
 }
 

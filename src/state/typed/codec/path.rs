@@ -21,7 +21,6 @@ const MAX_STEPS: usize = 12;
 /// A text is shown only if it has at most this many bytes, and this many digits, all at its end.
 const MAX_NAME: usize = 40;
 const MAX_DIGITS: usize = 3;
-const NIL: [u8; 1] = [0xc0];
 
 /// The steps from a value to one of its parts.
 pub(super) struct Path<'a>(Vec<Step<'a>>);
@@ -115,12 +114,6 @@ pub(super) fn of_unwritten(bytes: &[u8], limit: usize) -> Path<'_> {
         // These markers begin an array or a map, which would be one level more.
         depth >= limit && matches!(item.first(), Some(0x80..=0x9f | 0xdc..=0xdf))
     })
-}
-
-/// The first nil inside a `Some`, by the `counts` of format 4.
-pub(super) fn of_nil_in_some<'a>(bytes: &'a [u8], counts: &[u8]) -> Path<'a> {
-    let mut counts = counts.iter();
-    find(bytes, &mut |item, _| item == NIL && counts.next().is_some_and(|somes| *somes > 0))
 }
 
 /// The path of the last item of `bytes` that `reader` has consumed.

@@ -61,7 +61,7 @@ pub(crate) use permits::Interrupt;
 pub use reads::Reader;
 pub(crate) use reads::{Answering, Link};
 #[cfg(feature = "sqlite")]
-pub(crate) use reserved::{propose_first, propose_reserved};
+pub(crate) use reserved::propose_reserved;
 
 /// The commands of a backend begin with these bytes. No MessagePack or JSON value does.
 pub(crate) const RESERVED: &[u8] = b"\xc1\x00raftline.database:";

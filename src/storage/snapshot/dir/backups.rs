@@ -34,7 +34,7 @@ const REMEDY: &str = "Copy the backup that was restored to this path, and start 
 #[derive(Debug)]
 pub(crate) struct UndoCopy {
     pub(crate) path: PathBuf,
-    index: Index,
+    pub(crate) index: Index,
 }
 
 impl fmt::Display for UndoCopy {
@@ -60,6 +60,20 @@ impl SnapshotDir {
             Some(UndoCopy { index: undo_index_of(name)?, path: self.shared.dir.join(name) })
         };
         Ok(self.names()?.iter().find_map(copy))
+    }
+
+    /// Writes the contents of an undo copy as an ordinary snapshot. The copy itself stays.
+    ///
+    /// # Errors
+    /// `Io`; `Corrupt` if the copy is damaged.
+    pub(crate) fn adopt(&self, copy: &UndoCopy) -> Result<(), StorageError> {
+        let remedy = "Put back an intact copy of the file";
+        let reader = SnapshotReader::of_file(&*self.shared.vfs, &copy.path, remedy)?;
+        let mut writer = self.receive(reader.meta().clone())?;
+        for chunk in reader.chunks() {
+            writer.write(&chunk?)?;
+        }
+        writer.finish().map(drop)
     }
 
     pub(super) fn backup_path(&self, BackupId { membership, number }: BackupId) -> PathBuf {

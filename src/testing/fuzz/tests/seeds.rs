@@ -228,7 +228,7 @@ fn identity() -> Vec<Vec<u8>> {
 }
 
 fn records() -> Vec<Vec<u8>> {
-    let mut packer = Packer::new(1, 16);
+    let mut packer = Packer::new(crate::base::protocol::FLOOR, 16);
     packer.push(b"one", false);
     packer.push(b"", false);
     let address =

@@ -39,8 +39,7 @@ pub(super) struct Model {
 
 impl Model {
     pub(super) fn new(zones: u64, max_moves: usize) -> Self {
-        let situation =
-            Situation { max_replicas: 20_000, cancels_removals: true, ..Situation::default() };
+        let situation = Situation { max_replicas: 20_000, ..Situation::default() };
         let (catalogue, members, counts, left, slowest_plan, poisoned, stale, empty, lost) =
             Default::default();
         Self {

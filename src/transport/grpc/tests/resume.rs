@@ -39,11 +39,3 @@ async fn r24_the_network_in_memory_resumes_in_the_same_way() {
     one.set_peers(peers(1, &[(2, "n2:1")]));
     resumes(&one, &mut events).await;
 }
-
-/// The server treats a question without a file as release 0.1 treats every question.
-#[tokio::test]
-#[ignore = "real sockets"]
-async fn r24_a_peer_that_does_not_know_the_question_holds_nothing() {
-    let (one, _two) = pair();
-    assert_eq!(one.transport.snapshot_held(2, 0).await, Ok(Held::default()));
-}

@@ -1,11 +1,10 @@
 //! Folders of migrations, and clusters that have run their files whole.
 
 use std::path::Path;
-use std::time::Duration;
 
 use raftline::sqlite::{self, StateMachine, Transaction, migrations};
 use raftline::typed::{Codec, MessagePack};
-use raftline::{Config, Context, Raft, Result};
+use raftline::{Context, Raft, Result};
 
 use super::{outside, run};
 use crate::support::{ANY_PORT, Spawn, assert_fails, logger, on_disk};
@@ -119,30 +118,6 @@ async fn a_rebuild_keeps_the_rows_if_its_tool_ignores_the_pragma() {
         let dir = tempfile::tempdir().unwrap();
         let old = &Dbmate::MIGRATIONS[..count];
         assert_eq!(after(old, Dbmate, dir.path(), "SELECT * FROM posts").await, "1 2");
-    }
-}
-
-#[simulated(multi_thread)]
-async fn r53_a_rebuild_waits_for_protocol_6_and_one_that_has_run_before_keeps_its_effect() {
-    let released = Dbmate::MIGRATIONS[1].1.replace(", in a transaction", "");
-    let old = [Dbmate::MIGRATIONS[0], (2, &released)];
-    for (count, posts) in [(1, "1 2"), (2, "")] {
-        let dir = tempfile::tempdir().unwrap();
-        let config = Config { max_protocol: Some(5), ..on_disk(dir.path()) };
-        let (raft, handle) = Raft::sqlite(ANY_PORT, Dbmate, logger(), config).unwrap();
-        let node = raft.spawn_start(1, &[]);
-        for end in 1..=count {
-            handle.mailbox().propose(entry(&old[..end])).await.unwrap();
-        }
-        if count == 1 {
-            let brief = handle.with_timeout(Duration::from_millis(200));
-            assert_fails(brief.propose(TABLES.to_owned()).await, "waits for protocol version 6");
-        }
-        node.stop().await;
-        drop(handle);
-        // The next start replays the log.
-        std::fs::remove_dir_all(dir.path().join("sqlite")).unwrap();
-        assert_eq!(after(&[], Dbmate, dir.path(), "SELECT * FROM posts").await, posts);
     }
 }
 

@@ -1,10 +1,10 @@
 //! The health data that members attach to Raft messages.
 //!
-//! - In every version, a heartbeat response carries the sender's applied index, disk state and
-//!   versions, and a heartbeat carries the leader's health level (`HeartbeatExtra`).
-//! - From protocol version 3 on, a member also sends a [`Report`] of its clock, its failing links
-//!   and its snapshots, and heartbeats carry the clock problems that the leader has found.
-//! - Members of release 0.3 or later compare their replicas in any version (`comparison`).
+//! - A heartbeat response carries the sender's applied index, disk state and versions, and a
+//!   heartbeat carries the leader's health level (`HeartbeatExtra`).
+//! - A member also sends a [`Report`] of its clock, its failing links and its snapshots, and
+//!   heartbeats carry the clock problems that the leader has found.
+//! - The members compare their replicas (`comparison`).
 //!
 //! A member reports with each vote, so that a new leader knows the clocks of a quorum at once.
 //! After that it reports with each response to a periodic heartbeat, and once per tick.
@@ -16,7 +16,7 @@
 use prost::Message as _;
 
 use crate::base::internal::{Attachment, Findings, Range, Report};
-use crate::base::protocol::{VITALS, or_oldest};
+use crate::base::protocol::or_oldest;
 use crate::consensus::node::core::Core;
 use crate::consensus::node::database;
 use crate::consensus::node::event::Links;
@@ -49,7 +49,6 @@ pub(in crate::consensus::node) struct Vitals {
     /// The failing links of this node.
     pub(in crate::consensus::node) links: Links,
     /// Whether this node has led since its start, or had a heartbeat that did not mark it as behind.
-    /// Leaders before release 0.5 mark no follower as behind.
     pub(in crate::consensus::node) has_caught_up: bool,
     /// The tick and the receiver of this node's last report.
     sent: (u64, RaftId),
@@ -104,9 +103,7 @@ impl Vitals {
             message.aside.health = AWAITS_COMMITS;
         }
 
-        let has_findings = kind == T::MsgHeartbeat
-            && self.findings != Findings::default()
-            && core.protocol() >= VITALS;
+        let has_findings = kind == T::MsgHeartbeat && self.findings != Findings::default();
         let findings = has_findings.then(|| self.findings.clone());
         let report = self.report(core, message);
 
@@ -126,9 +123,8 @@ impl Vitals {
         let expected = core.store.expected.max(core.election.inherited);
         let is_behind = kind == T::MsgHeartbeat
             && !core.hosting.is_hosted()
-            && core.protocol() >= VITALS
             && core.matched(message.to()) < expected;
-        let snapshot_failure = if kind == T::MsgHeartbeat && core.protocol() >= VITALS {
+        let snapshot_failure = if kind == T::MsgHeartbeat {
             stragglers::snapshot_failure(core, message.to(), snapshots.failure())
         } else {
             None
@@ -160,7 +156,7 @@ impl Vitals {
         let is_periodic = kind == T::MsgHeartbeatResponse && message.inner.context.is_empty();
         let is_due =
             kind == T::MsgRequestVoteResponse || is_periodic || (responds && self.sent != sent);
-        if !is_due || core.protocol() < VITALS {
+        if !is_due {
             return None;
         }
 

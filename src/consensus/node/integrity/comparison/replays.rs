@@ -155,7 +155,6 @@ impl Core {
         let own = self.soundness.replies.report.as_ref().map(|report| report.run);
         own == self.soundness.verdict.replay_of(self.raft_id()).map(|report| report.run)
             || self.raw.raft.leader_id == 0
-            || self.protocol() < crate::base::protocol::ROTATION_AND_REPLAYS
     }
 
     /// The own report, as the verdict has it.

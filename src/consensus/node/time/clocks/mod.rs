@@ -15,7 +15,6 @@
 use bytes::Bytes;
 
 use crate::base::internal::{Findings, Skew};
-use crate::base::protocol::VITALS;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::envelope;
@@ -59,7 +58,7 @@ impl Findings {
 
 /// The timestamp for commands that this leader appends now. None if they must wait.
 pub(in crate::consensus::node) fn timestamp(core: &Core) -> Option<u64> {
-    if core.protocol() < VITALS || zoo::has(Bug::ClockUnchecked) {
+    if zoo::has(Bug::ClockUnchecked) {
         return Some(core.clock);
     }
     let (time, _) = quorum_time(core)?;
@@ -113,8 +112,7 @@ fn clock_of(core: &Core, id: RaftId) -> Option<u64> {
 
 /// Compares the clocks of all members, and the agreed time, with the quorum time.
 pub(in crate::consensus::node) fn compare(core: &Core) -> Findings {
-    let own = (core.protocol() < VITALS).then_some((core.clock, core.raft_id()));
-    let Some((time, reference)) = own.or_else(|| quorum_time(core)) else {
+    let Some((time, reference)) = quorum_time(core) else {
         return Findings::default();
     };
 
@@ -135,7 +133,7 @@ pub(in crate::consensus::node) fn compare(core: &Core) -> Findings {
 /// Sets the agreed time back to the quorum time if it is ahead. Returns the entry that does it,
 /// or None if there is nothing to do.
 pub(in crate::consensus::node) fn reset_time(core: &Core) -> Result<Option<Bytes>, Error> {
-    let ready = core.is_established_leader() && core.protocol() >= VITALS;
+    let ready = core.is_established_leader() && !core.is_outdated();
     let time = timestamp(core).filter(|_| ready).ok_or(Error::NotLeader { leader: None })?;
     if core.sessions.current.time() <= time.saturating_add(MAX_SKEW) {
         return Ok(None);

@@ -7,7 +7,11 @@ mod orders;
 use super::config::BootstrapConfig;
 use super::decide::*;
 use super::peer::{Answer, Answers, BootstrapPeer};
+use super::round;
+use crate::base::protocol::FLOOR;
+use crate::runtime::host::caller::Reply;
 use crate::runtime::host::standing::InitialState;
+use crate::runtime::host::standing::Standing;
 use crate::types::{ClusterId, Incarnation, Membership, NodeId};
 
 const FRESH: ClusterId = ClusterId::from_u128(77);
@@ -37,7 +41,6 @@ fn with(n: NodeId, given: &[String], expect: Option<usize>) -> BootstrapPeer {
         state: None,
         is_durable: false,
         is_learner: false,
-        is_legacy: false,
     }
 }
 
@@ -337,7 +340,7 @@ fn r48_of_different_initial_states_the_largest_is_the_only_voter() {
 }
 
 #[test]
-fn r48_states_that_are_not_comparable_differ_unless_an_earlier_release_takes_part() {
+fn r48_states_that_are_not_comparable_differ() {
     let voters =
         |third| proposal(step(&holding(1, 9), &answers([holding(2, 9), third]))).conf_state.voters;
     assert_eq!(voters(holding(3, 9)), [1, 2, 3]);
@@ -347,9 +350,20 @@ fn r48_states_that_are_not_comparable_differ_unless_an_earlier_release_takes_par
     let smaller = small.map(|state| InitialState { size: 5, ..state });
     assert_eq!(voters(BootstrapPeer { state: smaller, is_durable: true, ..node(3) }), [1]);
     for third in [node(3), BootstrapPeer { state: upgraded, ..node(3) }] {
-        assert_eq!(voters(third.clone()), [1]);
-        assert_eq!(voters(BootstrapPeer { is_legacy: true, ..third }), [1, 2, 3]);
+        assert_eq!(voters(third), [1]);
     }
+}
+
+#[test]
+fn r22_a_founder_that_speaks_an_old_version_is_an_obstacle_and_not_silent() {
+    let obstacle = |protocol| {
+        let answer = round::to_answer(&BootstrapPeer { protocol, ..node(2) }, Standing::default());
+        let mut round = round::Round::default();
+        assert!(round.read(&node(2).addr, Reply::Info(answer.into()), &node(1).addr).is_ok());
+        round.obstacle
+    };
+    assert_eq!(obstacle(FLOOR), None);
+    assert!(obstacle(FLOOR - 1).is_some_and(|text| text.contains("raftline 0.7.0 or newer")));
 }
 
 #[test]

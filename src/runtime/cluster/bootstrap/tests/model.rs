@@ -229,7 +229,6 @@ impl World {
             state: None,
             is_durable: false,
             is_learner: false,
-            is_legacy: false,
         })
     }
 

@@ -265,7 +265,7 @@ pub(crate) fn origin(applied: Index, notes: &Notes) -> Origin {
 }
 
 fn body(commands: &[&str]) -> Bytes {
-    let mut packer = Packer::new(1, 0);
+    let mut packer = Packer::new(crate::base::protocol::NEWEST, 0);
     for command in commands {
         packer.push(command.as_bytes(), false);
     }

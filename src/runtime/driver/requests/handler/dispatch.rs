@@ -67,7 +67,7 @@ impl PeerHandler {
 
             // A follower never forwards these, so stale leader hints cannot form a loop.
             (_, None, Join(_) | Propose(..) | Change(_) | Transfer(_)) if !self.replica.leads() => {
-                Err(Error::NotLeader { leader: self.replica.hint() })
+                Err(Error::NotLeader { leader: self.replica.leader() })
             }
             (_, None, Join(join)) => self.join(join).await,
             (Member, None, Propose(propose, order)) => Ok(self.propose(propose, &order).await),

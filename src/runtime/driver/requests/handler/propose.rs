@@ -47,7 +47,7 @@ impl PeerHandler {
             }
             if let Some(pb::outcome::Kind::Refused(refused)) = &mut outcome.kind
                 && refused.leader_id == 0
-                && let Some(leader) = self.replica.hint()
+                && let Some(leader) = self.replica.leader()
             {
                 refused.leader_id = leader.id;
                 refused.leader_addr = leader.addr;

@@ -28,14 +28,25 @@ types! {
 
 const IP: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 1);
 
+/// The first protocol version that has the format of these bytes, or 0 for format 1.
+fn version_of(bytes: &[u8]) -> u32 {
+    let (counts, body) = nils::split(bytes);
+    match (counts.is_empty(), body.starts_with(&READABLE_PREFIX)) {
+        (false, _) => 5,
+        (true, true) => 3,
+        (true, false) => 0,
+    }
+}
+
 /// The protocol version that the value needs, after a check that it comes back through the node and
 /// the bare codec.
 fn carried<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: T) -> u32 {
     let checked = encode_checked::<T, MessagePack>(&value).unwrap();
+    let version = version_of(&checked.bytes);
     for bytes in [checked.bytes, MessagePack::encode(&value).unwrap()] {
         assert_eq!(MessagePack::decode::<T>(&bytes).unwrap(), value);
     }
-    checked.protocol
+    version
 }
 
 fn refusal<T: Serialize + DeserializeOwned>(value: T) -> String {
@@ -194,7 +205,7 @@ fn a_value_is_not_packed_if_that_would_change_it() {
     assert!(!as_command(&Tagged::One { value: list() }).is_packed);
     assert!(!as_command(&Either::<String, _>::B(list())).is_packed);
     assert!(!as_command(&(list(), Nested(list()))).is_packed);
-    assert_eq!(as_command(&Tagged::One { value: (IP, list()) }).protocol, 3);
+    assert_eq!(version_of(&as_command(&Tagged::One { value: (IP, list()) }).bytes), 3);
 }
 
 #[test]

@@ -11,10 +11,11 @@ fn kept<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: T) -> u32 {
     let state = as_state(&value).unwrap();
     let reply = encode_reply::<T, MessagePack>(&value, NEWEST).0.unwrap();
     let query = encode_checked::<T, MessagePack>(&value).unwrap();
+    let version = version_of(&state.bytes);
     for bytes in [state.bytes, reply, query.bytes, as_command(&value).bytes] {
         assert_eq!(decode_stored::<T, MessagePack>(&bytes).unwrap(), value);
     }
-    state.protocol
+    version
 }
 
 fn everywhere<T: Serialize + DeserializeOwned + PartialEq + Debug + Clone>(value: T) {
@@ -105,5 +106,5 @@ fn a_field_whose_deserializer_supplies_the_some_comes_back() {
         Deserialize::deserialize(from).map(Some)
     }
 
-    assert_eq!(kept(Update { value: Some(None) }), 5);
+    assert_eq!(kept(Update { value: Some(None) }), 0, "it needs no header");
 }

@@ -4,7 +4,6 @@ use std::time::{Duration, SystemTime};
 
 use super::*;
 use crate::state::typed::StateMachine;
-use crate::state::typed::snapshot::{encode_state, write_state};
 use crate::store::Context;
 
 #[track_caller]
@@ -61,22 +60,11 @@ impl StateMachine for Flags {
     fn apply(&mut self, (): (), _: &Context) {}
 }
 
-#[test]
-fn a_snapshot_below_protocol_5_names_the_value_that_needs_it() {
-    let flags = Flags { audit: vec![Field { value: None }, Field { value: Some(()) }] };
-    let write = |protocol| {
-        let encoded = encode_state::<Flags, MessagePack>(&flags).unwrap();
-        write_state::<Flags, MessagePack>(encoded, &mut std::io::sink(), protocol)
-    };
-    let reason = write(4).unwrap_err().to_string();
-    assert!(reason.contains("at `audit[1].value` needs protocol version 5"), "{reason}");
-    assert!(write(5).is_ok());
-}
-
 #[tokio::test]
-async fn an_import_raises_its_protocol_version_if_the_state_needs_that() {
+async fn an_import_can_hold_a_nil_in_a_some() {
     let dir = tempfile::tempdir().unwrap();
     let flags = Flags { audit: vec![Field { value: Some(()) }] };
     let store = crate::state::typed::Machine::<Flags>::new(flags);
     crate::import::import(&store, dir.path().join("backup")).await.unwrap();
+    assert!(crate::offline::inspect_backup(dir.path().join("backup")).is_ok());
 }

@@ -19,9 +19,7 @@ use litemap::LiteMap;
 use super::history::History;
 use super::replies::{Cursor, Poll};
 use super::rounds::Round;
-use crate::base::internal::{
-    Answer, ChangedReplay, Origin, Question, Range, TurnEnd, Verdict, Witness,
-};
+use crate::base::internal::{Answer, ChangedReplay, Origin, Question, Range, Verdict, Witness};
 use crate::call::reply::Reply;
 use crate::consensus::node::core::Core;
 use crate::consensus::node::peers::MAX_LISTED;
@@ -50,9 +48,6 @@ struct Member {
     asked: Option<u64>,
     /// It has restarted or replaced its state, which has not been compared since.
     is_unchecked: bool,
-    /// It runs release 0.5, and has transferred leadership during a comparison. Until it gets a
-    /// `TurnEnd`, it keeps its callers waiting and reports that it cannot lead.
-    awaits_turn_end: bool,
     /// This field and the next four are copied from the member's last `Answer` (R57).
     is_replaying: bool,
     /// The member's own report.
@@ -151,8 +146,7 @@ impl Leader {
         history: Option<&History>,
     ) -> Option<Question> {
         let verdict = &core.soundness.verdict;
-        let Member { asked, cursor, origin, awaits_turn_end, .. } =
-            self.members.entry(to).or_default();
+        let Member { asked, cursor, origin, .. } = self.members.entry(to).or_default();
         if asked.replace(core.tick) == Some(core.tick) {
             return self.announcement(to);
         }
@@ -168,7 +162,6 @@ impl Leader {
             range: history.and_then(|history| cursor.question(history, verdict.cleared_at)),
             entry: self.poll.as_ref().filter(|poll| poll.lacks(to)).map_or(0, |poll| poll.index),
             verdict: verdict.is_newer_than(None).then(|| verdict.clone()),
-            turn_end: awaits_turn_end.then_some(TurnEnd {}),
         })
     }
 
@@ -196,7 +189,6 @@ impl Leader {
 
         member.answered = core.tick;
         member.is_unchecked = answer.is_unchecked;
-        member.awaits_turn_end = answer.turn.is_some();
 
         let has_new_report = member.changed_replay.as_deref() != answer.changed_replay.as_ref();
         member.is_replaying = answer.is_replaying;

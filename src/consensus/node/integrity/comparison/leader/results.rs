@@ -7,7 +7,6 @@
 
 use super::{Ended, Leader};
 use crate::base::internal::Verdict;
-use crate::base::protocol::SETTLED_REPLAYS;
 use crate::consensus::node::core::Core;
 use crate::consensus::node::integrity::comparison::rounds::Round;
 use crate::consensus::node::integrity::comparison::slow_hashes::{
@@ -82,7 +81,7 @@ impl Leader {
             let confirms = |id| witness(id).is_some_and(|w| !(is_disputed && w.has_same_replies));
 
             report.is_cleared |= equal.any(confirms);
-            report.is_settled |= are_all_equal && core.protocol() >= SETTLED_REPLAYS;
+            report.is_settled |= are_all_equal;
         }
     }
 
@@ -144,5 +143,4 @@ fn may_settle_replay(core: &Core, verdict: &Verdict, groups: &Groups) -> bool {
     let joined = core.members().iter().filter(|member| member.has_joined()).count();
     groups.first().is_some_and(|group| group.len() + 1 == joined)
         && verdict.open_replays().any(|report| !report.is_settled)
-        && core.protocol() >= SETTLED_REPLAYS
 }

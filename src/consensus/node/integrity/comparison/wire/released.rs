@@ -10,8 +10,7 @@ fn questions_and_answers_have_the_released_bytes() {
     let (round, verdict) =
         (Some(RoundId { term: 1, number: 2, index: BIG }), Some(Verdict::default()));
     let range = |after| Some(Range { after, through: BIG, sums: vec![3] });
-    let question =
-        Question { round, range: range(1), entry: BIG, verdict: verdict.clone(), turn_end: None };
+    let question = Question { round, range: range(1), entry: BIG, verdict: verdict.clone() };
     let released = "\
         2b0a0b080110021880808080802012130801108080808080201a080300000000000000188080808080202200";
     assert_messages(&[question], released);

@@ -9,9 +9,7 @@ use super::super::machine::Process;
 use super::super::rest::{LIMIT, Listed, require};
 use super::Tenants;
 use super::account::{Account, NAMES, NEW_KIND, kind_of};
-use super::history::Changeover;
 use crate::base::lock::lock;
-use crate::base::protocol;
 use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::storage::log::shared::GroupId;
 use crate::types::{NodeId, RaftId};
@@ -99,11 +97,6 @@ impl Tenants {
         let mut history = lock(&self.history);
         history.close();
         history.versions.insert(self.catalogue(Catalogue::last_group) + 1, self.release.version);
-        if self.release.protocol == protocol::NEWEST {
-            let (group, write) =
-                (self.catalogue(Catalogue::last_group), self.world.counts.of("writes"));
-            history.changeover.get_or_insert(Changeover { group: group + 1, write: write + 1 });
-        }
     }
 
     async fn check_rest(&self) -> Result<(), String> {

@@ -9,11 +9,9 @@ use crate::types::NodeId;
 
 impl Tenants {
     pub(super) async fn episode(&mut self) {
-        let is_newest = self.release.protocol == protocol::NEWEST;
         let can_lose_a_group = 2 * self.world.setup.replicas < self.world.machines.len();
         match self.world.rng.below(8) {
             0 => self.work(8_000).await,
-            _ if !is_newest => self.roll_out().await,
             1..=3 if can_lose_a_group => self.lose_a_group().await,
             1 => self.work(8_000).await,
             2 if self.world.machines.len() == 3 => self.break_a_link().await,
@@ -43,8 +41,7 @@ impl Tenants {
     /// T6 and T7: all nodes but one get a new release. Then they go back, or the last one follows.
     async fn roll_out(&mut self) {
         let (old, last) = (self.release, self.world.any());
-        // With the older protocol version, a group follows the programs of its own replicas.
-        let rises = old.protocol == protocol::NEWEST && !self.world.rng.one_in(4);
+        let rises = !self.world.rng.one_in(4);
         let version = old.version + u32::from(rises);
         let new = Release { version, protocol: protocol::NEWEST, has_new_kind: true };
         let first = Vec::from_iter(self.world.ids().into_iter().filter(|id| *id != last));

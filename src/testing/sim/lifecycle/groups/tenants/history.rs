@@ -59,13 +59,6 @@ pub(super) struct Calls {
     pub(super) restores: Vec<(Span, String)>,
 }
 
-/// The first group and the first write that are certain to have protocol version 4.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Changeover {
-    pub(super) group: GroupId,
-    pub(super) write: u64,
-}
-
 #[derive(Debug, Default)]
 pub(super) struct History {
     clock: u64,
@@ -73,7 +66,6 @@ pub(super) struct History {
     /// The numbers of the writes that were refused, and of those with an idempotency key.
     pub(super) refused: BTreeSet<u64>,
     pub(super) keyed: BTreeSet<u64>,
-    pub(super) changeover: Option<Changeover>,
     /// The program version that the catalogue had before it created the groups from this id on.
     pub(super) versions: BTreeMap<GroupId, u32>,
 }
@@ -128,7 +120,7 @@ impl History {
         for (name, calls) in &self.names {
             calls.check_lives(name);
             calls.check_states(name);
-            calls.check_tokens(name, self.changeover.map_or(GroupId::MAX, |first| first.group));
+            calls.check_tokens(name);
         }
         self.check_rows();
     }
@@ -157,7 +149,7 @@ impl History {
             <(BTreeSet<_>, BTreeSet<_>, BTreeSet<_>)>::default();
         for (name, calls) in &self.names {
             let lines: BTreeSet<&str> = calls.answers.iter().flat_map(|a| a.rows.lines()).collect();
-            for Row { what, group, token, seed, .. } in lines.into_iter().map(Row::of) {
+            for Row { what, token, seed, .. } in lines.into_iter().map(Row::of) {
                 assert!(what != OVERDUE, "T5: a command of {name} finds a timer overdue");
                 assert!(what != WAKE, "T5: {name} is woken while no timer is due");
                 // A restore brings timers back, and forgets the later keys.
@@ -169,10 +161,8 @@ impl History {
                     assert!(is_first || may_repeat, "T2: write {what} of {name} has two rows");
                 }
                 assert!(is_first || was_restored, "T5: {what} of {name} has two rows");
-                if self.changeover.is_some_and(|c| group >= c.group || number >= Some(c.write)) {
-                    assert!(tokens.insert(token), "T4: {what} of {name} repeats {token}");
-                    assert!(seeds.insert(seed), "T4: {what} of {name} repeats the seed {seed}");
-                }
+                assert!(tokens.insert(token), "T4: {what} of {name} repeats {token}");
+                assert!(seeds.insert(seed), "T4: {what} of {name} repeats the seed {seed}");
             }
         }
     }
@@ -242,17 +232,16 @@ impl Calls {
         }
     }
 
-    /// T4. Groups below `first` may have begun with the terms of a deleted one.
-    fn check_tokens(&self, name: &str, first: GroupId) {
+    /// T4.
+    fn check_tokens(&self, name: &str) {
         let last = |answer: &Answer| {
             let row = Row::of(answer.rows.lines().next_back()?);
-            Some((answer.span, answer.call, row.group, row.token))
+            Some((answer.span, answer.call, row.token))
         };
         let seen: Vec<_> = self.answers.iter().filter_map(last).collect();
-        for (span, _, group, token) in seen.iter().filter(|(_, call, ..)| *call == Call::Write) {
-            for (_, _, other, old) in seen.iter().filter(|(earlier, ..)| earlier.precedes(*span)) {
-                let is_exempt = other != group && *group < first;
-                assert!(old < token || is_exempt, "T4: {name} gives {token} after {old}");
+        for (span, _, token) in seen.iter().filter(|(_, call, ..)| *call == Call::Write) {
+            for (_, _, old) in seen.iter().filter(|(earlier, ..)| earlier.precedes(*span)) {
+                assert!(old < token, "T4: {name} gives {token} after {old}");
             }
         }
     }
@@ -265,7 +254,7 @@ impl Calls {
 /// # Panics
 /// If the script is malformed.
 pub fn verdict(script: &str) -> String {
-    let mut history = History { changeover: Some(Changeover::default()), ..History::default() };
+    let mut history = History::default();
     history.versions.insert(2, 1);
     let mut name = "a";
     for step in script.split("; ") {

@@ -50,8 +50,8 @@ use crate::testing::sim::trace::Trace;
 use crate::types::{NodeId, RaftId};
 use account::{NAMES, OLD_NAMES, Release, Write, kind_of};
 use calls::{Backup, Client};
+use history::History;
 pub use history::verdict;
-use history::{Changeover, History};
 
 /// `Config::disk_reserve`. It is much more than the log allocates in advance.
 const RESERVE: u64 = 2 << 20;
@@ -86,9 +86,8 @@ impl Scenario for Tenants {
         let mut world = World::new(seed, trace);
         let World { rng, setup, .. } = &mut world;
         let (nodes, replicas) = rng.pick(&[(3, 3), (3, 3), (4, 3), (4, 3), (5, 3), (3, 1), (5, 2)]);
-        let protocol = if rng.one_in(4) { protocol::GROUPS } else { protocol::NEWEST };
-        // Only the newer protocol version makes a new kind wait for all nodes.
-        let has_new_kind = protocol == protocol::GROUPS || rng.one_in(2);
+        let protocol = if rng.one_in(4) { protocol::FLOOR } else { protocol::NEWEST };
+        let has_new_kind = rng.one_in(2);
         let release = Release { version: rng.pick(&[0, 1]), protocol, has_new_kind };
         (setup.replicas, setup.founders) = (replicas, (1..=nodes).map(addr_of).collect());
         setup.config.disk_reserve = RESERVE;
@@ -102,8 +101,6 @@ impl Scenario for Tenants {
 
     fn play(&mut self) -> BoxFuture<'_, ()> {
         let run = async {
-            let is_newest = self.release.protocol == protocol::NEWEST;
-            lock(&self.history).changeover = is_newest.then(Changeover::default);
             lock(&self.history).versions.insert(0, self.release.version);
             self.heal();
             for name in self.names() {

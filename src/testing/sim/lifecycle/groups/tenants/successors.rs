@@ -9,7 +9,6 @@ use super::super::machine::Machine;
 use super::Tenants;
 use super::calls::{Backup, Client};
 use crate::base::lock::lock;
-use crate::base::protocol::TOKEN_FLOOR;
 use crate::base::system::wall_clock;
 use crate::consensus::multi_raft::catalogue::terms::LAG;
 use crate::groups::floor::MAX_AHEAD;
@@ -28,7 +27,7 @@ impl Tenants {
     /// In some runs, replaces the cluster once or twice. It discards the history.
     pub(super) async fn lose_the_cluster(&mut self) {
         let backups = lock(&self.backups).clone();
-        if self.release.protocol < TOKEN_FLOOR || backups.is_empty() {
+        if backups.is_empty() {
             return;
         }
         for _ in 0..self.world.rng.pick(&[0, 0, 0, 0, 1, 2]) {
