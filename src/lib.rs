@@ -135,8 +135,8 @@ pub use raft::Raft;
 pub use state::typed::{Handle, Locator, Queries, StateMachine, TypedHandle};
 pub use status::comparison::{Comparison, Difference, LeftOut};
 pub use status::{
-    AlarmKind, Cause, Finding, Health, HealthReport, LeaderChange, Level, MemberStatus, Problem,
-    Replication, Role, Status, StoreState, VotingRole,
+    Cause, Finding, HealthReport, LeaderChange, Level, MemberStatus, Replication, Role, Status,
+    StoreState, VotingRole,
 };
 pub use store::cursor::Cursor;
 pub use store::digest::{DigestView, StateHasher};

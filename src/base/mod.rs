@@ -3,6 +3,8 @@
 #[cfg(any(feature = "client", feature = "groups"))]
 pub(crate) mod client_wire;
 pub(crate) mod internal;
+#[cfg(feature = "cli")]
+pub(crate) mod known;
 pub(crate) mod large_buffer;
 pub(crate) mod lock;
 pub(crate) mod logger;

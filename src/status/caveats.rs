@@ -1,11 +1,10 @@
-//! Caveats: facts that qualify the summary of a health report, although they are no problems. For
-//! example, a healthy cluster may never compare its replicas.
+//! Caveats: facts that qualify a health report, although they are no problems. For example,
+//! a healthy cluster may never compare its replicas.
 //!
-//! `Status` has no fields for them, so `Status::health` reads them back from the text, like the
-//! alarms.
-//!
-//! The driver knows the caveats, and passes them to `Status::describe_with`. A *spare* voter is one
+//! The driver knows the caveats, and passes them to `Status::describe`. A *spare* voter is one
 //! that may fail without the loss of the quorum.
+
+use serde::Serialize;
 
 use super::HealthReport;
 
@@ -13,7 +12,9 @@ use super::HealthReport;
 const MAY_FAIL: &str = "voters that may fail: ";
 
 /// Why a replica that differs would go unnoticed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[cfg_attr(feature = "cli", derive(serde::Deserialize))]
 pub(crate) enum Uncompared {
     /// The replies are not comparable, and only the first comparison shows whether the state is.
     SoFar,
@@ -33,26 +34,20 @@ impl Uncompared {
     }
 }
 
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "cli", derive(serde::Deserialize), serde(default))]
 pub(crate) struct Caveats {
     /// An upper bound for the number of voters that may fail. It takes into account the weakest of
     /// many groups, and the links between voters that are not yet known to work.
     pub(crate) spare: Option<usize>,
+    #[cfg_attr(feature = "cli", serde(deserialize_with = "crate::base::known::value"))]
     pub(crate) uncompared: Option<Uncompared>,
+    /// As [`HealthReport::restorable_until_ms`].
+    pub(crate) restorable_until_ms: Option<u64>,
 }
 
 impl Caveats {
-    /// Reads the caveats back from a health text.
-    pub(super) fn parse(health: &str) -> Self {
-        let number = |text: &str| text.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok();
-        let reasons = [Uncompared::SoFar, Uncompared::NoDigest, Uncompared::TurnedOff];
-        Self {
-            spare: health.split(MAY_FAIL).nth(1).and_then(number),
-            uncompared: reasons.into_iter().find(|reason| health.contains(reason.text())),
-        }
-    }
-
-    /// Lowers the number of spare voters to the bound, and adds the caveats to the summary.
+    /// Lowers the number of spare voters to the bound, and adds the other caveats.
     pub(crate) fn apply(self, mut health: HealthReport) -> HealthReport {
         if let Some((voters, spare)) = health.spare.zip(self.spare)
             && spare < voters
@@ -70,6 +65,8 @@ impl Caveats {
             health.summary.push_str("; ");
             health.summary.push_str(why.text());
         }
+
+        health.restorable_until_ms = self.restorable_until_ms;
         health
     }
 }

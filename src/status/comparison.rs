@@ -192,7 +192,7 @@ impl ReplayHold {
     }
 }
 
-/// What a node knows about the replicas, and `Status` has no fields for.
+/// What a node knows about the replicas, beyond the facts in its `Status`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Replicas {
     pub(crate) difference: Option<Difference>,

@@ -1,10 +1,10 @@
 //! What a node knows about itself and its cluster, for people and programs.
 //!
-//! `Status` holds the facts, and `health` computes a level, problems and remedies from them. The
-//! released `Status` can get no new fields. So problems that no field shows (`alarm`) and remarks
-//! on the summary (`caveats`) are written into its text `health`, and parsed back from there.
+//! `Status` holds the facts, the problems that were raised (`alarm`), and remarks on the summary
+//! (`caveats`). From these, `health` computes a `HealthReport`: a level, problems and remedies.
 
 pub(crate) mod alarm;
+mod cause;
 mod caveats;
 pub(crate) mod comparison;
 mod health;
@@ -18,16 +18,16 @@ use serde::Serialize;
 
 use crate::types::{Index, NodeId, Term};
 use alarm::Alarm;
-pub use alarm::Kind as AlarmKind;
+pub use cause::Cause;
 pub(crate) use caveats::{Caveats, Uncompared};
+pub use health::Level;
 pub(crate) use health::{
     BRIEF_OUTAGE, NO_FIRST_SNAPSHOT, has_caught_up, is_fit, lacks_quorum, may_have_lost_quorum,
     quorum_of, time as span,
 };
-pub use health::{Health, Level, Problem};
 pub(crate) use remedy::Audience;
 pub(crate) use report::Condition;
-pub use report::{Cause, Finding, HealthReport};
+pub use report::{Finding, HealthReport};
 
 /// The current role of this node (raft-rs `StateRole`, plus learner).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize)]
@@ -276,9 +276,12 @@ pub struct Status {
     /// What it is waiting for before it belongs to a cluster. Empty if nothing.
     pub waiting: String,
     /// [`Status::health()`] as text: what is wrong, or that nothing is, and what to do. Problems
-    /// that no other field shows have a code, as in `[clock-skew 3]`, and `health()` reads them
-    /// from here.
+    /// that no other field shows begin with their code and a node id, as in `[clock-skew 3]`.
     pub health: String,
+    // These two are serialized, so that a status that was read from JSON has the same `health()`.
+    #[cfg_attr(feature = "cli", serde(deserialize_with = "crate::base::known::items"))]
+    pub(crate) alarms: Vec<Alarm>,
+    pub(crate) caveats: Caveats,
 }
 
 impl Status {
@@ -296,11 +299,11 @@ impl Status {
 
     /// The health of the cluster, as far as this node knows: which members are unreachable and
     /// since when, how many more failures it tolerates, and what to do. The leader knows the most.
-    /// [`Mailbox::health`](crate::Mailbox::health) also gives the cause of each problem as a value.
-    pub fn health(&self) -> Health {
-        // A program may have built or changed this value, so the text is the only source.
-        let health = self.health_for(Audience::Program, &alarm::parse(&self.health));
-        Caveats::parse(&self.health).apply(health).into()
+    ///
+    /// If this status was read from JSON, the report lacks the kinds of problems that this release
+    /// does not know.
+    pub fn health(&self) -> HealthReport {
+        self.caveats.apply(self.health_for(Audience::Program, &self.alarms))
     }
 
     /// Computes the health from the fields and `alarms`. `audience` selects whether remedies name
@@ -313,15 +316,12 @@ impl Status {
         health
     }
 
-    /// Writes the health text. Must follow every change of another field.
-    pub(crate) fn describe(&mut self, alarms: &[Alarm]) {
-        self.describe_with(alarms, Caveats::default());
-    }
-
-    /// As [`Status::describe`], and adds the caveats, which only the driver knows.
-    pub(crate) fn describe_with(&mut self, alarms: &[Alarm], caveats: Caveats) {
-        let health = caveats.apply(self.health_for(Audience::Program, alarms));
-        self.health = Health::from(health).to_string();
+    /// Sets the alarms and the caveats, and writes the health text. Must follow every change of
+    /// another field.
+    pub(crate) fn describe(&mut self, alarms: Vec<Alarm>, caveats: Caveats) {
+        self.alarms = alarms;
+        self.caveats = caveats;
+        self.health = self.health().to_string();
     }
 }
 
@@ -338,3 +338,6 @@ pub struct LeaderChange {
     /// Whether this node leads.
     pub is_self: bool,
 }
+
+#[cfg(all(test, feature = "cli"))]
+mod tests;

@@ -1,24 +1,29 @@
-//! The health of a node with the cause of each problem as a value. [`Health`] and the text in
-//! [`Status::health`] are made from it.
+//! The health report: a level, and each problem with its cause and its remedy.
 
 use std::fmt;
 
 use serde::Serialize;
 
-use super::{Alarm, AlarmKind, Health, Level, Problem, Status};
+use super::{Alarm, Cause, Level, Status};
 use crate::types::NodeId;
 
-/// The health of a cluster, as far as one node knows: see [`Mailbox::health`](crate::Mailbox::health).
+/// The health of a cluster, as far as one node knows. [`Mailbox::health`](crate::Mailbox::health) and
+/// [`Status::health()`] return it. Its `Display` is the field `Status::health`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct HealthReport {
     /// The overall level.
     pub level: Level,
-    /// As [`Health::spare`].
+    /// How many more voters, any of them, may fail without losing the quorum. During joint
+    /// consensus, it is the lower number of the two configurations. A voter that is silent, has not
+    /// caught up, differs, lacks disk space or does not reach the others counts as failed. With many
+    /// groups, it is at most what the weakest one tolerates. None unless this node is the leader.
+    #[doc(alias = "quorum", alias = "fault_tolerance")]
     pub spare: Option<usize>,
     /// A summary in one sentence.
     pub summary: String,
-    /// What is wrong. At [`Level::Healthy`] these are only suggestions.
+    /// The problems of the cluster, then those of its members. At [`Level::Healthy`] these are only
+    /// suggestions.
     pub problems: Vec<Finding>,
     /// With an archive, the newest time that it can restore, in milliseconds since 1970. In an idle
     /// cluster it is up to 15 minutes old, and has the same state as the present.
@@ -37,61 +42,8 @@ pub struct Finding {
     pub node: NodeId,
     /// What is wrong, and since when.
     pub what: String,
-    /// Suggested action. Empty if waiting is enough.
+    /// Suggested action, with the API call if there is one. Empty if waiting is enough.
     pub remedy: String,
-}
-
-/// The kind of a [`Finding`].
-///
-/// The level is *unavailable* for a missing quorum or leader, `calls-fail`, `store-disk-full`,
-/// `out-of-files`, `restored-alone`, `member-elsewhere`, `copy-runs`, `isolated` and `no-schema`.
-/// It is *at risk* while replicas or a replay differ, and stays *healthy* with `peers-silent`,
-/// `contents-kept`, `former-history` and `older-sqlite`. For a problem of a member or a Store, it
-/// depends on how many voters are left. Most others are *degraded*.
-///
-/// An idle node probes its leader every three election timeouts, so `calls-fail` needs no traffic.
-/// It appears once calls have failed for `Config::request_timeout`, or for ten seconds if that is
-/// less.
-///
-/// `command-hangs` appears after an election timeout, and at least a second. `former-history` ends
-/// with a restore, or once the cluster has writes and is a day old.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum Cause {
-    /// Too few voters answer.
-    NoQuorum,
-    /// No leader is known, although a quorum may be running.
-    NoLeader,
-    /// The cluster has shrunk to fewer than three voters.
-    FewVoters,
-    /// A member does not answer.
-    MemberSilent,
-    /// A member refuses connections from this node.
-    MemberRejects,
-    /// A member was added, or has a new data directory, and has not joined yet.
-    MemberJoining,
-    /// A member lacks entries, or does not acknowledge them.
-    MemberBehind,
-    /// Two members run at one address.
-    SharedAddress,
-    /// A Store restores, replays, lags or hangs.
-    StoreBehind,
-    /// The disk of this node is nearly full.
-    DiskFull,
-    /// The disk of this node does not finish a write.
-    DiskStalled,
-    /// This node cannot take a snapshot.
-    SnapshotFailed,
-    /// The certificate of this node must be renewed, or it still accepts connections without TLS.
-    Tls,
-    /// This node has found a second cluster.
-    SecondCluster,
-    /// This node was removed from its cluster.
-    Removed,
-    /// A problem that no field of [`Status`] shows.
-    #[serde(untagged)]
-    Alarm(AlarmKind),
 }
 
 impl HealthReport {
@@ -120,23 +72,24 @@ impl Finding {
     }
 }
 
-impl From<HealthReport> for Health {
-    fn from(HealthReport { level, spare, summary, problems, .. }: HealthReport) -> Self {
-        let problem = |Finding { node, what, remedy, .. }| Problem { node, what, remedy };
-        Self { level, spare, summary, problems: problems.into_iter().map(problem).collect() }
+impl fmt::Display for HealthReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.level, self.summary)?;
+        self.problems.iter().try_for_each(|problem| write!(f, "; {problem}"))
     }
 }
 
-impl fmt::Display for HealthReport {
+impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        Health::from(self.clone()).fmt(f)
+        f.write_str(&self.what)?;
+        if self.remedy.is_empty() { Ok(()) } else { write!(f, " ({})", self.remedy) }
     }
 }
 
 /// What the pure core knows about itself. The driver adds the rest, and makes the public status.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Condition {
-    /// Without the health text.
+    /// Without the health text, the alarms and the caveats.
     pub(crate) facts: Status,
     pub(crate) alarms: Vec<Alarm>,
 }
@@ -145,7 +98,7 @@ impl Condition {
     /// The status of a node without a driver.
     #[cfg(any(test, feature = "testing"))]
     pub(crate) fn into_status(mut self) -> Status {
-        self.facts.describe(&self.alarms);
+        self.facts.describe(self.alarms, super::Caveats::default());
         self.facts
     }
 }

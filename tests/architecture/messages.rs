@@ -38,15 +38,12 @@ fn citation_faults(name: &str, text: &str) -> Vec<String> {
     broken.map(|citation| format!("{name}: {citation} names no section")).collect()
 }
 
-/// The names of the variants without fields of an enum, in lower case.
-fn variants(path: &str, name: &str) -> Vec<String> {
-    let file = syn::parse_file(&read(path)).expect("valid Rust");
-    let found = file.items.iter().find_map(|item| match item {
-        syn::Item::Enum(item) if item.ident == name => Some(&item.variants),
-        _ => None,
-    });
-    let plain = found.expect("the enum").iter().filter(|variant| variant.fields.is_empty());
-    plain.map(|variant| variant.ident.to_string().to_lowercase()).collect()
+/// The variants of `Cause`, in lower case. A macro declares it, with one variant on each line.
+fn causes() -> Vec<String> {
+    let file = read("src/status/cause.rs");
+    let (_, lists) = file.split_once("\ncauses! {").expect("the call of the macro");
+    let names = lists.lines().filter_map(|line| line.trim().strip_suffix(','));
+    names.filter(|name| name.chars().all(char::is_alphanumeric)).map(str::to_lowercase).collect()
 }
 
 #[test]
@@ -72,8 +69,7 @@ fn every_alert_has_a_runbook() {
 
 #[test]
 fn the_manual_explains_every_health_code() {
-    let mut codes = variants("src/status/report.rs", "Cause");
-    codes.extend(variants("src/status/alarm/mod.rs", "Kind"));
+    let mut codes = causes();
     let page = read("docs/troubleshooting.md");
     let (_, tables) = page.split_once("## Health codes").expect("the section");
     let rows = tables.lines().filter_map(|line| line.strip_prefix("| `")?.split_once('`'));

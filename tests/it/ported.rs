@@ -31,7 +31,7 @@ where
     fn shared<T: Send + Sync>() {}
     fn spawnable(_: impl Send) {}
     shared::<(Raft<S>, Mailbox, Handle<M>, Machine<M>, StatusPage, Members<'_>)>();
-    shared::<(Error, Config, Status, Health, Change, Missed, Answer, offline::Backup)>();
+    shared::<(Error, Config, Status, HealthReport, Change, Missed, Answer, offline::Backup)>();
     shared::<(transport::grpc::GrpcTransport, transport::grpc::RaftService, MemoryNetwork)>();
     spawnable((m.propose("x"), m.propose_once("k", "x"), m.propose_many(["x"]), m.query(vec![])));
     spawnable((m.status(), m.wait_for(Status::has_leader), m.leader_changes(), m.changes(0)));

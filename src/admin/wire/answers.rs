@@ -106,15 +106,8 @@ pub struct Compared {
 pub struct Absent {
     pub id: NodeId,
     /// None if a later release has added it.
-    #[cfg_attr(feature = "cli", serde(deserialize_with = "if_known"))]
+    #[cfg_attr(feature = "cli", serde(deserialize_with = "crate::base::known::value"))]
     pub reason: Option<LeftOut>,
     /// The reason in words, so that raftctl can show every reason.
     pub why: String,
-}
-
-/// Reads a reason as None if this release does not know it.
-#[cfg(feature = "cli")]
-fn if_known<'de, D: serde::Deserializer<'de>>(json: D) -> Result<Option<LeftOut>, D::Error> {
-    use serde::{Deserialize, de::value::StringDeserializer};
-    Ok(LeftOut::deserialize(StringDeserializer::<D::Error>::new(String::deserialize(json)?)).ok())
 }

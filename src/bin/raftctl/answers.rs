@@ -31,8 +31,8 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for Reply<T> {
     }
 }
 
-/// The health that a node of any release reports. The public `Health` is not used, because its
-/// problems lack the `code`.
+/// The health that a node reports. `HealthReport` cannot hold the code of a problem that this
+/// release does not know.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Health {

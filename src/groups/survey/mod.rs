@@ -34,7 +34,8 @@ use crate::consensus::node::event::{Event, Freshness, ResyncStep};
 use crate::error::{Error, Result};
 use crate::runtime::driver::multi_raft_io::calls::Call;
 use crate::runtime::driver::multi_raft_io::census::ALL;
-use crate::status::{AlarmKind, Level, Status, StoreState, Uncompared, has_caught_up};
+use crate::status::alarm;
+use crate::status::{Level, Status, StoreState, Uncompared, has_caught_up};
 use crate::storage::log::shared::{GroupId, ReplicaId};
 use crate::transport::wire::Frame;
 use crate::types::RaftId;
@@ -265,7 +266,7 @@ fn row(shared: &GroupsState, group: GroupId, grace: Duration) -> Option<Row> {
     let status = hosted.replica.status.borrow();
     let Row { is_behind, is_stuck, lagging, .. } = progress(&status, is_behind);
     let alarms = hosted.replica.alarms(&status);
-    let withheld = alarms.iter().find(|alarm| alarm.kind == AlarmKind::SnapshotWithheld);
+    let withheld = alarms.iter().find(|alarm| alarm.kind == alarm::Kind::SnapshotWithheld);
 
     Some(Row {
         cause,

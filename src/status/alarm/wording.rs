@@ -15,7 +15,7 @@ pub(super) struct Wording {
     pub(super) level: Level,
     /// It replaces the summary of the report, if this alarm makes the level worse.
     pub(super) summary: &'static str,
-    /// What to do. It must contain no parenthesis, because `parse` finds it by the last one.
+    /// What to do.
     pub(super) remedy: &'static str,
     /// The remedy for an operator, if it differs from that for a program.
     pub(super) command: Option<&'static str>,

@@ -1,4 +1,4 @@
-//! Health as text: what is wrong, how many more voters may fail, and what to do.
+//! Computes the health: what is wrong, how many more voters may fail, and what to do.
 //!
 //! It is a function of the [`Status`], so text and numbers never contradict each other. It reports
 //! only what this node can know: a leader knows which members are reachable, a follower knows its
@@ -6,8 +6,8 @@
 //!
 //! `Status::health_for` calls `evaluate`, which picks one function by the role of the node:
 //! `starting`, `leading`, `following` or `leaderless`. `members.rs` describes the problems of
-//! single members, and `own.rs` adds those of this node. An *alarm* is a problem that no field of
-//! the status shows. The *audience* decides whether remedies name API calls or `raftctl` commands.
+//! single members, and `own.rs` adds those of this node. An *alarm* is a problem that the node or
+//! the driver has raised. The *audience* decides whether remedies name API calls or `raftctl` commands.
 //!
 //! On a leader, the level follows from the number of *spare* voters, those that may still fail.
 //! Five voters need a quorum of three. With all five well, two are spare, and the cluster is
@@ -28,7 +28,7 @@ use super::remedy::Action;
 use super::{
     Audience, Cause, Finding, HealthReport, MemberStatus, Replication, Role, Status, VotingRole,
 };
-use crate::types::{NodeId, node_name};
+use crate::types::node_name;
 use members::{may_be_lost, member_problem, refusals, refuses, silent_member, starved_member};
 
 /// A peer may be away for this long in an ordinary start or restart. Until then, its absence is not
@@ -44,9 +44,9 @@ pub(crate) const NO_FIRST_SNAPSHOT: &str = "check that the leader can connect to
 #[serde(rename_all = "kebab-case")]
 #[cfg_attr(feature = "cli", derive(Default, serde::Deserialize))]
 pub enum Level {
-    /// This node knows of no problem; a follower repeats the level of its leader. `Health::spare`
-    /// is the number of voters that may fail, which is 0 in a cluster that was bootstrapped with
-    /// one or two. A cluster that has shrunk to two voters is at risk.
+    /// This node knows of no problem; a follower repeats the level of its leader.
+    /// [`HealthReport::spare`] is the number of voters that may fail, which is 0 in a cluster that
+    /// was bootstrapped with one or two. A cluster that has shrunk to two voters is at risk.
     Healthy,
     /// Something is wrong, and the cluster tolerates the failure of another voter.
     Degraded,
@@ -68,50 +68,6 @@ impl fmt::Display for Level {
             Self::AtRisk => "at risk",
             Self::Unavailable => "unavailable",
         })
-    }
-}
-
-/// One thing that is wrong.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Problem {
-    /// The node that it is about; 0: the cluster, or the reporting node.
-    pub node: NodeId,
-    /// What is wrong, and since when.
-    pub what: String,
-    /// Suggested action, with the API call if there is one. Empty if waiting is enough.
-    pub remedy: String,
-}
-
-impl fmt::Display for Problem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.what)?;
-        if self.remedy.is_empty() { Ok(()) } else { write!(f, " ({})", self.remedy) }
-    }
-}
-
-/// The health of a cluster, as far as one node knows: [`Status::health()`]. Its `Display` is the
-/// field `Status::health`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Health {
-    /// The overall level.
-    pub level: Level,
-    /// How many more voters, any of them, may fail without losing the quorum. During joint
-    /// consensus, it is the lower number of the two configurations. A voter that is silent, has not
-    /// caught up, differs, lacks disk space or does not reach the others counts as failed. With many
-    /// groups, it is at most what the weakest one tolerates. None unless this node is the leader.
-    #[doc(alias = "quorum", alias = "fault_tolerance")]
-    pub spare: Option<usize>,
-    /// A summary in one sentence.
-    pub summary: String,
-    /// The problems of the cluster, then those of its members. At [`Level::Healthy`] these are only
-    /// suggestions.
-    pub problems: Vec<Problem>,
-}
-
-impl fmt::Display for Health {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.level, self.summary)?;
-        self.problems.iter().try_for_each(|problem| write!(f, "; {problem}"))
     }
 }
 
@@ -274,11 +230,11 @@ fn is_ruled_out(member: &MemberStatus, alarms: &[Alarm]) -> bool {
 /// while the leader withholds snapshots, and it would hide that the replay of the log on the same
 /// node has changed a reply.
 pub(super) fn defer_resync(health: &mut HealthReport) {
-    let find = |kind| health.problems.iter().find(|p| p.cause == Cause::Alarm(kind));
-    let is_withheld = find(Kind::SnapshotWithheld).is_some();
-    let replayed_on = find(Kind::ReplayDiffers).map(|problem| problem.node);
+    let find = |cause| health.problems.iter().find(|p| p.cause == cause);
+    let is_withheld = find(Cause::SnapshotWithheld).is_some();
+    let replayed_on = find(Cause::ReplayDiffers).map(|problem| problem.node);
 
-    let differs = |p: &&mut Finding| p.cause == Cause::Alarm(Kind::ReplicaDiffers);
+    let differs = |p: &&mut Finding| p.cause == Cause::ReplicaDiffers;
     for problem in health.problems.iter_mut().filter(differs) {
         if is_withheld {
             "solve snapshot-withheld first. See docs/troubleshooting.md#replicas-have-diverged"

@@ -225,7 +225,7 @@ fn cause_of(health: &HealthReport) -> String {
         health.spare.is_none() && causes.any(|c| matches!(c, Cause::NoLeader | Cause::NoQuorum))
     };
     // The summary of a difference names neither the replica nor the entry.
-    let differs = |p: &&Finding| matches!(p.cause, Cause::Alarm(Kind::ReplicaDiffers));
+    let differs = |p: &&Finding| p.cause == Cause::ReplicaDiffers;
 
     match health.problems.first().filter(|p| is_count || differs(p)) {
         Some(p) if !is_count => format!("{}: {}", health.summary, p.what),

@@ -52,22 +52,21 @@ impl ReplicaHandle {
     }
 
     pub(crate) fn health_in(&self, status: &Status, audience: Audience) -> HealthReport {
-        let mut health = status.health_for(audience, &self.alarms(status));
-        health.restorable_until_ms =
-            Some(self.restorable_until.load(Ordering::Relaxed)).filter(|time| *time > 0);
-        self.caveats(status).apply(health)
+        self.caveats(status).apply(status.health_for(audience, &self.alarms(status)))
     }
 
     /// What the health report must add to the status: fewer tolerated failures (`spare`) because of
-    /// a weaker hosted group or of links that are not known to work, and replicas that are not
-    /// compared.
+    /// a weaker hosted group or of links that are not known to work, replicas that are not
+    /// compared, and the time that the archive can restore.
     pub(super) fn caveats(&self, status: &Status) -> Caveats {
         let of_groups = *lock(&self.alarms.groups_spare);
         let known = lock(&self.replicas);
         let of_links = (!known.unproven_links.is_empty()).then(|| known.spare(status));
+        let restorable_until = self.restorable_until.load(Ordering::Relaxed);
         Caveats {
             spare: of_groups.into_iter().chain(of_links).min(),
             uncompared: known.uncompared.filter(|_| status.role != Role::Stopped),
+            restorable_until_ms: (restorable_until > 0).then_some(restorable_until),
         }
     }
 

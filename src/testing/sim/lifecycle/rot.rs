@@ -7,7 +7,6 @@ use tokio::time::Instant;
 
 use super::world::World;
 use crate::status::Cause;
-use crate::status::alarm::Kind;
 use crate::storage::vfs::Vfs;
 use crate::testing::vfs::Fault;
 use crate::types::NodeId;
@@ -69,7 +68,7 @@ impl World {
 
     fn reports_damage(&mut self, id: NodeId) -> bool {
         let problems = self.at(id).mailbox().into_iter().flat_map(|node| node.health().problems);
-        problems.map(|p| p.cause).any(|cause| cause == Cause::Alarm(Kind::FileDamaged))
+        problems.map(|p| p.cause).any(|cause| cause == Cause::FileDamaged)
     }
 
     /// R36: no other fault is mistaken for damage.

@@ -283,7 +283,7 @@ impl Vitals {
         self.leader_health = (core.raw.raft.leader_id != 0).then(|| (core.term(), Level::Healthy));
     }
 
-    /// The health problems that no field of `Status` shows.
+    /// The alarms about the clocks and the calls of the members.
     pub(in crate::consensus::node) fn alarms(&self, core: &Core) -> Vec<Alarm> {
         let mut alarms = self.findings.alarms();
         // Clocks belong to the nodes, so group 0 reports them once for all.
