@@ -145,7 +145,7 @@ pub use store::feed::{Change, ChangesError, Missed};
 pub use store::space::OutOfSpace;
 pub use store::stream::{BoxError, Capture, Snapshot};
 pub use store::token::Token;
-pub use store::{Command, Committed, Context, Store};
+pub use store::{Command, Context, Store};
 #[cfg(feature = "client")]
 pub use transport::grpc::outside::ClientIdentity;
 pub use types::{ClusterId, Index, Member, MemberRole, NodeId, Progress, Term};

@@ -197,7 +197,7 @@ pub(super) fn only_reply(given: std::thread::Result<Vec<Result<Vec<u8>>>>) -> Re
     match given.map(<[_; 1]>::try_from) {
         Ok(Ok([reply])) => reply,
         Ok(Err(all)) => {
-            Err(Error::fatal(format!("apply_batch gave {} answers to 1 proposal", all.len())))
+            Err(Error::fatal(format!("apply_commands gave {} answers to 1 proposal", all.len())))
         }
         Err(panic) => Err(Panicked::error(&*panic)),
     }

@@ -212,14 +212,14 @@ mod tests {
         let (end, hangs) = channel::<()>();
         let hang = watched(Duration::from_millis(50), move |calls| {
             drop(calls.enter((1, 1), "apply", [&b"fine"[..]]));
-            let _under = calls.enter((7, 3), "apply_batch", [&b"a"[..], b"b"]);
+            let _under = calls.enter((7, 3), "apply_commands", [&b"a"[..], b"b"]);
             // Blocks until the test is over.
             _ = hangs.recv();
         });
         let hang = hang.expect_err("it hangs");
         drop(end);
         assert_eq!(hang.place, (7, 3));
-        let begin = "apply_batch of \"a\", \"b\" does not come back";
+        let begin = "apply_commands of \"a\", \"b\" does not come back";
         assert!(hang.text.starts_with(begin), "{}", hang.text);
     }
 

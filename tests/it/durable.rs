@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use raftline::offline::{self, RecoverOptions};
 use raftline::testing::cluster::Cluster;
 use raftline::{
-    BoxError, Capture, Command, Committed, Config, Durable, DurableStore, Error, Index, Mark,
-    Result, Snapshot, Store, async_trait,
+    BoxError, Capture, Command, Config, Durable, DurableStore, Error, Index, Mark, Result,
+    Snapshot, Store, async_trait,
 };
 
 use crate::support::{
@@ -174,8 +174,8 @@ impl ByHand {
 
 #[async_trait]
 impl Store for ByHand {
-    async fn apply_batch(&mut self, batch: &[Committed<'_>]) -> Vec<Result<Vec<u8>>> {
-        self.disk().index = batch.last().unwrap().index;
+    async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
+        self.disk().index = batch.last().unwrap().context.index;
         self.disk().commands += batch.len() as u64;
         batch.iter().map(|_| Ok(Vec::new())).collect()
     }

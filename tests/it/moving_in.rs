@@ -11,8 +11,8 @@ use futures::future::join_all;
 use raftline::testing::cluster::addr;
 use raftline::transport::memory::MemoryNetwork;
 use raftline::{
-    BoxError, Capture, Command, Committed, Durable, DurableStore, Index, Mark, Result, Snapshot,
-    Store, async_trait, import, offline,
+    BoxError, Capture, Command, Durable, DurableStore, Index, Mark, Result, Snapshot, Store,
+    async_trait, import, offline,
 };
 
 use crate::support::*;
@@ -72,10 +72,10 @@ impl DurableStore for Disk {
 /// It keeps its index in its snapshots, so it begins with that of another log.
 #[async_trait]
 impl Store for Disk {
-    async fn apply_batch(&mut self, batch: &[Committed<'_>]) -> Vec<Result<Vec<u8>>> {
+    async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
         let mut disk = self.0.lock().unwrap();
         disk.bytes.extend(batch.iter().flat_map(|command| command.data));
-        disk.applied = batch.last().unwrap().index;
+        disk.applied = batch.last().unwrap().context.index;
         batch.iter().map(|_| Ok(Vec::new())).collect()
     }
 

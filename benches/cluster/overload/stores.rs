@@ -5,8 +5,8 @@ use std::sync::Arc;
 use futures::FutureExt;
 use raftline::typed::Queryable;
 use raftline::{
-    BoxError, Capture, Command, Committed, Consistency, Context, DurableStore, Mailbox, Mark,
-    Queries, Result, Snapshot, StateMachine, Store, TypedHandle, async_trait, sqlite,
+    BoxError, Capture, Command, Consistency, Context, DurableStore, Mailbox, Mark, Queries, Result,
+    Snapshot, StateMachine, Store, TypedHandle, async_trait, sqlite,
 };
 use serde::{Deserialize, Serialize};
 
@@ -40,7 +40,7 @@ impl Costly {
 
 #[async_trait]
 impl Store for Costly {
-    async fn apply_batch(&mut self, batch: &[Committed<'_>]) -> Vec<Result<Vec<u8>>> {
+    async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
         self.costs().batch(Wait::Await).await;
         for command in batch {
             self.costs().command(bincode::deserialize(command.data).unwrap(), Wait::Await).await;

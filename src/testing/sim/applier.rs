@@ -338,7 +338,7 @@ fn call_store(
         commands[*at].data = data;
     }
     let call = store.apply_commands(&commands);
-    let called = caller.call(id, "apply_batch", commands.iter().map(|c| c.data), call);
+    let called = caller.call(id, "apply_commands", commands.iter().map(|c| c.data), call);
     called.map_err(|panicked| Box::new(panicked.to_string()) as Panic)
 }
 
@@ -377,7 +377,7 @@ fn blame(batch: &Batch<'_>, answers: &Result<Answers, Panic>) -> String {
             let Some(p) = failed.and_then(|at| batch.proposals.get(at)) else {
                 return String::new();
             };
-            // The default `apply_batch` has caught the panic.
+            // The default `apply_commands` has caught the panic.
             let place = last_place().map(|place| format!(" (at {place})")).unwrap_or_default();
             format!("{place}; the command was {}", shown(p.data))
         }

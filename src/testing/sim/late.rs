@@ -92,7 +92,7 @@ impl World {
 /// Applies a late entry. A failure of the Store ends the run.
 fn apply(caller: &Caller, id: NodeId, store: &mut dyn Store, command: &Command<'_>) -> Answer {
     let call = store.apply_commands(std::slice::from_ref(command));
-    let answers = caller.must(id, "apply_batch", Some(command.data), call);
+    let answers = caller.must(id, "apply_commands", Some(command.data), call);
     let answer = answers.first().map(Answer::from);
     match answer.unwrap_or_else(|| Answer::Failed("it gives no answer".to_owned())) {
         Answer::Failed(reason) => {

@@ -166,7 +166,7 @@ impl World {
         batch: &[Command<'_>],
     ) -> Vec<Answer> {
         let data = || batch.iter().map(|c| c.data);
-        let answers = self.caller.call(0, "apply_batch", data(), replica.apply_commands(batch));
+        let answers = self.caller.call(0, "apply_commands", data(), replica.apply_commands(batch));
         let answers = answers.unwrap_or_else(|panicked| {
             let commands = shown_all(data());
             panic!("the reference replica panics at {index}, applying {commands}: {panicked}")

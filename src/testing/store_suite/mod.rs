@@ -103,7 +103,7 @@ pub enum Law {
     StartsEmpty,
     /// The same commands give the same answers and the same state on every replica.
     Deterministic,
-    /// `apply_batch` has the same effect as `apply` for each command, however the log is split. It
+    /// `apply_commands` has the same effect as `apply` for each command, however the log is split. It
     /// returns an answer for each command.
     BatchIsOneByOne,
     /// A query changes nothing: a second query, and everything after it, gives the same answers.
@@ -150,7 +150,7 @@ impl fmt::Display for Law {
             Self::Total => "no call fails, panics or hangs",
             Self::StartsEmpty => "a new store is empty",
             Self::Deterministic => "the same commands give the same answers and state",
-            Self::BatchIsOneByOne => "apply_batch is apply of each",
+            Self::BatchIsOneByOne => "apply_commands is apply of each",
             Self::QueryIsPure => "a query changes nothing",
             Self::QueriesRunTogether => "queries that run together answer as they do alone",
             Self::SnapshotIsPure => "snapshot changes nothing",

@@ -84,7 +84,7 @@ impl<S: Store> Replica<S> {
         Ok(())
     }
 
-    /// Applies complete entries with one call of `apply_batch`.
+    /// Applies complete entries with one call of `apply_commands`.
     pub(super) async fn batch(&mut self, entries: &[Entry]) -> Result<Vec<Answer>, Fault> {
         let batch: Vec<Command<'_>> = entries.iter().flat_map(Entry::committed).collect();
         self.apply(&batch).await
@@ -95,7 +95,8 @@ impl<S: Store> Replica<S> {
         let Some(last) = batch.last().map(|c| c.context.index) else { return Ok(Vec::new()) };
         let commands = || batch.iter().map(|c| c.data);
         let call = self.progress.canonical.apply(&mut self.store, batch);
-        let answers = contained(&self.progress, self.pace, "apply_batch", commands(), call).await?;
+        let answers =
+            contained(&self.progress, self.pace, "apply_commands", commands(), call).await?;
         let (given, asked) = (answers.len(), batch.len());
         let mut answers: Vec<Answer> = answers.iter().map(Answer::from).collect();
         for (answer, command) in answers.iter_mut().zip(batch) {
@@ -106,7 +107,7 @@ impl<S: Store> Replica<S> {
         }
         if given != asked {
             let batch = shown_all(commands());
-            let text = format!("apply_batch gave {given} answers to {asked} commands: {batch}");
+            let text = format!("apply_commands gave {given} answers to {asked} commands: {batch}");
             return Err((Law::BatchIsOneByOne, text));
         }
         self.watch_applied(last)?;
@@ -278,7 +279,7 @@ async fn contained<'a, T>(
 /// Fails on any error except a rejection, because such an error would stop the node.
 fn check_answer(answer: &Answer, command: &Command<'_>) -> Result<(), Fault> {
     let Answer::Failed(reason) = answer else { return Ok(()) };
-    // The default `apply_batch` has caught the panic.
+    // The default `apply_commands` has caught the panic.
     let place = last_place().map(|place| format!(" (at {place})")).unwrap_or_default();
     let command = shown_entry(command);
     Err((Law::Total, format!("{command} makes the store fail: {reason}{place}")))

@@ -155,7 +155,7 @@ fn answers_are_linearizable_without_indices() {
         let mut replica = world.caller.make(&world.subject, 0, true);
         let batch = [Command::new(&put, Context::at(2, 1, 0))];
         let call = replica.apply_commands(&batch);
-        let answer = world.caller.call(0, "apply_batch", [], call).expect("no panic").remove(0);
+        let answer = world.caller.call(0, "apply_commands", [], call).expect("no panic").remove(0);
         let applied = Applied { index: 2, data: answer.expect("it is taken") };
         let query = ClientRequest::Read { query: vec![0, 1], freshness: Freshness::Linearizable };
         world.clients.done = vec![

@@ -14,7 +14,7 @@ use async_trait::async_trait;
 use super::*;
 use crate::base::rng::{seed_count, sized};
 use crate::error::{Error, Result};
-use crate::store::Committed;
+use crate::store::Command;
 use crate::types::Index;
 
 /// What is wrong with a Store.
@@ -200,7 +200,7 @@ impl Store for Sums {
         Ok(())
     }
 
-    async fn apply_batch(&mut self, batch: &[Committed<'_>]) -> Vec<Result<Vec<u8>>> {
+    async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
         let mut answers = Vec::new();
         for (n, proposal) in batch.iter().enumerate() {
             if self.flaw == Flaw::BatchForgetsALast && n == 9 {
@@ -218,7 +218,7 @@ impl Store for Sums {
                 break;
             }
         }
-        self.write_disk(batch.last().map_or(0, |proposal| proposal.index));
+        self.write_disk(batch.last().map_or(0, |proposal| proposal.context.index));
         answers
     }
 

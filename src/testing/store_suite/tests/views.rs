@@ -38,7 +38,7 @@ impl DurableStore for Bytes {
 
     fn apply(
         &mut self,
-        batch: &[crate::store::Command<'_>],
+        batch: &[Command<'_>],
         mark: Mark,
     ) -> Result<Vec<Result<Vec<u8>, String>>, BoxError> {
         let mut held = self.held.lock().unwrap();

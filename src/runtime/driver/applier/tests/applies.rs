@@ -88,7 +88,7 @@ async fn a_panic_or_fatal_error_ends_the_node_and_names_the_index() {
     }
 }
 
-/// A Store without `apply_batch`. A number takes that many milliseconds of the paused clock.
+/// A Store without `apply_commands`. A number takes that many milliseconds of the paused clock.
 pub(super) struct Plain;
 
 #[async_trait]
@@ -123,7 +123,7 @@ async fn a_wrong_number_of_answers_ends_the_node() {
     for (batching, said) in [
         (Batching::OneShort, "gave 2 answers to 3 proposals"),
         (Batching::OneMore, "gave 4 answers to 3 proposals"),
-        (Batching::Panic, "apply_batch panicked: batch (in the batch of entries 2 to 3)"),
+        (Batching::Panic, "apply_commands panicked: batch (in the batch of entries 2 to 3)"),
     ] {
         let rig = Rig::new(Scripted { batching, ..Scripted::default() });
         assert_unknown([rig.apply(2, &["a", "b"]), rig.apply(3, &["c"])].into_iter().flatten())

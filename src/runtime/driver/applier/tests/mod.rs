@@ -35,13 +35,13 @@ use crate::runtime::driver::wait_for::wait_for;
 use crate::runtime::host::fatal::FatalSink;
 use crate::storage::snapshot::fake_disk::{Failing, FakeDisk};
 use crate::storage::vfs::{MemVfs, Vfs as _};
-use crate::store::Committed as Proposal;
+use crate::store::Command as Proposal;
 use crate::store::stream::Snapshot;
 use crate::types::SnapshotMeta;
 
 const LONG: Duration = Duration::from_secs(3600);
 
-/// What a Store's `apply_batch` does with the answers it has.
+/// What a Store's `apply_commands` does with the answers it has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Batching {
     #[default]
@@ -131,8 +131,9 @@ impl Store for Scripted {
         Ok(())
     }
 
-    async fn apply_batch(&mut self, batch: &[Proposal<'_>]) -> Vec<Result<Vec<u8>>> {
-        self.batches.lock().unwrap().push(batch.iter().map(|p| p.index).collect());
+    async fn apply_commands(&mut self, batch: &[Proposal<'_>]) -> Vec<Result<Vec<u8>>> {
+        self.batches.lock().unwrap().push(batch.iter().map(|p| p.context.index).collect());
+        // Unlike the default, this does not report the start of each command.
         let mut answers = Vec::new();
         for proposal in batch {
             let call = AssertUnwindSafe(self.apply(proposal.data)).catch_unwind().await;

@@ -14,7 +14,7 @@ use crate::groups::{Replica, StoreFactory};
 use crate::storage::log::shared::GroupId;
 use crate::store::digest::DigestView;
 use crate::store::stream::Capture;
-use crate::store::{Command, Committed, Store};
+use crate::store::{Command, Store, apply_each};
 use crate::types::{Index, NodeId};
 
 pub(in super::super) const KIND: &str = "sample";
@@ -133,17 +133,14 @@ impl Sample {
 #[async_trait]
 impl Store for Sample {
     async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
-        let batch = Vec::from_iter(
-            batch.iter().map(|c| Committed { index: c.context.index, data: c.data }),
-        );
-        for command in &batch {
+        for command in batch {
             let [number] = decode(command.data);
             let mut state = self.lab.state();
             if state.poison.contains(&number) {
-                state.poisoned_entries.insert(command.index);
+                state.poisoned_entries.insert(command.context.index);
             }
         }
-        self.apply_batch(&batch).await
+        apply_each(self, batch).await
     }
 
     async fn apply(&mut self, command: &[u8]) -> Result<Vec<u8>> {
