@@ -19,6 +19,7 @@ pub enum Consistency {
 
 /// An answer of the Store, and the log index that it belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Answer {
     /// The bytes that the Store returned.
     pub data: Vec<u8>,
@@ -27,9 +28,16 @@ pub struct Answer {
     pub index: Index,
 }
 
+impl Answer {
+    /// Creates an answer, for a mock in your tests.
+    pub fn new(data: Vec<u8>, index: Index) -> Self {
+        Self { data, index }
+    }
+}
+
 impl From<Applied> for Answer {
     fn from(a: Applied) -> Self {
-        Self { data: a.data, index: a.index }
+        Self::new(a.data, a.index)
     }
 }
 

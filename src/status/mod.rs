@@ -134,6 +134,7 @@ impl fmt::Display for StoreState {
 /// suspended does not count the time.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "cli", derive(serde::Deserialize), serde(default))]
+#[non_exhaustive]
 pub struct MemberStatus {
     /// Its node id.
     pub id: NodeId,
@@ -191,6 +192,7 @@ pub struct MemberStatus {
 /// A snapshot of a node's state; `Mailbox::status` and `Mailbox::watch` give it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "cli", derive(serde::Deserialize), serde(default))]
+#[non_exhaustive]
 pub struct Status {
     /// This node's id.
     pub id: NodeId,
@@ -327,6 +329,7 @@ impl Status {
 
 /// The current leader, as an item of `Mailbox::leader_changes`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
 pub struct LeaderChange {
     /// The term. If `is_self`, it is a fencing token. Without a leader, it may be the term of an
     /// election that had no winner.

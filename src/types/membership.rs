@@ -16,6 +16,7 @@ pub enum MemberRole {
 
 /// One member, as recorded in the replicated membership.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Member {
     /// The user's name for the machine.
     pub node_id: NodeId,
