@@ -210,17 +210,5 @@ fn too_little_churn(summary: &Summary) -> Option<String> {
 }
 
 fn once(plan: &Plan, twice: bool) -> Result<sim::Report, Box<Failure>> {
-    let report = sim::run(plan)?;
-    if twice {
-        let again = sim::run(plan)?;
-        if again.stats != report.stats {
-            let (first, digest) = (report.stats.digest, again.stats.digest);
-            let reason = format!("the same plan gave two runs: {first:016x} and {digest:016x}");
-            let (place, trace) = (String::new(), String::new());
-            let plan = plan.clone();
-            let failure = Failure { plan, at: 0, reason, place, trace, hung: false, digest };
-            return Err(Box::new(failure));
-        }
-    }
-    Ok(report)
+    if twice { sim::run_twice(plan) } else { sim::run(plan) }
 }

@@ -1,12 +1,12 @@
 //! Counts the situations that the runs of a test must have met.
 
 macro_rules! marks {
-    ($($(#[$attribute:meta])* $mark:ident $text:literal;)*) => {
+    ($($mark:ident $text:literal;)*) => {
         /// A situation that the simulator recognises.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        #[non_exhaustive]
+        #[cfg_attr(not(any(test, feature = "internal")), expect(unnameable_types, reason = "not for users"))]
         pub enum Mark {
-            $(#[doc = $text] $(#[$attribute])* $mark,)*
+            $(#[doc = $text] $mark,)*
         }
 
         impl Mark {
@@ -153,14 +153,18 @@ marks! {
     DivergenceNamed "every member names the node and the entry at which a Store has gone wrong";
     EarlierProgram "a Store applies an entry of an earlier program version than the cluster has reached";
     Shed "a held proposal is refused near its deadline, because the Stores are overloaded";
-    #[doc(hidden)] ServedDuringFaults "a sound majority serves while the faults last";
-    #[doc(hidden)] FaultyLeaderReplaced "a sound majority replaces a leader whose fault lasts";
-    #[doc(hidden)] ListsOutliveLeader "lists that a leader has taken are applied in their order under the next one";
-    #[doc(hidden)] DroppedOutlivesLeader "a command whose future was dropped is applied under a later leader";
+    ServedDuringFaults "a sound majority serves while the faults last";
+    FaultyLeaderReplaced "a sound majority replaces a leader whose fault lasts";
+    ListsOutliveLeader "lists that a leader has taken are applied in their order under the next one";
+    DroppedOutlivesLeader "a command whose future was dropped is applied under a later leader";
 }
 
 /// How often each situation occurred.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(
+    not(any(test, feature = "internal")),
+    expect(unnameable_types, reason = "not for users")
+)]
 pub struct Marks(Vec<u64>);
 
 impl Default for Marks {

@@ -5,25 +5,20 @@ use super::check::with_trace;
 use super::plan::{FAULTS, Knob, Plan};
 use super::report::{Failure, Report};
 use super::run_traced;
-use super::subject::{Subject, mixed};
+use super::subject::Subject;
 use super::trace::Trace;
 
 /// The most runs that a reduction may take.
 const MAX_RUNS: u64 = 400;
 
 /// Looks for a smaller plan that also fails, and returns its failure with a full trace. None if
-/// this plan does not fail.
-pub fn minimise(plan: &Plan) -> Option<Box<Failure>> {
-    smallest(plan, mixed)
-}
-
-/// The same with a user's Store and workload. A plan in which a call hangs is not reduced, because
-/// every run would wait for the timeout.
+/// this plan does not fail. A plan in which a call hangs is not reduced, because every run would
+/// wait for the timeout.
 pub fn minimise_with(plan: &Plan, subject: impl Fn() -> Subject) -> Option<Box<Failure>> {
     smallest(plan, |_| subject())
 }
 
-fn smallest(plan: &Plan, subject: impl Fn(&Plan) -> Subject) -> Option<Box<Failure>> {
+pub(super) fn smallest(plan: &Plan, subject: impl Fn(&Plan) -> Subject) -> Option<Box<Failure>> {
     let run = |plan: &Plan| run_traced(plan, subject(plan), Trace::default());
     let first = run(plan).err()?;
     if first.hung {

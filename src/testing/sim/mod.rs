@@ -118,6 +118,8 @@ mod net;
 #[doc(hidden)]
 pub mod no_space;
 mod oracle;
+#[cfg(any(test, feature = "internal"))]
+mod own_store;
 mod phases;
 mod pipelines;
 mod plan;
@@ -153,30 +155,22 @@ use trace::Trace;
 use world::World;
 
 pub use check::{check, seeds};
-pub use marks::{Mark, Marks};
-pub use minimise::{minimise, minimise_with};
-pub use plan::{FAULTS, Knob, Plan};
-pub use report::{Failure, Report, Stats, Summary};
+pub use minimise::minimise_with;
+pub use plan::Plan;
+pub use report::{Failure, Report, Summary};
 pub use subject::Subject;
+// For the tests of this repository.
+#[cfg(any(test, feature = "internal"))]
+#[doc(hidden)]
+pub use {
+    marks::{Mark, Marks},
+    own_store::{minimise, replay, run, run_twice},
+    plan::Knob,
+    report::Stats,
+};
 
 use crate::testing::contain::contained;
 use crate::testing::watch::{Calls, patience, watched};
-
-/// Runs a plan with the simulator's own Store and workload.
-///
-/// # Errors
-/// The rule that was broken.
-pub fn run(plan: &Plan) -> Result<Report, Box<Failure>> {
-    run_traced(plan, timers::own_subject(plan), Trace::default())
-}
-
-/// The same with a trace of everything that happens, in the failure or next to the report.
-///
-/// # Errors
-/// The rule that was broken.
-pub fn replay(plan: &Plan) -> Result<(Report, String), Box<Failure>> {
-    replay_with(plan, timers::own_subject(plan))
-}
 
 /// Runs a plan with a user's Store and workload.
 ///

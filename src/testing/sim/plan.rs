@@ -7,12 +7,12 @@ use std::str::FromStr;
 use crate::base::rng::Rng;
 
 macro_rules! knobs {
-    ($($(#[$attribute:meta])* $knob:ident $name:literal $calm:literal $doc:literal;)*) => {
+    ($($knob:ident $name:literal $calm:literal $doc:literal;)*) => {
         /// A choice that a run makes.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-        #[non_exhaustive]
+        #[cfg_attr(not(any(test, feature = "internal")), expect(unnameable_types, reason = "not for users"))]
         pub enum Knob {
-            $(#[doc = concat!("`", $name, "`: ", $doc)] $(#[$attribute])* $knob,)*
+            $(#[doc = concat!("`", $name, "`: ", $doc)] $knob,)*
         }
 
         impl Knob {
@@ -113,15 +113,15 @@ knobs! {
     Failover "failover" 0 "1: nodes see that the process of a peer exits or starts; 2: they also take broken connections for exits.";
     CommandUs "command_us" 0 "Time that each command takes a Store until the faults end, so that bursts overload it.";
     // These test the library alone, and have no effect with a user's Store.
-    #[doc(hidden)] Lasting "lasting" 0 "1: the faults last for a while after the first phase, and a sound majority must serve.";
-    #[doc(hidden)] HangsAt "hangs_at" 0 "n: while the faults last, the bulk lanes of one machine hang at a message of n bytes.";
-    #[doc(hidden)] Bandwidth "bandwidth" 0 "n: while the faults last, the bulk lanes of one machine carry n bytes per second.";
-    #[doc(hidden)] SyncMs "sync_ms" 0 "n: while the faults last, each sync of one machine takes n milliseconds.";
-    #[doc(hidden)] Pipelines "pipelines" 0 "1: half of the bursts are several lists and commands in a row, some of whose futures are dropped.";
+    Lasting "lasting" 0 "1: the faults last for a while after the first phase, and a sound majority must serve.";
+    HangsAt "hangs_at" 0 "n: while the faults last, the bulk lanes of one machine hang at a message of n bytes.";
+    Bandwidth "bandwidth" 0 "n: while the faults last, the bulk lanes of one machine carry n bytes per second.";
+    SyncMs "sync_ms" 0 "n: while the faults last, each sync of one machine takes n milliseconds.";
+    Pipelines "pipelines" 0 "1: half of the bursts are several lists and commands in a row, some of whose futures are dropped.";
 }
 
 /// The knobs that are faults. Each can be off.
-pub const FAULTS: &[Knob] = &[
+pub(super) const FAULTS: &[Knob] = &[
     Knob::Loss,
     Knob::Duplicate,
     Knob::Reorder,
@@ -355,17 +355,20 @@ impl Plan {
     }
 
     /// The value of a knob.
+    #[doc(hidden)]
     pub fn get(&self, knob: Knob) -> u64 {
         self.values.get(knob as usize).copied().unwrap_or(0)
     }
 
     /// Sets the value of a knob.
+    #[doc(hidden)]
     pub fn set(&mut self, knob: Knob, value: u64) {
         self.values[knob as usize] = value;
     }
 
     /// The same plan with another value for a knob.
     #[must_use]
+    #[doc(hidden)]
     pub fn with(mut self, knob: Knob, value: u64) -> Self {
         self.set(knob, value);
         self
@@ -378,6 +381,7 @@ impl Plan {
     }
 
     /// The kinds of faults that are on.
+    #[doc(hidden)]
     pub fn faults(&self) -> Vec<Knob> {
         FAULTS.iter().copied().filter(|k| self.get(*k) > 0).collect()
     }

@@ -16,6 +16,10 @@ const TRACE_LINES: usize = 12;
 
 /// The counters of one run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(
+    not(any(test, feature = "internal")),
+    expect(unnameable_types, reason = "not for users")
+)]
 pub struct Stats {
     /// How many events happened.
     pub events: u64,
@@ -93,20 +97,24 @@ impl Stats {
 
 /// A run in which every rule held.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct Report {
     /// The plan of the run.
     pub plan: Plan,
     /// The virtual time of the run in microseconds.
     pub simulated: Time,
     /// The counters of the run.
+    #[doc(hidden)]
     pub stats: Stats,
     /// The situations that occurred.
+    #[doc(hidden)]
     pub marks: Marks,
 }
 
 /// A run in which a rule was broken. `Display` shows the rule, the end of the trace, and the
 /// command that repeats the run. `{:#}` shows the whole trace.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct Failure {
     /// The plan of the run. It repeats the failure.
     pub plan: Plan,
@@ -188,6 +196,7 @@ impl std::error::Error for Failure {}
 
 /// The results of many runs.
 #[derive(Clone, Debug, Default)]
+#[non_exhaustive]
 pub struct Summary {
     /// The number of runs.
     pub seeds: u64,
@@ -196,8 +205,10 @@ pub struct Summary {
     /// The virtual time of all runs in microseconds.
     pub simulated: Time,
     /// The sum of all counters.
+    #[doc(hidden)]
     pub stats: Stats,
     /// The situations that occurred.
+    #[doc(hidden)]
     pub marks: Marks,
 }
 
