@@ -70,22 +70,6 @@ pub struct Envelope {
     #[prost(message, optional, tag = "4")]
     pub message: ::core::option::Option<crate::base::pb::Message>,
 }
-/// The fields of Batch that raft.proto lacks. Its bytes follow those of the batch, which protobuf
-/// reads as one message. Older releases ignore them.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BatchExtension {
-    #[prost(message, repeated, tag = "4")]
-    pub vitals: ::prost::alloc::vec::Vec<Vitals>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Vitals {
-    /// The index, in the batch, of the message that this health data belongs to.
-    #[prost(uint32, tag = "1")]
-    pub message: u32,
-    /// An Attachment.
-    #[prost(bytes = "bytes", tag = "2")]
-    pub data: ::prost::bytes::Bytes,
-}
 /// The health data of one Raft message.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Attachment {

@@ -53,6 +53,19 @@ pub struct Batch {
     /// in the first batch: a newer stream of the same lane replaces an older one
     #[prost(uint32, tag = "3")]
     pub lane: u32,
+    /// at most one for each message
+    #[prost(message, repeated, tag = "4")]
+    pub vitals: ::prost::alloc::vec::Vec<Vitals>,
+}
+/// The health data of a Raft message, such as the clock and the links of its sender.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Vitals {
+    /// the index of the message in its batch
+    #[prost(uint32, tag = "1")]
+    pub message: u32,
+    /// an Attachment of internal.proto
+    #[prost(bytes = "bytes", tag = "2")]
+    pub data: ::prost::bytes::Bytes,
 }
 /// eraftpb::Message, field for field (data of snapshots excepted: it travels as a file).
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -324,7 +337,7 @@ pub struct Request {
     /// as in Hello
     #[prost(uint64, tag = "8")]
     pub group: u64,
-    /// In place of a kind. Programs match on the kinds, so these get no more.
+    /// In place of a kind.
     #[prost(message, optional, boxed, tag = "9")]
     pub restore: ::core::option::Option<::prost::alloc::boxed::Box<Restore>>,
     /// A request that has no kind of its own, or an addition to Info: a text command of raftctl, or a

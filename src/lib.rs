@@ -102,7 +102,6 @@ pub mod testing;
 pub mod transport;
 mod types;
 
-pub use base::pb;
 #[cfg(feature = "redb")]
 pub use state::redb;
 #[cfg(feature = "sqlite")]
@@ -163,6 +162,33 @@ pub mod engine {
         ConfState, Entry, EntryKind, HardState, Identity, Incarnation, Membership, Message,
         Position, RaftId, SnapshotMeta,
     };
+}
+
+/// The wire messages that a [`transport`] of your own passes on, and the gRPC service of
+/// [`Raft::mounted`].
+///
+/// Any release may give these messages further fields and kinds. So end their literals with
+/// `..Default::default()` and their patterns with `..`, and give a `match` on a kind the arm `_`.
+pub mod pb {
+    // The other messages are for raftctl and the tests, and may change in any release.
+    #[doc(hidden)]
+    pub use crate::base::pb::*;
+    #[doc(inline)]
+    pub use crate::base::pb::{Hello, Request, Response};
+
+    /// The kinds of a [`Request`].
+    pub mod request {
+        #[doc(inline)]
+        pub use crate::base::pb::request::Kind;
+    }
+
+    /// The gRPC service between nodes.
+    pub mod raft_server {
+        #[doc(inline)]
+        pub use crate::base::pb::raft_server::RaftServer;
+        #[doc(hidden)]
+        pub use crate::base::pb::raft_server::{Raft, SERVICE_NAME};
+    }
 }
 
 // Only rustdoc sees this module, so an edit of a page does not rebuild the library. It shows the

@@ -8,7 +8,7 @@ pub(crate) mod known;
 pub(crate) mod large_buffer;
 pub(crate) mod lock;
 pub(crate) mod logger;
-pub mod pb;
+pub(crate) mod pb;
 pub(crate) mod plural;
 pub(crate) mod protocol;
 pub(crate) mod rng;

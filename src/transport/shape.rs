@@ -13,7 +13,7 @@
 use bytes::Bytes;
 
 use super::{Refusal, convert};
-use crate::base::internal::{self, BatchExtension};
+use crate::base::internal;
 use crate::base::pb;
 
 /// The memory that any message may take, regardless of its encoded size.
@@ -35,12 +35,6 @@ const FIXED_32: u64 = 5;
 /// `Malformed`, with the reason.
 pub(crate) fn decode<U: Shaped>(wire: Bytes) -> Result<U, Refusal> {
     check(&wire, U::SHAPE).map_err(Refusal::Malformed)?;
-    let mut message: U = parse(wire.clone())?;
-    message.read_extension(wire)?;
-    Ok(message)
-}
-
-fn parse<U: prost::Message + Default>(wire: Bytes) -> Result<U, Refusal> {
     U::decode(wire).map_err(|e| Refusal::Malformed(e.to_string()))
 }
 
@@ -57,29 +51,6 @@ pub(crate) struct Shape {
 pub(crate) trait Shaped: prost::Message + Default {
     /// Its memory layout.
     const SHAPE: &'static Shape;
-
-    /// Removes the data that this protobuf type has no field for, and returns it encoded, to be
-    /// appended to the encoding of the message.
-    fn take_extension(&mut self) -> Vec<u8> {
-        Vec::new()
-    }
-
-    /// The inverse of [`Shaped::take_extension`]. `wire` is the whole encoding.
-    fn read_extension(&mut self, _wire: Bytes) -> Result<(), Refusal> {
-        Ok(())
-    }
-}
-
-impl Shaped for pb::Batch {
-    const SHAPE: &'static Shape = &BATCH;
-
-    fn take_extension(&mut self) -> Vec<u8> {
-        prost::Message::encode_to_vec(&BatchExtension::take(self))
-    }
-
-    fn read_extension(&mut self, wire: Bytes) -> Result<(), Refusal> {
-        parse::<BatchExtension>(wire)?.restore(self)
-    }
 }
 
 /// The shape of a message without nested messages that need a shape.
@@ -108,9 +79,10 @@ static MESSAGE: Shape = of(
     size_of::<pb::Message>() + size_of::<crate::types::Message>(),
     &[(7, &ENTRY), (10, &HEADER)],
 );
+static VITALS: Shape = leaf(size_of::<pb::Vitals>() * 2);
 static START: Shape = of(0, &[(1, &HELLO), (2, &MESSAGE)]);
 static WELCOME: Shape = of(0, &[(1, &HELLO)]);
-static BATCH: Shape = of(0, &[(1, &HELLO), (2, &MESSAGE), (4, &ENTRY)]);
+static BATCH: Shape = of(0, &[(1, &HELLO), (2, &MESSAGE), (4, &VITALS)]);
 static CHUNK: Shape = of(0, &[(1, &START)]);
 static REFUSED: Shape = leaf(size_of::<pb::Refused>());
 static OUTCOME: Shape = of(size_of::<pb::Outcome>() * 2, &[(4, &REFUSED)]);
@@ -140,6 +112,7 @@ macro_rules! shaped {
 }
 
 shaped! {
+    pb::Batch = BATCH,
     pb::Welcome = WELCOME,
     pb::Chunk = CHUNK,
     pb::SnapshotReceived = RECEIVED,
@@ -230,24 +203,6 @@ mod tests {
             let batch = pb::Batch { messages: vec![message], ..pb::Batch::default() };
             prop_assert_eq!(check(&batch.encode_to_vec(), &BATCH), Ok(()));
         }
-    }
-
-    #[test]
-    fn vitals_travel_in_a_field_that_older_releases_ignore() {
-        let plain = [1, 2].map(|commit| crate::transport::recorder::heartbeat(1, 2, commit));
-        let mut sent = plain.clone();
-        sent[1].vitals = Some(Box::new(Bytes::from_static(b"v")));
-        let batch = |all: [_; 2]| pb::Batch {
-            messages: all.map(convert::to_wire).into(),
-            ..Default::default()
-        };
-        let mut encoded = batch(sent.clone());
-        let extension = encoded.take_extension();
-        assert_eq!(extension, b"\x22\x05\x08\x01\x12\x01v");
-        let wire = Bytes::from([encoded.encode_to_vec(), extension.clone()].concat());
-        assert_eq!(pb::Batch::decode(wire.clone()), Ok(batch(plain)));
-        assert_eq!(decode(wire), Ok(batch(sent)));
-        assert!(decode::<pb::Batch>(extension.into()).is_err());
     }
 
     #[test]

@@ -157,7 +157,7 @@ impl Membership {
     }
 
     /// The protobuf form, as it is sent and stored.
-    pub fn to_pb(&self) -> pb::Membership {
+    pub(crate) fn to_pb(&self) -> pb::Membership {
         let c = &self.conf_state;
         pb::Membership {
             cluster_id: Bytes::copy_from_slice(&self.cluster_id.to_bytes()),
@@ -181,7 +181,7 @@ impl Membership {
     ///
     /// # Errors
     /// A description of the invalid field.
-    pub fn from_pb(p: pb::Membership) -> Result<Self, String> {
+    pub(crate) fn from_pb(p: pb::Membership) -> Result<Self, String> {
         let cluster_id =
             ClusterId::from_slice(&p.cluster_id).ok_or("cluster id is not 16 bytes long")?;
         let c = p.conf_state.unwrap_or_default();
@@ -258,7 +258,7 @@ impl Member {
     }
 
     /// The protobuf form, as it is sent and stored.
-    pub fn to_pb(&self) -> pb::Member {
+    pub(crate) fn to_pb(&self) -> pb::Member {
         pb::Member {
             node_id: self.node_id,
             raft_id: self.raft_id,
@@ -273,7 +273,7 @@ impl Member {
     ///
     /// # Errors
     /// A description of the invalid field.
-    pub fn from_pb(p: pb::Member) -> Result<Self, String> {
+    pub(crate) fn from_pb(p: pb::Member) -> Result<Self, String> {
         let incarnation = Incarnation::from_slice(&p.incarnation)
             .ok_or_else(|| format!("incarnation of node {} is not 16 bytes long", p.node_id))?;
         if p.node_id == 0 || p.raft_id == 0 {

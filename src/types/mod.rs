@@ -225,7 +225,7 @@ pub struct SnapshotMeta {
 
 impl SnapshotMeta {
     /// The protobuf form, as it is sent and stored.
-    pub fn to_pb(&self) -> pb::SnapshotHeader {
+    pub(crate) fn to_pb(&self) -> pb::SnapshotHeader {
         pb::SnapshotHeader {
             index: self.position.index,
             term: self.position.term,
@@ -244,7 +244,7 @@ impl SnapshotMeta {
     ///
     /// # Errors
     /// A description of the invalid field.
-    pub fn from_pb(p: pb::SnapshotHeader) -> Result<Self, String> {
+    pub(crate) fn from_pb(p: pb::SnapshotHeader) -> Result<Self, String> {
         let membership = Membership::from_pb(p.membership.ok_or("snapshot without membership")?)?;
         if p.index == 0 || p.term == 0 {
             return Err("invalid snapshot header: it has index 0 or term 0".to_owned());

@@ -36,8 +36,7 @@ const MAX_GAPS: usize = 1024;
 const MAX_REMOVED: usize = 256;
 /// The boot counter of a removed member, which is higher than any real one.
 const REMOVED: u64 = u64::MAX;
-/// No member has this raft id. `pb::Sessions` is public and can get no new field, so `restored_at`
-/// is stored as the `start` of a session with this origin. Earlier releases pass that session on.
+/// No member has this raft id. `restored_at` is stored as the `start` of a session with this origin.
 const LAST_RESTORE: RaftId = 0;
 /// The largest valid sequence number or id; a larger one means corruption. It leaves room to add a
 /// count without overflow.

@@ -16,7 +16,6 @@ use crate::error::{Error, Result};
 use crate::types::{self, Incarnation, Member, NodeId, Progress};
 
 /// In `boot` of a `Describe`, which is otherwise unused: take only the weight from the metadata.
-/// Earlier releases ignore it, and `pb` can get no new field.
 const ONLY_WEIGHT: u64 = u64::MAX;
 
 /// The maximum number of node ids in one change.

@@ -1,7 +1,7 @@
 //! The records in which a snapshot stores the idempotency cache.
 //!
-//! There is one record for each key, queue after queue. `pb::Kept` is public and can get no new
-//! field, so up to two *trailers* follow, which are records with an empty key:
+//! There is one record for each key, queue after queue. Up to two *trailers* follow, which are
+//! records with an empty key:
 //! 1. The digests of typed commands, if there are any.
 //! 2. The horizon, in the fields `check` (long) and `time` (short). Its reply has 8 bytes for each
 //!    key: the index of the key, with its queue in the highest bits. This record is left out if all

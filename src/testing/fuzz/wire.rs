@@ -75,6 +75,10 @@ fn batch(batch: pb::Batch) {
     if let Some(hello) = &batch.hello {
         greet(hello);
     }
+    if let Ok(messages) = convert::from_batch(batch.clone()) {
+        let again = convert::from_batch(convert::to_batch(messages.iter().cloned()));
+        assert!(again.as_ref() == Ok(&messages), "changed on its way: {messages:?} then {again:?}");
+    }
     batch.messages.into_iter().for_each(message);
 }
 

@@ -5,7 +5,7 @@
 //! of many groups. The *health data* of a message is its field `vitals`.
 //!
 //! The field numbers are those of `proto/raft.proto`. Field 2 of a batch holds the messages, and
-//! field 4 their health data (`BatchExtension` in `proto/internal.proto`).
+//! field 4 their health data.
 //!
 //! This module never refuses bytes. Whatever is not a plain batch of messages is left to the
 //! generated decoder, which finds the reason. Invariants:
@@ -97,15 +97,15 @@ pub(crate) fn max_len(message: &Message) -> usize {
 
 /// Appends a batch of these messages to `out`. None of them may have a snapshot.
 pub(crate) fn encode<'a>(messages: impl Iterator<Item = &'a Message>, out: &mut Vec<u8>) {
-    let mut extension = Vec::new();
+    let mut health_data = Vec::new();
     messages.enumerate().for_each(|(position, message)| {
         out.part(2, message);
         if let Some(vitals) = message.vitals.as_deref() {
-            extension.part(4, &(position as u64, vitals));
+            health_data.part(4, &(position as u64, vitals));
         }
     });
-    if !extension.is_empty() {
-        out.append(&mut extension);
+    if !health_data.is_empty() {
+        out.append(&mut health_data);
     }
 }
 
@@ -196,26 +196,23 @@ mod tests {
     use prost::Message as _;
 
     use super::super::tests::{any_message, full};
-    use super::super::{from_wire, to_wire};
+    use super::super::{from_batch, from_wire, to_batch};
     use super::*;
     use crate::base::pb;
     use crate::transport::recorder;
-    use crate::transport::shape::{self, Shaped};
+    use crate::transport::shape;
 
     fn decode(wire: &Bytes) -> Option<Vec<Message>> {
         super::decode(wire, Vec::new())
     }
 
     fn generated_encode(messages: &[Message]) -> Vec<u8> {
-        let messages = messages.iter().cloned().map(to_wire).collect();
-        let mut batch = pb::Batch { messages, ..pb::Batch::default() };
-        let extension = batch.take_extension();
-        [batch.encode_to_vec(), extension].concat()
+        to_batch(messages.iter().cloned()).encode_to_vec()
     }
 
     fn generated_decode(wire: Bytes) -> Option<Vec<Message>> {
         let batch = shape::decode::<pb::Batch>(wire).ok().filter(|batch| batch.hello.is_none())?;
-        batch.messages.into_iter().map(|message| from_wire(message).ok()).collect()
+        from_batch(batch).ok()
     }
 
     fn any_batch() -> impl Strategy<Value = Vec<Message>> {

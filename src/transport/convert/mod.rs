@@ -11,7 +11,6 @@ pub(crate) mod direct;
 
 use bytes::Bytes;
 
-use crate::base::internal::{BatchExtension, Vitals};
 use crate::base::pb;
 use crate::base::pb::refusal::Kind;
 use crate::storage::log::cache;
@@ -22,38 +21,53 @@ use eraftpb::{EntryType, MessageType};
 
 /// Size in memory of an entry of the engine, without its payload.
 pub(super) const ENTRY_SIZE: usize = size_of::<eraftpb::Entry>();
-/// A pseudo entry type. In memory, a last entry of this type carries a message's health data
-/// ([`Message::vitals`]) to or from the codec, because the generated gRPC service passes only a
-/// `pb::Batch`, which is public and can get no new field. On the wire, the data has a field of its
-/// own: see [`BatchExtension`].
-const VITALS: u32 = 100;
 /// Maximum size of a message's health data (vitals), in bytes. More is refused as malformed.
 pub(super) const MAX_VITALS: usize = 16 << 10;
 /// Maximum length of the text of a refusal, in bytes. gRPC sends it in a header of limited size.
 const MAX_TEXT: usize = 512;
 
-impl BatchExtension {
-    /// Moves the health data (vitals) out of the messages of a batch, for encoding.
-    pub(super) fn take(batch: &mut pb::Batch) -> Self {
-        let take = |(wire, message)| Some(Vitals { message, data: take_vitals(wire)? });
-        Self { vitals: batch.messages.iter_mut().zip(0..).filter_map(take).collect() }
-    }
-
-    /// Moves the health data (vitals) back into the messages of a decoded batch.
-    pub(super) fn restore(self, batch: &mut pb::Batch) -> Result<(), Refusal> {
-        for Vitals { message, data } in self.vitals {
-            let wire = batch.messages.get_mut(message as usize);
-            let wire =
-                wire.ok_or_else(|| malformed("health data for a message not in the batch"))?;
-            wire.entries.push(vitals_entry(data));
+/// The wire form of these messages and of their health data.
+pub(crate) fn to_batch(messages: impl Iterator<Item = Message>) -> pb::Batch {
+    let mut vitals = Vec::new();
+    let convert = |(mut message, position): (Message, u32)| {
+        if let Some(data) = message.vitals.take() {
+            vitals.push(pb::Vitals { message: position, data: *data });
         }
-        Ok(())
-    }
+        to_wire(message)
+    };
+    let messages = messages.zip(0..).map(convert).collect();
+    pb::Batch { messages, vitals, ..pb::Batch::default() }
 }
 
-/// The wire form of a message.
+/// The messages of a batch, each with its health data.
+///
+/// # Errors
+/// `Malformed` if a message is, or if health data is too large or has no message of its own.
+pub(crate) fn from_batch(batch: pb::Batch) -> Result<Vec<Message>, Refusal> {
+    let mut messages = batch.messages.into_iter().map(from_wire).collect::<Result<Vec<_>, _>>()?;
+    for pb::Vitals { message: position, data } in batch.vitals {
+        let Some(message) = messages.get_mut(position as usize) else {
+            return Err(malformed("health data for a message not in the batch"));
+        };
+        if message.vitals.is_some() {
+            return Err(malformed("health data twice for one message"));
+        }
+        message.vitals = Some(checked_vitals(data)?);
+    }
+    Ok(messages)
+}
+
+/// The health data for a [`Message`], unless it is larger than [`MAX_VITALS`].
+pub(super) fn checked_vitals(data: Bytes) -> Result<Box<Bytes>, Refusal> {
+    if data.len() > MAX_VITALS {
+        return Err(malformed(format!("health data larger than {MAX_VITALS} bytes")));
+    }
+    Ok(Box::new(data))
+}
+
+/// The wire form of a message. Its health data travels beside it, in a batch or an envelope.
 pub(crate) fn to_wire(message: Message) -> pb::Message {
-    let Message { inner, snapshot, sessions, aside, vitals, resume: _ } = message;
+    let Message { inner, snapshot, sessions, aside, vitals: _, resume: _ } = message;
     pb::Message {
         msg_type: inner.get_msg_type() as u32,
         to: inner.to,
@@ -61,12 +75,7 @@ pub(crate) fn to_wire(message: Message) -> pb::Message {
         term: inner.term,
         log_term: inner.log_term,
         index: inner.index,
-        entries: inner
-            .entries
-            .into_iter()
-            .map(entry_to_wire)
-            .chain(vitals.map(|data| vitals_entry(*data)))
-            .collect(),
+        entries: inner.entries.into_iter().map(entry_to_wire).collect(),
         commit: inner.commit,
         commit_term: inner.commit_term,
         snapshot: snapshot.map(|meta| pb::SnapshotHeader {
@@ -92,7 +101,6 @@ pub(crate) fn to_wire(message: Message) -> pb::Message {
 pub(crate) fn from_wire(mut wire: pb::Message) -> Result<Message, Refusal> {
     let msg_type = message_type(wire.msg_type)
         .ok_or_else(|| malformed(format!("message type {}", wire.msg_type)))?;
-    let vitals = take_vitals(&mut wire).map(Box::new);
     let entries = wire.entries.into_iter().map(entry_from_wire).collect::<Result<Vec<_>, _>>()?;
 
     let mut inner = eraftpb::Message::default();
@@ -127,21 +135,7 @@ pub(crate) fn from_wire(mut wire: pb::Message) -> Result<Message, Refusal> {
 
     let pb::Message { applied, health, protocol, program, .. } = wire;
     let aside = HeartbeatExtra { applied, health, protocol, program };
-    Ok(Message { snapshot, sessions, aside, vitals, ..Message::new(inner) })
-}
-
-/// Removes the last entry and returns its data, if it is the pseudo entry of the type [`VITALS`].
-fn take_vitals(wire: &mut pb::Message) -> Option<Bytes> {
-    let is_vitals = |entry: &mut pb::Entry| {
-        entry.entry_type == VITALS
-            && entry.data.len() <= MAX_VITALS
-            && *entry == vitals_entry(entry.data.clone())
-    };
-    wire.entries.pop_if(is_vitals).map(|entry| entry.data)
-}
-
-fn vitals_entry(data: Bytes) -> pb::Entry {
-    pb::Entry { entry_type: VITALS, data, ..pb::Entry::default() }
+    Ok(Message { snapshot, sessions, aside, ..Message::new(inner) })
 }
 
 fn entry_to_wire(entry: eraftpb::Entry) -> pb::Entry {
@@ -337,6 +331,36 @@ mod tests {
         for wire in cases {
             let result = from_wire(wire.clone());
             assert!(matches!(result, Err(Refusal::Malformed(_))), "{wire:?}: {result:?}");
+        }
+    }
+
+    fn heartbeats_with_vitals() -> Vec<Message> {
+        let mut messages = [1, 2].map(|commit| recorder::heartbeat(1, 2, commit));
+        messages[1].vitals = Some(Box::new(Bytes::from_static(b"v")));
+        messages.into()
+    }
+
+    #[test]
+    fn health_data_follows_the_messages_of_its_batch() {
+        let sent = heartbeats_with_vitals();
+        let batch = to_batch(sent.iter().cloned());
+        let messages = pb::Batch { vitals: Vec::new(), ..batch.clone() }.encode_to_vec();
+        assert_eq!(batch.encode_to_vec(), [&messages[..], b"\x22\x05\x08\x01\x12\x01v"].concat());
+        assert_eq!(from_batch(batch), Ok(sent));
+    }
+
+    #[test]
+    fn stray_repeated_or_large_health_data_is_malformed() {
+        for (message, size, reason) in
+            [(2, 1, "not in the batch"), (1, 1, "twice"), (0, MAX_VITALS + 1, "larger")]
+        {
+            let mut batch = to_batch(heartbeats_with_vitals().into_iter());
+            batch.vitals.push(pb::Vitals { message, data: vec![0; size].into() });
+            let refusal = from_batch(batch).unwrap_err();
+            assert!(
+                matches!(&refusal, Refusal::Malformed(why) if why.contains(reason)),
+                "{refusal}"
+            );
         }
     }
 

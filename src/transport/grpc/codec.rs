@@ -2,7 +2,7 @@
 
 use std::marker::PhantomData;
 
-use bytes::{Buf, BufMut};
+use bytes::Buf;
 use tonic::Status;
 use tonic::codec::{BufferSettings, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
@@ -36,12 +36,10 @@ impl<T: Shaped, U> Encoder for Codec<T, U> {
     type Item = T;
     type Error = Status;
 
-    fn encode(&mut self, mut item: T, buf: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        let extension = item.take_extension();
+    fn encode(&mut self, item: T, buf: &mut EncodeBuf<'_>) -> Result<(), Status> {
         // One allocation instead of a growing buffer: appends are large.
-        buf.reserve(item.encoded_len() + extension.len());
+        buf.reserve(item.encoded_len());
         item.encode_raw(buf);
-        buf.put_slice(&extension);
         Ok(())
     }
 

@@ -164,8 +164,7 @@ impl Session {
     /// Nothing is lost when the future is dropped.
     pub(super) async fn batch(&mut self) -> Option<pb::Batch> {
         let count = poll_fn(|cx| self.poll_batch(cx)).await?;
-        let messages = self.pending.drain(..count).map(convert::to_wire).collect();
-        Some(pb::Batch { messages, ..pb::Batch::default() })
+        Some(convert::to_batch(self.pending.drain(..count)))
     }
 
     /// Passes the batch that [`Session::poll_batch`] has counted to `encode`, and drops it.

@@ -169,13 +169,13 @@ impl RaftService {
     /// stream with the same peer and lane number.
     fn open_lane(
         &self,
-        first: pb::Batch,
+        mut first: pb::Batch,
         activity: Option<Activity>,
     ) -> Result<(Lane, pb::Welcome), Status> {
         // Subscribe before the check, so that no change of the peers is missed.
         let peers_changed = self.shared.peers_changed.subscribe();
         let (handler, ours) = self.admit(first.hello.as_ref(), activity.as_ref())?;
-        let hello = first.hello.unwrap_or_default();
+        let hello = first.hello.take().unwrap_or_default();
 
         let replaced = Arc::new(Notify::new());
         let old = lock(&self.shared.newest).insert((hello.from, first.lane), replaced.clone());
@@ -193,7 +193,7 @@ impl RaftService {
             _busy: activity.clone().map(Activity::begin),
             activity,
         };
-        lane.deliver(&mut from_wire(first.messages)?)?;
+        lane.deliver(&mut convert::from_batch(first).map_err(refuse)?)?;
         Ok((lane, pb::Welcome { hello: Some(ours) }))
     }
 
@@ -353,7 +353,7 @@ impl Source {
         if batch.hello.is_some() {
             return Err(malformed("a second hello"));
         }
-        from_wire(batch.messages)
+        convert::from_batch(batch).map_err(refuse)
     }
 }
 
@@ -461,10 +461,6 @@ fn entering_node(request: &pb::Request) -> Option<(NodeId, &str)> {
         Kind::Found(found) => found.from.as_ref().map(|from| (from.node_id, from.addr.as_str())),
         Kind::Info(_) | Kind::Propose(_) | Kind::Change(_) | Kind::Transfer(_) => None,
     }
-}
-
-fn from_wire(wire: Vec<pb::Message>) -> Result<Vec<Message>, Status> {
-    wire.into_iter().map(convert::from_wire).collect::<Result<_, _>>().map_err(refuse)
 }
 
 fn check_address(message: &Message, &pb::Hello { from, to, .. }: &pb::Hello) -> Result<(), Status> {

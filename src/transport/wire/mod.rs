@@ -8,7 +8,7 @@
 //! # Format
 //!
 //! A frame is the protobuf message `Frame` in the crate's file `proto/internal.proto`.
-//! [`Message::encode`] writes an `Envelope` of that file. Both contain messages of [`pb`].
+//! [`Message::encode`] writes an `Envelope` of that file. Both contain messages of `proto/raft.proto`.
 //!
 //! The format is stable: every later release decodes it, and adds only fields that are safe to
 //! ignore. It has no checksum and no encryption; the network must provide both.
@@ -24,7 +24,7 @@ mod connection;
 use bytes::Bytes;
 use prost::Message as _;
 
-use super::convert::{self, MAX_VITALS, malformed};
+use super::convert::{self, malformed};
 use super::{Held, Refusal, shape};
 use crate::base::internal::{self, frame::Kind};
 use crate::base::pb;
@@ -152,7 +152,7 @@ impl Message {
     }
 }
 
-/// Puts a message into its envelope, which has the fields that the public `pb::Message` lacks.
+/// Puts a message into its envelope, with its health data and the offset of a snapshot.
 fn wrap(mut message: Message) -> internal::Envelope {
     let vitals = message.vitals.take().map(|vitals| *vitals);
     let Resume { file, offset } = message.resume;
@@ -165,13 +165,11 @@ fn unwrap(envelope: internal::Envelope) -> Result<Message, Refusal> {
     let message = message.ok_or_else(|| malformed("truncated, or not a Raft message"))?;
     let message = convert::from_wire(message)?;
 
-    if vitals.as_ref().is_some_and(|vitals| vitals.len() > MAX_VITALS) {
-        return Err(malformed(format!("health data larger than {MAX_VITALS} bytes")));
-    }
+    let vitals = vitals.map(convert::checked_vitals).transpose()?;
     if offset > message.snapshot.as_ref().map_or(0, |meta| meta.size) {
         return Err(malformed("a snapshot that is resumed beyond its end"));
     }
-    Ok(Message { vitals: vitals.map(Box::new), resume: Resume { file, offset }, ..message })
+    Ok(Message { vitals, resume: Resume { file, offset }, ..message })
 }
 
 #[cfg(test)]

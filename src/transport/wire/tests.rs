@@ -7,6 +7,7 @@ use tokio::sync::mpsc;
 
 use super::*;
 use crate::transport::TransportError;
+use crate::transport::convert::MAX_VITALS;
 use crate::transport::recorder::{append, arrived, heartbeat, peers, recorder, snapshot};
 
 /// Two bytes for each empty message, and hundreds in memory.

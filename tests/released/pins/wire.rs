@@ -73,7 +73,8 @@ fn streams(pins: &mut Pins, header: SnapshotHeader) {
         context: _, priority: NEGATIVE, applied: 16, health: 17, protocol: 18, program: 19
     });
     pin!(pins => Welcome { hello: {hello.clone()} });
-    pin!(pins => Batch { hello: {hello.clone()}, messages: [message.clone()], lane: 3 });
+    let batch = Batch { hello: Some(hello.clone()), lane: 3, ..Batch::default() };
+    pin(pins, "Batch", Batch { messages: vec![message.clone()], ..batch });
     let start = pin!(pins => SnapshotStart { hello: {hello}, message: {message} });
     pin(pins, "Chunk start", Chunk { part: Some(chunk::Part::Start(start)) });
     pin(pins, "Chunk data", Chunk { part: Some(chunk::Part::Data("data".into())) });

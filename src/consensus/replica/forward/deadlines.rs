@@ -1,8 +1,8 @@
 //! The time that the callers of forwarded commands have left, on the wire (R69).
 //!
-//! `pb::Propose` can get no field, so it travels beside it in `pb::Request::order`, which earlier
-//! releases ignore there. Behind [`PREFIX`], each command has its milliseconds as u32 LE, or 0 if
-//! its deadline is unknown. The clocks of the two nodes need not agree.
+//! It travels beside the `pb::Propose`, in `pb::Request::order`. Behind [`PREFIX`], each command has
+//! its milliseconds as u32 LE, or 0 if its deadline is unknown. The clocks of the two nodes need not
+//! agree.
 
 use std::iter;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! The values that travel in borrowed fields of an `InfoAnswer`.
 //!
-//! `InfoAnswer` is a public message that can get no new fields. So newer values use fields that
-//! have no other meaning in that kind of answer. Each function here writes or reads one of them. An
-//! example of `reason` is `standing listed=2 measured=true durable=true`.
+//! Each value uses a field that has no other meaning in that kind of answer. Each function here
+//! writes or reads one of them. An example of `reason` is
+//! `standing listed=2 measured=true durable=true`.
 //!
 //! | field | in the answer of | carries |
 //! | --- | --- | --- |

@@ -1,8 +1,9 @@
 //! The requests between nodes as types, and their encoding.
 //!
-//! Programs build and match the messages of `pb`, so those messages can get no new field or kind.
-//! Newer requests therefore travel in `Request.order` behind a prefix, and their answers borrow
-//! existing messages: [`reply`] borrows `Proposed`, and [`info`] borrows fields of `InfoAnswer`.
+//! A request has a kind of its own, or travels in `Request.order` behind a prefix. The answers to
+//! the latter borrow other messages: [`reply`] borrows `Proposed`, and [`info`] borrows fields of
+//! `InfoAnswer`.
+//!
 //! This module only translates. The driver's `requests::handler` decides who may send what.
 //!
 //! Invariants:

@@ -68,7 +68,7 @@ fn wire() -> Vec<Vec<u8>> {
     use pb::request::Kind as Ask;
     use pb::response::Kind as Answer;
     let cluster_id = ours().cluster_id;
-    let batch = |messages| pb::Batch { hello: Some(ours()), messages, lane: 1 };
+    let batch = |messages| pb::Batch { hello: Some(ours()), messages, lane: 1, vitals: Vec::new() };
     let start = pb::SnapshotStart { hello: Some(ours()), message: Some(message(7)) };
     let chunk = |part| pb::Chunk { part: Some(part) };
     let ask = |kind| pb::Request {

@@ -1,5 +1,7 @@
 //! The node keeps serving despite unknown clients, invalid bytes and forged senders.
 
+use bytes::{Buf, BufMut};
+use prost::encoding::{DecodeContext, WireType};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status, Streaming};
 
@@ -13,15 +15,35 @@ const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 const PING: &[u8] = b"\0\0\x08\x06\0\0\0\0\0\x01\x02\x03\x04\x05\x06\x07\x08";
 
 /// A message whose encoding is these bytes.
-#[derive(prost::Message)]
-struct Raw(#[prost(bytes = "vec", tag = "1")] Vec<u8>);
+#[derive(Default)]
+struct Raw(Vec<u8>);
+
+impl prost::Message for Raw {
+    fn encode_raw(&self, buf: &mut impl BufMut) {
+        buf.put_slice(&self.0);
+    }
+
+    fn merge_field(
+        &mut self,
+        _: u32,
+        _: WireType,
+        _: &mut impl Buf,
+        _: DecodeContext,
+    ) -> Result<(), prost::DecodeError> {
+        unreachable!("it is only sent")
+    }
+
+    fn encoded_len(&self) -> usize {
+        self.0.len()
+    }
+
+    fn clear(&mut self) {
+        self.0.clear();
+    }
+}
 
 impl Shaped for Raw {
     const SHAPE: &'static Shape = pb::Welcome::SHAPE;
-
-    fn take_extension(&mut self) -> Vec<u8> {
-        std::mem::take(&mut self.0)
-    }
 }
 
 /// Waits until node 1 can talk to `two`.

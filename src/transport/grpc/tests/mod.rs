@@ -111,7 +111,12 @@ fn hello() -> pb::Hello {
 }
 
 fn batch(hello: Option<pb::Hello>, messages: &[&pb::Message]) -> pb::Batch {
-    pb::Batch { hello, messages: messages.iter().copied().cloned().collect(), lane: 1 }
+    pb::Batch {
+        hello,
+        messages: messages.iter().copied().cloned().collect(),
+        lane: 1,
+        vitals: Vec::new(),
+    }
 }
 
 #[track_caller]

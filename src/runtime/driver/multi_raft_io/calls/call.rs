@@ -134,8 +134,8 @@ impl Call {
     }
 }
 
-// The bytes are released, so a relay and a cancellation have no variants of `Frame`. They reuse
-// the encodings of two answers, which no other request has.
+// A relay and a cancellation have no variants of `Frame`. They reuse the encodings of two answers,
+// which no other request has.
 
 fn relay_frame() -> Frame {
     Frame::End
