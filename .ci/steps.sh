@@ -103,7 +103,7 @@ step_lints() {
 # The lane `faults`: one optimised build serves all steps.
 
 step_optimised() {
-  .ci/optimised build --release --example={kv,hash_store,jobs,tenants,locks,lockctl,admin,autoscaling} --test={prove,chaos} --bench=cluster
+  .ci/optimised build --release --example={kv,hash_store,jobs,tenants,locks,lockctl,autoscaling} --test={prove,chaos} --bench=cluster
 }
 
 chaos() {
@@ -125,8 +125,8 @@ step_life() {
 
 step_operations() {
   install curl curl
-  .ci/optimised build --release --example={kv,admin}
-  examples/kv/operations.sh "$optimised/kv" "$optimised/admin"
+  .ci/optimised build --release --example kv --bin raftctl-tested
+  examples/kv/operations.sh "$optimised/kv" "$target/release/raftctl-tested"
 }
 
 step_statefulset() {

@@ -3,7 +3,7 @@
 # are replaced and moved, it shrinks, loses quorum permanently, and is recovered. A client writes
 # all the time; after every step each acknowledged write is read back from every node.
 #
-#   examples/kv/operations.sh [KV ADMIN]      the two programs; without them, cargo builds them
+#   examples/kv/operations.sh [KV RAFTCTL]    the two programs; without them, cargo builds them
 #
 # It follows docs/operations.md and docs/recovery.md.
 set -euo pipefail
@@ -186,17 +186,17 @@ lose_the_majority() {
   soon 'its health says so' health_has "$survivor" 'unavailable'
   check 'and so does the HTTP status' gets 503 "$survivor" /health
   check 'the tools refuse a directory that is in use' \
-    exits 1 'locked by another process' "$admin" recover "$dir/node-$survivor" --yes
+    exits 1 'locked by another process' "$raftctl" recover "$dir/node-$survivor" --yes
   shut_down "$survivor"
 }
 
 recover() {
   step 'the survivor is inspected, and recovered as a new cluster'
   local here=$dir/node-$survivor
-  check 'admin inspect: it is sound' exits 0 "node $survivor" "$admin" inspect "$here"
-  check 'admin survey: a majority is missing' exits 3 'recover' "$admin" survey "$here"
-  check 'admin recover says what it would do' exits 3 'Nothing was changed' "$admin" recover "$here"
-  check 'admin recover --yes does it' exits 0 '' "$admin" recover "$here" --yes
+  check 'raftctl inspect: it is sound' exits 0 "node $survivor" "$raftctl" inspect "$here"
+  check 'raftctl survey: a majority is missing' exits 3 'recover' "$raftctl" survey "$here"
+  check 'raftctl recover says what it would do' exits 3 'Nothing was changed' "$raftctl" recover "$here"
+  check 'raftctl recover --yes does it' exits 0 '' "$raftctl" recover "$here" --yes
   peers=(--peer "$moved$survivor" --peer "${raft}8" --peer "${raft}9")
   start_at "$moved" "$survivor"
   soon 'the node leads a cluster of one' all_see "$survivor" "$survivor"
@@ -225,14 +225,14 @@ refuse_returned() {
 
 case $# in
 0)
-  cargo build --locked -p raftline --example kv --example admin
+  cargo build --locked -p raftline --features cli --example kv --bin raftctl
   kv=${CARGO_TARGET_DIR:-target}/debug/examples/kv
-  admin=${CARGO_TARGET_DIR:-target}/debug/examples/admin
+  raftctl=${CARGO_TARGET_DIR:-target}/debug/raftctl
   ;;
-2) kv=$1 admin=$2 ;;
-*) fail "usage: $0 [KV ADMIN]" ;;
+2) kv=$1 raftctl=$2 ;;
+*) fail "usage: $0 [KV RAFTCTL]" ;;
 esac
-for program in "$kv" "$admin" "$(command -v curl || echo curl)"; do
+for program in "$kv" "$raftctl" "$(command -v curl || echo curl)"; do
   [[ -x $program ]] || fail "$program cannot be run"
 done
 

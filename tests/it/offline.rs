@@ -1,6 +1,5 @@
 //! Offline recovery from a lost quorum, and from a change of all addresses.
 
-use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -15,23 +14,12 @@ use crate::support::{
     listen, listen_at, logger, number, on_disk, one_cluster,
 };
 
-#[expect(dead_code, reason = "its main is not called")]
-#[path = "../../examples/admin/main.rs"]
-mod admin;
-
-/// Runs the admin example, and returns its exit code and output.
-fn admin(args: &[&str]) -> Result<(u8, String), String> {
-    let args = ["admin"].iter().chain(args).map(OsString::from);
-    let mut output = Vec::new();
-    let code = admin::run(args, &mut output).map_err(|e| e.to_string())?;
-    Ok((code, String::from_utf8(output).unwrap()))
-}
-
-/// Runs the admin example, and asserts its exit code and parts of its output.
-#[track_caller]
-fn assert_admin(args: &[&str], code: u8, parts: &[&str]) {
-    let (actual, text) = admin(args).unwrap();
-    assert_eq!(actual, code, "{text}");
+/// Runs an offline command of raftctl, and asserts its exit code and parts of its output.
+async fn assert_raftctl(args: &[&str], code: i32, parts: &[&str]) {
+    let mut program = tokio::process::Command::new(::support::raftctl!());
+    let output = program.args(args).kill_on_drop(true).output().await.unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert_eq!(output.status.code(), Some(code), "{args:?}: {text}");
     assert_contains(text, parts);
 }
 
@@ -111,24 +99,25 @@ async fn one_of_three_goes_on_alone_with_its_state_and_others_join_it() {
     again.crash().await;
 }
 
-#[simulated(multi_thread)]
-async fn the_example_program_shows_plans_and_does_it() {
+#[real(processes, multi_thread)]
+async fn raftctl_shows_a_recovery_and_then_does_it() {
     let root = tempfile::tempdir().unwrap();
     let left = crashed(root.path()).await;
     let dirs: Vec<&str> = left.iter().map(|(_, _, dir)| dir.to_str().unwrap()).collect();
-    assert_admin(&["inspect", dirs[0]], 0, &["Every checksum is right."]);
-    assert_admin(&["survey", dirs[0], dirs[1]], 0, &["start these nodes"]);
-    assert_admin(&["survey", dirs[0]], 3, &["is lost for good"]);
-    assert_fails(admin(&["recover", dirs[0], "--other", dirs[1], "--yes"]), "can elect a leader");
-    assert_admin(&["recover", dirs[0]], 3, &["WHAT MAY BE LOST", "Nothing was changed"]);
-    assert_admin(&["recover", dirs[0], "--yes"], 0, &["Done: node"]);
-    assert_fails(admin(&["addresses", dirs[0], "--set", "77=a:1"]), "node 77 is no member");
+    assert_raftctl(&["inspect", dirs[0]], 0, &["Every checksum is right."]).await;
+    assert_raftctl(&["survey", dirs[0], dirs[1]], 0, &["start these nodes"]).await;
+    assert_raftctl(&["survey", dirs[0]], 3, &["is lost for good"]).await;
+    assert_raftctl(&["recover", dirs[0], "--other", dirs[1], "--yes"], 1, &["can elect a leader"])
+        .await;
+    assert_raftctl(&["recover", dirs[0]], 3, &["WHAT MAY BE LOST", "Nothing was changed"]).await;
+    assert_raftctl(&["recover", dirs[0], "--yes"], 0, &["Done: node"]).await;
+    assert_raftctl(&["addresses", dirs[0], "--set", "77=a:1"], 1, &["node 77 is no member"]).await;
     let set = format!("{}=moved:1", left[0].0);
-    assert_admin(&["addresses", dirs[0], "--set", &set], 0, &["reached at moved:1"]);
-    assert_eq!(admin(&["recover"]).unwrap().0, 2);
+    assert_raftctl(&["addresses", dirs[0], "--set", &set], 0, &["reached at moved:1"]).await;
+    assert_raftctl(&["recover"], 2, &["Usage"]).await;
 }
 
-#[simulated(multi_thread)]
+#[real(processes, multi_thread)]
 async fn r73_a_log_without_its_newest_segment_is_refused_until_its_writes_are_given_up() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path().join("1");
@@ -146,18 +135,18 @@ async fn r73_a_log_without_its_newest_segment_is_refused_until_its_writes_are_gi
     let advice = ["lost acknowledged writes", "remove end-of-log-", "recover --force"];
     assert_contains(start().error().await, &advice);
     let path = dir.to_str().unwrap();
-    assert_admin(&["inspect", path], 3, &advice);
+    assert_raftctl(&["inspect", path], 3, &advice).await;
 
     let marker = files().find(|file| file.to_string_lossy().contains("end-of-log-"));
     std::fs::remove_file(marker.unwrap()).unwrap();
-    assert_admin(&["recover", path, "--force", "--yes"], 0, &["Done: node"]);
+    assert_raftctl(&["recover", path, "--force", "--yes"], 0, &["Done: node"]).await;
     let node = start();
     node.put("next").await;
     node.stop().await;
 }
 
 /// The newest snapshot is damaged and the identity file is lost. Everything else is intact.
-#[simulated(multi_thread)]
+#[real(processes, multi_thread)]
 async fn a_recovery_uses_what_is_intact_and_a_person_names_the_node() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path().join("n1");
@@ -191,9 +180,10 @@ async fn a_recovery_uses_what_is_intact_and_a_person_names_the_node() {
     assert_contains(&error, &["node 7 is no member of its cluster; the members are 1"]);
     assert!(!dir.join("identity").exists());
     let path = dir.to_str().unwrap();
-    assert_admin(&["recover", path, "--node", "1", "--force"], 3, &[]);
+    assert_raftctl(&["recover", path, "--node", "1", "--force"], 3, &[]).await;
     assert!(!dir.join("identity").exists());
-    assert_admin(&["recover", path, "--node", "1", "--force", "--yes"], 0, &["Done: node 1"]);
+    assert_raftctl(&["recover", path, "--node", "1", "--force", "--yes"], 0, &["Done: node 1"])
+        .await;
 
     let node = listen(config).spawn_lead(1);
     assert_eq!(node.count().await, count);

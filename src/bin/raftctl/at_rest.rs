@@ -1,5 +1,4 @@
 //! The offline commands, for backups and for the data directories of stopped nodes.
-//! `examples/admin` compiles this file too, so it must import no other file of raftctl.
 //!
 //! The work is done by `raftline::offline`. This file defines the flags, and turns each result into
 //! an `Output`. The functions `of_report`, `of_group` and `of_backup` build the JSON for `--json`.
