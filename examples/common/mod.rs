@@ -3,7 +3,6 @@
 #![allow(dead_code, reason = "no example uses all of it")]
 #![allow(unreachable_pub, reason = "the tests of the repository import some of these modules")]
 
-pub(crate) mod answers;
 pub(crate) mod caller;
 pub(crate) mod client;
 pub(crate) mod deadline;

@@ -3,11 +3,9 @@
 mod machine;
 
 use std::process::ExitCode;
-use std::time::Duration;
 
-use axum::routing::get;
 use raftline::service::{self, Service, Settings};
-use raftline::{BoxError, Config, NodeId, ServeOptions, StatusPage};
+use raftline::{BoxError, Config, NodeId, ServeOptions};
 
 #[derive(serde::Deserialize)]
 struct File {
@@ -36,21 +34,9 @@ async fn run() -> Result<(), BoxError> {
     settings.config = file.raft;
     settings.archive = file.archive;
 
-    // A recorder of its own, which reports durations as summaries instead of histograms.
-    let metrics = metrics_exporter_prometheus::PrometheusBuilder::new().install_recorder()?;
-    let exporter = metrics.clone();
-    tokio::spawn(async move {
-        loop {
-            tokio::time::sleep(Duration::from_secs(5)).await;
-            metrics.run_upkeep(); // otherwise samples pile up while nothing scrapes them
-        }
-    });
-
     let service = Service::new(settings)?;
     let (node, locks) = service.sqlite(|| machine::Locks)?;
     locks.serve_clients(clients, ServeOptions::default())?;
-    let routes = axum::Router::new()
-        .route("/metrics", get(move || std::future::ready(exporter.render())))
-        .route_service("/raft", StatusPage::new(node.mailbox()));
+    let routes = service::routes(node.mailbox());
     service.run(node, routes).await
 }

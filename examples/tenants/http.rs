@@ -21,7 +21,6 @@ use raftline::{Error, Mailbox, Result};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::common::answers::{Answer, Failed};
 use crate::common::client::OUTCOME;
 use crate::common::members;
 use crate::usage::{Add, Usage};
@@ -48,14 +47,14 @@ async fn add(
     Path((name, meter)): Path<(String, String)>,
     Query(Amount { add: amount }): Query<Amount>,
     IdempotencyKey(key): IdempotencyKey,
-) -> Answer<impl IntoResponse> {
+) -> Result<impl IntoResponse> {
     // Opening a known group is a local look-up, so no handles are kept.
     let tenant = tenants.open(&name).await?;
     let total = match key {
         Some(key) => tenant.propose_once(key, Add { meter, amount }).await?,
         None => tenant.propose(Add { meter, amount }).await?,
     };
-    let total = total.ok_or_else(|| Failed::Bad("the total would overflow: add less".into()))?;
+    let total = total.ok_or_else(|| Error::Invalid("the total would overflow: add less".into()))?;
     Ok(([(OUTCOME, "applied")], Json(total)))
 }
 
