@@ -147,12 +147,8 @@ pub use store::token::Token;
 pub use store::{Command, Context, Store};
 #[cfg(feature = "client")]
 pub use transport::grpc::outside::ClientIdentity;
-pub use types::{ClusterId, Index, Member, MemberRole, NodeId, Progress, Term};
-// Released programs name these here. They are documented in `engine`.
-#[doc(hidden)]
 pub use types::{
-    ConfState, Entry, EntryKind, HardState, Identity, Incarnation, Membership, Message, Position,
-    RaftId, SnapshotMeta,
+    ClusterId, Incarnation, Index, Member, MemberRole, Message, NodeId, Progress, RaftId, Term,
 };
 
 /// The types of Raft itself, for a [`log`] or a [`transport`] of your own and for [`offline`] tools.

@@ -8,11 +8,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
+use raftline::Error;
+use raftline::engine::Identity;
 use raftline::log::LogStorage;
 use raftline::log::wal::{Wal, WalOptions};
 use raftline::offline;
 use raftline::vfs::RealVfs;
-use raftline::{Error, Identity};
 
 use crate::support::{
     Calls, Running, Spawn, assert_contains, assert_err, assert_fails, listen, listen_at, number,

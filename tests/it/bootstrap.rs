@@ -294,9 +294,9 @@ async fn rack_with_an_agreement() -> Rack {
     fourth.voters(4).await;
     crash_all(nodes.into_iter().chain([fourth])).await;
     // Rebuild the log of node 2 as it was after it agreed, but before it learned the result.
-    let identity = raftline::Identity { cluster: None, ..before.identity.unwrap() };
-    let membership = raftline::Membership::decode(before.membership.unwrap()).unwrap();
-    let agreed = raftline::Membership { index: 0, ..membership }.encode();
+    let identity = raftline::engine::Identity { cluster: None, ..before.identity.unwrap() };
+    let membership = raftline::engine::Membership::decode(before.membership.unwrap()).unwrap();
+    let agreed = raftline::engine::Membership { index: 0, ..membership }.encode();
     let mut log = MemoryLog::new();
     log.identify(&identity).unwrap();
     let batch = LogBatch { membership: Some(agreed), ..Default::default() };

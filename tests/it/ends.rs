@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
+use raftline::engine::{Identity, Position};
 use raftline::log::{LogBatch, LogStorage, Recovered};
 use raftline::testing::cluster::{Cluster, addr};
 use raftline::testing::time_out_by_tokio_clock;
 use raftline::transport::memory::MemoryNetwork;
-use raftline::{Config, Error, Identity, Position, Raft, Result, StorageError};
+use raftline::{Config, Error, Raft, Result, StorageError};
 use tokio::sync::Semaphore;
 
 use crate::support::{

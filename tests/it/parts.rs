@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
+use raftline::engine::{Identity, Position};
 use raftline::log::memory::MemoryLog;
 use raftline::log::{LogBatch, LogStorage, Recovered};
 use raftline::transport::memory::MemoryNetwork;
 use raftline::vfs::MemVfs;
-use raftline::{ClusterId, Config, Error, Identity, Incarnation, Position, Result, StorageError};
+use raftline::{ClusterId, Config, Error, Incarnation, Result, StorageError};
 use tokio::runtime::Handle;
 
 use crate::support::{

@@ -14,11 +14,12 @@ use bytes::Bytes;
 use criterion::measurement::WallTime;
 use criterion::{BenchmarkGroup, Criterion, Throughput, criterion_group};
 use peers::machine::Machine;
+use raftline::Incarnation;
+use raftline::engine::{Entry, EntryKind, Identity, Position};
 use raftline::log::memory::MemoryLog;
 use raftline::log::wal::{Wal, WalOptions};
 use raftline::log::{LogBatch, LogStorage, SnapshotRecord};
 use raftline::vfs::RealVfs;
-use raftline::{Entry, EntryKind, Identity, Incarnation, Position};
 use tempfile::TempDir;
 
 const PAYLOAD: usize = 128;
