@@ -5,9 +5,10 @@ use std::path::Path;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use slog::Logger;
+use slog::{Logger, warn};
 
 use super::{Service, Settings, SettingsError};
+use crate::base::lock::lock;
 use crate::config::Config;
 use crate::error::{Error, Result};
 #[cfg(feature = "groups")]
@@ -31,8 +32,8 @@ type Start = dyn FnOnce(NodeId, Vec<String>) -> BoxFuture<'static, Result<()>> +
 
 /// What [`Service::run`] starts: a [`Raft`] or a `Groups` converts into it.
 ///
-/// If you build one yourself, such as a mounted one, give it the configuration, the checks and the
-/// archive of [`Service::settings`].
+/// If you build one yourself, such as a mounted one, give it the configuration and the archive of
+/// [`Service::settings`]. It gets the checks of the settings when it is run.
 pub struct Node {
     pub(super) mailbox: Mailbox,
     /// False for a node that is mounted in the program's server, or has a transport of the program.
@@ -81,6 +82,20 @@ impl Node {
             return Ok(());
         };
         Err(SettingsError::new(reason))
+    }
+
+    /// Gives the node the checks that the settings set. The program may have built the node without
+    /// them, or have replaced them by a call of `with_checks`.
+    pub(super) fn adopt_checks(&self, settings: &Settings, logger: &Logger) {
+        let of_node = &self.mailbox.replica.checks;
+        let (checks, replaced) = settings.checks_over(*lock(of_node));
+        *lock(of_node) = checks;
+
+        for key in replaced {
+            warn!(logger, "a setting replaces a value of the program";
+                "reason" => format!("checks.{key} is set, and with_checks has another value"),
+                "remedy" => "remove the setting, if the value of the program should apply");
+        }
     }
 
     #[cfg(feature = "archive")]
@@ -209,7 +224,47 @@ impl Service {
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;
-    use crate::config::Tls;
+    use crate::config::{Checks, Durability, Tls};
+    use crate::service::log::tests::recorded;
+    use crate::transport::memory::MemoryNetwork;
+
+    /// Runs a node that the program has built with these checks, and stops it at once. Returns the
+    /// checks that it then has, and the log of the service.
+    async fn run_with_checks(of_settings: Checks, of_program: Checks) -> (Checks, String) {
+        let mut settings = Settings::new(1, "n1:1");
+        settings.checks = of_settings;
+        let (logger, text) = recorded();
+        let signal = std::future::ready(()).boxed();
+        let service = Service { settings, logger, has_own_logger: false, signal };
+
+        let transport = std::sync::Arc::new(MemoryNetwork::new(1).endpoint("n1:1"));
+        let config = Config { durability: Durability::Volatile, ..Config::default() };
+        let raft = Raft::with_transport(transport, "n1:1", (), crate::tracing_logger(), config);
+        let raft = raft.unwrap().with_checks(of_program);
+        let mailbox = raft.mailbox();
+
+        service.run_with(raft, |stop| stop.map(Ok::<_, BoxError>)).await.unwrap();
+        (*lock(&mailbox.replica.checks), text())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_runs_with_the_checks_of_the_settings_and_those_of_the_program() {
+        let isolating = Checks::default().isolate_minority(true);
+        let (checks, log) = run_with_checks(isolating, Checks::default().reply_format(2)).await;
+        assert_eq!(checks, isolating.reply_format(2));
+        assert!(!log.contains("WARN"), "{log}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_setting_that_replaces_a_check_of_the_program_gets_a_warning() {
+        let format = |number| Checks::default().reply_format(number);
+        let (checks, log) = run_with_checks(format(3), format(2)).await;
+        assert_eq!(checks, format(3));
+        assert!(
+            log.contains("WARN a setting replaces") && log.contains("checks.reply_format"),
+            "{log}"
+        );
+    }
 
     #[test]
     fn a_store_gets_an_absolute_directory() {

@@ -129,6 +129,12 @@ impl Sources {
         }
     }
 
+    /// The keys that are set in a table of the top level.
+    pub(super) fn keys(&self, table: &str) -> Vec<String> {
+        let Some(Tree::Table(table)) = self.root.get(table) else { return Vec::new() };
+        table.keys().cloned().collect()
+    }
+
     /// Adds an empty table, unless the key is set.
     pub(super) fn ensure_table(&mut self, key: &str) {
         self.root.entry(key.to_owned()).or_insert(Tree::Table(Table::new()));

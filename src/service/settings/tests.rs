@@ -36,6 +36,25 @@ fn flags_override_variables_which_override_the_file() {
 }
 
 #[test]
+fn the_checks_of_the_operator_and_of_the_program_are_combined() {
+    let file = format!("{BASE}checks.scrub_every = 'never'");
+    let settings = load(file.as_bytes(), "", "--isolate-minority").unwrap();
+    let both = Checks::default().scrub_every(None).isolate_minority(true).reply_format(2);
+    assert_eq!(settings.checks_over(Checks::default().reply_format(2)), (both, vec![]));
+    assert_eq!(settings.checks_over(both), (both, vec![]));
+    assert_eq!(settings.checks_over(Checks::default()), (settings.checks, vec![]));
+}
+
+#[test]
+fn a_written_check_replaces_that_of_the_program_even_if_it_is_the_default() {
+    let variables = "CHECKS__ISOLATE_MINORITY=false CHECKS__REPLY_FORMAT=3";
+    let settings = load(BASE.as_bytes(), variables, "").unwrap();
+    let of_program = Checks::default().isolate_minority(true).reply_format(2);
+    let replaced = vec!["isolate_minority", "reply_format"];
+    assert_eq!(settings.checks_over(of_program), (Checks::default().reply_format(3), replaced));
+}
+
+#[test]
 fn a_written_log_level_counts_as_set_even_if_it_is_the_default() {
     let is_set =
         |variables, flags| load(BASE.as_bytes(), variables, flags).unwrap().has_log_level();
