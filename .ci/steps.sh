@@ -5,7 +5,7 @@
 declare -A lanes=(
   [quick]='format scripts build kv-cluster tests real-tests clients lints'
   [faults]='optimised clusters found life operations statefulset autoscaling gate porcupine growth deploys full-disks released-build upgrades simulations pauses guard'
-  [matrix]='main-job dependencies alerts workflows generated features docs lowest oldest-rust oldest-sqlite dependent peers platforms s3 real-time full-sizes more-seeds short-simulations short-chaos manual'
+  [matrix]='main-job dependencies alerts workflows generated features docs interface lowest oldest-rust oldest-sqlite dependent peers platforms s3 real-time full-sizes more-seeds short-simulations short-chaos manual'
   [long]='shared-runtime all-sqlites fresh-dependencies fuzzers wine'
 )
 
@@ -24,7 +24,7 @@ schedule_quick() {
 schedule_full() {
   beside optimised platforms
   run format scripts dependencies alerts workflows main-job build kv-cluster clients short-chaos manual tests
-  run real-tests real-time short-simulations lints full-sizes more-seeds generated features docs
+  run real-tests real-time short-simulations lints full-sizes more-seeds generated features docs interface
   run lowest oldest-rust oldest-sqlite dependent peers s3 released-build
   await
   beside simulations
@@ -58,8 +58,8 @@ step_scripts() {
   # Scripts that source examples/kv/cluster.sh use its variables, and so it is checked with them.
   mapfile -t shell < <("${git[@]}" grep -lE '^#!.*\b(ba)?sh$|^# shellcheck shell' -- ':!examples/kv/cluster.sh')
   shellcheck --external-sources "${shell[@]}"
-  # The step `clients` checks examples/python. interface.py has no type annotations.
-  mapfile -t python < <("${git[@]}" ls-files '*.py' ':!examples/python' ':!tests/released/interface.py')
+  # The step `clients` checks examples/python.
+  mapfile -t python < <("${git[@]}" ls-files '*.py' ':!examples/python')
   ((${#python[@]})) || return 0
   # shellcheck source=.ci/python.sh
   . .ci/python.sh
@@ -305,6 +305,11 @@ step_docs() {
   RAFTLINE_WATCH_MANUAL=1 RUSTDOCFLAGS='-D warnings' \
     cargo doc --locked --no-deps -p raftline --features archive,client,groups,redb,service,sqlite
   python3 .ci/doc_links.py "$target/doc/raftline"
+}
+
+step_interface() {
+  install python3 python3
+  tests/released/interface
 }
 
 # Without the patch, as in a dependent program.
