@@ -3,9 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::plan::Plan;
 use super::schedule::{MS, SECOND, Time};
-use super::subject::{self, Subject};
 use super::world::World;
 use crate::consensus::node::event::{Event, TimeEvent};
 use crate::store::{Command, wake};
@@ -93,66 +91,5 @@ impl World {
         };
         later.any(|(_, context)| context.millis() >= deadline)
             || self.leader().is_some_and(is_replaced)
-    }
-}
-
-/// The simulator's own Store and workload for a plan.
-pub(super) fn own_subject(plan: &Plan) -> Subject {
-    #[cfg(feature = "typed")]
-    if plan.get(super::plan::Knob::Timers) > 0 {
-        let leases = Subject::typed(leases::Leases::default, |rng| (rng.below(4), rng.below(3000)));
-        return Subject { is_own: true, ..leases };
-    }
-    subject::mixed(plan)
-}
-
-#[cfg(feature = "typed")]
-mod leases {
-    use std::collections::BTreeMap;
-    use std::time::{Duration, SystemTime};
-
-    use serde::{Deserialize, Serialize};
-
-    use crate::state::typed::StateMachine;
-    use crate::store::Context;
-    use crate::store::token::Token;
-    use crate::types::digest::mix;
-
-    /// Leases that expire by themselves. Replies depend on every earlier command and wake, so a
-    /// replica that wakes at another entry gives other replies (I5).
-    #[derive(Default, Serialize, Deserialize)]
-    pub(super) struct Leases {
-        ends: BTreeMap<u64, SystemTime>,
-        token: Token,
-        history: u64,
-    }
-
-    impl Leases {
-        fn record(&mut self, context: &Context) -> u64 {
-            assert!(context.token() > self.token, "R37: {} is not new", context.token());
-            (self.token, self.history) = (context.token(), mix(self.history, context.seed()));
-            self.history = mix(self.history, context.program_version().into());
-            self.history
-        }
-    }
-
-    impl StateMachine for Leases {
-        /// A name, and for how many milliseconds it is held.
-        type Command = (u64, u64);
-        type Reply = u64;
-
-        fn apply(&mut self, (name, millis): (u64, u64), context: &Context) -> u64 {
-            self.ends.insert(name, context.time + Duration::from_millis(millis));
-            self.record(context)
-        }
-
-        fn next_wake(&self) -> Option<SystemTime> {
-            self.ends.values().min().copied()
-        }
-
-        fn wake(&mut self, context: &Context) -> Option<u64> {
-            self.ends.retain(|_, end| *end > context.time);
-            Some(self.record(context))
-        }
     }
 }

@@ -1,9 +1,12 @@
 //! Runs plans with the simulator's own Store and workload. These runs test the library itself.
 
+#[cfg(feature = "typed")]
+mod leases;
+mod mixed;
+
 use super::minimise::smallest;
-use super::subject::mixed;
-use super::timers::own_subject;
-use super::{Failure, Plan, Report, replay_with, run_with};
+use super::{Failure, Plan, Report, Subject, replay_with, run_with};
+pub(super) use mixed::mixed;
 
 /// As [`run_with`].
 ///
@@ -50,4 +53,14 @@ pub fn replay(plan: &Plan) -> Result<(Report, String), Box<Failure>> {
 /// As [`minimise_with`](super::minimise_with).
 pub fn minimise(plan: &Plan) -> Option<Box<Failure>> {
     smallest(plan, mixed)
+}
+
+/// The simulator's own Store and workload for a plan.
+fn own_subject(plan: &Plan) -> Subject {
+    #[cfg(feature = "typed")]
+    if plan.get(super::Knob::Timers) > 0 {
+        let leases = Subject::typed(leases::Leases::default, |rng| (rng.below(4), rng.below(3000)));
+        return Subject { is_own: true, ..leases };
+    }
+    mixed(plan)
 }
