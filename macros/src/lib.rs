@@ -39,12 +39,11 @@ use tool::Tool;
 /// - "Down" files and hidden files are left out. Files are UTF-8, or UTF-16 with a byte order mark.
 ///   All line ends become LF.
 /// - The files of `sqlx` begin with foreign keys on. **As in sqlx, `DROP TABLE` then cascades**,
-///   also to rebuild a table; below protocol version 5 it does not. If your sqlx connection had
-///   foreign keys off, name `plain`.
-/// - The files of other tools begin with foreign keys off. From protocol version 6, their
-///   `PRAGMA foreign_keys` has no effect if the tool runs them in a transaction. A `DROP TABLE` that
-///   would cascade into rows is refused if the tool would fail, and for `plain` and `flyway`.
-///   `docs/sqlite.md` has the rules for each tool.
+///   also to rebuild a table. If your sqlx connection had foreign keys off, name `plain`.
+/// - The files of other tools begin with foreign keys off. Their `PRAGMA foreign_keys` has no
+///   effect if the tool runs them in a transaction. A `DROP TABLE` that would cascade into rows is
+///   refused if the tool would fail, and for `plain` and `flyway`. `docs/sqlite.md` has the rules
+///   for each tool.
 /// - The build fails for an ambiguous order, a SQL file that does not fit the tool, a migration in
 ///   Go or Rust, variables, and Flyway's repeatable migrations.
 /// - If a merge puts a file before one that has run, the node refuses to start and names both.

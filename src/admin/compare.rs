@@ -27,8 +27,8 @@ impl Mailbox {
     ///
     /// # Errors
     /// `Timeout` if the deadline passes first; the comparison continues, and a difference then
-    /// shows in [`Mailbox::difference`]. `NoLeader` if there was none until then, and `NotReady`
-    /// if the leader runs an earlier release. It is safe to repeat.
+    /// shows in [`Mailbox::difference`]. `NoLeader` if there was none until then. It is safe to
+    /// repeat.
     #[doc(alias = "verify", alias = "consistency_check")]
     pub async fn compare(&self) -> Result<Comparison> {
         self.check_caller()?;

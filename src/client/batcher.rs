@@ -170,7 +170,7 @@ impl Batcher {
     ) -> Arc<Self> {
         let (max_requests, max_bytes) = match method {
             Method::Commands => (node.max_batch, MAX_BYTES),
-            // The caller applies `max_chain`, which can rise while the connection is open.
+            // The caller applies `max_chain`.
             Method::Chain => (node.max_batch, MAX_CHAIN_BYTES),
             Method::Queries => (node.max_query_batch, MAX_BYTES),
         };
@@ -298,9 +298,8 @@ impl Batcher {
                 return;
             };
 
-            // A proxy may have chosen a node of an earlier release, or may refuse the method or the
-            // size of the batch. A status without our trailer (`Failure::of`) does not come from
-            // the service.
+            // A proxy may refuse the method or the size of the batch. A status without our trailer
+            // (`Failure::of`) does not come from the service.
             let is_unknown_method = status.code() == Code::Unimplemented
                 || (matches!(status.code(), Code::PermissionDenied | Code::OutOfRange)
                     && Failure::of(&status).is_none());

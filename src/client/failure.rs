@@ -104,7 +104,7 @@ fn describe(error: Error) -> (Kind, String, [u64; 3]) {
     let text = error.to_string();
     match error {
         Error::Rejected(reason) => (Kind::Rejected, reason, [0; 3]),
-        // Release 0.3.0 would retry after a kind that it does not know.
+        // `PermissionDenied` has no kind of its own on the wire.
         Error::Invalid(reason) | Error::PermissionDenied(reason) => (Kind::Invalid, reason, [0; 3]),
         Error::NotReady { reason } => (Kind::NotReady, reason, [0; 3]),
         Error::WrongCluster(reason) => (Kind::WrongCluster, reason, [0; 3]),

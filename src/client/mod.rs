@@ -165,7 +165,7 @@ impl<M: Replicated, C: Codec> Client<M, C> {
     }
 
     /// Replicates many commands in order, each exactly once and with an outcome of its own. Up to
-    /// 256 commands and 1 MiB share a round trip, once every member runs release 0.5.
+    /// 256 commands and 1 MiB share a round trip.
     ///
     /// The timeout holds for all together. After an unknown outcome, those of the commands that were
     /// sent with it may be unknown too, and the rest fail with `Dropped`. The order still holds.

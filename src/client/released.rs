@@ -1,4 +1,4 @@
-//! The protocol for clients as release 0.3.0 speaks it, and the fields that 0.6.0 added.
+//! The protocol for clients, byte for byte.
 
 use tonic::Status;
 

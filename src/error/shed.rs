@@ -14,8 +14,7 @@ use super::Error;
 /// percent, has reached its limit of 100".
 const WHAT: &str = "the load of the cluster, in percent,";
 
-/// Stands for the bound of a shed call on the wire. No real limit is ever reached at this value,
-/// and earlier releases report it as any other overload.
+/// Stands for the bound of a shed call on the wire. No real limit is ever reached at this value.
 const SHED_ON_THE_WIRE: u64 = u64::MAX;
 
 impl Error {

@@ -293,8 +293,8 @@ fn source_of(Backup { meta, label, .. }: &Backup) -> Vec<u8> {
     let SnapshotMeta { position, membership, size, crc32 } = meta;
 
     // The checksum is the same for all states that end with a CRC-32 of their own, so the id of the
-    // group is added. Only newer backups get it, because release 0.3 must compute the same bytes
-    // for a backup that it can read.
+    // group is added. A backup below protocol version 4 goes without it, because a catalogue stores
+    // the result, and a repeated call must compute the same bytes.
     let group =
         if membership.protocol < GROUP_IDENTITY { &[][..] } else { &label.group.to_le_bytes()[..] };
     let numbers = [position.index, position.term, *size, u64::from(*crc32)].map(u64::to_le_bytes);

@@ -1,5 +1,4 @@
-//! The values that a node publishes about itself. They are lines of its metadata in the membership,
-//! which every release replicates and stores.
+//! The values that a node publishes about itself. They are lines of its metadata in the membership.
 //!
 //! `Mailbox::publish` only stores the wanted values in the host. One task, `keep_published`,
 //! compares them with the membership, and proposes changes until the two match. So two calls of

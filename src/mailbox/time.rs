@@ -20,8 +20,7 @@ impl Mailbox {
     /// since the jump, such as the end of a lease, stay in the future.
     ///
     /// # Errors
-    /// `Membership` if the clocks of no quorum
-    /// agree. After any other error, call it again.
+    /// `Membership` if the clocks of no quorum agree. After any other error, call it again.
     pub async fn reset_time(&self) -> Result<()> {
         // Read linearizably first, so that the leader is known and has applied the timestamps of
         // earlier leaders.

@@ -48,8 +48,8 @@ pub struct Backup {
     pub members: Vec<Member>,
     /// The size of the Store's data in bytes.
     pub size: u64,
-    /// With many groups, the one that it was taken from, as in `account/shop-17`. Release 0.3 did
-    /// not record that.
+    /// With many groups, the one that it was taken from, as in `account/shop-17`. A backup of
+    /// release 0.3 does not record that.
     pub group: Option<String>,
 }
 

@@ -27,8 +27,8 @@ use crate::types::Index;
 /// Checks the log against the snapshots and the Store. It blocks.
 pub(crate) fn check(opened: &mut Opened, applied: Option<Index>, scope: &Scope) -> Result<()> {
     // An *undo copy* is a file with the state of a database, which release 0.5 restored at each
-    // start. A kill during that restore may have left the Store empty. The copy then
-    // serves as a snapshot.
+    // start. A kill during that restore may have left the Store empty. The copy then serves as a
+    // snapshot.
     if applied == Some(0)
         && opened.recovered.compacted.index > BOOTSTRAP.index
         && let Ok(Some(copy)) = opened.storage.snapshots.undo_copy()
@@ -66,7 +66,7 @@ pub(crate) fn read(
     let undo_copy = if applied.is_some() { storage.snapshots.undo_copy()? } else { None };
     let undo_copy = undo_copy.map(|copy| copy.to_string());
     if let Some(advice) = &undo_copy {
-        warn!(scope.logger, "the data directory holds an undo copy that this release does not use";
+        warn!(scope.logger, "the data directory holds an undo copy of raftline 0.5";
             "advice" => advice);
     }
 

@@ -30,8 +30,7 @@ pub struct Comparison {
     /// Whether the states were compared only partly, because the order within some value cannot be
     /// judged. [`manual::comparing`](crate::manual::comparing) says how a state supplies a digest of its own.
     pub is_partial: bool,
-    /// [`Difference::majority`] after this comparison. None without a difference, and from a leader
-    /// of release 0.3.
+    /// [`Difference::majority`] after this comparison. None without a difference.
     #[serde(skip)]
     pub(crate) majority: Option<Vec<NodeId>>,
 }
@@ -52,7 +51,7 @@ impl Comparison {
 pub enum LeftOut {
     /// It is down or cannot be reached.
     Unreachable,
-    /// It runs a release of raftline that does not compare replicas.
+    /// It answers heartbeats, but not the leader's questions about its replica.
     OlderRelease,
     /// Its digest differs, but it runs another version of the program, which may explain that.
     OtherProgram,
@@ -70,7 +69,7 @@ impl fmt::Display for LeftOut {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Unreachable => "it is unreachable",
-            Self::OlderRelease => "it runs a release of raftline before 0.3",
+            Self::OlderRelease => "it does not answer questions about its replica",
             Self::OtherProgram => "its digest differs, and it runs another version of the program",
             Self::NoDigest => "its Store does not implement digest",
             Self::Missed => "its Store was already past that index",
@@ -255,7 +254,7 @@ impl Replicas {
         format!("{ISOLATED} ({difference}): use another node")
     }
 
-    /// The release that a member runs, such as "0.3.1", if this node knows it.
+    /// The release that a member runs, such as "0.9.0", if this node knows it.
     pub(crate) fn release_of(&self, member: &MemberStatus) -> Option<String> {
         let (_, release) = self.releases.iter().find(|(id, _)| *id == member.id)?;
         Some(release.number())

@@ -153,7 +153,7 @@ pub struct MemberStatus {
     /// reports it. If `matched` is None, it counts only the entries that this leader has appended.
     pub lag: Option<u64>,
     /// The last index that its Store has applied, as recently reported; on the leader only. None if
-    /// it has not reported one; members of earlier releases never do.
+    /// it has not reported one.
     pub applied: Option<Index>,
     /// Whether its Store is known not to keep up with what is committed; on the leader only.
     pub store_lags: bool,
@@ -226,7 +226,7 @@ pub struct Status {
     /// While another node sends it a snapshot: how much of that has arrived, 0 to 100.
     pub receives_percent: Option<u8>,
     /// The health level of the cluster, as reported by the leader. None if this node is the leader,
-    /// if there is none, or if the leader runs an earlier release.
+    /// or if there is none.
     pub leader_says: Option<Level>,
     /// The protocol version that the cluster uses; 0: this node belongs to none.
     pub protocol: u32,

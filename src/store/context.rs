@@ -36,7 +36,7 @@ pub struct Context {
     /// the leader's clock, kept within 250 ms of the time that a quorum of the voters has reached.
     ///
     /// It never goes back, except through [`Mailbox::reset_time`](crate::Mailbox::reset_time) or in
-    /// a cluster that was bootstrapped from a backup. It is `UNIX_EPOCH` while the cluster uses
+    /// a cluster that was bootstrapped from a backup. It is `UNIX_EPOCH` for a stored entry of
     /// protocol version 1.
     pub time: SystemTime,
     /// The protocol version that the entry was written with.
@@ -103,9 +103,8 @@ impl Context {
     /// The number must exceed the [`Status::program_version`](crate::Status::program_version) of
     /// the running cluster. Compare with `>=`, because a cluster can skip versions.
     ///
-    /// It is 0 until the first rise, while the cluster uses protocol version 1, for entries that
-    /// release 0.4 has archived, and in a change that a node before release 0.6 has sent to a
-    /// watcher. See [`manual::changing`](crate::manual::changing).
+    /// It is 0 until the first rise, for stored entries of protocol version 1, and for entries that
+    /// release 0.4 has archived. See [`manual::changing`](crate::manual::changing).
     pub fn program_version(&self) -> u32 {
         self.program
     }
@@ -137,8 +136,8 @@ impl Context {
     /// in the state, include it in `next_wake`, and pass it to [`Context::outage_since`] in `wake`.
     /// See [`manual::timers`](crate::manual::timers).
     ///
-    /// It is `None` for an entry from before protocol version 4. So a program that begins to use it
-    /// when it leaves release 0.3 agrees with its old nodes and its old log.
+    /// It is `None` for a stored entry below protocol version 4, so such a log replays to the same
+    /// state.
     ///
     /// ```rust
     /// # use std::collections::BTreeMap;
@@ -256,7 +255,7 @@ mod tests {
             let context = Context::at(9, term, 1000).in_log(protocol, 0);
             assert_eq!(context.token().to_string(), format!("{first}-0000000000000009-00000001"));
             assert_eq!(context.group(), 0);
-            // Release 0.4 splits the number into term and group, and joins them unless that is 0.
+            // A qualified token never has the group 0.
             let sent = context.token().term;
             assert!(sent == term || (sent >> 32 == term && sent as u32 != 0));
         }

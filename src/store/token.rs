@@ -20,8 +20,8 @@ use serde::{Deserialize, Serialize};
 use crate::error::{Error, Result};
 use crate::types::{Index, Term};
 
-/// Stands for the id of a group in the qualified tokens of a single `Raft` (R61). It is not 0,
-/// because a client of release 0.4 would then compute the plain form.
+/// Stands for the id of a group in the qualified tokens of a single `Raft` (R61). Stored tokens
+/// have this value, so it must not change.
 pub(super) const SINGLE: u64 = u32::MAX as u64;
 
 /// Identifies one command or one wake: see [`Context::token`](crate::Context::token). Use it as a

@@ -33,8 +33,8 @@ pub(crate) fn srv_name(seed: &str) -> Option<&str> {
         .filter(|name| name.contains(char::is_alphabetic) && !name.contains(':'))
 }
 
-/// What the membership of a group stores in place of an address. Only release 0.3 reads it: messages
-/// are routed by node id, and users see the address of the node.
+/// What the membership of a group stores in place of an address. Messages are routed by node id,
+/// and users see the address of the node.
 pub(crate) fn placeholder_addr(node: super::NodeId) -> String {
     format!("node-{node}")
 }

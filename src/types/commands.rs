@@ -24,13 +24,13 @@ use crate::types::{Index, NodeId};
 /// The maximum length of the line of a command, in bytes. A longer one is not understood.
 const MAX_LINE: usize = 4096;
 
-/// The end of the refusal of an unknown command. Release 0.3.0 gives no other sign of that, so this
-/// text never changes.
+/// The end of the refusal of an unknown command. The raftctl of the last release recognises it by
+/// this text.
 pub const NOT_UNDERSTOOD: &str =
     "this node does not understand the command: check it, or use the raftctl of its release";
 
-/// The end of the refusal of a transfer or a task that the node has forgotten. Releases up to 0.5.0
-/// give no other sign of that, so this text never changes.
+/// The end of the refusal of a transfer or a task that the node has forgotten. raftctl recognises
+/// it by this text, so the text never changes.
 pub const FORGOTTEN: &str = "the transfer timed out, or a newer one replaced it";
 
 /// The first byte of an answer to [`OnArchive::Next`] that reports progress.
@@ -221,7 +221,7 @@ commands! {
         /// Compares the replicas of the catalogue. It is a command of its own, because an older
         /// raftctl would take the answer to `Action::State` for that of all groups.
         CompareCatalogue = "compare-catalogue",
-        /// The node must have a replica. Release 0.3.0 knows only `Compare` and `Snapshot`.
+        /// The node must have a replica.
         State(command: OnState, group: Name) = "",
     }
 }
@@ -230,7 +230,7 @@ impl Command {
     pub fn encode(&self) -> Bytes {
         let mut out = Vec::new();
         self.write("", &mut out);
-        // The released text of these commands ends its line even if nothing follows.
+        // The text of these commands ends its line even if nothing follows.
         if matches!(self, Self::Groups(..)) && !self.moves_chunk() && !out.contains(&b'\n') {
             out.push(b'\n');
         }

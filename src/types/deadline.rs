@@ -7,7 +7,7 @@ use std::time::Duration;
 pub(crate) struct Deadline(u64);
 
 impl Deadline {
-    /// For a command that no caller waits for, or that a release before 0.7 has forwarded.
+    /// For a command that no caller waits for, or that was forwarded without its deadline.
     pub(crate) const UNKNOWN: Self = Self(u64::MAX);
 
     pub(crate) fn after(uptime: Duration, timeout: Duration) -> Self {

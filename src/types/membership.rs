@@ -171,7 +171,7 @@ impl Membership {
             }),
             members: self.members.iter().map(Member::to_pb).collect(),
             next_raft_id: self.next_raft_id,
-            // Version 1 omits this field, so that the bytes are those that release 0.1 writes.
+            // A record of version 1 has 0 in this field.
             protocol: if self.protocol == protocol::OLDEST { 0 } else { self.protocol },
             sessions: Vec::new(),
         }

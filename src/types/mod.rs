@@ -270,8 +270,8 @@ pub struct Message {
     pub(crate) sessions: Option<Box<sessions::Sessions>>,
     /// Fields that raftline adds to the message, and that the engine never sees.
     pub(crate) aside: HeartbeatExtra,
-    /// Health data, from protocol version 3 on: see `node::health::vitals`. Few messages have any, and the
-    /// box keeps a message within 256 bytes, above which each move costs twice as much.
+    /// Health data: see `node::health::vitals`. Few messages have any, and the box keeps a message
+    /// within 256 bytes, above which each move costs twice as much.
     pub(crate) vitals: Option<Box<Bytes>>,
     pub(crate) resume: Resume,
 }
@@ -289,8 +289,7 @@ pub(crate) struct Resume {
     pub(crate) offset: u64,
 }
 
-/// Fields of a heartbeat, or of its response, that are not part of Raft. 0 means unknown: earlier
-/// releases do not send these fields, and ignore them.
+/// Fields of a heartbeat, or of its response, that are not part of Raft. 0 means unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HeartbeatExtra {
     /// An index plus one, so that 0 can mean unknown. In a response, it is the applied index of the

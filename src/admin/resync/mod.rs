@@ -64,9 +64,9 @@ impl Mailbox {
     ///
     /// # Errors
     /// `Membership` if `node` is not a member. `Invalid` if no quorum agrees (use
-    /// [`Mailbox::resync_from`]), or the Store of `node` cannot read the snapshot. `NotReady` if a
-    /// member runs an earlier release, the source is down, the backup cannot be written, or the
-    /// snapshot does not arrive. Only after `Unknown` may the state have been replaced.
+    /// [`Mailbox::resync_from`]), or the Store of `node` cannot read the snapshot. `NotReady` if
+    /// the source is down, the backup cannot be written, or the snapshot does not arrive. Only
+    /// after `Unknown` may the state have been replaced.
     ///
     /// # Cancel safety
     /// If the future is dropped, the resync either completes, or leaves the state as it is and

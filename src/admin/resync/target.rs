@@ -164,7 +164,7 @@ impl Target {
             let replica = &self.mailbox.replica;
             let target = self.id;
             replica.inbox.complete(Event::Resync(ResyncStep::Name { source, target }));
-            // Release 0.3 refuses the step, and sends its snapshot anyway.
+            // The answer is not needed: the later steps fail if the source sends no snapshot.
             drop(wire::send(replica, source, 0, Step::Name(target)).await?);
         }
 

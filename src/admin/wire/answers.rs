@@ -51,7 +51,7 @@ pub struct View<Health, History> {
     pub weights: BTreeMap<String, u32>,
     /// The samples for the charts of the status page.
     pub history: Option<History>,
-    /// None from a release before 0.3.
+    /// What the node knows about the replicas.
     pub replicas: Option<Replicas>,
 }
 
@@ -96,7 +96,7 @@ pub struct Compared {
     pub groups: Vec<Vec<NodeId>>,
     pub left_out: Vec<Absent>,
     pub is_partial: bool,
-    /// None if the leader has named none: the replicas agree, or it runs release 0.3.
+    /// None if the replicas agree.
     pub majority: Option<Vec<NodeId>>,
 }
 

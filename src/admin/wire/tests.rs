@@ -1,6 +1,6 @@
 use super::{Action as A, Command, OnGroups as G, OnState as S, Selection};
 
-/// The commands of release 0.2.0 and 0.3.0 for a single Raft.
+/// The commands for a single Raft.
 fn for_one_raft() -> Vec<(Command, &'static str)> {
     let within = |action| Command::Within(30, action);
     vec![
@@ -31,7 +31,7 @@ fn for_one_raft() -> Vec<(Command, &'static str)> {
     ]
 }
 
-/// The commands of release 0.3.0 for many groups, and the two that were added since.
+/// The commands for many groups.
 fn for_groups() -> Vec<(Command, &'static str)> {
     let name = || "k/a b".into();
     let all = [

@@ -93,7 +93,7 @@ type TakeOver<'a> = &'a (dyn Fn() -> Result<()> + Sync);
 struct Replacing<'a> {
     lineages: &'a [Lineage<'a>],
     take_over: TakeOver<'a>,
-    /// None for a restore of one state, or if a member runs a release without such records.
+    /// None for a restore of one state.
     record: Option<Box<dyn Recorded>>,
     own: tokio::sync::Mutex<OwnHistory>,
 }

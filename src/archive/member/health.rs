@@ -89,7 +89,7 @@ impl Member {
 
     fn publish_restorable(&self, root: &ReplicaHandle) {
         let notice = self.notice.borrow();
-        // An archiver of 0.4 does not send `restorable`.
+        // The field is optional on the wire. Without it, what is written counts as restorable.
         let restorable = notice.restorable.unwrap_or(notice.newest.min(notice.written));
         let known = root.restorable_until.load(Relaxed);
         root.restorable_until.store(known.max(restorable).min(self.clock()), Relaxed);

@@ -66,7 +66,7 @@ pub(crate) const KEY_HORIZON: u32 = 3;
 /// of deleted groups and the programs of the nodes (R50, R51).
 pub(crate) const GROUP_IDENTITY: u32 = 4;
 
-/// The first protocol version in which typed commands, replies and snapshots can hold `Some(None)`.
+/// The first protocol version in which the reply to a typed command can hold `Some(None)`.
 #[cfg(feature = "typed")]
 pub(crate) const NIL_IN_SOME: u32 = 5;
 

@@ -1,8 +1,8 @@
 //! Assertions for the tests named `released`, which pin the bytes of private types.
 //!
-//! Release 0.3.0 has produced those bytes, and its nodes read them. If such a test fails, fix the
-//! code. The fields of a message have distinct values, so two that swap their numbers are noticed.
-//! Each flag is set in a message of its own, for the same reason.
+//! Those bytes are in stored data, or the nodes of the last release send and read them. If such a
+//! test fails, fix the code. The fields of a message have distinct values, so two that swap their
+//! numbers are noticed. Each flag is set in a message of its own, for the same reason.
 
 /// Above 32 bits, so that a narrower type changes the bytes.
 pub(crate) const BIG: u64 = 1 << 40;

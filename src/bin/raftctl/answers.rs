@@ -48,7 +48,7 @@ pub(crate) struct Problem {
     pub(crate) node: NodeId,
     pub(crate) what: String,
     pub(crate) remedy: String,
-    /// The kind of the problem, such as `snapshot-withheld`. None from an older release.
+    /// The kind of the problem, such as `snapshot-withheld`.
     code: Option<String>,
 }
 

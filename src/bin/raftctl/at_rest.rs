@@ -62,7 +62,6 @@ pub(crate) enum Command {
         /// the result. Nothing is replaced.
         #[arg(long, value_name = "POINT", conflicts_with = "backup")]
         #[arg(num_args = 0..=1, default_missing_value = "latest")]
-        // Not a `Point`, because `examples/admin` builds without the feature `archive`.
         rehearse: Option<String>,
         /// Continue even if replayed commands get different replies than they did originally.
         #[arg(long, requires = "rehearse", conflicts_with = "backup")]

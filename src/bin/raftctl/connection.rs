@@ -508,8 +508,7 @@ impl Connection {
         };
 
         // A node wraps its answer like the reply to one proposal, and its error in a refusal with
-        // one of these two codes. Any other response comes from a release that does not know
-        // raftctl.
+        // one of these two codes. Any other response means that the peer does not serve raftctl.
         match answer {
             Some(response::Kind::Proposed(mut answer)) => {
                 if let Some(outcome::Kind::Reply(reply)) =

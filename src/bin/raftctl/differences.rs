@@ -123,7 +123,7 @@ fn include(Absent { id, reason, .. }: &Absent) -> String {
         Some(LeftOut::Unreachable) => {
             "start it or fix the network, then compare again. If its Store has failed, see `status`"
         }
-        Some(LeftOut::OlderRelease) => "upgrade it to raftline 0.3 or later",
+        Some(LeftOut::OlderRelease) => "check its log and its transport, then compare again",
         Some(LeftOut::OtherProgram) => {
             "unless the new version only represents the same state differently, the replicas have \
             diverged: stop the rollout (docs/changing.md#an-upgraded-database-differs)"

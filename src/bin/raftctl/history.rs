@@ -81,8 +81,8 @@ pub(crate) async fn show(
     let scope = Scope { source: args.source, group, force: false, accept_changed_replies: false };
     let node = target.connect().await?;
 
-    // Without --around, ask for an outline, which has the restorable ranges and the gaps. Release
-    // 0.4 refuses that task, and is then asked for the ranges alone.
+    // Without --around, ask for an outline, which has the restorable ranges and the gaps. If the
+    // node refuses that task, it is asked for the ranges alone.
     let Output { code, text, facts } = if args.around.is_none()
         && let Ok(id) = begin(&node, scope.clone(), ArchiveTask::Outline).await
     {
@@ -137,7 +137,7 @@ pub(crate) async fn restore(
 
     // How the operator learns the outcome if raftctl does not see the end of the task.
     let advice = if node.has_groups() && scope.group.is_none() {
-        format!("{FOLLOW}. While a member runs a release before 0.5, the node only logs it")
+        FOLLOW.to_owned()
     } else {
         how_to_check(&node, scope.group).await
     };

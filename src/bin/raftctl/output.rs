@@ -1,6 +1,6 @@
 //! Builds and prints the [`Output`] of a command, and asks the operator for confirmation.
 //!
-//! `Output` itself is in `at_rest.rs`, the only file that `examples/admin` compiles.
+//! `Output` itself is in `at_rest.rs`.
 
 use std::io::{self, IsTerminal, Write};
 

@@ -175,8 +175,8 @@ fn voters(node: &Connection, group: Option<&GroupStatus>) -> [Vec<NodeId>; 2] {
 }
 
 /// Executes a command for every group, and sums up the results together with `catalogue`, the
-/// result for the catalogue. The JSON keeps the fields of that result at its top level, as in
-/// release 0.3.0.
+/// result for the catalogue. The JSON keeps the fields of that result at its top level, where a
+/// single `Raft` has them too.
 async fn everywhere(
     command: Command,
     node: &Connection,

@@ -160,8 +160,7 @@ pub(super) struct Nodes {
     pub(super) index: KnownIndex,
     /// The known index of each group, if the nodes run many.
     pub(super) indices: Indices,
-    /// Whether any node has reported that the cluster takes short-lived keys (R65). That stays true,
-    /// because the protocol version of a cluster never falls.
+    /// Whether any node has reported that the cluster takes short-lived keys (R65).
     takes_short_keys: AtomicBool,
     /// Until when commands, and queries, are sent without batches, because a batch was refused.
     command_pause: Pause,
@@ -177,7 +176,7 @@ struct Known {
     members: Vec<wire::Member>,
     /// The applied index of the node that has listed `members`.
     members_index: Index,
-    /// The longest chain, by the last description: 0 until the protocol version has chains.
+    /// The longest chain, by the last description; 0 before the first one.
     max_chain: usize,
     /// The addresses that have failed, the most recent one last.
     failed: Vec<String>,

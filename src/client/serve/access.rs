@@ -258,7 +258,7 @@ fn rechecked<T: Send + 'static>(
 }
 
 /// The status that ends a watch whose repeated check has failed. The client may have renewed its
-/// token meanwhile, so this is `NotReady`, after which clients of every release resume the watch.
+/// token meanwhile, so this is `NotReady`, after which clients resume the watch.
 fn expired(cause: Error) -> Status {
     let reason = format!("resume the watch with current credentials: {cause}");
     Failure::from(Error::NotReady { reason }).into()

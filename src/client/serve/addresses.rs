@@ -65,7 +65,7 @@ impl Addresses {
         let to = Leader { id: peer.node_id, addr: peer.addr.clone() };
         let timeout = replica.config.election_timeout();
         let answer = replica.send(&to, Question::ClientAddr.encode(), timeout).await;
-        // A peer refuses if it runs an earlier release, or has not joined yet.
+        // A peer refuses if it has not joined yet.
         if let Ok(Answer::Info(answer)) = answer
             && let Some(addr) = info::client_addr_in(answer, peer.node_id)
         {

@@ -29,8 +29,8 @@ pub(super) fn timeout(headers: &HeaderMap) -> Option<Duration> {
 }
 
 /// Whether the client reads plain MessagePack, as clients in other languages do. A `Client` needs
-/// the library's own encoding, and says so in the header `FORMAT`. That of release 0.3.0 sends no
-/// such header, and is recognised by the user agent of tonic.
+/// the library's own encoding, and says so in the header `FORMAT`. Without that header, the user
+/// agent of tonic also gets the library's encoding.
 pub(super) fn wants_plain(headers: &HeaderMap) -> bool {
     match headers.get(FORMAT) {
         Some(format) => format == "plain",

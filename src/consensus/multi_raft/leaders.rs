@@ -26,8 +26,7 @@ use crate::types::{Message, MessageType, RaftId, Term};
 /// The pause after an attempt that has failed, in election timeouts, and how often it doubles.
 const PAUSE_TIMEOUTS: u64 = 5;
 const MAX_DOUBLINGS: u32 = 6;
-/// The `health` of a `MsgTimeoutNow` whose receiver must return the leadership. Earlier releases
-/// ignore it.
+/// The `health` of a `MsgTimeoutNow` whose receiver must return the leadership.
 const RETURN_OWED: u32 = 1;
 
 /// One replica's part in the return to the preferred leader. Any of them may have to do it.
@@ -68,7 +67,7 @@ impl Return {
     pub(super) fn on_message(&mut self, message: &Message) {
         let is_current = is_order(message) && message.term() >= self.term;
         self.is_owed |= is_current && message.aside.health == RETURN_OWED;
-        // A leader of release 0.4 marks no order, so only its probes show a broken link.
+        // A request for probes also shows a broken link.
         self.is_owed |= message.asks_for_probes();
         if let Some(transferee) = message.transferee_after(self.term) {
             self.transferee = transferee;

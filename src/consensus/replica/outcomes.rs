@@ -26,7 +26,7 @@ pub(crate) fn refuse(error: &Error, leader: Option<Leader>) -> pb::Refused {
     let code = match error {
         Error::NotLeader { .. } => Code::NotLeader,
         Error::NoLeader | Error::NotReady { .. } => Code::NoLeader,
-        // An earlier release ignores `disk`, and correctly treats this as overload.
+        // The field `disk` of the refusal tells the two apart.
         Error::Overloaded { .. } | Error::DiskFull { .. } => Code::Overloaded,
         Error::TooLarge { .. } => Code::TooLarge,
         Error::Dropped => Code::Dropped,
@@ -89,7 +89,7 @@ pub(crate) fn error(refused: &pb::Refused, size: u64, limit: u64) -> Error {
         return Error::Dropped;
     }
 
-    // The leader's own limit counts; older peers do not send it.
+    // The leader's own limit counts, if the refusal has one.
     let limit = if refused.limit == 0 { limit } else { refused.limit };
     match Code::try_from(refused.code) {
         Ok(Code::Overloaded) => match refused.disk {

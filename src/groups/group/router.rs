@@ -301,7 +301,7 @@ async fn send(
             let asked = clock::Time::now();
             let response = route.ask(target, &mut attempts, node, call).await;
             // Only a prompt report of an unknown outcome counts towards `MAX_UNDECIDED`, because a
-            // leader of release 0.5 also reports one if its Store is only slow.
+            // late one may only mean that the Store of the leader is slow.
             let is_prompt = asked.elapsed() < shared.config.request_timeout / 2;
 
             // A late response to an earlier attempt is preferred. Only the attempt that was applied

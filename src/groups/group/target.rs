@@ -12,8 +12,8 @@
 //!   the group has answered, after which the handle never changes to another group.
 //! - `try_read`, `try_propose` and `try_propose_many` make one attempt at one group.
 //!
-//! A command may need a newer protocol or program than some nodes run. `versions` is that pair:
-//! (protocol version, program version). A call is *gated* when it has waited for those versions.
+//! A command may need a newer program than some nodes run. A call is *gated* when it has waited for
+//! that version.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -233,8 +233,8 @@ impl Target {
     }
 
     /// Proposes the commands at the local replica, and routes those that it has not taken. `needed`
-    /// has the program version of each command. If the wait for the versions fails, `none_sent`
-    /// uses it to give the error to the command that needs the newest version.
+    /// has the program version of each command. If the wait for the version fails, `none_sent` uses
+    /// it to give the error to the command that needs the newest version.
     async fn try_propose_many(&self, commands: &[Bytes], needed: &[u32], program: u32) -> Replies {
         let local = match self.mailbox(self.serving()) {
             Some(mailbox) => self.settle(self.gated(mailbox, program).await),
@@ -266,9 +266,9 @@ impl Target {
         replies
     }
 
-    /// Waits until every member can apply a command that needs this version of the
-    /// program, and until the schema of a database is migrated. Returns the Mailbox with the
-    /// rest of its timeout.
+    /// Waits until every member can apply a command that needs this version of the program, and
+    /// until the schema of a database is migrated. Returns the Mailbox with the rest of its
+    /// timeout.
     async fn gated(&self, mut mailbox: Mailbox, program: u32) -> Result<Mailbox> {
         mailbox.timeout = mailbox.await_program(program).await?;
         let hosted = self.shared.hub.hosted(self.id);

@@ -1,4 +1,4 @@
-//! The description of a replica as release 0.3.0 stores it in the log.
+//! The description of a replica, as it is stored in the log.
 
 use super::About;
 use crate::base::protocol::released::{BIG, assert_messages};

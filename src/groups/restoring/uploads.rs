@@ -46,7 +46,7 @@ pub(in crate::groups) async fn execute(record: Record, command: OnRestore) -> Re
     match command {
         OnRestore::Last => return Ok(json(&last(&record).await?)),
         OnRestore::NewId => {
-            // No id if the cluster cannot record restores. The id 0 stands for no restore.
+            // The id 0 stands for no restore.
             return Ok(json(&random_number()?.max(1)));
         }
         OnRestore::IsDone(group) => {

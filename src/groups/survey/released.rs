@@ -1,4 +1,4 @@
-//! The questions about replicas, and their answers, as release 0.3.0 sends them.
+//! The questions about replicas, and their answers, byte for byte.
 
 use super::*;
 use crate::base::protocol::released::{BIG, assert_messages};

@@ -79,8 +79,8 @@ impl Peer {
     /// Interprets the answer of the machine at `place`. `own` is the address of the node that has
     /// asked.
     pub(super) fn of(place: &str, info: &InfoAnswer, own: &str) -> Self {
-        // A release before 0.5 sends no `Standing`. It never reports contents, so it counts as
-        // having finished measuring them. `usize::MAX` makes all of its `places` count as its list.
+        // A peer without a `Standing` reports no contents, so it counts as having finished
+        // measuring them. `usize::MAX` makes all of its `places` count as its list.
         let earlier = Standing { is_measured: true, listed: usize::MAX, ..Standing::default() };
         let standing = Standing::of(info).unwrap_or(earlier);
         let mut peer = Self {

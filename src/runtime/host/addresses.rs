@@ -64,7 +64,7 @@ impl KnownAddresses {
 
         let dropped_found = fresh && self.found.remove(&peer.raft_id).is_some();
         let known = membership.and_then(|m| joined(m, peer.raft_id));
-        // An earlier release sends no address, so the one in the membership applies.
+        // If the peer sends no address, the one in the membership applies.
         if peer.addr.is_empty() || known.is_some_and(|m| m.addr == peer.addr) {
             return self.by_raft.remove(&peer.raft_id).is_some() || dropped_found;
         }

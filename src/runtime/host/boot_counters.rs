@@ -20,7 +20,7 @@ pub(crate) const MAX_SENDERS: usize = 4096;
 #[derive(Debug, Default)]
 pub(crate) struct BootCounters {
     /// The highest boot counter of each peer, and the address that came with it. The address is
-    /// empty if the peer's release sends none.
+    /// empty if the peer sends none.
     by_raft: LiteMap<RaftId, (u64, String)>,
     /// The members that have reported a new address, and may still run at their old one.
     inquiries: LiteMap<RaftId, Inquiry>,

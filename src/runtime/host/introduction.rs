@@ -2,7 +2,7 @@
 //!
 //! Peer lists need not be symmetric, so the asked node may not know the sender. From an
 //! introduction it learns where to look before it bootstraps a cluster, or that there is a second
-//! cluster. The introduction is part of an `Info` request, and earlier releases ignore it.
+//! cluster. The introduction is part of an `Info` request.
 
 use bytes::Bytes;
 use slog::warn;

@@ -44,8 +44,8 @@ use peer_reports::PeerReports;
 pub(crate) use scope::{Phase, Scope};
 pub(crate) use view::View;
 
-/// In a request to bootstrap or join a cluster: the sender runs many groups. Every release refuses
-/// a group that it does not have.
+/// In a request to bootstrap or join a cluster: the sender runs many groups. A node refuses a group
+/// that it does not have.
 pub(crate) const MANY_GROUPS: u64 = u64::MAX;
 
 /// The state that all Raft groups of one node share.

@@ -53,7 +53,7 @@ impl fmt::Display for Contents {
     }
 }
 
-/// A fingerprint of the state with which a Store begins, in the form that 0.4 reads.
+/// A fingerprint of the state with which a Store begins, as the initial members exchange it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct InitialState {
     /// The bytes of its snapshot.

@@ -32,8 +32,7 @@ use crate::types::{Member, NodeId};
 
 /// A digest of eight bytes for each migration, which its comments and its layout do not change.
 ///
-/// It covers the text that is proposed, without the "down" part. Release 0.4 runs and hashes the
-/// whole file, so a member of that release does not confirm a migration with a "down" part.
+/// It covers the text that is proposed, without the "down" part.
 pub(super) fn digests(migrations: Migrations) -> Bytes {
     let digest = |(version, sql): &(u32, &str)| {
         let sql = &text::proposed(sql);
@@ -46,7 +45,7 @@ pub(super) fn digests(migrations: Migrations) -> Bytes {
 /// What a member has answered.
 pub(super) enum Answer {
     Digests(Bytes),
-    /// It runs release 0.3, or its database has no handle. Its program has at least this version.
+    /// Its database has no handle. Its program has at least this version.
     Version(u32),
     /// It has not answered, or its answer cannot be used.
     Silent,

@@ -13,7 +13,7 @@ use super::tokens;
 /// What `migrations!` may put before the name of a file, to run it as its tool does.
 const SETTINGS: &[&str] = &["", "PRAGMA foreign_keys = ON; ", "PRAGMA foreign_keys = ON; BEGIN; "];
 
-/// What `migrations!` may put after the name. To release 0.5, that is a part of the name.
+/// What `migrations!` may put after the name. Under protocol version 5, that has no effect.
 const NOTES: [(&str, Tool); 3] = [
     (", in a transaction", Tool::AddsTransaction),
     (", without a transaction", Tool::RunsAsWritten),
@@ -96,7 +96,7 @@ pub(super) fn proposed(sql: &str) -> String {
     [header, &up(sql)].concat().replace("\r\n", "\n")
 }
 
-/// The contents without the "down" parts. The rest stays, because 0.3 compares comments, too.
+/// The contents without the "down" parts. The rest stays as it is, with its comments.
 pub(super) fn up(sql: &str) -> String {
     // "Down" alone is an ordinary comment, unless it follows "Up" in a file without other markers.
     let bare = contents(sql).lines().all(|line| Marker::of(line, false).is_none());

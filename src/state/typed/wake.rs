@@ -7,7 +7,7 @@
 //! Invariants:
 //! - `wake` runs at most once for an entry, before the first command that the Store gets of it. So
 //!   whether and when it runs depends only on the log and its skips.
-//! - It never runs for an entry that release 0.2 can read, because that release does not call it.
+//! - It never runs for an entry below protocol version 3, so such a log replays to the same state.
 
 use std::time::SystemTime;
 

@@ -75,7 +75,8 @@ fn encode_head(meta: &SnapshotMeta, head_len: usize) -> Vec<u8> {
     frame_head(meta, &meta.to_pb().encode_to_vec(), head_len)
 }
 
-/// The head of a backup with a label. Older releases ignore those fields.
+/// The head of a backup with a label. Its fields follow those of the header, in one protobuf
+/// message.
 fn labelled_head(meta: &SnapshotMeta, label: &BackupLabel) -> Vec<u8> {
     let header = [meta.to_pb().encode_to_vec(), label.encode_to_vec()].concat();
     frame_head(meta, &header, PREFIX + header.len() + CRC)

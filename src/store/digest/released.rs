@@ -1,4 +1,4 @@
-//! The digests that release 0.3.0 computes for a Store that works with bytes.
+//! The digests of a Store that works with bytes, which all members must compute alike.
 
 use super::*;
 use crate::base::protocol::released::assert_bytes;

@@ -79,7 +79,7 @@ struct Invocation {
     /// The call belongs to a burst, and its client does not wait for it.
     burst: bool,
     node: NodeId,
-    /// Whether the cluster supported idempotency keys when the call began.
+    /// Whether the cluster had risen to `FLOOR` when the call began.
     had_risen: bool,
     ask: ClientRequest,
     invoked: Time,
@@ -325,7 +325,7 @@ impl World {
         timeout: Time,
     ) -> Event {
         let (reply, waiter) = reply(None);
-        // Half of the writes are never retried, as in an older release.
+        // Half of the writes are never retried, like the commands of `propose_many`.
         let again =
             if self.clients.count.is_multiple_of(2) { Again::Allowed } else { Again::Never };
         let event = match &ask {

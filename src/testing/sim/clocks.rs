@@ -66,7 +66,7 @@ impl World {
     }
 
     /// Raises the oracle's upper bound for the agreed time after a turn of this node. A wrong clock
-    /// may move it if its node is a quorum by itself, or if earlier releases take part.
+    /// may move it if its node is a quorum by itself, or in a run with the knob `old`.
     pub(super) fn bound_agreed_time(&mut self, id: NodeId) {
         let (clock, bound) = (self.wall_clock(id), self.true_time() + MAX_AHEAD);
         let node = self.machines.get(&id).and_then(|m| m.node());

@@ -39,7 +39,7 @@ impl World {
 
             index += 1;
             let time = Context::at(index, last.term, late.millis).time;
-            // A cluster that keeps an early release would never wake its state.
+            // The last entry may have a protocol version without wakes.
             let context = Context { index, time, protocol: NEWEST, offset: 1, ..last };
             let data = match late.is_wake {
                 true => Vec::new(),

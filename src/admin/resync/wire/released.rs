@@ -1,4 +1,4 @@
-//! The requests of a resync as release 0.3.0 sends them.
+//! The requests of a resync, byte for byte.
 
 use super::*;
 use crate::base::protocol::released::{BIG, assert_messages};

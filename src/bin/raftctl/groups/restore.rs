@@ -13,9 +13,8 @@
 //! 4. raftctl *begins* the restore: the catalogue records it, and the nodes restore their files.
 //! 5. raftctl polls that record, only to show the progress and the result.
 //!
-//! Until step 4, Ctrl-C cancels the restore. A cluster with a release before 0.5 cannot record a
-//! restore, so there each upload restores its group at once. A *row* is the line about one group in
-//! the index of the backup, which `archive.rs` describes.
+//! Until step 4, Ctrl-C cancels the restore. A *row* is the line about one group in the index of
+//! the backup, which `archive.rs` describes.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

@@ -71,7 +71,7 @@ pub(super) fn propose(
     let commands: Vec<Admitted<wire::ProposeRequest>> =
         batch.admit(&request.cluster_id, &request.requests).map_err(Failure::from)?;
     if order == Sequencing::Chain && !batch.are_chains_enforced(&commands) {
-        return Err(Status::unimplemented("a chain needs a typed state, and protocol version 5"));
+        return Err(Status::unimplemented("a chain needs a typed state"));
     }
     tokio::spawn(async move {
         let in_doubt = batch.propose_all(commands, order).await;

@@ -1,4 +1,4 @@
-//! Bundles as release 0.3.0 sends them.
+//! Bundles, byte for byte.
 
 use super::*;
 use crate::base::protocol::released::{BIG, assert_bytes};
@@ -38,7 +38,7 @@ fn items_have_the_released_bytes() {
     assert_bytes(&bundle(bulk, None).encode(), released);
 }
 
-/// A receiver of that release refuses as many entries in the usual form.
+/// A receiver refuses as many entries in the usual form.
 #[test]
 fn a_message_with_many_entries_has_the_released_form() {
     let mut long = append(1, 2, 1, 0);

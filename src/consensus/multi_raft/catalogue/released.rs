@@ -1,4 +1,4 @@
-//! The commands and the snapshots of the catalogue as release 0.3.0 writes them.
+//! The commands and the snapshots of the catalogue, as they are stored.
 
 use super::Catalogue;
 use super::records::*;

@@ -42,8 +42,8 @@ pub(crate) fn after_loss(known: Term, clock: Term) -> Option<Term> {
 }
 
 impl Catalogue {
-    /// Whether the rules of protocol version 4 hold. Before that, every command must have the result
-    /// that release 0.3 gives it.
+    /// Whether the rules of protocol version 4 hold. Before that, the catalogue records no terms,
+    /// and a stored command must replay to that result.
     pub(crate) fn is_upgraded(&self) -> bool {
         self.term > 0
     }

@@ -110,7 +110,7 @@ pub(crate) struct Packer {
 }
 
 impl Packer {
-    /// Packs commands for readers of this protocol version.
+    /// Packs commands for readers of this protocol version, which must be at least 2.
     pub(crate) fn new(protocol: u32, capacity: usize) -> Self {
         Self::in_buffer(protocol, capacity, Vec::new())
     }

@@ -1,4 +1,4 @@
-//! The payloads of entries as release 0.3.0 writes them, and the decisions of 0.5.0.
+//! The payloads of entries, as they are stored.
 
 use super::*;
 use crate::base::protocol::released::{BIG, assert_bytes};

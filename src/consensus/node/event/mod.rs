@@ -340,7 +340,7 @@ pub(crate) struct Work {
 pub(crate) enum Again {
     /// The command is sent once.
     Never,
-    /// The command may be retried once the cluster's protocol version supports deduplication.
+    /// The command may be retried. It gets a sequence number before it is appended or forwarded.
     Allowed,
     /// Replicas deduplicate the command by this sequence number in the session of this node.
     Own(u64),
@@ -422,7 +422,7 @@ pub(crate) enum Change {
     /// Change the recorded address or metadata of a member. None: leave it as it is.
     UpdateMember { node_id: NodeId, addr: Option<String>, metadata: Option<Bytes> },
     /// Sets only the leader weight. `merged` is the metadata that the caller has seen, with this
-    /// weight: a leader of release 0.4 or earlier stores that instead.
+    /// weight. A forwarded change carries the weight in that form.
     SetWeight { node_id: NodeId, weight: u32, merged: Bytes },
 }
 

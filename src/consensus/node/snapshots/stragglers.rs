@@ -30,7 +30,7 @@ const SCARCE_TIMEOUTS: u64 = 10;
 const MAX_REASON_CHARS: usize = 400;
 
 /// The index above which the log is kept for other members. None if the Store is not in a
-/// database, or if the leader is of a release that does not send this index.
+/// database, or if the leader has not sent this index.
 pub(in crate::consensus::node) fn keep_above(core: &Core) -> Option<Index> {
     if !core.store.syncs {
         return None;

@@ -8,7 +8,7 @@ use crate::status::Level;
 fn every_member_names_an_older_sqlite_and_stays_healthy() {
     let mut c = Cluster::new(1).led(3);
     let runs = |sqlite| Event::Database(Database { sqlite, ..Database::default() });
-    // Node 3 reports none, as release 0.3 does.
+    // Node 3 reports none.
     c.event(1, runs(3_037_002));
     c.event(2, runs(3_040_001));
     c.tick_all(10);

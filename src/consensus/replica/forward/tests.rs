@@ -200,7 +200,6 @@ fn no_command_is_sent_or_sent_again_once_that_could_change_the_order() {
     assert_eq!(in_order(1, overtaken), (vec![Some(NotApplied), Some(Applied), None], 1));
 }
 
-/// A leader of release 0.5 gives every request only its own `request_timeout`.
 #[test]
 fn a_timeout_of_the_leader_does_not_end_the_call() {
     for again in [numbered(), Again::Allowed, Again::Never] {

@@ -15,7 +15,7 @@
 //! - No skip is decided while a member that answers has applied the command, or is about to try it.
 //! - A node that has failed in a call asks the members about its entries, in every run, until it
 //!   has applied the last one. Only the answers of all members show that an entry is not skipped.
-//! - An entry that release 0.2 can read is skipped whole and without a failure, as 0.2 does it.
+//! - An entry below protocol version 3 is skipped whole and without a failure.
 //!
 //! Terms:
 //! - An entry is *listed* if it is in `Config::skip_apply`, and *covered* if the state includes it
@@ -189,8 +189,9 @@ impl Skips {
     }
 
     /// Checks the setting at a start. Returns the notes to add, and the notes to remove. If the
-    /// cluster may have run release 0.2, a listed entry is accepted although the state includes it:
-    /// that release records no skips, so it may have skipped the entry.
+    /// directory is below protocol version 3, a listed entry is accepted although the state
+    /// includes it: such a directory has no record of its skips, so the entry may have been
+    /// skipped.
     ///
     /// # Errors
     /// `Config` if this node has applied a listed entry.
@@ -355,7 +356,7 @@ impl Skips {
 
         // Refuse the setting if a member has applied what this node would skip. A state that covers
         // the entry proves that only if no member has skipped anything of it, and the cluster
-        // records skips: neither a snapshot nor a state of release 0.2 shows a skip.
+        // records skips: neither a snapshot nor a state below protocol version 3 shows a skip.
         let trusts_state = skipped.is_empty() && self.held.protocol >= SKIPS_BY_COMMAND;
         let has_applied = |vote: &SkipVote| {
             if vote.skipped.is_empty() {

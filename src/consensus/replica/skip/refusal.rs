@@ -60,7 +60,7 @@ pub(crate) struct Situation {
     pub(crate) knows_members: bool,
     /// Whether another attempt may succeed.
     pub(crate) has_room: bool,
-    /// Whether a release without refusals can read the entry.
+    /// Whether the entry is below protocol version 5, in which refusals begin.
     pub(crate) is_old: bool,
 }
 

@@ -1,4 +1,4 @@
-//! The answer about an entry to skip as release 0.3.0 sends it.
+//! The answer about an entry to skip, byte for byte.
 
 use super::SkipVote;
 use crate::base::protocol::released::{BIG, assert_messages};

@@ -1,6 +1,6 @@
 //! Records how the cluster of a data directory began, in the name of an empty file (R48).
 //!
-//! Earlier releases ignore this file, and their directories have none.
+//! A directory from before release 0.5 has no such file.
 //!
 //! A node compares this fingerprint with what its own Store holds at a start, to decide whether
 //! that data must be kept as a backup, or the Store refused.

@@ -89,7 +89,7 @@ impl InitialState {
 }
 
 impl Standing {
-    /// The standing in an answer. None if the node runs a release before 0.5.
+    /// The standing in an answer. None if its `reason` holds none.
     pub(crate) fn of(info: &InfoAnswer) -> Option<Self> {
         let words = info.reason.strip_prefix(PREFIX)?;
         let value =

@@ -7,7 +7,7 @@
 //! This module only translates. The driver's `requests::handler` decides who may send what.
 //!
 //! Invariants:
-//! - The bytes never change, because the peer may run any release.
+//! - The bytes never change, because the peer may run another release.
 //! - Decoding never fails. An `order` that is nothing else counts as a command of `raftctl`, or is
 //!   ignored if the request has a kind.
 
@@ -68,7 +68,7 @@ pub(crate) enum PeerRequest {
 
 /// What a member asks in the `order` of a request. A question takes precedence over the
 /// [`PeerRequest`] that carries it. A node that does not answer the question serves that request
-/// instead, as do the releases that lack the question.
+/// instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Question {
     /// Asks for the address at which the receiver serves clients. See [`info::client_addr_answer`].

@@ -1,4 +1,4 @@
-//! The requests and answers as release 0.5.0 sends them.
+//! The requests and answers, byte for byte.
 
 use super::*;
 use crate::base::pb::InfoAnswer;

@@ -43,7 +43,8 @@ pub(super) fn run(db: &Connection, guard: &Guard, sql: &str, is_new: bool) -> Re
     let library = |sql: &str| guard.lifted(|| db.execute_batch(sql));
     library("SAVEPOINT raftline_file")?;
     match run(sql, Rows::Strict) {
-        // Release 0.5 accepts many files that their tool refuses, and most of them harm no row.
+        // Protocol version 5 has run many files that their tool refuses, and most of them harm no
+        // row.
         Err(Error::Rejected(first)) if !db.is_autocommit() => {
             library("ROLLBACK TO raftline_file")?;
             guard.lifted(|| script::clean_up(db))?;

@@ -9,8 +9,7 @@
 //! A command or a state is encoded in two steps. [`Unchecked::new`] writes it in each format that it
 //! may need. [`Unchecked::check`] decodes those again, and picks the first that preserves the value.
 //!
-//! Invariant: a node writes format 1 whenever that preserves the value, because every release reads
-//! it.
+//! Invariant: a node writes format 1 whenever that preserves the value.
 
 mod explain;
 mod packed;
@@ -53,8 +52,8 @@ const UNGATED: &str = "a value such as Some(None) needs protocol version 5, whic
 
 /// The default codec: [MessagePack](https://msgpack.org), with the names of fields and variants.
 ///
-/// It refuses values that are nested more than 1023 levels deep. `Some(None)`, `Some(())` and the
-/// like need protocol version 5, so it encodes them for a node or a client, but not in a direct call.
+/// It refuses values that are nested more than 1023 levels deep. It encodes `Some(None)`,
+/// `Some(())` and the like for a node or a client, but not in a direct call.
 ///
 #[doc = include_str!("refused.md")]
 #[derive(Clone, Copy, Debug)]
@@ -76,7 +75,7 @@ struct Call {
     /// Whether decoding notes the fields that the type does not know.
     notes_dropped: bool,
     /// Whether a packed value must decode without being unpacked first. The round-trip check sets
-    /// it, because earlier releases never unpack a value.
+    /// it, so that a value is packed only if it decodes in one pass.
     is_strict: bool,
     /// Whether an error in decoding names its place.
     names_path: bool,
@@ -119,9 +118,9 @@ enum Formats {
     /// Format 2.
     Readable,
     /// Format 1, followed by format 2 if that differs. Used when a program calls the codec
-    /// directly, where no round-trip check chooses the format. Release 0.2 ignores the bytes after
-    /// the first value; a state machine must ignore them too, or replicas of the two releases would
-    /// diverge.
+    /// directly, where no round-trip check chooses the format. A state machine must ignore the
+    /// bytes after the first value, as release 0.2 did, or an old log would replay to another
+    /// state.
     Both,
 }
 
@@ -478,7 +477,7 @@ pub(super) fn encode_checked<T: Serialize + DeserializeOwned, C: Codec>(
 ///   form is returned.
 ///
 /// `protocol` is the version of the entry. Snapshots hold the replies to commands with keys, so
-/// below version 5 a reply in format 4 fails, as it does on a replica with an older release.
+/// below version 5 a reply in format 4 fails, as it did when the entry was first applied.
 pub(super) fn encode_reply<T: Serialize + DeserializeOwned, C: Codec>(
     reply: &T,
     protocol: u32,

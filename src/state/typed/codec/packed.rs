@@ -1,7 +1,7 @@
 //! Long lists of bytes, such as a `Vec<u8>`, as MessagePack's `bin` and not as arrays of numbers.
 //!
 //! serde does not distinguish such a list from any other, and an array takes ten times as long. A
-//! *packed* value has format 1, followed by [`SUFFIX`]. Earlier releases ignore that suffix.
+//! *packed* value has format 1, followed by [`SUFFIX`].
 //!
 //! Invariant: every `bin` of at least [`MIN_PACKED`] bytes in a packed value stands for an array. So
 //! [`unpack`] needs no type, and returns exactly the bytes that the value has without packing.

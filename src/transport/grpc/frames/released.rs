@@ -1,4 +1,4 @@
-//! Bare frames as release 0.3.0 sends them.
+//! Bare frames, byte for byte.
 
 use tokio::io::{AsyncReadExt, duplex};
 

@@ -72,7 +72,7 @@ pub(super) fn check_member(tls: &Tls, has: &Names, node: NodeId, addr: &str) -> 
     }
 
     let named = tls.names.get(&node);
-    // A node of an earlier release sends no address, so the name may be empty.
+    // The name is empty if the peer has sent no address.
     let name = named.map_or_else(|| host(addr), String::as_str);
     if !name.is_empty() && !has.covers(name) {
         return Err(format!(

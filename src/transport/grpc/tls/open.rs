@@ -6,8 +6,7 @@
 //! TLS verifies a certificate only in the handshake. Invariants:
 //! - a connection is verified again when one of its certificates has expired, and when the trusted
 //!   CAs change;
-//! - the certificates of both ends count, because the other end may run a release that does not
-//!   check;
+//! - the certificates of both ends count, so that neither end relies on the check of the other;
 //! - a renewal alone ends no connection.
 
 use std::io;

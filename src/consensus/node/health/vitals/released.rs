@@ -1,4 +1,4 @@
-//! The health data as release 0.3.0 sends it.
+//! The health data, byte for byte.
 
 use super::*;
 use crate::base::internal::{Answer, Question};

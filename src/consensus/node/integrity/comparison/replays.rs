@@ -148,8 +148,7 @@ impl Core {
     }
 
     /// Whether the verdict agrees with this member about its report, or about having none. Also
-    /// true if the verdict cannot change: there is no leader, or the protocol version has no
-    /// reports.
+    /// true if there is no leader, because the verdict cannot change then.
     #[cfg(feature = "groups")]
     pub(in crate::consensus::node) fn is_replay_judged(&self) -> bool {
         let own = self.soundness.replies.report.as_ref().map(|report| report.run);

@@ -138,7 +138,7 @@ impl Round {
     }
 
     /// The groups of equal members and the result for callers, once every member has answered or
-    /// is left out. `compares` is whether a member's release is known to compare replicas.
+    /// is left out. `compares` is whether a member has lately answered a question of the leader.
     pub(super) fn finish(
         &self,
         core: &Core,

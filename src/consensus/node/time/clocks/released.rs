@@ -1,4 +1,4 @@
-//! The findings about clocks as release 0.3.0 sends them.
+//! The findings about clocks, byte for byte.
 
 use super::*;
 use crate::base::protocol::released::{BIG, assert_messages};

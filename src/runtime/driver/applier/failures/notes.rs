@@ -2,8 +2,7 @@
 //! Store failed.
 //!
 //! Each note is an empty file whose name holds its data. So it needs no free block and cannot be
-//! torn, and earlier releases ignore it. `docs/internals/snapshot-format.md` lists the names. Every call
-//! blocks on the disk.
+//! torn. `docs/internals/snapshot-format.md` lists the names. Every call blocks on the disk.
 
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};

@@ -178,7 +178,7 @@ impl Failures {
     /// Runs steps 2 to 6 of R58. Returns the position of the command that the log has refused. None
     /// means that the entry is tried again, or that a snapshot covers it.
     ///
-    /// `is_old` is true if a release without refusals can read the entry.
+    /// `is_old` is true if the entry is below protocol version 5, in which refusals begin.
     async fn negotiate(
         &mut self,
         index: Index,

@@ -61,8 +61,8 @@ pub(crate) fn answer(
     Some(peer_request::reply(index, standing.encode_to_vec().into()))
 }
 
-/// Asks one member what it knows about the entry at `index`. None if the member does not answer, or
-/// runs an older release.
+/// Asks one member what it knows about the entry at `index`. None if the member does not answer the
+/// question.
 pub(super) async fn ask(
     replica: &ReplicaHandle,
     member: &Member,

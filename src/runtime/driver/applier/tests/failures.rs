@@ -191,7 +191,7 @@ async fn r35_each_failing_command_of_an_entry_is_named_and_then_skipped() {
     }
 }
 
-/// An older release compares all 16 bytes of the directory id, and so refuses this mark.
+/// The mark counts the applied commands of the entry in its directory id.
 #[tokio::test]
 async fn r35_a_database_with_a_part_of_an_entry_is_not_captured_and_applies_no_command_twice() {
     let (database, directory) = (Database::default(), Incarnation::from_u128(8));

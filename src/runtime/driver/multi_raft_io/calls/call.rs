@@ -5,8 +5,8 @@
 //!
 //! The frame says what kind of request it is, and the meaning of the other two parts depends on
 //! that. For example, a query is the number `QUERY`, a `Frame::Chunk` with the query, and then its
-//! freshness and its timeout. The layout has grown by adding bytes that earlier releases ignore, so
-//! it must not change. `calls` sends and answers these requests.
+//! freshness and its timeout. A receiver ignores further bytes at the end, and the rest of the
+//! layout must not change. `calls` sends and answers these requests.
 
 use std::time::Duration;
 
@@ -22,8 +22,7 @@ use crate::transport::Refusal;
 use crate::transport::wire::Frame;
 use crate::types::{Message, RaftId};
 
-/// The number beside a `Frame::Chunk`, which says what kind of request the chunk is. Release 0.3
-/// takes every number other than 0 for `READ_INDEX`.
+/// The number beside a `Frame::Chunk`, which says what kind of request the chunk is.
 const QUERY: u64 = 0;
 const READ_INDEX: u64 = 1;
 const CHANGES: u64 = 2;
@@ -35,8 +34,7 @@ const RETRACTED: u64 = u64::MAX;
 pub(crate) struct Gate {
     /// The version of the program that every member must run.
     pub(crate) program: u32,
-    /// If the gate stays closed for this long, the answer is a `Chunk` with the reason. Release 0.3
-    /// neither sends nor reads it.
+    /// If the gate stays closed for this long, the answer is a `Chunk` with the reason.
     pub(crate) patience: Option<Duration>,
 }
 
@@ -44,9 +42,8 @@ pub(crate) struct Gate {
 pub(crate) enum Call {
     /// Answered by `Response`. A replica sends no gate, because it has checked that itself.
     Request(pb::Request, Option<Gate>),
-    /// Answered by a `Response` with one outcome. Release 0.3 answers every query linearizably. For
-    /// group 0 it is a question about the node's replicas, and is answered by `Chunk`. Releases
-    /// before 0.7 neither send nor read the timeout of the caller.
+    /// Answered by a `Response` with one outcome. For group 0 it is a question about the node's
+    /// replicas, and is answered by `Chunk`. The duration is the timeout of the caller.
     Query(Bytes, Freshness, Option<Duration>),
     /// As a linearizable query, but only its index is wanted.
     ReadIndex,
@@ -56,9 +53,9 @@ pub(crate) enum Call {
     Snapshot(Message, Bytes),
     /// Answered by `Held`.
     AskHeld { from: RaftId, file: u64 },
-    /// An encoded call for this node, whose answer is passed back. Release 0.3 refuses it.
+    /// An encoded call for this node, whose answer is passed back.
     Relay(RaftId, Bytes),
-    /// The caller of the query with this id has gone. Release 0.3 refuses it.
+    /// The caller of the query with this id has gone.
     Cancel(u64),
 }
 

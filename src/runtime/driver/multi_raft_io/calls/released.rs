@@ -1,4 +1,4 @@
-//! A request about a group as release 0.3.0 sends it.
+//! A request about a group, byte for byte.
 
 use super::call::{join, split};
 use super::*;

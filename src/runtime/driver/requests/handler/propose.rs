@@ -1,7 +1,7 @@
 //! Handles the commands that a follower or a router forwards.
 //!
-//! Releases before 0.7 do not send the deadlines of their callers. So this node waits for the
-//! outcomes for as long as it can learn them, and the permits bound the waiting requests.
+//! Not every command comes with the deadline of its caller. So this node waits for the outcomes for
+//! as long as it can learn them, and the permits bound the waiting requests.
 
 use super::PeerHandler;
 use crate::base::pb;

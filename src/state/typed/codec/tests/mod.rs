@@ -38,8 +38,8 @@ fn version_of(bytes: &[u8]) -> u32 {
     }
 }
 
-/// The protocol version that the value needs, after a check that it comes back through the node and
-/// the bare codec.
+/// The first protocol version that has the format of the value, after a check that it comes back
+/// through the node and the bare codec.
 fn carried<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: T) -> u32 {
     let checked = encode_checked::<T, MessagePack>(&value).unwrap();
     let version = version_of(&checked.bytes);
@@ -144,7 +144,7 @@ fn the_depth_of_bytes_is_that_of_their_value() {
     assert_eq!(Shape::of(&value, MAX_DEPTH).unwrap().depth, 10);
 }
 
-/// Release 0.2 reads only the first value, so a replica must not prefer the second.
+/// Release 0.2 has applied only the first value, so a replay must not prefer the second.
 #[test]
 fn a_state_machine_reads_bytes_of_the_bare_codec_as_release_0_2_does() {
     let bytes = MessagePack::encode(&Either::<Ipv4Addr, Vec<u8>>::A(IP)).unwrap();
@@ -182,7 +182,7 @@ fn a_packed_value_unpacks_to_its_plain_bytes_and_has_the_same_digest() {
         let Checked { bytes, is_packed, .. } = as_command(&value);
         assert_eq!(is_packed, length >= 64);
         assert_eq!(unpack(&bytes), is_packed.then(|| rmp_serde::to_vec_named(&value).unwrap()));
-        // This is how earlier releases decode.
+        // A decoder that does not know the suffix reads the value too.
         assert_eq!(rmp_serde::from_slice(&bytes).ok(), Some(value));
         assert_eq!(reply_digest(&list), reply_digest(&Vec::from_iter(&list)));
     }

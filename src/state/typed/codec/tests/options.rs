@@ -6,7 +6,8 @@ use super::*;
 use crate::state::typed::shape::state_digest;
 use crate::types::preview::Preview;
 
-/// The protocol version that the value needs, after a check that it comes back in every role.
+/// The first protocol version that has the format of the value, after a check that it comes back in
+/// every role.
 fn kept<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: T) -> u32 {
     let state = as_state(&value).unwrap();
     let reply = encode_reply::<T, MessagePack>(&value, NEWEST).0.unwrap();

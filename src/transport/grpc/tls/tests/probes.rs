@@ -46,8 +46,8 @@ async fn every_mismatch_of_tls_refuses_every_probe() {
     }
 }
 
-/// Earlier releases leave the handshake to tonic, which sends its settings and resets the
-/// connection. Other systems than Linux may discard the settings then.
+/// A server that leaves the handshake to tonic sends its settings and resets the connection. Other
+/// systems than Linux may discard the settings then.
 #[cfg_attr(not(target_os = "linux"), ignore = "a reset may discard the answer")]
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "real tls"]

@@ -36,7 +36,7 @@ const SILENT_TIMEOUTS: u64 = 2;
 #[derive(Debug, Default)]
 struct Member {
     /// The member's program and the source of its state. None if the member has not answered
-    /// lately. Older releases never do.
+    /// lately.
     origin: Option<Origin>,
     /// The tick of the last answer.
     answered: u64,
@@ -311,7 +311,7 @@ impl Leader {
         let differed = verdict.has_difference();
         self.members.retain(|id, _| is_member(*id));
 
-        // A member that no longer answers may have gone back to an older release.
+        // A member that no longer answers may come back with another program.
         let oldest = core.tick.saturating_sub(SILENT_TIMEOUTS * core.limits.election_tick);
         for (_, member) in self.members.iter_mut().filter(|(_, member)| member.answered < oldest) {
             member.origin = None;

@@ -1,4 +1,4 @@
-//! A verdict as release 0.3.0 sends it.
+//! A verdict, byte for byte.
 
 use super::*;
 use crate::base::protocol::released::{BIG, assert_messages};

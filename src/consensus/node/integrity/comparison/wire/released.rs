@@ -1,5 +1,4 @@
-//! The messages of a comparison as release 0.3.0 sends them, the changed replays of 0.6.0, and
-//! the reply format of 0.7.0.
+//! The messages of a comparison, byte for byte.
 
 use super::*;
 use crate::base::internal::{Answer, ChangedReplay, Origin, Question, Range, RoundId, Verdict};
