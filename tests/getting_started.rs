@@ -51,8 +51,10 @@ async fn the_getting_started_program_replicates_leaves_and_resumes() {
     let mut nodes = Vec::new();
     for id in 1..=3 {
         nodes.push(run(id, &addrs, dir.path()).await);
+    }
+    for (id, node) in (1..).zip(&nodes) {
         // The first write through a node waits until it belongs to the cluster.
-        let reply = nodes.last().unwrap().mailbox.send(insert(&id.to_string(), "v")).await.unwrap();
+        let reply = node.mailbox.send(insert(&id.to_string(), "v")).await.unwrap();
         assert_eq!(deserialize::<String>(&reply).unwrap(), "v");
     }
     for node in &nodes {

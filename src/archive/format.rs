@@ -132,7 +132,7 @@ impl Entry {
     pub(super) fn replies_at(index: u64, digests: &[(u64, ReplyDigest)]) -> Option<u64> {
         let position = digests.binary_search_by_key(&index, |(index, _)| *index).ok()?;
         let (_, digest) = digests[position];
-        Some(u64::from(digest.outcomes) << 32 | u64::from(digest.content))
+        Some(digest.to_bits())
     }
 }
 

@@ -110,6 +110,7 @@ bugs! {
     ForkConfirmsReads "fork-confirms-reads" "R56" Plain(500), "a node that refuses calls still gives the read index to its read replica";
     AheadServesReads "ahead-serves-reads" "R74" Plain(500), "a node that has committed other entries than its leader answers linearizable reads";
     RefusalIsSilence "refusal-is-silence" "R47" Plain(200), "a node that its peers refuse bootstraps a cluster";
+    LeadsBesideSilence "leads-beside-silence" "R47" Plain(200), "lead creates a cluster while a listed peer does not answer";
     FirstLeads "first-leads" "R48" Plain(300), "the first node that calls lead bootstraps, although a peer has larger contents";
     ContentsUnkept "contents-unkept" "R48" Plain(200), "a join replaces the contents of a Store without a backup";
     RecoveredServes "recovered-serves" "L5" Lifecycle(300), "a recovered node serves although its list names another cluster";

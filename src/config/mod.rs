@@ -209,8 +209,12 @@ pub struct Config {
     /// Whether `raftctl` may change the cluster and fetch backups although this node does not
     /// require TLS itself. Default false: then it can only read the status.
     pub admin_without_tls: bool,
-    /// TLS on every connection between nodes. Default: none; then only the handshake of the cluster
-    /// protects it. Needs the feature `tls`, which is on by default.
+    /// Whether the node may serve other machines without [`Config::tls`]. **Anyone who reaches its
+    /// port can then read and change all data**, unless a service mesh or a firewall admits only the
+    /// nodes. It does not imply `admin_without_tls`. Default false.
+    pub insecure: bool,
+    /// TLS on every connection between nodes. A node that is not on loopback needs it, or
+    /// `insecure`. Needs the feature `tls`, which is on by default. Default: none.
     pub tls: Option<Tls>,
     /// Sets `SO_REUSEADDR` on the listener, so that a restarted node need not wait for old
     /// connections. Ignored on Windows. Default true.
@@ -293,6 +297,7 @@ impl Default for Config {
             remove_dead_after: None,
             rejoin: false,
             admin_without_tls: false,
+            insecure: false,
             tls: None,
             reuseaddr: true,
             reuseport: false,

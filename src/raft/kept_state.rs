@@ -85,6 +85,8 @@ pub(crate) async fn prepare<S: Store>(store: &mut S, start: Start) -> Result<()>
     let refused = match asked.await {
         Ok(Ok(())) => None,
         Ok(Err(Error::Rejected(reason))) => Some(reason),
+        // The program is at fault, and not the files.
+        Ok(Err(error @ Error::Config { .. })) => return Err(error),
         Ok(Err(e)) => Some(reason_of(e)),
         Err(panic) => Some(panicked("belongs_to", &*panic)),
     };

@@ -73,6 +73,8 @@ causes! {
         MemberBehind,
         /// Two members run at one address.
         SharedAddress,
+        /// A member advertises a loopback address to members on other machines.
+        LoopbackAddress,
         /// A Store restores, replays, lags or hangs.
         StoreBehind,
         /// The disk of this node is nearly full.

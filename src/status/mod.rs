@@ -7,7 +7,7 @@ pub(crate) mod alarm;
 mod cause;
 mod caveats;
 pub(crate) mod comparison;
-mod health;
+pub(crate) mod health;
 pub(crate) mod quorum;
 mod remedy;
 mod report;

@@ -26,6 +26,16 @@ pub(crate) fn check_addr(addr: &str) -> Result<(), String> {
     Ok(())
 }
 
+/// Whether an address names the machine itself, as an IP address or as `localhost`.
+pub(crate) fn is_loopback(addr: &str) -> bool {
+    match addr.parse::<std::net::SocketAddr>() {
+        Ok(at) => at.ip().to_canonical().is_loopback(),
+        Err(_) => {
+            addr.rsplit_once(':').is_some_and(|(host, _)| host.eq_ignore_ascii_case("localhost"))
+        }
+    }
+}
+
 /// The DNS name in a seed address that stands for SRV records, such as `srv:_raft._tcp.kv`. None
 /// for `srv:5000`, where `srv` is a host name.
 pub(crate) fn srv_name(seed: &str) -> Option<&str> {

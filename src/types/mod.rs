@@ -26,7 +26,7 @@ pub(crate) use raft_rs::eraftpb;
 pub(crate) use raft_rs::eraftpb::MessageType;
 
 use crate::base::{pb, protocol};
-pub(crate) use addr::{MAX_ADDR, check_addr, node_name, placeholder_addr, srv_name};
+pub(crate) use addr::{MAX_ADDR, check_addr, is_loopback, node_name, placeholder_addr, srv_name};
 pub use membership::{ConfState, Member, MemberRole, Membership, Progress};
 
 /// The user's name for a machine. Not 0.

@@ -268,15 +268,19 @@ async fn a_node_that_lists_only_itself_bootstraps_alone() {
 /// If one node calls `lead` while others wait to bootstrap, they join it. There is still only one
 /// cluster.
 #[simulated(multi_thread)]
-async fn lead_warns_of_peers_that_did_not_answer() {
+async fn lead_waits_for_a_peer_that_does_not_answer_unless_it_is_to_serve_alone() {
     let mut rack = Rack::new();
     rack.config.peers = vec![addr(2), addr(3)];
     let second = rack.start(2, &addrs(3));
     second.reports("n1:1 (no answer)").await;
+    let waiting = rack.node(1, logger()).spawn_lead(1);
+    waiting.reports("n3:1 does not answer").await;
+    waiting.stop().await;
+
+    rack.config.bootstrap_expect = Some(1);
     let lines = Lines::default();
     let first = rack.node(1, lines.logger()).spawn_lead(1);
     one_cluster([&first, &second], 2).await;
-    assert!(lines.has(slog::Level::Info, "although not every address answered"));
     assert!(lines.has(slog::Level::Warning, "although other nodes are starting"));
     assert!(lines.has(slog::Level::Warning, "Raft::start"));
     // In the opposite order, when the cluster already exists, `lead` is refused.

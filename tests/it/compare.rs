@@ -240,6 +240,7 @@ async fn a_resynced_replica_counts_with_its_source_and_not_with_the_leader() {
 
 mod typed {
     use std::collections::{HashMap, HashSet};
+    use std::mem::take;
 
     use raftline::typed::{Handle, Machine};
     use raftline::{Context, StateMachine};
@@ -270,7 +271,8 @@ mod typed {
     /// The next version of the program, with another field.
     #[derive(Default, Serialize, Deserialize)]
     struct Upgraded {
-        waiters: Waiters,
+        names: HashMap<u64, HashSet<u64>>,
+        queue: Vec<u64>,
         #[serde(default)]
         limit: u64,
     }
@@ -280,7 +282,10 @@ mod typed {
         type Reply = Vec<u64>;
 
         fn apply(&mut self, name: Option<u64>, context: &Context) -> Vec<u64> {
-            self.waiters.apply(name, context)
+            let mut old = Waiters { names: take(&mut self.names), queue: take(&mut self.queue) };
+            let reply = old.apply(name, context);
+            (self.names, self.queue) = (old.names, old.queue);
+            reply
         }
     }
 

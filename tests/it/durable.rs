@@ -195,6 +195,11 @@ impl Store for ByHand {
         Ok(())
     }
 
+    /// The tests want to see what the node itself makes of the index.
+    async fn belongs_to(&mut self, _: raftline::Incarnation) -> Result<()> {
+        Ok(())
+    }
+
     fn applied(&self) -> Option<Index> {
         Some(self.disk().index).filter(|index| *index >= self.hides_below)
     }

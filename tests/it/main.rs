@@ -14,6 +14,7 @@ mod client;
 mod common_name;
 mod compare;
 mod contents;
+mod defaults;
 mod deployments;
 mod durable;
 mod election;

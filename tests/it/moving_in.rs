@@ -94,6 +94,10 @@ impl Store for Disk {
         Ok(())
     }
 
+    async fn belongs_to(&mut self, _: raftline::Incarnation) -> Result<()> {
+        Ok(())
+    }
+
     fn applied(&self) -> Option<Index> {
         Some(self.0.lock().unwrap().applied)
     }

@@ -143,7 +143,8 @@ async fn r56_a_voter_with_read_replicas_stops_once_its_real_cluster_has_a_leader
     for member in &real {
         member.until(|status| !status.has_leader()).await;
     }
-    let voter = || plain(node(1, on_disk(dir.path())), 1, &addrs(3));
+    let hasty = || Config { bootstrap_expect: Some(1), ..on_disk(dir.path()) };
+    let voter = || plain(node(1, hasty()), 1, &addrs(3));
     let replica = || plain(node(4, Config { auto_promote: false, ..volatile() }), 4, &addrs(3));
     let forked = [voter(), replica()];
     forked[1].put("a").await;
@@ -173,8 +174,7 @@ async fn r56_a_voter_with_read_replicas_stops_once_its_real_cluster_has_a_leader
 async fn two_clusters_both_report_the_other_although_only_one_lists_it() {
     let network = MemoryNetwork::new(1);
     network.cut(&addr(1), &addr(2));
-    let node =
-        |id, peers| plain(in_memory(&network, id, Journal::default(), volatile()), id, peers);
+    let node = |id, peers| plain(in_memory(&network, id, Journal::default(), alone()), id, peers);
     let listed = addrs(1);
     let nodes = [node(1, &[]), node(2, &listed)];
     for node in &nodes {
@@ -313,7 +313,7 @@ async fn r47_a_read_replica_on_the_list_of_start_gets_the_state_and_no_vote() {
 async fn lead_announces_its_name_from_the_list() {
     let at = free_addrs(2).unwrap();
     let names: Vec<_> = at.iter().map(|addr| addr.replace("127.0.0.1", "localhost")).collect();
-    let node = plain(listen_at(&at[0], volatile()), 1, &names);
+    let node = plain(listen_at(&at[0], alone()), 1, &names);
     assert_eq!(node.voters(1).await.members[0].addr, names[0]);
     node.stop().await;
 }
@@ -325,4 +325,9 @@ async fn r47_nodes_that_join_take_part_in_the_bootstrap_that_expects_them() {
     let node = |id| in_memory(&network, id, (), config.clone());
     let join = |id| node(id).spawn_join(id, &addr(1));
     one_cluster(&[node(1).spawn_lead(1), join(2), join(3)], 3).await;
+}
+
+/// With this, `lead` does not wait for its peers.
+fn alone() -> Config {
+    Config { bootstrap_expect: Some(1), ..volatile() }
 }

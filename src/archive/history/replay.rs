@@ -34,6 +34,7 @@ use crate::storage::vfs::OpenMode;
 use crate::store::idempotency::IdempotentStore;
 use crate::store::stream::Snapshot;
 use crate::store::{Store, digest};
+use crate::types::digest::ReplyDigest;
 use crate::types::{Index, Membership, Position};
 
 /// A replay needs this many times the size of its base on disk: for a file, the Store and its WAL.
@@ -245,9 +246,10 @@ async fn apply(store: &mut Wrapped, group: u64, entries: Vec<Entry>, compares: b
             let applied = &run[done..done + batch.counts.len()];
             for Entry { mark: Mark { index, .. }, replies, .. } in applied {
                 let now = Entry::replies_at(*index, digest::of_last_batch(store));
-                // Replies are compared only if both the archive and this Store have a digest of
-                // them.
-                if compares && replies.zip(now).is_some_and(|(then, now)| then != now) {
+                let agree = |(then, now)| {
+                    ReplyDigest::from_bits(then).agrees_with(ReplyDigest::from_bits(now))
+                };
+                if compares && !replies.zip(now).is_none_or(agree) {
                     return Err(Error::Invalid(format!(
                         "the commands at index {index} get other replies than they did, so `apply` has \
                          changed or is not deterministic. Use a program that keeps the rules of that \

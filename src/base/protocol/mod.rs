@@ -88,6 +88,10 @@ pub(crate) const PROBES: u32 = 4;
 #[cfg(any(feature = "redb", feature = "sqlite"))]
 pub(crate) const DATABASE_RULES: u32 = 4;
 
+/// The first protocol version in which a variant that bincode does not know stops a node (R76).
+#[cfg(feature = "bincode")]
+pub(crate) const LATER_VARIANTS: u32 = 8;
+
 /// The first release that reads version 1, version 2, and so on. Not every release adds a version.
 const RELEASES: [Release; NEWEST as usize] = [
     Release(0x0001_0000),

@@ -62,6 +62,8 @@ pub(crate) struct Host {
     pub(crate) is_loading: AtomicBool,
     /// The node still works, but is no longer ready, so that load balancers turn away from it.
     pub(crate) is_about_to_stop: AtomicBool,
+    /// Whether the program has set a header for its peers' servers.
+    pub(crate) has_peer_header: AtomicBool,
     /// The rate limits for snapshots, which all replicas share.
     pub(crate) rates: rates::Rates,
     /// When the event loop has begun to count its uptime.
@@ -99,6 +101,7 @@ impl Host {
             has_databases: AtomicBool::new(false),
             is_loading: AtomicBool::new(false),
             is_about_to_stop: AtomicBool::new(false),
+            has_peer_header: AtomicBool::new(false),
             published: watch::Sender::new(metadata::Values::new()),
             transport: OnceLock::new(),
             refusal: Mutex::default(),

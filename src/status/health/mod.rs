@@ -14,6 +14,7 @@
 //! healthy. With one down it is degraded, with two down it is at risk, and with three down it is
 //! unavailable.
 
+pub(crate) mod loopback;
 mod members;
 mod own;
 
@@ -89,6 +90,14 @@ pub(super) fn evaluate(status: &Status, audience: Audience, alarms: &[Alarm]) ->
             }
         }
     };
+    let lacks_contact = |problem: &Finding| {
+        use Cause::{MemberBehind, MemberJoining, MemberRejects, MemberSilent};
+        matches!(problem.cause, MemberSilent | MemberRejects | MemberJoining | MemberBehind)
+    };
+    if health.problems.iter().any(lacks_contact) {
+        let addrs = status.members.iter().map(|member| (member.id, member.addr.as_str()));
+        health.problems.extend(loopback::problem(addrs));
+    }
     own::add(status, audience, &mut health);
     health
 }

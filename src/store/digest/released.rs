@@ -4,12 +4,21 @@ use super::*;
 use crate::base::protocol::released::assert_bytes;
 use crate::store::Context;
 
-/// Release 0.3.0 hashes some typed states differently, so its digests must not be compared.
+/// The id tells whose digests are comparable, also in stored spans and archives.
 #[test]
-fn a_program_is_not_comparable_with_release_0_3_0() {
-    let id = program(7, &()).id;
-    assert_ne!(id, 0x29bc_7db6_8bfc_b2a9);
-    assert_bytes(&id.to_be_bytes(), "9a1ea64956e9eb99");
+fn a_program_has_the_released_id() {
+    struct Comparable;
+    #[async_trait::async_trait]
+    impl Store for Comparable {
+        async fn query(&self, _: &[u8]) -> Result<Vec<u8>> {
+            Ok(Vec::new())
+        }
+
+        fn replies_are_comparable(&self) -> bool {
+            true
+        }
+    }
+    assert_bytes(&program(7, &Comparable).id.to_be_bytes(), "9a1ea64956e9eb99");
 }
 
 #[test]

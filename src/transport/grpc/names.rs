@@ -30,7 +30,24 @@ pub(super) fn normalize(addr: &str) -> Result<String, String> {
     if let Ok(literal) = addr.parse::<SocketAddr>() {
         return Ok(literal.to_string());
     }
+    if !is_possible_host(addr, host) {
+        return Err(format!(
+            "{addr:?} has neither an IP address nor a host name before its port: write only \
+             host:port, such as kv-1:5000, 10.0.0.1:5000 or [fd00::1]:5000, without a node id or a \
+             second port. The zone of an IPv6 address is a number"
+        ));
+    }
     Ok(format!("{}:{port}", host.to_ascii_lowercase()))
+}
+
+/// Whether a resolver could find this host, which is not written as a socket address.
+fn is_possible_host(addr: &str, host: &str) -> bool {
+    let is_name = |name: &str| name.chars().all(|c| c.is_alphanumeric() || ".-_".contains(c));
+    match host.split_once('@') {
+        // Other products put a node id there.
+        Some((name, _)) => is_name(name) && name.parse::<u64>().is_err() && literal(addr).is_some(),
+        None => is_name(host) || host.parse::<std::net::Ipv6Addr>().is_ok(),
+    }
 }
 
 /// The host of an address as it appears in a certificate: without the brackets of IPv6.

@@ -18,7 +18,7 @@
 //! | L6 | a resync keeps the old state as a backup, and that state never comes back |
 //! | L7 | two clusters both report each other, as soon as one can reach the other |
 //! | L8 | the largest contents of nodes that start together win, and replaced ones are in a backup |
-//! | L9 | a node bootstraps only among silent peers, and only if its settings allow it |
+//! | L9 | a node bootstraps beside a silent peer only with `bootstrap_expect`, and never beside one that has data or refuses |
 //! | L10 | no other deployment and no copy gets into a cluster, and a member that has forked alone stops serving |
 //! | L11 | a cluster of several voters reports a stale node of another cluster, and keeps serving |
 //! | L12 | neither the read replica of a fork nor a node that is ahead of its leader serves its own history |

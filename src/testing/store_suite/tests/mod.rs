@@ -222,6 +222,10 @@ impl Store for Sums {
         answers
     }
 
+    async fn belongs_to(&mut self, _: crate::Incarnation) -> Result<()> {
+        Ok(())
+    }
+
     fn applied(&self) -> Option<Index> {
         (self.disk.is_some() && self.flaw != Flaw::NeverDurable).then_some(self.applied)
     }

@@ -51,9 +51,9 @@ async fn many_requests_at_once_open_one_connection() {
 
 #[tokio::test]
 #[ignore = "real sockets"]
-async fn an_address_that_does_not_resolve_says_so() {
+async fn an_address_that_cannot_resolve_says_so() {
     let one = node(1);
-    for (addr, text) in [("no such host:80", "does not resolve"), ("nohost", "host:port")] {
+    for (addr, text) in [("no such host:80", "a host name"), ("nohost", "host:port")] {
         let error = one.transport.call(addr, info(), LONG).await.unwrap_err();
         assert!(matches!(&error, TransportError::Unreachable { .. }), "{error}");
         assert!(error.to_string().contains(text) && error.to_string().contains(addr), "{error}");

@@ -98,13 +98,13 @@ impl Core {
 
     /// Begins the check of the entries above `floor`, which is None if the replies of the Store are
     /// not comparable. Call it before the Store has applied anything.
-    pub(super) fn start_replay_check(&mut self, run: u64, floor: Option<Index>) {
+    pub(super) fn start_replay_check(&mut self, run: u64, floor: Index) {
         // The catalogue is no part of the program.
         let applies = self.config.durability != Durability::Volatile && !self.hosting.is_catalogue;
-        let Some(floor) = floor.filter(|_| applies) else {
+        if !applies {
             self.soundness.replies = Replies::default();
             return;
-        };
+        }
 
         let replayed_by = self.config.program_version;
         let report = ChangedReplay { id: self.raft_id(), run, replayed_by, ..Default::default() };

@@ -345,12 +345,9 @@ fn r48_states_that_are_not_comparable_differ() {
         |third| proposal(step(&holding(1, 9), &answers([holding(2, 9), third]))).conf_state.voters;
     assert_eq!(voters(holding(3, 9)), [1, 2, 3]);
     let upgraded = holding(3, 0).state.map(|state| InitialState { program: 2, ..state });
-    let small = upgraded.map(|state| InitialState { size: 20, ..state });
-    assert_eq!(voters(BootstrapPeer { state: small, ..node(3) }), [1, 2, 3]);
-    let smaller = small.map(|state| InitialState { size: 5, ..state });
-    assert_eq!(voters(BootstrapPeer { state: smaller, is_durable: true, ..node(3) }), [1]);
-    for third in [node(3), BootstrapPeer { state: upgraded, ..node(3) }] {
-        assert_eq!(voters(third), [1]);
+    let small = upgraded.map(|state| InitialState { size: 5, ..state });
+    for state in [None, upgraded, small] {
+        assert_eq!(voters(BootstrapPeer { state, ..node(3) }), [1]);
     }
 }
 
