@@ -55,7 +55,7 @@ pub struct ProposeRequest {
     pub key: ::prost::bytes::Bytes,
     /// An index that the cluster returned before the first attempt; the same for all attempts. The
     /// replicas then refuse with KEY_EXPIRED to apply a command whose key they may have forgotten.
-    /// 0: no such check. Any other value needs raftline 0.3 on every member.
+    /// 0: no such check.
     /// If Describe has returned takes_short_keys, add 2^63 to have a key of the 19-byte form, or of its
     /// chain, forgotten after 15 minutes instead of 24 hours. Do so in all attempts with a key, or in none.
     #[prost(uint64, tag = "3")]
@@ -134,7 +134,6 @@ pub struct QueryRequest {
     pub cluster_id: ::prost::alloc::string::String,
     #[prost(uint64, tag = "4")]
     pub timeout_ms: u64,
-    /// a node of release 0.3 refuses at_least for a group
     #[prost(message, optional, tag = "5")]
     pub group: ::core::option::Option<Group>,
 }
@@ -187,7 +186,6 @@ pub mod query_outcome {
 pub struct WatchRequest {
     #[prost(string, tag = "3")]
     pub cluster_id: ::prost::alloc::string::String,
-    /// a node of release 0.3 refuses to watch a group
     #[prost(message, optional, tag = "4")]
     pub group: ::core::option::Option<Group>,
     #[prost(oneof = "watch_request::After", tags = "1, 2")]
@@ -228,7 +226,7 @@ pub struct Change {
     pub time_ms: u64,
     #[prost(string, tag = "7")]
     pub position: ::prost::alloc::string::String,
-    /// as the state machine saw it; 0 from a node before release 0.6
+    /// as the state machine saw it
     #[prost(uint32, tag = "8")]
     pub program_version: u32,
     #[prost(oneof = "change::Result", tags = "2, 3")]

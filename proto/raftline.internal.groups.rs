@@ -49,14 +49,12 @@ pub mod proposal {
         /// The group has removed one of the voters in `Entry.lost`.
         #[prost(message, tag = "15")]
         Purged(super::Choice),
-        /// These need protocol version 4.
         #[prost(message, tag = "16")]
         Programs(super::Programs),
         #[prost(message, tag = "17")]
         Refill(super::Refill),
         #[prost(message, tag = "18")]
         Leap(super::Leap),
-        /// This needs protocol version 5.
         #[prost(message, tag = "40")]
         Restore(super::RestoreStep),
     }
@@ -95,8 +93,8 @@ pub struct Programs {
     #[prost(uint64, optional, tag = "2")]
     pub whole_at: ::core::option::Option<u64>,
 }
-/// A recovery or a restore raises the term of a group by more than elections do. From protocol version
-/// 5 on, group 0 stands for `State.term` (R61).
+/// A recovery or a restore raises the term of a group by more than elections do. Group 0 stands for
+/// `State.term` (R61).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Leap {
     #[prost(uint64, tag = "1")]
@@ -214,7 +212,7 @@ pub struct Create {
     /// The nodes that the proposer does not hear, or whose disks are full. They are chosen last.
     #[prost(uint64, repeated, tag = "6")]
     pub silent: ::prost::alloc::vec::Vec<u64>,
-    /// The protocol version of the cluster.
+    /// The protocol version of the cluster, and at least 7 in a new entry.
     #[prost(uint32, tag = "7")]
     pub protocol: u32,
     /// If the group begins with the state of a backup.
@@ -226,7 +224,7 @@ pub struct Create {
     /// The term that the proposer's clock stands for: see `State.is_term_unsure`.
     #[prost(uint64, tag = "10")]
     pub clock_term: u64,
-    /// The group begins at least at `clock_term` (R61). From protocol version 5 on.
+    /// The group begins at least at `clock_term` (R61). Only entries below protocol version 5 lack it.
     #[prost(bool, tag = "55")]
     pub begins_at_clock: bool,
 }
@@ -277,7 +275,7 @@ pub struct Plan {
     pub epoch: u64,
     #[prost(message, repeated, tag = "2")]
     pub moves: ::prost::alloc::vec::Vec<Order>,
-    /// The new replicas whose moves are given up. From protocol version 4 on, 0 cancels a removal.
+    /// The new replicas whose moves are given up. The id 0 cancels a removal.
     #[prost(message, repeated, tag = "3")]
     pub cancels: ::prost::alloc::vec::Vec<Choice>,
     /// The new preferred leaders.
@@ -612,7 +610,7 @@ pub struct Report {
     /// The groups whose replicas on this node are unhealthy.
     #[prost(uint64, repeated, tag = "4")]
     pub unhealthy: ::prost::alloc::vec::Vec<u64>,
-    /// Confirms `Question.lists_flaws`, which release 0.3.0 ignores.
+    /// Confirms `Question.lists_flaws`.
     #[prost(bool, tag = "30")]
     pub lists_flaws: bool,
     /// Entries per second.

@@ -90,13 +90,13 @@ pub struct Attachment {
     /// In a heartbeat: why the leader cannot write the snapshot that the receiver needs.
     #[prost(string, optional, tag = "61")]
     pub snapshot_failure: ::core::option::Option<::prost::alloc::string::String>,
-    /// Makes the message a probe of the links, and no Raft message. From protocol version 4 on.
+    /// Makes the message a probe of the links, and no Raft message.
     #[prost(oneof = "attachment::Probe", tags = "6, 7, 8, 9")]
     pub probe: ::core::option::Option<attachment::Probe>,
 }
 /// Nested message and enum types in `Attachment`.
 pub mod attachment {
-    /// Makes the message a probe of the links, and no Raft message. From protocol version 4 on.
+    /// Makes the message a probe of the links, and no Raft message.
     #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Probe {
         #[prost(bool, tag = "6")]
@@ -404,7 +404,7 @@ pub struct Verdict {
     pub opposed_nodes: ::prost::alloc::vec::Vec<u64>,
 }
 /// The fields of the log's membership record that raft.proto lacks. Its bytes follow those of the
-/// record, which protobuf reads as one message. Older releases ignore them.
+/// record, which protobuf reads as one message.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RecordExtension {
     #[prost(message, optional, tag = "100")]

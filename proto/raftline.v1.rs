@@ -2,8 +2,8 @@
 /// The handshake: identifies the sender and the intended receiver.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Hello {
-    /// The protocol version that the cluster uses, as far as the sender has applied. Release 0.1 knows
-    /// version 1 alone, and refuses any other.
+    /// The protocol version that the cluster uses, as far as the sender has applied. The peer must
+    /// speak it. A sender whose data is below version 7 names 7 here (R22).
     #[prost(uint32, tag = "1")]
     pub protocol: u32,
     /// 16 bytes
@@ -469,14 +469,14 @@ pub struct Join {
 pub struct Propose {
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub commands: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-    /// From version 2 on: the session of the sender, and the number of each command in it. 0: a command that the
-    /// sender does not send again.
+    /// The session of the sender, and the number of each command in it. 0: a command that the sender
+    /// does not send again.
     #[prost(message, optional, tag = "2")]
     pub session: ::core::option::Option<Session>,
     #[prost(uint64, repeated, tag = "3")]
     pub numbers: ::prost::alloc::vec::Vec<u64>,
-    /// The places of the commands that begin with a key: its length as u16 LE, then the key. From
-    /// protocol version 3 on, the top bit of the length marks a client's `since` as u64 LE after it.
+    /// The places of the commands that begin with a key: its length as u16 LE, then the key. The top
+    /// bit of the length marks a client's `since` as u64 LE after it.
     #[prost(uint32, repeated, tag = "4")]
     pub keyed: ::prost::alloc::vec::Vec<u32>,
 }
