@@ -113,9 +113,9 @@ impl Origin {
         numbers
     }
 
-    /// Builds a backup in memory from an encoded state. `check` takes the place of the checksum, by
-    /// which `create_from` recognises a repeated call.
-    fn backup(&self, mut body: Bytes, check: u32) -> Backup {
+    /// Builds a backup in memory from an encoded state. Its digest takes the place of the checksum,
+    /// by which `create_from` recognises a repeated call.
+    fn backup(&self, mut body: Bytes, summary: &value::Summary) -> Backup {
         // A value without an origin gets a made-up membership. `floor` recognises it by the cluster
         // id 0.
         let no_cluster = || Membership {
@@ -124,13 +124,15 @@ impl Origin {
             conf_state: ConfState::default(),
             members: Vec::new(),
             next_raft_id: 1,
-            protocol: protocol::FLOOR,
+            protocol: protocol::GROUPS,
         };
-        let (position, membership) = match self.meta.clone() {
+        let (position, mut membership) = match self.meta.clone() {
             Some(meta) => (meta.position, meta.membership),
             None => (Position { index: 1, term: 1 }, no_cluster()),
         };
-        let meta = SnapshotMeta { position, membership, size: body.len() as u64, crc32: check };
+        membership.protocol = membership.protocol.max(summary.protocol);
+        let (size, crc32) = (body.len() as u64, summary.digest as u32);
+        let meta = SnapshotMeta { position, membership, size, crc32 };
 
         let next = move || (!body.is_empty()).then(|| Ok(body.split_to(body.len().min(CHUNK))));
         let label = self.label.clone();
@@ -155,23 +157,58 @@ impl<M: StateMachine> Kind<M> {
     pub async fn create_with(&self, name: &str, state: M, origin: &Origin) -> Result<Group<M>> {
         names::check_restored(name)?;
 
-        let keys = origin.keys.clone();
-        let numbers = origin.keys_of(name);
-        let encode = move || -> Result<(Vec<u8>, u32), BoxError> {
-            // Returns the body, and a hash of its keys and its state.
-            let mut body = Vec::new();
-            keys.write(&numbers, &mut body)?;
-            let check = crc32fast::hash(&body);
-            let digest = value::encode(&state, &mut body)?;
-            Ok((body, check ^ digest as u32))
-        };
+        let (keys, numbers) = (origin.keys.clone(), origin.keys_of(name));
+        let encode = move || encode(&state, &keys, &numbers);
         let encoded = on_thread("encode", move || Ok(encode())).await?;
-        let (body, check) = encoded
+        let (body, summary) = encoded
             .unwrap_or_else(|panic| Err(panic.into()))
             .map_err(|reason| Error::Invalid(format!("no group was created: {reason}")))?;
 
-        let mut backup = origin.backup(body.into(), check);
-        backup.meta.membership.protocol = protocol::FLOOR.max(backup.meta.membership.protocol);
+        let backup = origin.backup(body.into(), &summary);
         Box::pin(self.kind.create_with(name, backup)).await.map(Group::new)
+    }
+}
+
+/// The body of a snapshot with this state and the keys with these numbers. The digest covers both.
+fn encode<M: StateMachine>(
+    state: &M,
+    keys: &Carried,
+    numbers: &[usize],
+) -> Result<(Vec<u8>, value::Summary), BoxError> {
+    let mut body = Vec::new();
+    keys.write(numbers, &mut body)?;
+    let of_keys = crc32fast::hash(&body);
+    let mut summary = value::encode(state, &mut body)?;
+    summary.digest ^= u64::from(of_keys);
+    Ok((body, summary))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::{Deserialize, Serialize};
+
+    use super::*;
+    use crate::store::Context;
+
+    #[derive(Serialize, Deserialize)]
+    struct Blob(Vec<u8>, Option<Option<u8>>);
+
+    impl StateMachine for Blob {
+        type Command = ();
+        type Reply = ();
+
+        fn apply(&mut self, (): (), _: &Context) {}
+    }
+
+    /// An upgraded program that repeats its call must recognise the group.
+    #[test]
+    fn a_value_has_the_size_and_the_version_that_a_catalogue_has_stored() {
+        let meta = |nil| {
+            let origin = Origin::default();
+            let (body, summary) = encode(&Blob(vec![200; 1000], nil), &origin.keys, &[]).unwrap();
+            let meta = origin.backup(body.into(), &summary).meta;
+            (meta.size / 1000, meta.membership.protocol)
+        };
+        assert_eq!([meta(None), meta(Some(None))], [(2, 3), (1, 5)]);
     }
 }

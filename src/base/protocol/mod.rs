@@ -62,6 +62,10 @@ pub(crate) const WAKES: u32 = 3;
 /// The first protocol version in which a command with a key can carry a client's `since` (R39).
 pub(crate) const KEY_HORIZON: u32 = 3;
 
+/// The first protocol version with groups.
+#[cfg(all(feature = "groups", feature = "typed"))]
+pub(crate) const GROUPS: u32 = 3;
+
 /// The first protocol version in which tokens name their group, and the catalogue records the terms
 /// of deleted groups and the programs of the nodes (R50, R51).
 pub(crate) const GROUP_IDENTITY: u32 = 4;

@@ -5,7 +5,7 @@
 
 use std::io::Write;
 
-use super::codec::{Subject, Unchecked};
+use super::codec::{Checked, Subject, Unchecked};
 use super::{Codec, StateMachine};
 use crate::base::large_buffer::LargeBuffer;
 use crate::error::Error;
@@ -42,12 +42,15 @@ pub(super) fn encode_state<M: StateMachine, C: Codec>(state: &M) -> Result<Unche
     Unchecked::new::<M, C>(Subject::State, state).map_err(|reason| unencodable(&reason))
 }
 
+pub(super) fn check_state<M: StateMachine, C: Codec>(state: Unchecked) -> Result<Checked, String> {
+    state.check::<M, C>().map_err(|reason| unencodable(&reason))
+}
+
 /// Checks an encoded state, and writes it.
 pub(super) fn write_state<M: StateMachine, C: Codec>(
     encoded: Unchecked,
     out: &mut dyn Write,
 ) -> Result<(), BoxError> {
-    let checked = encoded.check::<M, C>().map_err(|reason| unencodable(&reason))?;
-    let bytes = LargeBuffer(checked.bytes);
+    let bytes = LargeBuffer(check_state::<M, C>(encoded)?.bytes);
     Ok(out.write_all(bytes.as_ref())?)
 }

@@ -8,7 +8,9 @@ use serde::de::DeserializeOwned;
 use super::Codec;
 use super::codec::{Subject, Unchecked, decode_noting};
 #[cfg(feature = "groups")]
-use super::{MessagePack, StateMachine, encode_state, snapshot::write_state};
+use super::{MessagePack, StateMachine, codec::unpack, encode_state, snapshot::check_state};
+#[cfg(feature = "groups")]
+use crate::base::protocol::{GROUPS, NIL_IN_SOME};
 #[cfg(feature = "groups")]
 use crate::{store::digest::DigestView, store::stream::BoxError};
 
@@ -27,12 +29,25 @@ pub(crate) fn decode<T: Serialize + DeserializeOwned, C: Codec>(bytes: &[u8]) ->
     if dropped.is_empty() { Ok(value) } else { Err(format!("fields would be lost: {dropped}")) }
 }
 
-/// Appends the state of a group to `out`. Returns its digest, which, unlike the bytes, does not
-/// depend on the order of a `HashMap`.
+/// What [`encode`] has found out about a state.
 #[cfg(feature = "groups")]
-pub(crate) fn encode<M: StateMachine>(state: &M, out: &mut Vec<u8>) -> Result<u64, BoxError> {
+pub(crate) struct Summary {
+    /// Unlike the bytes, it does not depend on the order of a `HashMap`.
+    pub(crate) digest: u64,
+    /// The lowest protocol version of groups that can hold the bytes.
+    pub(crate) protocol: u32,
+}
+
+/// Appends the state of a group to `out`, in the oldest format that can hold it. A catalogue stores
+/// the size of these bytes and their version, to recognise a repeated call. So neither may change.
+#[cfg(feature = "groups")]
+pub(crate) fn encode<M: StateMachine>(state: &M, out: &mut Vec<u8>) -> Result<Summary, BoxError> {
     let encoded = encode_state::<M, MessagePack>(state)?;
-    write_state::<M, MessagePack>(encoded, out)?;
+    let protocol = if encoded.has_nil_in_some { NIL_IN_SOME } else { GROUPS };
+    let checked = check_state::<M, MessagePack>(encoded)?;
+    let plain = (checked.is_packed && protocol == GROUPS).then(|| unpack(&checked.bytes));
+    out.extend(plain.flatten().unwrap_or(checked.bytes));
     // Not `feed_digest`, which may leave parts out.
-    DigestView::in_place(|hasher| hasher.serialize(state))?.compute()
+    let digest = DigestView::in_place(|hasher| hasher.serialize(state))?.compute()?;
+    Ok(Summary { digest, protocol })
 }

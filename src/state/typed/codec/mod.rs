@@ -339,7 +339,7 @@ pub(super) struct Unchecked {
     subject: Subject,
     compact: Vec<u8>,
     is_packed: bool,
-    has_nil_in_some: bool,
+    pub(super) has_nil_in_some: bool,
     readable: Option<Vec<u8>>,
     /// The shape of the original value. `None` for other codecs, which need not preserve a value
     /// exactly.

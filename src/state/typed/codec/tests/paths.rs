@@ -3,8 +3,8 @@
 use std::time::{Duration, SystemTime};
 
 use super::*;
-use crate::state::typed::StateMachine;
-use crate::store::Context;
+#[cfg(feature = "groups")]
+use crate::{state::typed::StateMachine, store::Context};
 
 #[track_caller]
 fn assert_names<T: Serialize + DeserializeOwned>(value: T, expected: &str) {
@@ -51,8 +51,10 @@ fn too_many_somes_are_named() {
     assert_names(chain(nils::MAX_SOMES + 1), "at `value`, more than 32");
 }
 
+#[cfg(feature = "groups")]
 types! { struct Flags { audit: Vec<Field<Option<()>>> } }
 
+#[cfg(feature = "groups")]
 impl StateMachine for Flags {
     type Command = ();
     type Reply = ();
@@ -60,11 +62,13 @@ impl StateMachine for Flags {
     fn apply(&mut self, (): (), _: &Context) {}
 }
 
+#[cfg(feature = "groups")]
 #[tokio::test]
 async fn an_import_can_hold_a_nil_in_a_some() {
     let dir = tempfile::tempdir().unwrap();
     let flags = Flags { audit: vec![Field { value: Some(()) }] };
     let store = crate::state::typed::Machine::<Flags>::new(flags);
     crate::import::import(&store, dir.path().join("backup")).await.unwrap();
-    assert!(crate::offline::inspect_backup(dir.path().join("backup")).is_ok());
+    let (read, _) = crate::groups::read_backup::<Flags>(dir.path().join("backup")).unwrap();
+    assert_eq!(read.audit[0].value, Some(()));
 }
