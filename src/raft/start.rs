@@ -33,7 +33,7 @@ pub(crate) fn check(opened: &mut Opened, applied: Option<Index>, scope: &Scope) 
         && opened.recovered.compacted.index > BOOTSTRAP.index
         && let Ok(Some(copy)) = opened.storage.snapshots.undo_copy()
         && copy.index >= opened.recovered.compacted.index
-        && opened.check(applied).is_err()
+        && matches!(opened.check(applied), Err(crate::Error::Storage(_)))
     {
         warn!(scope.logger, "the database is empty: the node restores its undo copy, and replays \
             the log"; "path" => %copy.path.display());

@@ -411,12 +411,14 @@ fn term_of(core: &Core, index: Index) -> Option<Term> {
     core.raw.raft.raft_log.term(index).ok()
 }
 
-/// Whether the disk lacks space for the commands in an append. Membership changes, decisions and
-/// the empty entry of a new leader are always accepted: they are small, and may help to free space.
+/// Whether the disk lacks space for the commands in an append. Membership changes, decisions, the
+/// rise of the protocol version and the empty entry of a new leader are always accepted: they are
+/// small, and may help to free space.
 fn exceeds_disk_space(core: &Core, append: &Message) -> bool {
     let commands =
         append.inner.entries.iter().filter(|e| e.get_entry_type() == EntryType::EntryNormal);
     let commands = commands.filter(|e| super::envelope::Decision::decode(&e.data).is_none());
+    let commands = commands.filter(|e| !super::envelope::is_raise(&e.data));
     let bytes: u64 = commands.map(|e| e.data.len() as u64).sum();
     // The decision that the Store waits for may be behind these entries (R58).
     if core.disk.store_wait.has_reported {

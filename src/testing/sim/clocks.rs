@@ -66,13 +66,13 @@ impl World {
     }
 
     /// Raises the oracle's upper bound for the agreed time after a turn of this node. A wrong clock
-    /// may move it if its node is a quorum by itself, or in a run with the knob `old`.
+    /// may move it if its node is a quorum by itself.
     pub(super) fn bound_agreed_time(&mut self, id: NodeId) {
         let (clock, bound) = (self.wall_clock(id), self.true_time() + MAX_AHEAD);
         let node = self.machines.get(&id).and_then(|m| m.node());
         let leader = node.filter(|node| clock > bound && node.is_leader());
         let alone = leader.and_then(|n| n.members()).map(|m| m.conf_state.voters.len() == 1);
-        let unchecked = alone.is_some_and(|alone| alone || self.plan.get(Knob::Old) > 0);
+        let unchecked = alone == Some(true);
         self.marks.hit_if(Mark::FastClockLeads, alone.is_some() && !unchecked);
         let bound = if unchecked { clock + MAX_AHEAD } else { bound };
         self.oracle.latest_time = self.oracle.latest_time.max(bound);

@@ -3,9 +3,11 @@
 
 use std::time::Duration;
 
+use raftline::testing::rng::Rng;
 use raftline::transport::PROTOCOL;
 use raftline::vfs::{RealVfs, Vfs};
 use raftline::{Config, Mailbox, Token, TypedHandle};
+use tokio::time::timeout;
 
 use super::books::Task;
 use super::held::{self, POSTS, Script, Stamps, UNIQUE_DAYS, VOTERS};
@@ -27,10 +29,11 @@ enum Fault {
 const FAULTS: [Fault; 4] =
     [Fault::Absent(1), Fault::Absent(2), Fault::Absent(3), Fault::LowDisk(2)];
 
-/// Settings whose reserve is a third more than the disk of the tests has free.
+/// Settings whose reserve is three times what the disk of the tests has free. A follower then
+/// refuses commands, too.
 fn with_low_disk() -> Config {
     let free = RealVfs.free_space(&std::env::temp_dir()).unwrap();
-    Config { disk_reserve: free / 3 * 4, ..config() }
+    Config { disk_reserve: free * 3, ..config() }
 }
 
 impl Fault {
@@ -106,6 +109,36 @@ async fn r22_groups_of_every_version_rise_and_write_despite_a_fault() {
             crash(nodes).await;
         })
         .await;
+    }
+}
+
+/// The catalogue and each group rise on their own, so a crash can leave any of them behind.
+#[simulated(multi_thread)]
+async fn r22_groups_rise_despite_crashes_and_a_successor_gets_higher_tokens() {
+    for seed in 0..12 {
+        let rng = &mut Rng::new(seed);
+        let released = Released::held(&format!("groups-{}", 3 + seed % 4));
+        let start = |id| held::host(&released.network, released.root(), id, config(), held::stamps);
+        let mut nodes = Vec::from(VOTERS.map(|id| start(id).unwrap()));
+        for _ in 0..6 {
+            let first = nodes[0].1.clone();
+            let time = Duration::from_millis(1 << rng.below(10));
+            // The call only wakes the group. It may well be cut off.
+            drop(timeout(time, async { first.open("main").await?.query(()).await }).await);
+            let id = 1 + rng.below(3);
+            crash(vec![nodes.remove(id as usize - 1)]).await;
+            nodes.insert(id as usize - 1, start(id).unwrap());
+        }
+
+        let kind = &nodes[0].1;
+        let group = kind.open("main").await.unwrap();
+        group.query(()).await.unwrap();
+        released.stamps_go_on(&group, &group.mailbox().unwrap()).await;
+        let last = write(&group, 102).await;
+        kind.delete("main").await.unwrap();
+        let next = write(&kind.open("main").await.unwrap(), 103).await;
+        assert!(next > last, "seed {seed}: {next} follows {last}");
+        crash(nodes).await;
     }
 }
 

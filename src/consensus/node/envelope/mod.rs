@@ -219,6 +219,11 @@ pub(crate) fn raise(version: u32) -> Bytes {
     payload(version, RAISE, &Release::of(version).0.to_le_bytes())
 }
 
+/// Whether [`raise`] has made this payload.
+pub(super) fn is_raise(data: &[u8]) -> bool {
+    data.get(1) == Some(&RAISE)
+}
+
 /// The payload of the entry that replaces the state by a backup.
 pub(crate) fn replace(BackupId { membership, number }: BackupId) -> Bytes {
     payload(V2, REPLACE, [membership, number].map(u64::to_le_bytes).as_flattened())
