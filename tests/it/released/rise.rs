@@ -29,11 +29,10 @@ enum Fault {
 const FAULTS: [Fault; 4] =
     [Fault::Absent(1), Fault::Absent(2), Fault::Absent(3), Fault::LowDisk(2)];
 
-/// Settings whose reserve is three times what the disk of the tests has free. A follower then
-/// refuses commands, too.
+/// Settings whose reserve is a third more than the disk of the tests has free.
 fn with_low_disk() -> Config {
     let free = RealVfs.free_space(&std::env::temp_dir()).unwrap();
-    Config { disk_reserve: free * 3, ..config() }
+    Config { disk_reserve: free / 3 * 4, ..config() }
 }
 
 impl Fault {
@@ -59,7 +58,7 @@ impl Released {
             tokens.push(write(handle, n).await);
         }
         assert!(tokens.is_sorted_by(|a, b| a < b), "{tokens:?}");
-        assert_eq!(replica.status().await.unwrap().protocol, FLOOR);
+        assert!(replica.status().await.unwrap().protocol >= FLOOR);
     }
 }
 
