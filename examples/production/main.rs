@@ -17,7 +17,6 @@ struct Counter(u64);
 impl StateMachine for Counter {
     type Command = u64;
     type Reply = u64;
-    const REFUSES_REUSED_KEYS: bool = true;
 
     fn apply(&mut self, step: u64, _: &Context) -> u64 {
         self.0 = self.0.saturating_add(step);

@@ -177,8 +177,8 @@ impl<M: Replicated, C: Codec> Client<M, C> {
     }
 
     /// Like [`Client::propose`], with your own key of 1 to 1024 bytes, so that you can repeat the
-    /// call after an error or a restart. The cluster remembers a key for 24 hours, unless 500,000
-    /// newer keys evict it. A later call with a forgotten key applies the command again.
+    /// call after an error or a restart. The cluster remembers a key until 500,000 newer keys evict
+    /// it, and for at most 24 hours. A later call with a forgotten key applies the command again.
     ///
     /// # Errors
     /// As [`Client::propose`]. An earlier call with the key may have applied the command anyway.

@@ -47,8 +47,8 @@ causes! {
     /// The level is *unavailable* for a missing quorum or leader, `calls-fail`, `store-disk-full`,
     /// `out-of-files`, `restored-alone`, `member-elsewhere`, `copy-runs`, `isolated` and `no-schema`.
     /// It is *at risk* while replicas or a replay differ, and stays *healthy* with `peers-silent`,
-    /// `contents-kept`, `former-history` and `older-sqlite`. For a problem of a member or a Store, it
-    /// depends on how many voters are left. Most others are *degraded*.
+    /// `contents-kept`, `former-history`, `older-sqlite` and `keys-evicted`. For a problem of a member
+    /// or a Store, it depends on how many voters are left. Most others are *degraded*.
     ///
     /// An idle node probes its leader every three election timeouts, so `calls-fail` needs no traffic.
     /// It appears once calls have failed for `Config::request_timeout`, or for ten seconds if that is
@@ -172,5 +172,7 @@ causes! {
         StoreOverloaded,
         /// The leader refuses commands, because the network or the disks cannot commit them in time.
         LogOverloaded,
+        /// So many idempotency keys are in use that they are forgotten within ten minutes.
+        KeysEvicted,
     }
 }

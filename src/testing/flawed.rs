@@ -36,6 +36,7 @@ pub(super) enum Flaw {
     KeysInMemory,
     KeysNotInSnapshot,
     KeysSurviveRestore,
+    AcceptsReusedKeys,
     /// It appends lines in the order of a `HashSet`.
     Order,
     /// The same. Its snapshots are JSON, with the number of each line.
@@ -63,9 +64,11 @@ pub(super) enum Flaw {
 }
 
 type Answer = Result<Vec<u8>, String>;
-type Answers = BTreeMap<Vec<u8>, Answer>;
+/// The first command with a key, and its answer.
+type First = (Vec<u8>, Answer);
+type Answers = BTreeMap<Vec<u8>, First>;
 /// A snapshot in JSON: the count, the lines with or without their numbers, and the answers.
-type JsonRows = (u64, Vec<(Option<usize>, u8)>, Vec<(Vec<u8>, Answer)>);
+type JsonRows = (u64, Vec<(Option<usize>, u8)>, Vec<(Vec<u8>, First)>);
 
 /// The first byte of any other snapshot.
 const BINARY: u8 = 0;
@@ -164,9 +167,12 @@ impl DurableStore for Journal {
                 _ => command.key.map(<[u8]>::to_vec),
             };
             let known = key.as_ref().and_then(|key| tables.answers.get(key).cloned());
-            let answer = known.unwrap_or_else(|| self.run(&mut tables, command.data));
-            if answer.is_ok() || self.flaw != Flaw::ForgetsRejections {
-                tables.answers.extend(key.map(|key| (key, answer.clone())));
+            let (data, mut answer) = known
+                .unwrap_or_else(|| (command.data.to_vec(), self.run(&mut tables, command.data)));
+            if data != command.data && self.flaw != Flaw::AcceptsReusedKeys {
+                answer = Err("the key is used".to_owned());
+            } else if answer.is_ok() || self.flaw != Flaw::ForgetsRejections {
+                tables.answers.extend(key.map(|key| (key, (data, answer.clone()))));
             }
             answers.push(if self.flaw == Flaw::IgnoresKeysSilently { Ok(vec![]) } else { answer });
         }

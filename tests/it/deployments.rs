@@ -77,7 +77,6 @@ fn the_example_is_the_program_of_the_page_and_has_no_administrative_route() {
     assert_eq!(program, body("examples/production/main.rs"));
     assert_eq!(between(&program, ".route(\"", "\""), ["/add/{step}", "/total"]);
     assert!(!program.contains("routes(") && !program.contains("mailbox()"));
-    assert_has(&program, "REFUSES_REUSED_KEYS: bool = true");
     assert_has(&program, "config.program_version = ");
 }
 

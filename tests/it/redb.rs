@@ -307,7 +307,7 @@ async fn a_key_counts_for_a_day_and_is_then_removed() {
     bank.time += 24 * HOUR;
     let mut bank = bank.restart().await;
     assert_eq!([bank.count(&long).await, bank.count("a").await], [2, 1]);
-    assert_eq!(bank.run("a", Command::Raid).await.unwrap(), Reply::Balance(1));
+    assert_fails(bank.run("a", Command::Raid).await, "another command");
     bank.time += 1;
     assert_eq!([bank.count(&long).await, bank.count("b").await], [3, 4]);
     assert_eq!(bank.count(&long).await, 3);

@@ -280,3 +280,14 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 8m
         exp_samples: [{labels: '{alertname="RaftlineArchiveLoss"}', value: 1}]
+
+  - name: one cluster evicts young keys, one has just got its first key, and one has none
+    interval: 1m
+    input_series:
+      - {series: 'raftline_oldest_key_age_seconds{job="busy",node="1"}', values: 24x20}
+      - {series: 'raftline_oldest_key_age_seconds{job="new",node="1"}', values: 1+60x20}
+      - {series: 'raftline_oldest_key_age_seconds{job="idle",node="1"}', values: 0x20}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="RaftlineKeysEvicted",alertstate="firing"})
+        eval_time: 18m
+        exp_samples: [{labels: '{job="busy"}', value: 1}]

@@ -55,6 +55,15 @@ groups:
             Free some space or enlarge the disk, but delete nothing in the data directory. The node then continues
             automatically, which `raftctl status` confirms.
           runbook: docs/troubleshooting.md#a-disk-is-full
+      - alert: RaftlineKeysEvicted
+        # Unless it is evicted, the oldest key is more than ten minutes old before this fires.
+        expr: min by (job, kind) (raftline_oldest_key_age_seconds > 0) < 600
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Idempotency keys are forgotten after {{ $value | humanizeDuration }}, so a later retry is applied again
+          remedy: End all retries within that time, or send keys only with the commands that need them.
+          runbook: docs/guarantees.md#repeat-a-command-yourself
       - alert: RaftlineStoreHangs
         # `unless`, because the range is empty if a scrape is late.
         expr: raftline_store_hangs{kind=""} == 1 unless changes(raftline_applied_index[1m]) > 0

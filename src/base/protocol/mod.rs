@@ -96,6 +96,10 @@ pub(crate) const DATABASE_RULES: u32 = 4;
 #[cfg(feature = "bincode")]
 pub(crate) const LATER_VARIANTS: u32 = 8;
 
+/// The first protocol version in which a database stores the digest of a command with its key.
+#[cfg(any(feature = "redb", feature = "sqlite"))]
+pub(crate) const DATABASE_DIGESTS: u32 = 8;
+
 /// The first release that reads version 1, version 2, and so on. Not every release adds a version.
 const RELEASES: [Release; NEWEST as usize] = [
     Release(0x0001_0000),

@@ -12,6 +12,7 @@ use std::sync::atomic::Ordering::{Relaxed, Release};
 use tokio::time::{Instant, sleep};
 
 use super::promises::{CatchUp, Spare};
+use crate::base::system::wall_clock;
 use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::groups::life;
 use crate::groups::shared::{GroupsState, Settings};
@@ -20,6 +21,7 @@ use crate::runtime::driver::multi_raft_io::census;
 use crate::status::Level;
 use crate::status::alarm::Kind;
 use crate::storage::log::shared::GroupId;
+use crate::store::idempotency::oldest::early_eviction;
 
 /// With this many unhealthy groups, as after a start, they are visited once per election timeout.
 const MANY_UNHEALTHY: usize = 1000;
@@ -101,6 +103,13 @@ pub(super) async fn run(shared: &GroupsState, settings: &Settings) -> Infallible
         if ledgers_shown_at.elapsed() >= grace {
             ledgers_shown_at = Instant::now();
             ledgers.iter_mut().for_each(|(gauges, ledger)| gauges.show(ledger));
+
+            let evicts_early = |((kind, ..), (gauges, _)): (&(&str, _, _), &(LedgerGauges, _))| {
+                let detail = early_eviction(gauges.keys_since(), wall_clock())?;
+                Some(format!("in a group of the kind {kind}, {detail}"))
+            };
+            let detail = kinds.iter().zip(&ledgers).find_map(evicts_early);
+            root.replica.set_alarm(Kind::KeysEvicted, detail);
         }
 
         let counts = &hub.counts;

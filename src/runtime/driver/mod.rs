@@ -48,7 +48,7 @@ pub(crate) mod wait_for;
 
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, mpsc};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use futures::FutureExt;
 use slog::{info, warn};
@@ -64,7 +64,8 @@ use crate::error::{Error, Result};
 use crate::runtime::host::caller::Caller;
 use crate::runtime::host::{Host, Phase};
 use crate::status::Audience;
-use crate::store::idempotency::OldestKey;
+use crate::status::alarm::Kind;
+use crate::store::idempotency::oldest::{OldestKey, early_eviction};
 use crate::transport::Transport;
 use data_dir::Storage;
 use event_loop::{EventLoop, Ports};
@@ -281,9 +282,9 @@ impl Driver {
         }
     }
 
-    /// Periodically reports a stalled disk, which a blocked event loop cannot do, and a certificate
-    /// that needs renewal. Also updates the gauges, and removes a partial backup whose upload has
-    /// timed out.
+    /// Periodically reports a stalled disk, which a blocked event loop cannot do, a certificate that
+    /// needs renewal, and keys that are evicted early. Also updates the gauges, and removes a
+    /// partial backup whose upload has timed out.
     async fn monitor(
         &self,
         log: &LogQueue,
@@ -308,16 +309,18 @@ impl Driver {
             }
             replica.warn_of_lasting_alarms();
 
+            // With many groups, this is the catalogue, whose alarm is about the keys of the others.
+            let now = system::wall_clock();
+            if !replica.is_catalogue() {
+                let detail = early_eviction(oldest_key.millis_if_full(), now);
+                replica.set_alarm(Kind::KeysEvicted, detail);
+            }
+
             // Copy the status, so that its lock is not held while the metrics recorder runs, which
             // could block the event loop.
             let status = replica.status.borrow().clone();
             let level = replica.health(Audience::Program).level;
-            gauges.show(
-                &status,
-                level,
-                replica.admission.in_flight(),
-                oldest_key.age(SystemTime::UNIX_EPOCH + system::wall_clock()),
-            );
+            gauges.show(&status, level, replica.admission.in_flight(), oldest_key.age(now));
             let replicas = lock(&replica.replicas).clone();
             gauges.show_replicas(&status, &replicas);
         }

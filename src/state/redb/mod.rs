@@ -87,6 +87,10 @@ pub trait StateMachine: Send + Sync + 'static {
     /// The formats of a hand-written Store that this state machine replaces. Default: none.
     const PREDECESSOR: Option<&dyn Predecessor> = None;
 
+    /// As [`crate::StateMachine::REFUSES_REUSED_KEYS`]. A database compares a command only with one
+    /// that it has applied with the same command type, and with protocol version 8 or later.
+    const REFUSES_REUSED_KEYS: bool = true;
+
     /// Changes the tables. It must be deterministic, and have no effect outside of `tx`. It runs
     /// again for a command if a later refusal aborts their transaction, or if the disk was full.
     ///

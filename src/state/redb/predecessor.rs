@@ -58,7 +58,7 @@ pub trait Predecessor {
     }
 
     /// As [`Store::repeats_are_equal`](crate::Store::repeats_are_equal), for the keys that the
-    /// library stores. The default is false, as for every typed state machine.
+    /// library stores. The default is false, so that commands are compared by their values.
     fn repeats_are_equal(&self) -> bool {
         false
     }

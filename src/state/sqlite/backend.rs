@@ -64,6 +64,7 @@ impl<M: Queries> Answering for Sqlite<M> {
 impl<M: StateMachine> Backend for Sqlite<M> {
     type Readers = Readers;
     type Writer = Writer;
+    const REFUSES_REUSED_KEYS: bool = M::REFUSES_REUSED_KEYS;
 
     fn new(link: Link<Readers>) -> Self {
         Self(link, PhantomData)

@@ -141,6 +141,10 @@ pub trait StateMachine: Send + Sync + 'static {
     /// - All migrations together must fit into `Config::max_entry_size`.
     const MIGRATIONS: &'static [(u32, &'static str)];
 
+    /// As [`crate::StateMachine::REFUSES_REUSED_KEYS`]. A database compares a command only with one
+    /// that it has applied with the same command type, and with protocol version 8 or later.
+    const REFUSES_REUSED_KEYS: bool = true;
+
     /// Changes the database. Every node applies the same commands in the same order. The rules of
     /// [`StateMachine::apply`](crate::StateMachine::apply) hold here too.
     ///

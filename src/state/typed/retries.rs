@@ -1,4 +1,4 @@
-//! Hashes commands for [`StateMachine::REFUSES_REUSED_KEYS`].
+//! Hashes commands for [`REFUSES_REUSED_KEYS`](super::StateMachine::REFUSES_REUSED_KEYS).
 //!
 //! A command that comes under a known idempotency key is either a retry, or another command that
 //! reuses the key by mistake. Their bytes cannot tell which, because the order in a map may differ
@@ -9,15 +9,15 @@
 use super::codec::decode_stored;
 use super::remote::encode_command;
 use super::shape::state_digest;
-use super::{Codec, StateMachine, schema};
+use super::{Codec, Replicated, schema};
 use crate::store::digest::CommandHasher;
 
-pub(super) fn hasher<M: StateMachine, C: Codec>() -> CommandHasher {
+pub(super) fn hasher<M: Replicated, C: Codec>() -> CommandHasher {
     CommandHasher { schema: schema::of::<M::Command>(), digest: digest::<M, C> }
 }
 
 /// The digest of a command by its value. None if it cannot be compared, and so counts as a retry.
-fn digest<M: StateMachine, C: Codec>(bytes: &[u8]) -> Option<u64> {
+fn digest<M: Replicated, C: Codec>(bytes: &[u8]) -> Option<u64> {
     let command = decode_stored::<M::Command, C>(bytes).ok()?;
     // The closure would limit the rate of the hashing. A command needs no limit.
     let digest = state_digest(&command, &|_| Ok(())).ok()?;

@@ -415,4 +415,16 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
             docs/planning.md#overload",
         command: None,
     },
+    Wording {
+        kind: Kind::KeysEvicted,
+        code: "keys-evicted",
+        // This lasts as long as the load, and is harmless if callers retry soon. A rolling upgrade
+        // waits for a healthy cluster, so a worse level would block that of a busy one.
+        level: Level::Healthy,
+        summary: "idempotency keys are forgotten within minutes",
+        remedy: "end all retries within the time that raftline_oldest_key_age_seconds shows, send \
+            keys only with the commands that need them, or spread the commands over more groups. \
+            See docs/guarantees.md#repeat-a-command-yourself",
+        command: None,
+    },
 ];

@@ -76,14 +76,6 @@ impl IdempotencyCache {
         Self { ignores_payload, ..Self::default() }
     }
 
-    /// Sets how typed commands are compared, and forgets the digests of any other program.
-    pub(super) fn set_comparison(&mut self, comparison: Comparison) {
-        if comparison.id != self.comparison.id {
-            self.queues[PROGRAM].kept.iter_mut().for_each(|kept| kept.digest = None);
-        }
-        self.comparison = comparison;
-    }
-
     /// The total size of the keys and the replies.
     pub(super) fn bytes(&self) -> u64 {
         self.queues.iter().map(|queue| queue.key_bytes + queue.bytes).sum()
@@ -175,6 +167,8 @@ impl IdempotencyCache {
         key: &[u8],
         new_in_batch: &NewKeys,
     ) -> Source {
+        self.comparison.prepare(command, &mut self.queues[PROGRAM].kept);
+
         let protocol = command.context.protocol;
         let ignores_payload = self.ignores_payload;
         let check =

@@ -10,7 +10,7 @@
 //!
 //! Invariants:
 //! - The horizon depends only on the log, and snapshots carry it, so all replicas refuse alike.
-//! - Only the keys of commands with `since` move it. No log that release 0.2 reads has one.
+//! - Only the keys of commands with `since` move it. No entry below protocol version 3 has one.
 //! - A forgotten short-lived key causes no refusal of a command whose key lasts a day (R65).
 
 use super::generated::{SHORT, has_short_key};

@@ -1,4 +1,5 @@
 use std::io::Cursor;
+use std::time::Duration;
 
 use super::cache::*;
 use super::generated::GENERATED;
@@ -250,7 +251,7 @@ fn is_known(cache: &mut IdempotencyCache, key: &[u8], protocol: u32) -> bool {
 }
 
 #[test]
-fn long_keys_push_others_out_only_while_release_0_2_may_be_a_member() {
+fn long_keys_push_others_out_only_in_entries_of_version_2() {
     let fit = sized(100, MAX_KEY_BYTES / 1024);
     let mut cache = IdempotencyCache::default();
     // The small run begins close to the limit.
@@ -272,7 +273,7 @@ fn long_keys_push_others_out_only_while_release_0_2_may_be_a_member() {
 }
 
 #[test]
-fn large_answers_push_small_ones_out_only_while_release_0_2_may_be_a_member() {
+fn large_answers_push_small_ones_out_only_in_entries_of_version_2() {
     for protocol in [2, 3] {
         let mut cache = IdempotencyCache::default();
         for (number, size) in (0..).zip([SMALL_BYTES, 40 << 20, 40 << 20]) {
@@ -287,10 +288,10 @@ fn large_answers_push_small_ones_out_only_while_release_0_2_may_be_a_member() {
 #[tokio::test]
 async fn a_long_key_and_the_age_of_the_oldest_key_survive_a_snapshot() {
     let (key, mut store) = ("k".repeat(1024), restored(b"").await);
-    assert_eq!(store.oldest.age(at(1, 9).time), Duration::ZERO);
+    assert_eq!(store.oldest.age(Duration::from_secs(9 * 3600)), Duration::ZERO);
     assert_eq!(one(&mut store, &key, "a", 2).await, "1");
     let mut store = restored(&captured(&store).await).await;
-    assert_eq!(store.oldest.age(at(1, 9).time), Duration::from_secs(7 * 3600));
+    assert_eq!(store.oldest.age(Duration::from_secs(9 * 3600)), Duration::from_secs(7 * 3600));
     assert_eq!(one(&mut store, &key, "a", 3).await, "1");
 }
 

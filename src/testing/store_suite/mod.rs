@@ -46,6 +46,7 @@
 //!
 //! If its [`Store::remembers_answers`] is true, it also gets idempotency keys. They are repeated in
 //! the same entry, in later ones, after a crash and after a restore, within a minute of agreed time.
+//! It must reject another command under a known key.
 //!
 //! [`Context::program_version`](crate::Context::program_version) rises from 0 to `u32::MAX` within
 //! the log, so that old and new rules both run.
@@ -138,7 +139,8 @@ pub enum Law {
     /// Two digests of an unchanged Store are equal.
     DigestIsStable,
     /// A durable Store whose `remembers_answers` is true gives a repeated idempotency key its first
-    /// answer and changes nothing, also after a crash or a restore.
+    /// answer and changes nothing, also after a crash or a restore. It rejects another command
+    /// under that key.
     KeysAreRemembered,
     /// `holds_no_data` is false whenever a query or the digest differs from that of a new Store.
     DataIsReported,
@@ -164,7 +166,7 @@ impl fmt::Display for Law {
             Self::AppliedIsTrue => "applied tells what the store holds, and never regresses",
             Self::CheckIsPure => "check depends on the bytes alone",
             Self::DigestIsStable => "an unchanged store keeps its digest",
-            Self::KeysAreRemembered => "a repeated key gets its first answer and changes nothing",
+            Self::KeysAreRemembered => "a key stands for one command, which is applied once",
             Self::DataIsReported => "holds_no_data is false once the store holds data",
         })
     }

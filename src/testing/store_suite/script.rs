@@ -29,6 +29,19 @@ pub(super) struct Proposal {
     offset: u32,
 }
 
+impl Proposal {
+    /// Whether the two are certainly different commands. The same bytes in another order may be one
+    /// command with a `HashMap`.
+    pub(super) fn differs_from(&self, other: &Self) -> bool {
+        let [own, other] = [self, other].map(|proposal| {
+            let mut bytes = proposal.data.clone();
+            bytes.sort_unstable();
+            bytes
+        });
+        own != other
+    }
+}
+
 /// A log entry. Its commands are applied together or not at all.
 #[derive(Clone, Debug)]
 pub(super) struct Entry {

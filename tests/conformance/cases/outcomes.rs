@@ -50,7 +50,8 @@ pub(super) async fn many(site: &mut Site) {
     assert_eq!(site.items().await[before..], Vec::from_iter((1..=3).chain(0..all)));
 }
 
-/// A key gives the first outcome again, through any node, and changes nothing.
+/// A key gives the first outcome again, through any node, and changes nothing. Another command under
+/// that key is refused.
 pub(super) async fn keys(site: &mut Site) {
     let (calls, before) = (&site.calls, site.items().await.len());
     assert_eq!(calls.propose_once("first", Push(1)).await.unwrap(), before + 1);
@@ -59,6 +60,10 @@ pub(super) async fn keys(site: &mut Site) {
     let leader = site.nodes.node(site.nodes.leader().await).calls().await.unwrap();
     assert_eq!(leader.propose_once("second", Push(1)).await.unwrap(), before + 2);
     for calls in [calls, &leader] {
+        let reused = calls.propose_once("first", Push(2)).await;
+        let is_reuse =
+            matches!(&reused, Err(Error::Rejected(why)) if why.contains("another command"));
+        assert!(is_reuse, "{reused:?}");
         let refused = calls.propose_once("refused", Refuse).await;
         assert!(is_refused(&refused), "{refused:?}");
     }

@@ -45,7 +45,8 @@ async fn a_cluster_applies_once_wakes_and_fills_a_wiped_node() {
     let mailbox = cluster.restart(3).unwrap();
     let three = handle(3, mailbox);
     three.mailbox().wait_for(|s| s.members.iter().any(|m| m.id == 3 && m.voter)).await.unwrap();
-    assert_eq!(three.propose_once("key", Command::Raid).await.unwrap(), Reply::Balance(5));
+    assert_fails(three.propose_once("key", Command::Raid).await, "another command");
+    assert_eq!(three.propose_once("key", Command::Deposit(1, 5)).await.unwrap(), Reply::Balance(5));
     assert_eq!(three.query(()).await.unwrap(), BTreeMap::from([(1, 10)]));
     for id in 1..=3 {
         cluster.stop(id).await.unwrap();

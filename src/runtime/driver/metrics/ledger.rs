@@ -19,7 +19,7 @@ use crate::consensus::node::Node;
 use crate::status::comparison::Replicas;
 use crate::status::{MemberStatus, Role, Status, StoreState};
 use crate::storage::log::shared::GroupId;
-use crate::store::idempotency::OldestKey;
+use crate::store::idempotency::oldest::OldestKey;
 use crate::types::NodeId;
 
 /// The names and help texts of the gauges: sums, the worst of a kind, and sums for each member.
@@ -192,6 +192,11 @@ impl LedgerGauges {
         let worst = Gauges::new(&labels, WORST);
         let total = Figures::default();
         Self { labels, total, keys_since: None, sums, worst, members: BTreeMap::new() }
+    }
+
+    /// As [`Ledger::keys_since`], when the gauges were last updated.
+    pub(crate) fn keys_since(&self) -> Option<u64> {
+        self.keys_since
     }
 
     /// Updates the gauges. It sums up all replicas again only if the ledger has changed.

@@ -120,6 +120,7 @@ fn read_mark<M: StateMachine>(tx: &ReadTransaction) -> Result<Option<Mark>, BoxE
 impl<M: StateMachine> Backend for Redb<M> {
     type Readers = OpenDatabase<M>;
     type Writer = Writer<M>;
+    const REFUSES_REUSED_KEYS: bool = M::REFUSES_REUSED_KEYS;
 
     fn new(link: Link<OpenDatabase<M>>) -> Self {
         Self(link)

@@ -28,6 +28,9 @@ pub(crate) trait Backend: Replicated + Sized {
     type Readers: Readers;
     type Writer: Writer<Self>;
 
+    /// Whether a known key is refused if it comes with a command of another value.
+    const REFUSES_REUSED_KEYS: bool;
+
     fn new(link: Link<Self::Readers>) -> Self;
 
     fn link(&self) -> &Link<Self::Readers>;

@@ -24,7 +24,7 @@ use crate::base::protocol::DATABASE_RULES;
 use crate::error::{Error, Result};
 use crate::state::typed::codec::encode_reply;
 use crate::state::typed::{Codec, decode_command, lost_reply, wake};
-use crate::store::digest::ReplyDigests;
+use crate::store::digest::{CommandHasher, ReplyDigests};
 use crate::store::durable::Mark;
 use crate::store::progress::begin_command;
 use crate::store::skipping::{FITS_NOWHERE, UNDER_KEY, WAKE};
@@ -47,6 +47,8 @@ pub(super) struct Progress {
     /// Why `next_wake` was refused, or why the last wake was refused or withheld while its deadline
     /// is still due. The health of the node shows it.
     pub(super) refused_wake: Option<String>,
+    /// [`Keys::oldest_if_full`], after the last transaction that used the keys.
+    pub(super) oldest_key_if_full: Option<u64>,
 }
 
 /// How far a batch has come, also if it has failed.
@@ -111,6 +113,7 @@ impl Progress {
         writer: &mut T::Writer,
         batch: &[Command<'_>],
         mark: Mark,
+        hasher: Option<CommandHasher>,
         reached: &mut Reached,
     ) -> Result<()> {
         let mut refused = BTreeMap::new();
@@ -119,7 +122,7 @@ impl Progress {
             let mut attempt = Attempt {
                 tx: writer.begin()?,
                 progress: self.clone(),
-                keys: Keys::default(),
+                keys: Keys::new(hasher),
                 outcomes: Vec::new(),
                 is_repeated: false,
                 refused: &mut refused,
@@ -131,9 +134,12 @@ impl Progress {
             }
 
             // The braces move the whole attempt, which ends its borrows.
-            let Attempt { mut tx, progress, keys, outcomes, .. } = { attempt };
+            let Attempt { mut tx, mut progress, keys, outcomes, .. } = { attempt };
             let (done, left) = rest.split_at(outcomes.len());
             reached.position = None;
+            if keys.are_used() {
+                progress.oldest_key_if_full = keys.oldest_if_full(&mut tx)?;
+            }
             keys.save(&mut tx)?;
 
             // If commands are left, the transaction gets the mark of its last command.

@@ -35,7 +35,7 @@ use std::time::SystemTime;
 use slog::Logger;
 
 use super::codec::{Subject, decode_as};
-use super::{Codec, MessagePack, schema};
+use super::{Codec, MessagePack, retries, schema};
 use crate::base::lock::lock;
 use crate::config::{Config, Durability};
 use crate::error::{Error, Result};
@@ -44,7 +44,7 @@ use crate::state::typed::Handle;
 use crate::storage::vfs::{RealVfs, Vfs, is_full};
 use crate::store::Command;
 use crate::store::demands::Demands;
-use crate::store::digest::{DigestView, Internals, ReplyDigests};
+use crate::store::digest::{CommandHasher, DigestView, Internals, ReplyDigests};
 use crate::store::durable::{Durable, DurableStore, Mark};
 use crate::store::space::{OutOfSpace, Room};
 use crate::store::stream::{BoxError, Capture, Snapshot};
@@ -79,6 +79,8 @@ pub struct Database<T: Backend, C = MessagePack> {
     files: Arc<Files<T>>,
     directory: PathBuf,
     progress: Progress,
+    /// None if the commands of one key are not compared by value.
+    hasher: Option<CommandHasher>,
     /// `Config::disk_reserve`.
     reserve: OnceLock<u64>,
     /// None until [`Durable::answering_queries`].
@@ -111,6 +113,7 @@ pub(crate) fn store<T: Backend, C: Codec>(
         files,
         directory: directory.to_owned(),
         progress,
+        hasher: T::REFUSES_REUSED_KEYS.then(retries::hasher::<T, C>),
         reserve: OnceLock::new(),
         answer: None,
         codec: PhantomData,
@@ -248,7 +251,7 @@ impl<T: Backend, C: Codec> DurableStore for Database<T, C> {
         let room = batch.first().map_or(Room::Reserve, |first| first.room);
         let mut reached = Reached::default();
         let applied = write(&self.files, &self.reserve, Some(room), |writer| {
-            Ok(self.progress.apply::<T, C>(writer, batch, mark, &mut reached)?)
+            Ok(self.progress.apply::<T, C>(writer, batch, mark, self.hasher, &mut reached)?)
         });
 
         // Even a batch that has failed may have committed its first commands.
@@ -364,6 +367,10 @@ impl<T: Backend, C: Codec> Internals for Database<T, C> {
     fn always_took_keys(&self) -> bool {
         // Only the successor of a hand-written Store has fixed bytes.
         !T::HAS_FIXED_BYTES
+    }
+
+    fn oldest_key_if_full(&self) -> Option<u64> {
+        self.progress.oldest_key_if_full
     }
 
     fn dropped_fields(&self) -> Option<String> {

@@ -54,7 +54,11 @@ fn put(bytes: &[u8]) -> Vec<u8> {
 /// Applies a command in an entry of this protocol version, always with the same key. Returns
 /// whether it was refused.
 async fn refuses(replica: &mut Replica, protocol: u32, data: &[u8]) -> bool {
-    let command = Command::new(data, Context { protocol, ..Context::at(1, 1, 1000) });
+    refuses_in(replica, Context { protocol, ..Context::at(1, 1, 1000) }, data).await
+}
+
+async fn refuses_in(replica: &mut Replica, context: Context, data: &[u8]) -> bool {
+    let command = Command::new(data, context);
     let answer = replica.apply_commands(&[command.with_key(b"key")]).await.pop().unwrap();
     if matches!(&answer, Err(Error::Rejected(reason)) if reason == KEY_REUSED) {
         return true;
@@ -89,6 +93,17 @@ async fn a_retry_through_a_program_with_other_fields_is_not_refused() {
         let mut replica = replica::<true>(1);
         assert!(!refuses(&mut replica, 5, first).await);
         assert!(!refuses(&mut replica, 5, retry).await);
+    }
+}
+
+/// The new program replays the entries of the old one, and builds another command for the retry.
+#[tokio::test]
+async fn commands_are_compared_only_under_one_agreed_version() {
+    let under = |version| Context::at(1, 1, 1000).with_program_version(version);
+    for (first, second) in [(1, 1), (1, 2), (2, 2)] {
+        let mut replica = replica::<true>(2);
+        assert!(!refuses_in(&mut replica, under(first), &put(b"a")).await);
+        assert_eq!(refuses_in(&mut replica, under(second), &put(b"b")).await, first == second);
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! The commands of the log get keys, and a reference Store applies them. Then repeats are inserted
 //! into the same entries, and the scenarios run again. Indices and times stay the same, so the
-//! repeats must change no answer and no state.
+//! repeats must change no answer and no state. Finally, the keys come with other commands.
 
 use super::super::replica::Fault;
 use super::super::script::Proposal;
@@ -19,6 +19,9 @@ const NOT_IN_SNAPSHOTS: &str = "it forgets keys when it restores a snapshot. Put
     answers into the snapshot, and restore them";
 const SURVIVE_A_RESTORE: &str = "it keeps its old keys when it restores a snapshot. Replace the \
     remembered answers with those of the snapshot";
+const REUSE_SUCCEEDS: &str = "it reports success for another command under a known key, although it \
+    does not apply that command. Store a hash of the command with its answer, and reject a command \
+    that has another hash";
 
 /// Attributes a failure to the keys: the same scenario has passed without them.
 fn because(cause: &'static str) -> impl Fn(Fault) -> Fault {
@@ -44,6 +47,38 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
             let Some(snapshot) = snapshots.get(cut) else { continue };
             self.restored(snapshot, cut).await.map_err(because(NOT_IN_SNAPSHOTS))?;
             self.replaced(snapshot, cut).await.map_err(because(SURVIVE_A_RESTORE))?;
+        }
+        self.reused_keys().await
+    }
+
+    /// Adds pairs of different commands with one key to the last entry. The second of each pair
+    /// must be rejected.
+    async fn reused_keys(&mut self) -> Result<(), Fault> {
+        // The library compares the commands of a typed state, unless the state declines that.
+        if self.fresh().await?.store.internals().is_some() {
+            return Ok(());
+        }
+        let Some(last) = self.script.entries.iter().rposition(|entry| !entry.is_wake) else {
+            return Ok(());
+        };
+
+        let entry = &mut self.script.entries[last];
+        let pairs = entry.commands.windows(2).filter(|pair| pair[0].differs_from(&pair[1]));
+        let mut added = Vec::new();
+        for (number, pair) in pairs.enumerate() {
+            for mut command in pair.iter().cloned() {
+                command.key = Some(format!("reused-{number}").into_bytes());
+                added.push(command);
+            }
+        }
+        let before = entry.commands.len();
+        entry.commands.extend(added);
+
+        let trace = self.first_life().await?;
+        let mut seconds = trace.answers[last].iter().skip(before + 1).step_by(2);
+        if seconds.any(|answer| matches!(answer, Answer::Ok(_))) {
+            let text = format!("remembers_answers is true, but {REUSE_SUCCEEDS}");
+            return Err((Law::KeysAreRemembered, text));
         }
         Ok(())
     }

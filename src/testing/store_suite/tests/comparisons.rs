@@ -41,6 +41,7 @@ fn forgotten_keys_are_caught_with_their_cause() {
         (Flaw::KeysInMemory, law, "forgets keys in a restart"),
         (Flaw::KeysNotInSnapshot, law, "answers into the snapshot"),
         (Flaw::KeysSurviveRestore, law, "keeps its old keys"),
+        (Flaw::AcceptsReusedKeys, law, "reports success for another command"),
     ]);
 }
 

@@ -8,7 +8,7 @@
 //!
 //! The keys of each queue are numbered in the order of their first use. The records are:
 //! - [`HEAD`]: a [`Head`];
-//! - [`BY_KEY`] and a key: its number, and the fingerprint of its command;
+//! - [`BY_KEY`] and a key: its number, the fingerprint of its command, and perhaps a [`Digest`];
 //! - [`BY_NUMBER`] and a number: the agreed time, the [`key_index`] and the key;
 //! - [`OUTCOME`] and a number: the reply or the refusal, unless it was evicted.
 //!
@@ -18,7 +18,8 @@
 //!
 //! Invariants:
 //! - Which keys are known depends only on the log. It never depends on a reply, whose bytes may
-//!   differ between equal replicas, so replies are left out of the digest.
+//!   differ between equal replicas, so replies are left out of the digest of the state. So is the
+//!   digest of a command, which depends on the program, and only chooses the answer to a duplicate.
 //! - A command removes only a few expired keys, so a lookup checks the time by itself.
 
 use std::borrow::Cow;
@@ -26,10 +27,11 @@ use std::io;
 use std::time::SystemTime;
 
 use super::{Outcome, Records};
+use crate::base::protocol::DATABASE_DIGESTS;
 use crate::error::legacy::ANSWER_DROPPED;
 use crate::error::{Error, Result};
 use crate::store::Command;
-use crate::store::digest::StateHasher;
+use crate::store::digest::{CommandHasher, StateHasher};
 use crate::store::idempotency::cache::{KEY_REUSED, fingerprint, hashed};
 use crate::store::idempotency::exported::Exported;
 use crate::store::idempotency::generated::{
@@ -37,6 +39,7 @@ use crate::store::idempotency::generated::{
 };
 use crate::store::idempotency::horizon::{Horizon, KEY_FORGOTTEN, key_index};
 use crate::store::idempotency::queue::{MAX_KEYS, MAX_REPLY_BYTES, SMALL_BYTES};
+use crate::store::idempotency::values;
 use crate::types::Index;
 
 const HEAD: u8 = b'h';
@@ -47,6 +50,9 @@ const OUTCOME: u8 = b'o';
 /// The last byte of an outcome.
 const APPLIED: u8 = 0;
 const REFUSED: u8 = 1;
+
+/// The size of the number and the fingerprint, with which a record [`BY_KEY`] begins.
+const AGREED_BYTES: usize = 2 * size_of::<u64>();
 
 /// How many expired keys a new key removes. Removing a whole day at once would cause a long pause.
 const EXPIRE_STEP: usize = 4;
@@ -60,7 +66,47 @@ pub(crate) fn hash_record(
 ) -> io::Result<()> {
     match key.first() {
         Some(&(HEAD | OUTCOME)) => hasher.account(value.len()),
+        Some(&BY_KEY) => hasher.unordered(&[key, value.get(..AGREED_BYTES).unwrap_or(value)]),
         _ => hasher.unordered(&[key, value]),
+    }
+}
+
+/// The digest of a command by its value: see [`values`].
+#[derive(Clone, Copy, Debug)]
+struct Digest {
+    /// Identifies the type of the command, and the agreed version of the program.
+    program: u64,
+    value: u32,
+}
+
+/// What a record [`BY_KEY`] holds about the first command with that key.
+#[derive(Clone, Copy, Debug)]
+struct First {
+    number: u64,
+    fingerprint: u64,
+    digest: Option<Digest>,
+}
+
+impl First {
+    fn decode(bytes: &[u8]) -> Result<Self> {
+        let (number, rest) = split_number(bytes)?;
+        let (fingerprint, rest) = split_number(rest)?;
+        if rest.is_empty() {
+            return Ok(Self { number, fingerprint, digest: None });
+        }
+
+        let (program, rest) = split_number(rest)?;
+        let value = u32::from_be_bytes(rest.try_into().map_err(|_| damaged())?);
+        Ok(Self { number, fingerprint, digest: Some(Digest { program, value }) })
+    }
+
+    fn encode(self) -> Vec<u8> {
+        let mut bytes = [self.number, self.fingerprint].map(u64::to_be_bytes).concat();
+        if let Some(Digest { program, value }) = self.digest {
+            bytes.extend(program.to_be_bytes());
+            bytes.extend(value.to_be_bytes());
+        }
+        bytes
     }
 }
 
@@ -68,7 +114,7 @@ pub(crate) fn hash_record(
 ///
 /// Stored in this order: the queue of the program's keys, the long horizon, the queue of generated
 /// keys, that of short-lived keys, and their horizon. Unused queues at the end are left out, so that
-/// the record stays that of an earlier release until the protocol version rises.
+/// an entry of an older protocol version leaves the record in the form of that version.
 #[derive(Clone, Copy, Debug)]
 struct Head {
     queues: [Queue; QUEUES],
@@ -166,18 +212,13 @@ impl Queue {
         self.newest = time;
     }
 
-    /// The key with this number, its index, and whether it has expired at `now`.
-    fn key(
-        &self,
-        records: &mut impl Records,
-        number: u64,
-        now: u64,
-    ) -> Result<(Vec<u8>, Index, bool)> {
+    /// The key with this number, its index, and the time from which its lifetime counts.
+    fn key(&self, records: &mut impl Records, number: u64) -> Result<(Vec<u8>, Index, u64)> {
         let record = records.record(&numbered(BY_NUMBER, number))?.ok_or_else(damaged)?;
         let (time, rest) = split_number(&record)?;
         let (index, key) = split_number(rest)?;
         let time = if number < self.reset_before { time.min(self.reset_time) } else { time };
-        Ok((key.to_vec(), index, has_expired(queue_of(number), time, now)))
+        Ok((key.to_vec(), index, time))
     }
 
     /// Adds a key, and returns its number.
@@ -187,13 +228,13 @@ impl Queue {
         key: &[u8],
         time: u64,
         fingerprint: u64,
+        digest: Option<Digest>,
         index: Index,
     ) -> Result<u64> {
         let number = self.next;
         self.set_time(time);
 
-        let number_and_fingerprint = [number, fingerprint].map(u64::to_be_bytes);
-        records.set_record(&by_key(key), number_and_fingerprint.as_flattened())?;
+        records.set_record(&by_key(key), &First { number, fingerprint, digest }.encode())?;
 
         let time_and_index = [time, index].map(u64::to_be_bytes);
         let record = [time_and_index.as_flattened(), key].concat();
@@ -233,14 +274,14 @@ impl Queue {
         self.valid_at = None;
         self.set_time(now);
         for number in (self.first..self.next).take(EXPIRE_STEP) {
-            let (key, index, has_expired) = self.key(records, number, now)?;
-            if !has_expired && self.next - number <= MAX_KEYS as u64 {
+            let (key, index, time) = self.key(records, number)?;
+            if !has_expired(queue_of(number), time, now) && self.next - number <= MAX_KEYS as u64 {
                 self.valid_at = Some(now);
                 break;
             }
 
             // A key that came again after it had expired has a newer number.
-            if find(records, &key)?.is_some_and(|(newest, _)| newest == number) {
+            if find(records, &key)?.is_some_and(|newest| newest.number == number) {
                 records.remove_record(&by_key(&key))?;
             }
             records.remove_record(&numbered(BY_NUMBER, number))?;
@@ -287,9 +328,35 @@ impl Queue {
 pub(super) struct Keys {
     /// None until a command has a key.
     head: Option<Head>,
+    /// None if commands are not compared by value.
+    hasher: Option<CommandHasher>,
 }
 
 impl Keys {
+    pub(super) fn new(hasher: Option<CommandHasher>) -> Self {
+        Self { head: None, hasher }
+    }
+
+    fn digest(&self, command: &Command<'_>) -> Option<Digest> {
+        let hasher = self.hasher.filter(|_| command.context.protocol >= DATABASE_DIGESTS)?;
+        let value = values::digest(hasher, command)?.get();
+        Some(Digest { program: hasher.id(command.context.program), value })
+    }
+
+    /// Whether `command` is certainly not the one with which its key came first.
+    fn differs(&self, records: &impl Records, first: First, command: &Command<'_>) -> bool {
+        if first.fingerprint == fingerprint(command.data) {
+            return false;
+        }
+        if records.repeats_are_equal() {
+            return true;
+        }
+
+        let Some(first) = first.digest else { return false };
+        self.digest(command)
+            .is_some_and(|now| now.program == first.program && now.value != first.value)
+    }
+
     fn head(&mut self, records: &mut impl Records) -> Result<&mut Head> {
         let head = self.head.map_or_else(|| Head::load(records), Ok)?;
         Ok(self.head.insert(head))
@@ -307,15 +374,15 @@ impl Keys {
             return Ok(Some(outcome));
         }
 
-        let Some((number, first_fingerprint)) = find(records, &key)? else {
+        let Some(first @ First { number, .. }) = find(records, &key)? else {
             return self.refusal(records, command, None);
         };
         let queue = &self.head(records)?.queues[queue_of(number)];
-        let (_, index, is_expired) = queue.key(records, number, millis(command))?;
-        if is_expired {
+        let (_, index, time) = queue.key(records, number)?;
+        if has_expired(queue_of(number), time, millis(command)) {
             return self.refusal(records, command, Some((queue_of(number), index)));
         }
-        if records.repeats_are_equal() && first_fingerprint != fingerprint(command.data) {
+        if self.differs(records, first, command) {
             return Ok(Some(Err(KEY_REUSED.to_owned())));
         }
 
@@ -358,11 +425,13 @@ impl Keys {
             return Ok(());
         }
 
+        let digest = self.digest(command);
         let head = self.head(records)?;
         let own = queue_for(&key, command);
         let queue = &mut head.queues[own];
         let check = fingerprint(command.data);
-        let number = queue.push(records, &key, millis(command), check, key_index(command))?;
+        let number =
+            queue.push(records, &key, millis(command), check, digest, key_index(command))?;
         queue.set_outcome(records, number, outcome)?;
 
         // Every queue expires keys now, because the others may never get a new key again.
@@ -381,12 +450,25 @@ impl Keys {
         let mut head = Head::new(horizon);
         let queue = &mut head.queues[PROGRAM];
         for Exported { key, time, fingerprint, index, outcome } in keys {
-            let number = queue.push(records, &key, time, fingerprint, index)?;
+            let number = queue.push(records, &key, time, fingerprint, None, index)?;
             if let Some(outcome) = outcome {
                 queue.set_outcome(records, number, &outcome)?;
             }
         }
-        Self { head: Some(head) }.save(records)
+        Self { head: Some(head), hasher: None }.save(records)
+    }
+
+    /// Whether this transaction has found or stored a key.
+    pub(super) fn are_used(&self) -> bool {
+        self.head.is_some()
+    }
+
+    /// The time of the program's oldest key, if the next new key evicts it. It needs
+    /// [`Self::are_used`].
+    pub(super) fn oldest_if_full(&self, records: &mut impl Records) -> Result<Option<u64>> {
+        let queue = self.head.map(|head| head.queues[PROGRAM]);
+        let full = queue.filter(|queue| queue.next - queue.first >= MAX_KEYS as u64);
+        full.map(|queue| queue.key(records, queue.first).map(|(.., time)| time)).transpose()
     }
 
     /// Writes the head, if this transaction has loaded it. Call it before the commit.
@@ -411,11 +493,8 @@ fn stored_key<'a>(command: &Command<'a>) -> Option<Cow<'a, [u8]>> {
         .map(|key| if key.len() > SMALL_BYTES { hashed(key).to_vec().into() } else { key.into() })
 }
 
-/// The number of a key, and the fingerprint of its command.
-fn find(records: &mut impl Records, key: &[u8]) -> Result<Option<(u64, u64)>> {
-    let Some(record) = records.record(&by_key(key))? else { return Ok(None) };
-    let (number, rest) = split_number(&record)?;
-    Ok(Some((number, split_number(rest)?.0)))
+fn find(records: &mut impl Records, key: &[u8]) -> Result<Option<First>> {
+    records.record(&by_key(key))?.map(|record| First::decode(&record)).transpose()
 }
 
 fn by_key(key: &[u8]) -> Vec<u8> {

@@ -4,6 +4,7 @@ use super::*;
 use crate::base::protocol::KEY_TTL;
 use crate::base::rng::Rng;
 use crate::store::Context;
+use crate::store::digest::DigestView;
 use crate::store::idempotency::lifetimes::{self, Step, Verdict};
 use crate::types::generated_key::{SHORT_LIVED, chained, key_at};
 
@@ -61,9 +62,105 @@ fn the_oldest_key_is_evicted_when_there_are_too_many() {
     records.remember("b", 2);
     let mut head = Head::load(&mut records).unwrap();
     head.queues[PROGRAM].next = MAX_KEYS as u64;
-    Keys { head: Some(head) }.save(&mut records).unwrap();
+    Keys { head: Some(head), hasher: None }.save(&mut records).unwrap();
     records.remember("c", 3);
     assert_eq!(["a", "b", "c"].map(|key| records.recall(key)), [None, Some(Ok(2)), Some(Ok(3))]);
+}
+
+#[test]
+fn only_a_full_queue_reports_its_oldest_key() {
+    let mut records = Memory::default();
+    let mut keys = Keys::default();
+    let command = Command::new(&[], Context::at(1, 1, 7000)).with_key(b"a");
+    keys.remember(&mut records, &command, &Ok(Vec::new())).unwrap();
+    for (count, expected) in [(MAX_KEYS - 1, None), (MAX_KEYS, Some(7000))] {
+        keys.head(&mut records).unwrap().queues[PROGRAM].next = count as u64;
+        assert_eq!(keys.oldest_if_full(&mut records).unwrap(), expected);
+    }
+}
+
+/// A command with the key of all others, and the program that applies it.
+#[derive(Clone, Copy, Debug)]
+struct Use {
+    /// The first byte is its value. A value of 0 cannot be compared.
+    data: &'static [u8],
+    protocol: u32,
+    version: u32,
+    /// The type of the commands. None: the program does not compare them.
+    schema: Option<u64>,
+}
+
+const FIVE: Use = Use { data: &[5], protocol: DATABASE_DIGESTS, version: 1, schema: Some(1) };
+const SEVENTY: Use = Use { data: &[70], ..FIVE };
+
+impl Use {
+    fn apply(self, records: &mut Memory) -> Option<Outcome> {
+        let digest = |data: &[u8]| (data[0] > 0).then_some(data[0].into());
+        let mut keys = Keys::new(self.schema.map(|schema| CommandHasher { schema, digest }));
+        let context = Context { protocol: self.protocol, ..Context::at(1, 1, 0) };
+        let context = context.with_program_version(self.version);
+        let command = Command::new(self.data, context).with_key(b"key");
+        let known = keys.recall(records, &command).unwrap();
+        if known.is_none() {
+            keys.remember(records, &command, &Ok(self.data.to_vec())).unwrap();
+        }
+        keys.save(records).unwrap();
+        known
+    }
+
+    fn stored(self) -> Memory {
+        let mut records = Memory::default();
+        assert_eq!(self.apply(&mut records), None);
+        records
+    }
+}
+
+#[test]
+fn another_value_under_a_key_is_refused_and_changes_nothing() {
+    let mut records = FIVE.stored();
+    assert_eq!(SEVENTY.apply(&mut records), Some(Err(KEY_REUSED.to_owned())));
+    assert_eq!(records.0, FIVE.stored().0);
+    assert_eq!(FIVE.apply(&mut records), Some(Ok(vec![5])));
+}
+
+#[test]
+fn a_command_that_may_be_a_retry_gets_the_first_reply() {
+    let before = DATABASE_DIGESTS - 1;
+    for (first, second) in [
+        (FIVE, Use { data: &[5, 1], ..FIVE }),
+        (FIVE, Use { data: &[0], ..FIVE }),
+        (Use { data: &[0], ..FIVE }, SEVENTY),
+        (Use { protocol: before, ..FIVE }, SEVENTY),
+        (FIVE, Use { protocol: before, ..SEVENTY }),
+        (FIVE, Use { version: 2, ..SEVENTY }),
+        (FIVE, Use { schema: Some(2), ..SEVENTY }),
+        (FIVE, Use { schema: None, ..SEVENTY }),
+        (Use { schema: None, ..FIVE }, SEVENTY),
+    ] {
+        let answer = second.apply(&mut first.stored());
+        assert_eq!(answer, Some(Ok(first.data.to_vec())), "{first:?}, then {second:?}");
+    }
+}
+
+#[test]
+fn an_entry_of_version_7_stores_no_digest() {
+    let old = Use { protocol: 7, ..FIVE }.stored();
+    assert_eq!(old.0, Use { schema: None, ..FIVE }.stored().0);
+    assert_eq!(old.0[&by_key(b"key")].len(), 16);
+}
+
+#[test]
+fn replicas_with_different_programs_have_the_same_digest_of_their_keys() {
+    let digest = |first: Use| {
+        let records = first.stored().0;
+        let view = DigestView::new(move |hasher| {
+            Ok(records.iter().try_for_each(|(key, value)| hash_record(hasher, key, value))?)
+        });
+        view.compute().unwrap()
+    };
+    assert_eq!(digest(FIVE), digest(Use { schema: Some(2), ..FIVE }));
+    assert_eq!(digest(FIVE), digest(Use { schema: None, ..FIVE }));
+    assert_ne!(digest(FIVE), digest(SEVENTY));
 }
 
 /// An attempt in entry 5, of a call that began after entry 4.
@@ -92,12 +189,12 @@ fn r65_generated_keys_evict_only_each_other() {
     let mut records = Memory::default();
     let [old, a, b, c] = [0, 1, 2, 3].map(|millis| key_at(millis, [0; 12]));
     apply(&mut records, &[attempt(b"order", 4), attempt(&old, 4)]);
-    assert_eq!(records.0[&vec![HEAD]].len(), 64, "the head is that of release 0.4");
+    assert_eq!(records.0[&vec![HEAD]].len(), 64, "the head has one queue");
     apply(&mut records, &[attempt(&a, 5), attempt(&b, 5)]);
-    assert_eq!(records.0[&vec![HEAD]].len(), 120, "the head is that of release 0.5");
+    assert_eq!(records.0[&vec![HEAD]].len(), 120, "the head has two queues");
     let mut head = Head::load(&mut records).unwrap();
     head.queues[GENERATED].next = FIRST[GENERATED] + MAX_KEYS as u64;
-    Keys { head: Some(head) }.save(&mut records).unwrap();
+    Keys { head: Some(head), hasher: None }.save(&mut records).unwrap();
     apply(&mut records, &[attempt(&c, 5)]);
 
     let retries = [attempt(b"order", 5), attempt(&old, 5), attempt(&b, 4), attempt(&c, 5)];
