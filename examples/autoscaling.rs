@@ -41,9 +41,9 @@ struct Flags {
     /// The file with the cluster's secret, from `raftctl secret`.
     #[arg(long)]
     secret_file: PathBuf,
-    /// After how many seconds of silence the leader removes a voter.
-    #[arg(long, default_value_t = 300)]
-    remove_dead_after: u64,
+    /// For how long a voter may be silent before the leader removes it.
+    #[arg(long, default_value = "5m", value_parser = humantime::parse_duration)]
+    remove_dead_after: Duration,
     /// Creates the cluster. Never put this flag into the template of the machines.
     #[arg(long)]
     first: bool,
@@ -111,7 +111,7 @@ async fn run(flags: Flags) -> Result<(), BoxError> {
         advertise_addr: Some(flags.raft_addr.clone()),
         // With these, `lead` refuses to create a cluster beside one that it can reach.
         peers: vec![flags.peers.clone()],
-        remove_dead_after: Some(Duration::from_secs(flags.remove_dead_after)),
+        remove_dead_after: Some(flags.remove_dead_after),
         rejoin: true,
         tls: Some(Tls::from_secret_file(flags.secret_file)),
         ..Config::default()

@@ -431,10 +431,10 @@ mod tests {
 
     #[test]
     fn a_number_that_is_no_duration_or_size_is_refused_with_what_would_be() {
-        let whole: Config = serde_json::from_str(r#"{"request_timeout": 1500.0}"#).unwrap();
-        assert_eq!(whole.request_timeout, Duration::from_millis(1500));
+        let whole: Config = serde_json::from_str(r#"{"disk_reserve": 1500.0}"#).unwrap();
+        assert_eq!(whole.disk_reserve, 1500);
         for value in ["0.5", "-1", "null", "true", "[1]", "1e30"] {
-            for (field, words) in [("heartbeat", "of milliseconds"), ("disk_reserve", "of bytes")] {
+            for (field, words) in [("heartbeat", "with a unit"), ("disk_reserve", "of bytes")] {
                 let error = serde_json::from_str::<Config>(&format!(r#"{{"{field}": {value}}}"#));
                 let error = error.unwrap_err().to_string();
                 assert!(error.contains(words), "{error}");
@@ -459,9 +459,9 @@ mod tests {
     #[test]
     fn reads_human_durations_and_sizes() {
         let c: Config = serde_json::from_str(
-            r#"{"heartbeat": "20ms", "request_timeout": 1500, "max_entry_size": "1.5 MiB",
+            r#"{"heartbeat": "20ms", "request_timeout": "1.5s", "max_entry_size": "1.5 MiB",
                 "durability": "volatile", "data_dir": "d", "remove_dead_after": "1h",
-                "slow_apply": "100", "snapshot_bytes": "4096"}"#,
+                "slow_apply": "100ms", "snapshot_bytes": "4096"}"#,
         )
         .unwrap();
         assert_eq!(c.heartbeat, Duration::from_millis(20));

@@ -75,8 +75,10 @@ impl Service {
     ///
     /// # Errors
     /// Outside a tokio runtime, or if the signal handlers or the thread of the log cannot be set up.
+    /// `Config` if `data_dir` has quotes or a variable, and holds no data.
     pub fn new(settings: Settings) -> Result<Self, BoxError> {
         tokio::runtime::Handle::try_current()?;
+        settings.check_data_dir()?;
         let signal = signals::listen()?;
         install_metrics();
         // The databases of groups and the port for clients read the limit when they are built.
@@ -109,8 +111,8 @@ impl Service {
 
     /// Warns of settings that probably do not have the intended effect.
     fn warn_of_settings(&self) {
-        for doubt in self.settings.doubts() {
-            warn!(self.logger, "a setting was probably mistyped"; "reason" => doubt);
+        if let Some(reason) = self.settings.data_dir_warning() {
+            warn!(self.logger, "a setting was probably mistyped"; "reason" => reason);
         }
         if self.has_own_logger && self.settings.has_log_level() {
             warn!(self.logger, "log_level is not applied to this program's own logger";

@@ -221,7 +221,7 @@ async fn a_node_without_a_leader_is_passed_over_and_its_view_is_marked() {
     let list = format!("{}, {},", waiting.addr, first.addr);
     let member = &raftctl(dir, &list, "members", 0).await[0];
     assert_eq!((&member["view_of"], &member["view_of_leader"]), (&1.into(), &true.into()));
-    raftctl(dir, &list, "--timeout 5 backup b", 0).await;
+    raftctl(dir, &list, "--timeout 5s backup b", 0).await;
     raftctl(dir, &list, "--timeout 5 prefer 1 1", 0).await;
     waiting.crash().await;
 

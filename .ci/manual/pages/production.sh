@@ -32,15 +32,14 @@ mount --bind hosts /etc/hosts
 rm -r data-? archive/*
 listing production toml advertise_addr |
   sed 's|0\.0\.0\.0|127.0.0.1{id}|; s|/var/lib/counter|data-{id}|; s|/etc/counter/||' >counter.toml
-# Node 1 has the soft limit of open files of a container, and a number without its unit.
-program=(env RAFTLINE_NODE_HTTP_MAX_CONNECTIONS=1000 RAFTLINE_NODE_DRAIN_TIMEOUT=20 prlimit --nofile=1024: "${program[@]}")
+# Node 1 has the soft limit of open files of a container.
+program=(env RAFTLINE_NODE_HTTP_MAX_CONNECTIONS=1000 prlimit --nofile=1024: "${program[@]}")
 start_node 1
-program=("${program[@]:5}")
+program=("${program[@]:4}")
 for id in 2 3; do start_node "$id"; done
 block RAFTCTL_AT=counter-1
 soon raftctl status
 soon grep 'serves the API.*max_connections: 1000' 1.log
-soon grep 'WARN.*drain_timeout: it is read as 20 milliseconds' 1.log
 
 # It stands in for ssh and systemd.
 ssh() {

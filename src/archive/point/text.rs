@@ -4,16 +4,8 @@
 //! All texts are in lower case, and all results in milliseconds.
 
 use super::calendar::{DAY, days_until};
+use crate::config::units::parse_duration;
 
-/// The names of each unit of an age, and its length in seconds.
-const UNITS: [(&[&str], f64); 6] = [
-    (&["ms", "msec", "msecs", "millisecond", "milliseconds"], 0.001),
-    (&["s", "sec", "secs", "second", "seconds"], 1.0),
-    (&["m", "min", "mins", "minute", "minutes"], 60.0),
-    (&["h", "hr", "hrs", "hour", "hours"], 3600.0),
-    (&["d", "day", "days"], 86_400.0),
-    (&["w", "wk", "wks", "week", "weeks"], 604_800.0),
-];
 const MONTHS: &str =
     "january february march april may june july august september october november december";
 /// Beginning with the weekday of 1 January 1970.
@@ -39,22 +31,10 @@ pub(super) enum Unclear {
 
 /// Parses `5m`, `an hour` or `1 hour and 30 min`.
 pub(super) fn age(text: &str) -> Option<u64> {
-    let words = text.split(' ').filter(|word| *word != "and");
+    let words =
+        text.split(' ').map(|word| word.trim_end_matches(',')).filter(|word| *word != "and");
     let words = words.map(|word| if matches!(word, "a" | "an") { "1" } else { word });
-    let text = Vec::from_iter(words).join(" ");
-
-    let mut text = text.as_str();
-    let mut age = None;
-    while !text.is_empty() {
-        let (count, rest) = text.split_at(text.find(char::is_alphabetic)?);
-        let (unit, rest) = split_before(rest, |c| c.is_ascii_digit());
-        let unit = unit.trim_end_matches(", ").trim_end();
-        let (_, seconds) = UNITS.iter().find(|(names, _)| names.contains(&unit))?;
-        let count = count.trim().parse::<f64>().ok().filter(|count| *count >= 0.0)?;
-        age = Some(((count * seconds * 1000.0).round() as u64).saturating_add(age.unwrap_or(0)));
-        text = rest;
-    }
-    age
+    parse_duration(&Vec::from_iter(words).join(" ")).map(super::millis)
 }
 
 /// Parses a Unix time, or a date with a time of day and a zone.

@@ -72,9 +72,19 @@ pub(crate) struct Target {
     #[arg(long, global = true, env = "RAFTCTL_HEADER", value_name = "NAME:VALUE")]
     #[arg(hide_env_values = true)]
     header: Vec<String>,
-    /// Seconds to wait for a change. Default: 30; for `compare`, `resync`, `drain` and `move`, 3600.
-    #[arg(long, global = true)]
+    /// How long to wait for a change, such as 90s or 5m. A plain number counts seconds. Default:
+    /// 30s; for `compare`, `resync`, `drain` and `move`, 1h.
+    #[arg(long, global = true, value_parser = seconds)]
     timeout: Option<u32>,
+}
+
+/// Parses `--timeout`. A node takes whole seconds, so a fraction is rounded up.
+fn seconds(text: &str) -> Result<u32, BoxError> {
+    if let Ok(seconds) = text.parse() {
+        return Ok(seconds);
+    }
+    let nanos = humantime::parse_duration(text)?.as_nanos();
+    Ok(nanos.div_ceil(1_000_000_000).try_into()?)
 }
 
 /// The error for a request whose outcome is unknown: it may still take effect.

@@ -114,21 +114,6 @@ impl Sources {
         Tree::Table(wanted)
     }
 
-    /// The value of a key such as `checks.compare_every`, if it is a number or the text of one.
-    pub(super) fn number(&self, key: &str) -> Option<f64> {
-        let mut names = key.split('.');
-        let mut tree = self.root.get(names.next()?)?;
-        for name in names {
-            let Tree::Table(table) = tree else { return None };
-            tree = table.get(name)?;
-        }
-        match tree {
-            Tree::Text(text) => text.trim().parse().ok(),
-            Tree::Scalar(value) => value.as_f64(),
-            Tree::Table(_) | Tree::List(_) => None,
-        }
-    }
-
     /// The keys that are set in a table of the top level.
     pub(super) fn keys(&self, table: &str) -> Vec<String> {
         let Some(Tree::Table(table)) = self.root.get(table) else { return Vec::new() };
@@ -166,11 +151,6 @@ impl Sources {
 
     /// An error that names the key and its source.
     pub(super) fn wrong(&self, key: &str, reason: &str) -> SettingsError {
-        SettingsError::new(&self.describe(key, reason))
-    }
-
-    /// Puts the key and its source before the reason.
-    pub(super) fn describe(&self, key: &str, reason: &str) -> String {
         // Find the latest override of this key, or of a table or a list that contains it.
         let overridden = self.overrides.iter().rfind(|(set, _)| {
             let rest = key.strip_prefix(set.as_str());
@@ -179,7 +159,7 @@ impl Sources {
         let source = overridden.map(|(_, source)| source.as_str()).or(self.file.as_deref());
         let mut parts = vec![source.unwrap_or_default(), key, reason];
         parts.retain(|part| !part.is_empty());
-        parts.join(": ")
+        SettingsError::new(&parts.join(": "))
     }
 }
 

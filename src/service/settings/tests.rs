@@ -81,12 +81,12 @@ fn a_wrong_setting_is_named_with_its_source() {
         ("id_from_host_name = true", "", "", "conf: id: id_from_host_name is set too"),
         ("http_addr = 'a:1'", "", "--ops-addr a:1", "--ops-addr: ops_addr: raft_addr, http_addr"),
         ("http_max_connections = 0", "", "", "conf: http_max_connections: invalid value"),
-        ("http_header_timeout = 30", "", "", "conf: http_header_timeout: must be at least"),
+        ("http_header_timeout = '30ms'", "", "", "conf: http_header_timeout: must be at least"),
         ("seed: 1", "", "", "at line 3"),
         ("", "TSL__CA=a", "", "RAFTLINE_NODE_TSL__CA: tsl: unknown setting"),
         ("", "SKIP_APPLY=1,x", "", "RAFTLINE_NODE_SKIP_APPLY: skip_apply[1]: invalid type"),
         ("", "TLS__SECRET=", "", "RAFTLINE_NODE_TLS__SECRET: the value is empty"),
-        ("heartbeat = 50", "HEARTBEAT=0", "", "RAFTLINE_NODE_HEARTBEAT: heartbeat: must be"),
+        ("heartbeat = '50ms'", "HEARTBEAT=0", "", "RAFTLINE_NODE_HEARTBEAT: heartbeat: must be"),
         ("", "TLS__SECRET_FILE=none", "", "SECRET_FILE: tls.secret_file: cannot read \"none\""),
         ("https_key = '-----BEGIN A'", "", "", "conf: https_key: give the path"),
         ("", "ID=1", "--id 0", "--id: id: invalid value"),
@@ -98,30 +98,39 @@ fn a_wrong_setting_is_named_with_its_source() {
 }
 
 #[test]
-fn a_probable_mistake_is_accepted_and_says_how_it_is_read() {
-    let doubts = |line: &str, variables: &str, flags: &str| -> Vec<String> {
-        load(format!("{BASE}{line}").as_bytes(), variables, flags).unwrap().doubts().collect()
-    };
-    let quoted = std::path::absolute("\"data\"").unwrap();
-    let quoted = format!("read as {}, although it has quotes", quoted.display());
+fn a_probable_mistake_is_refused() {
     for (line, variables, flags, expected) in [
-        ("drain_timeout = 20", "", "", "conf: drain_timeout: it is read as 20 milliseconds"),
-        ("http_header_timeout = 120", "", "", "as in \"120s\""),
-        ("archive_keep = 604800", "", "", "archive_keep: it is read as 604800 milliseconds"),
-        ("heartbeat = 1", "", "", "heartbeat: it is read as 1 milliseconds"),
-        ("disk_reserve = 512", "", "", "disk_reserve: it is read as 512 bytes"),
-        ("stop_delay = '5s'", "STOP_DELAY=5", "", "RAFTLINE_NODE_STOP_DELAY: stop_delay: it is"),
-        ("", "", "--compare-every 3600", "--compare-every: checks.compare_every: it is read"),
-        ("", "DATA_DIR=\"data\"", "", quoted.as_str()),
+        ("drain_timeout = 20", "", "", "conf: drain_timeout: 20 has no unit"),
+        ("archive_keep = 604800", "", "", "archive_keep: 604800 has no unit"),
+        ("heartbeat = 50", "", "", "heartbeat: 50 has no unit: write \"50ms\""),
+        ("disk_reserve = 512", "", "", "disk_reserve: 512 has no unit: write \"512B\""),
+        ("stop_delay = '5s'", "STOP_DELAY=5", "", "RAFTLINE_NODE_STOP_DELAY: stop_delay: 5 has"),
+        ("", "", "--compare-every 3600", "--compare-every: checks.compare_every: 3600 has"),
+        ("", "DATA_DIR=\"data\"", "", "RAFTLINE_NODE_DATA_DIR: data_dir: \"\\\"data\\\"\" is"),
         ("data_dir = '~/data'", "", "", "only a shell expands"),
         ("", "", "--data-dir $STATE_DIRECTORY", "only a shell expands"),
     ] {
-        let found = doubts(line, variables, flags);
-        assert!(matches!(&found[..], [doubt] if doubt.contains(expected)), "{found:?}");
+        let error = load(format!("{BASE}{line}").as_bytes(), variables, flags).unwrap_err();
+        assert!(error.0.contains(expected), "{error}");
     }
-    let meant = "heartbeat = 50\nstop_delay = 0\nrequest_timeout = 5000\ndrain_timeout = 20\n\
-        disk_reserve = 1024\narchive_keep = '7d'\ndata_dir = \"it's {id}\"";
-    assert_eq!(doubts(meant, "DRAIN_TIMEOUT=20ms", "--compare-every never"), [""; 0]);
+    let meant =
+        "stop_delay = 0\ndisk_reserve = 1024\narchive_keep = '7d'\ndata_dir = \"it's {id}\"";
+    let file = format!("{BASE}{meant}");
+    let settings = load(file.as_bytes(), "DRAIN_TIMEOUT=20ms", "--compare-every never").unwrap();
+    assert_eq!(settings.data_dir_warning(), None);
+}
+
+#[test]
+fn a_mistyped_data_dir_is_used_only_if_it_has_data() {
+    let root = tempfile::tempdir().unwrap();
+    let dir = root.path().join("data'");
+    let file = format!("{BASE}data_dir = {:?}", dir.to_str().unwrap());
+    std::fs::create_dir(&dir).unwrap();
+    assert!(load(file.as_bytes(), "", "").unwrap_err().0.contains("it has quotes"));
+
+    std::fs::write(dir.join("identity"), "").unwrap();
+    let warning = load(file.as_bytes(), "", "").unwrap().data_dir_warning().unwrap();
+    assert!(warning.contains(&format!("read as {}", dir.display())), "{warning}");
 }
 
 #[test]

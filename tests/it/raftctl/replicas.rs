@@ -127,7 +127,7 @@ async fn a_replica_that_differs_is_named_and_repaired() {
     offline::inspect_backup(done["backup"].as_str().unwrap()).unwrap();
     assert_contains(printed(at, "resync 3 --yes", 0).await, &["in the backup"]);
     assert_contains(printed(at, "compare", 0).await, &["1, 2, 3 the same state"]);
-    let late = printed(at, "resync 3 --yes --timeout 0", 4).await;
+    let late = printed(at, "resync 3 --yes --timeout 0s", 4).await;
     assert_contains(late, &["has not finished within 0 s", "longer --timeout"]);
     crash_all(nodes).await;
 }
