@@ -22,7 +22,8 @@ struct Program {
 async fn run(id: u64, addrs: &[String], dir: &std::path::Path) -> Program {
     let own = addrs[id as usize - 1].clone();
     let peer_addrs = addrs.iter().filter(|a| **a != own).cloned().collect();
-    let options = Options { id, raft_laddr: own, peer_addrs, web_server: None };
+    let access = hash_store::access::Access::default();
+    let options = Options { id, raft_laddr: own, peer_addrs, web_server: None, access };
     let store = HashStore::default();
     // Only a hang reaches this deadline, even on a machine that is starved of processor time.
     let request_timeout = Duration::from_secs(120);

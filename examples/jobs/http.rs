@@ -30,8 +30,11 @@ pub(crate) fn routes(mailbox: Mailbox) -> Router {
         .route("/jobs/take", post(take))
         .route("/jobs/finish", post(finish))
         .with_state(mailbox.clone())
-        .merge(members::routes(mailbox.clone()))
-        .merge(backup_routes(mailbox))
+        .merge(members::views(mailbox))
+}
+
+pub(crate) fn admin_routes(mailbox: Mailbox) -> Router {
+    members::admin_routes(mailbox.clone()).merge(backup_routes(mailbox))
 }
 
 const JSON: (axum::http::HeaderName, &str) = (CONTENT_TYPE, "application/json");

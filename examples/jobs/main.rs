@@ -31,6 +31,7 @@ use clap::{Parser, Subcommand};
 use raftline::service::{Flags, Service, exit_code, parse_args};
 
 use common::Failure;
+use common::access::Access;
 use store::Jobs;
 
 #[derive(Debug, Parser)]
@@ -43,7 +44,12 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Run one node.
-    Node(Box<Flags>),
+    Node {
+        #[command(flatten)]
+        flags: Box<Flags>,
+        #[command(flatten)]
+        access: Access,
+    },
     /// Start three nodes, process jobs, and kill each node in turn, then all of them.
     Cluster(cluster::Flags),
 }
@@ -51,16 +57,18 @@ enum Command {
 #[tokio::main]
 async fn main() -> ExitCode {
     exit_code(match parse_args::<Cli>().command {
-        Command::Node(flags) => run_node(*flags).await,
+        Command::Node { flags, access } => run_node(*flags, access).await,
         Command::Cluster(flags) => cluster::run(flags).await,
     })
 }
 
-async fn run_node(flags: Flags) -> Result<(), Failure> {
+async fn run_node(flags: Flags, access: Access) -> Result<(), Failure> {
     let service = Service::new(flags.settings()?)?;
     // The database is inside the data directory, so that both are lost or kept together.
     let node = service.store(|dir| Jobs::open(&dir.join("jobs")))?;
     tokio::spawn(upgrade::when_possible(node.mailbox()));
-    let routes = http::routes(node.mailbox());
+    let addr = service.settings().http_addr.as_deref();
+    let public = http::routes(node.mailbox());
+    let routes = access.routes(addr, public, http::admin_routes(node.mailbox()));
     service.run(node, routes).await
 }

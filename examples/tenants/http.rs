@@ -34,7 +34,7 @@ pub(crate) fn routes(tenants: Tenants, stats: Stats, mailbox: Mailbox) -> Router
         .route("/tenants/{name}/{meter}", post(add))
         .with_state(tenants)
         .route("/stats", get(counts).with_state(stats))
-        .merge(members::routes(mailbox))
+        .merge(members::views(mailbox))
 }
 
 #[derive(Debug, Deserialize)]

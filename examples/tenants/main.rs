@@ -24,7 +24,8 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use raftline::service::{Flags, Service, exit_code, parse_args};
 
-use common::Failure;
+use common::access::Access;
+use common::{Failure, members};
 use usage::Usage;
 
 #[derive(Debug, Parser)]
@@ -40,6 +41,8 @@ enum Command {
     Node {
         #[command(flatten)]
         flags: Box<Flags>,
+        #[command(flatten)]
+        access: Access,
         /// Its rack or availability zone. The replicas of each tenant are spread over the zones.
         #[arg(long, default_value = "default")]
         zone: String,
@@ -51,15 +54,17 @@ enum Command {
 #[tokio::main]
 async fn main() -> ExitCode {
     exit_code(match parse_args::<Cli>().command {
-        Command::Node { flags, zone } => run_node(*flags, &zone).await,
+        Command::Node { flags, access, zone } => run_node(*flags, access, &zone).await,
         Command::Cluster(flags) => cluster::run(flags).await,
     })
 }
 
-async fn run_node(flags: Flags, zone: &str) -> Result<(), Failure> {
+async fn run_node(flags: Flags, access: Access, zone: &str) -> Result<(), Failure> {
     let service = Service::new(flags.settings()?)?;
     let mut node = service.groups()?.zone(zone);
     let tenants = node.typed("tenant", |_name| Usage::default());
-    let routes = http::routes(tenants, node.stats(), node.mailbox());
+    let addr = service.settings().http_addr.as_deref();
+    let public = http::routes(tenants, node.stats(), node.mailbox());
+    let routes = access.routes(addr, public, members::admin_routes(node.mailbox()));
     service.run(node, routes).await
 }

@@ -69,9 +69,9 @@ async fn run_one(count: usize, program: &Path, dir: &Path, mut rng: Rng) -> Resu
         sleep(Duration::from_millis(100)).await;
     }
     for (at, node) in nodes.iter_mut().enumerate() {
-        let path = if at == 0 { "/put/key/value" } else { "/get/key" };
+        let (method, path) = if at == 0 { ("POST", "/put/key/value") } else { ("GET", "/get/key") };
         let answer = loop {
-            match node.client.request("GET", path, b"").await {
+            match node.client.request(method, path, b"").await {
                 Ok(answer) if answer.status == 200 => break answer.text(),
                 last => deadline.check(format_args!("node {} fails: {last:?}", node.id))?,
             }

@@ -19,6 +19,7 @@ mod deployments;
 mod durable;
 mod election;
 mod ends;
+mod example_access;
 mod failover;
 mod first_commands;
 mod full_disk;

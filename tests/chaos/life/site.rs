@@ -164,7 +164,7 @@ impl Site {
         async move {
             for n in 0..count {
                 let (method, path) = match example {
-                    Example::HashStore => ("GET", format!("/put/{name}-{n}/value")),
+                    Example::HashStore => ("POST", format!("/put/{name}-{n}/value")),
                     Example::Kv => ("PUT", format!("/kv/{name}-{n}")),
                     Example::Tenants => ("POST", format!("/tenants/t{name}/calls?add=1")),
                 };
