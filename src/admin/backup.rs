@@ -46,8 +46,8 @@ impl Mailbox {
     /// meanwhile. The deadline counts only until a leader has confirmed what was acknowledged, so
     /// writing a large state is not limited by it.
     ///
-    /// Write to a new file, sync it, and only then put it in the place of an older backup. If this
-    /// future is dropped, nothing more is written.
+    /// Write to a new file that only its owner can read, sync it, and only then put it in the place
+    /// of an older backup. If this future is dropped, nothing more is written.
     ///
     /// [`offline::inspect_backup`](crate::offline::inspect_backup) verifies a backup, and
     /// [`offline::restore_backup`](crate::offline::restore_backup) bootstraps a new cluster from

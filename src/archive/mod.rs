@@ -70,8 +70,9 @@ impl Archive {
     ///
     /// # Destinations
     /// Health reports a directory that the nodes do not share, or that is inside a data directory.
-    /// New files take the group and the permissions of the directory, so nodes with different user
-    /// ids can share it after `chgrp -R GROUP DIR; chmod -R g+rwX DIR`.
+    /// New files are private, unless the group of the directory may write to it. They then take that
+    /// group and its permissions, so nodes with different user ids can share the directory after
+    /// `chgrp -R GROUP DIR; chmod -R g+rwX DIR`.
     ///
     /// Files in `~/.aws` are not read. For another service than S3, set `AWS_ENDPOINT_URL`, and
     /// `AWS_ALLOW_HTTP=true` if it has no TLS.

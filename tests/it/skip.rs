@@ -268,7 +268,7 @@ async fn a_restart_names_the_command_and_a_fixed_database_resumes_behind_the_ear
     assert_contains(error, &["one of the 3 commands", "Restart"]);
     for _ in 0..2 {
         let (again, error) = first_failure(vec![site.start(1)]).await;
-        assert_contains(error, &[r#"command 2 of 3 in the entry, 4 bytes: "boom""#, "skip_apply"]);
+        assert_contains(error, &["(command 2 of 3 in the entry, 4 bytes)", "skip_apply"]);
         assert_eq!(again, index);
     }
     site.fixed = vec![1];
@@ -389,7 +389,7 @@ async fn a_retry_with_the_key_is_rejected_also_after_a_snapshot() {
         let node = site.bootstrap().await.remove(0);
         assert!(node.propose_once("key", "boom").await.unwrap_err().outcome_unknown());
         let (index, error) = first_failure(vec![node]).await;
-        assert_contains(error, &[r#"4 bytes, key "key": "boom""#]);
+        assert_contains(error, &["(command 1 of 1 in the entry, 4 bytes)"]);
         site.skip_apply = vec![index];
         let first = site.start(1);
         first.put("a").await;

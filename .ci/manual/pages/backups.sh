@@ -4,6 +4,7 @@ add 5
 block 'backup counter.backup'
 block 'raftctl verify'
 block 'backup - | gzip'
+soon says '^600$' stat -c %a counter.backup.gz
 add 1
 block 'restore counter.backup --yes'
 total_is 5

@@ -1,8 +1,8 @@
 //! Gives new files and folders the group permissions of the folder that the operator has prepared.
 //!
 //! Nodes may run under different user ids, and each must read what the others write. The operator
-//! gives the root of the archive to a Unix group for that. `directory.rs` calls this module in each
-//! write.
+//! lets a Unix group write to the root of the archive for that. In any other root, new files are
+//! private. `directory.rs` calls this module in each write.
 //!
 //! It never grants anything to another group or to all users, and changes nothing that existed.
 //! Windows needs none of this, because access control lists are inherited.
@@ -20,6 +20,8 @@ use crate::storage::vfs::{RealVfs, Vfs};
 const OF_FOLDER: u32 = 0o2070;
 /// The bits that a file inherits: read and write for the group.
 const OF_FILE: u32 = 0o060;
+/// The group may write. An ordinary folder of mode 0755 lacks this, and was not prepared for a group.
+const PREPARED: u32 = 0o020;
 /// Sticky and writable by all, as `/tmp` is. Such a folder was not prepared for a group.
 const PUBLIC: u32 = 0o1002;
 
@@ -37,10 +39,10 @@ pub(super) fn create_folder(root: &Path, folder: &Path) -> io::Result<()> {
     RealVfs.sync_dir(parent)
 }
 
-/// Gives `path` the group of the folder `model`, and what that group may do there.
+/// Gives `path` the group of the folder `model`, and what that group may do there, if it may write.
 pub(super) fn share(model: &Path, path: &Path) -> io::Result<()> {
     let model = fs::metadata(model)?;
-    if model.mode() & OF_FOLDER == 0 || model.mode() & PUBLIC == PUBLIC {
+    if model.mode() & PREPARED == 0 || model.mode() & PUBLIC == PUBLIC {
         return Ok(());
     }
 

@@ -30,7 +30,7 @@ const WAITING: usize = 16;
 ///
 /// | request | effect |
 /// | --- | --- |
-/// | `GET /backup` | a backup of this mailbox's state: `curl -f -o backup.new HOST:PORT/backup` |
+/// | `GET /backup` | a backup of this mailbox's state: `umask 077; curl -f -o backup.new HOST:PORT/backup` |
 /// | `PUT /backup` | replaces that state on all nodes: `curl -T backup HOST:PORT/backup` |
 /// | `PUT /backup?foreign` | the same with a backup of another cluster |
 pub fn backup_routes(mailbox: Mailbox) -> Router {

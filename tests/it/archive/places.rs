@@ -128,7 +128,7 @@ async fn objects_take_the_group_permissions_of_the_prepared_folder() {
     use std::os::unix::fs::PermissionsExt;
     let mode = |path: &Path| path.metadata().unwrap().permissions().mode() & 0o777;
     for (prepared, of_folder, of_file) in
-        [(0o775, 0o770, 0o660), (0o750, 0o750, 0o640), (0o1777, 0o700, 0o600)]
+        [(0o775, 0o770, 0o660), (0o755, 0o700, 0o600), (0o1777, 0o700, 0o600)]
     {
         let site = Site::new();
         fs::set_permissions(site.path(""), fs::Permissions::from_mode(prepared)).unwrap();

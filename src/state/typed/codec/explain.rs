@@ -61,6 +61,21 @@ pub(super) fn undecoded<'a>(
     format!("{error}, after reading {}", path::of_last_read(bytes, reader))
 }
 
+/// Removes the value from an error of serde, such as `invalid type: string "x", expected u32`. The
+/// value is a part of a command or a state, and the error may be logged.
+#[cold]
+pub(super) fn without_value(mut reason: String) -> String {
+    let found = ["invalid type: ", "invalid value: "].iter().filter_map(|s| reason.find(s)).min();
+    let Some(found) = found else { return reason };
+    // The value may contain these words too, so the last ones count.
+    let end = reason.rfind(", expected ").filter(|end| *end > found).unwrap_or(reason.len());
+    let quotes = [" \"", " `"].iter().filter_map(|quote| reason[found..end].find(quote));
+    if let Some(quote) = quotes.min() {
+        reason.replace_range(found + quote..end, "");
+    }
+    reason
+}
+
 /// The error for `bytes` that have decoded to another value than the original. `encode` encodes
 /// that other value, so that the two encodings can be compared.
 #[cold]

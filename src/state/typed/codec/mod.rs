@@ -157,6 +157,10 @@ impl Call {
         let _restore = Restore(CALL.replace(self));
         work()
     }
+
+    fn decode<T: DeserializeOwned, C: Codec>(self, bytes: &[u8]) -> Result<T, String> {
+        self.run(|| C::decode(bytes)).map_err(explain::without_value)
+    }
 }
 
 impl Codec for MessagePack {
@@ -322,7 +326,7 @@ pub(super) fn decode_noting<T: DeserializeOwned, C: Codec>(
     bytes: &[u8],
 ) -> Result<(T, dropped::Fields), String> {
     let call = Call { subject: Subject::Stored, notes_dropped: true, ..Call::OWN };
-    let (value, fields) = dropped::Fields::collect(|| call.run(|| C::decode(bytes)));
+    let (value, fields) = dropped::Fields::collect(|| call.decode::<T, C>(bytes));
     Ok((value?, fields))
 }
 
@@ -330,7 +334,7 @@ pub(super) fn decode_as<T: DeserializeOwned, C: Codec>(
     subject: Subject,
     bytes: &[u8],
 ) -> Result<T, String> {
-    Call { subject, ..Call::OWN }.run(|| C::decode(bytes))
+    Call { subject, ..Call::OWN }.decode::<T, C>(bytes)
 }
 
 /// A value encoded in each candidate format. The round-trip check needs only this, not the value,
@@ -406,7 +410,7 @@ impl Unchecked {
         self.choose(&|bytes, names_path| {
             let call = Call { subject, is_strict: true, names_path, ..Call::OWN };
             let back: T = call
-                .run(|| C::decode(bytes))
+                .decode::<T, C>(bytes)
                 .map_err(|reason| format!("its encoding cannot be decoded again ({reason})"))?;
             match shape {
                 Some(shape) if !Shape::of(&back, subject.max_depth())?.matches(shape) => {

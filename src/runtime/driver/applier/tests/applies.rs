@@ -82,7 +82,7 @@ async fn a_panic_or_fatal_error_ends_the_node_and_names_the_index() {
         assert!(is_failure, "the batch does not count as applied: {posted:?}");
         let error = rig.fatal().await;
         let Error::StoreFailed { index, reason, remedy } = error else { panic!("{error}") };
-        let named = format!("{said} (command 2 of 3 in the entry, 5 bytes: {command:?})");
+        let named = format!("{said} (command 2 of 3 in the entry, 5 bytes)");
         assert_eq!((index, reason), (7, named));
         assert!(remedy.contains("skip_apply"), "{remedy}");
     }

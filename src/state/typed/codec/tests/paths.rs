@@ -72,3 +72,25 @@ async fn an_import_can_hold_a_nil_in_a_some() {
     let (read, _) = crate::groups::read_backup::<Flags>(dir.path().join("backup")).unwrap();
     assert_eq!(read.audit[0].value, Some(()));
 }
+
+#[test]
+fn an_error_of_decoding_shows_no_value() {
+    fn error<T: DeserializeOwned>(value: impl Serialize) -> String {
+        let bytes = MessagePack::encode(&value).unwrap();
+        let command = crate::store::Command::new(&bytes, Context::at(1, 1, 0));
+        let error = crate::state::typed::decode_command::<T, MessagePack>(&command).err().unwrap();
+        error.to_string()
+    }
+    for (error, expected) in [
+        (error::<Vec<bool>>("secret"), "(invalid type: string, expected a sequence)"),
+        (
+            error::<Vec<bool>>("a\", expected `secret"),
+            "(invalid type: string, expected a sequence)",
+        ),
+        (error::<u8>(4711), "(invalid value: integer, expected u8)"),
+        (error::<char>("secret"), "(invalid value: string, expected a character)"),
+        (error::<Result<u8, u8>>("Maybe"), "unknown variant `Maybe`"),
+    ] {
+        assert!(error.contains(expected), "{error}");
+    }
+}
