@@ -12,8 +12,8 @@ pub fn this() -> Command {
 
 /// A call of the `raftctl` at `path`, which [`raftctl!`](crate::raftctl) gives, with the words of
 /// `line`. A path may hold spaces, so it is a further argument, or relative to the working directory.
-pub fn raftctl(path: &str, at: &str, line: &str) -> tokio::process::Command {
-    let mut program = tokio::process::Command::new(path);
+pub fn raftctl(path: impl AsRef<Path>, at: &str, line: &str) -> tokio::process::Command {
+    let mut program = tokio::process::Command::new(path.as_ref());
     // Not `env_clear`: Windows opens no socket without `SystemRoot`.
     for name in [
         "RAFTCTL_AT",
