@@ -184,6 +184,7 @@ fn encode<M: StateMachine>(
 }
 
 #[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use serde::{Deserialize, Serialize};
 

@@ -12,7 +12,7 @@ use slog::warn;
 
 use super::kept_state;
 use crate::consensus::node::Boot;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::runtime::driver::applier::failures::notes::Notes;
 use crate::runtime::driver::applier::thread::lend;
 use crate::runtime::driver::applier::{Origin, reentry};
@@ -33,7 +33,7 @@ pub(crate) fn check(opened: &mut Opened, applied: Option<Index>, scope: &Scope) 
         && opened.recovered.compacted.index > BOOTSTRAP.index
         && let Ok(Some(copy)) = opened.storage.snapshots.undo_copy()
         && copy.index >= opened.recovered.compacted.index
-        && matches!(opened.check(applied), Err(crate::Error::Storage(_)))
+        && matches!(opened.check(applied), Err(Error::Storage(_)))
     {
         warn!(scope.logger, "the database is empty: the node restores its undo copy, and replays \
             the log"; "path" => %copy.path.display());
