@@ -227,12 +227,14 @@ pub struct Answer {
     /// The `run` of each changed replay for which the member is no witness.
     #[prost(fixed64, repeated, tag = "12")]
     pub abstentions: ::prost::alloc::vec::Vec<u64>,
-    /// In the catalogue: whether the node has a replica whose changed replay is opposed. Absent while
+    /// In the catalogue: whether the node has a replica that is held, or whose changed replay is opposed.
+    /// Absent while
     /// that is unknown.
     #[prost(bool, optional, tag = "13")]
     pub has_opposed_replica: ::core::option::Option<bool>,
 }
-/// A member has replayed entries to other replies than it gave before its restart (R57).
+/// A member has replayed entries to other replies than it gave before its restart (R57). The same
+/// message reports the other two causes of a hold (R77).
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChangedReplay {
     /// A raft id.
@@ -269,6 +271,17 @@ pub struct ChangedReplay {
     /// All members have had the same state since the report, so it explains no later difference.
     #[prost(bool, tag = "12")]
     pub is_settled: bool,
+    /// The member serves no call. That is so after a new build or program version, unless the member
+    /// had reported the same entries before without a hold.
+    #[prost(bool, tag = "13")]
+    pub holds: bool,
+    /// Present if the leader has found that the member differs from a voter of the version `given_by`.
+    /// It is the member's `Checks::reply_format` then.
+    #[prost(uint32, optional, tag = "14")]
+    pub disputed_format: ::core::option::Option<u32>,
+    /// The fields that the member would drop. Such a report is never recorded as its own.
+    #[prost(string, tag = "15")]
+    pub dropped: ::prost::alloc::string::String,
 }
 /// The state of a member does not result from the changed replay that has this `run`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -331,9 +344,17 @@ pub struct Origin {
     /// The node id of the member from which a resync took that state; 0: the leader.
     #[prost(uint64, tag = "5")]
     pub source: u64,
-    /// `Checks::reply_format`. Only a database reports it, and none of many groups does.
+    /// `Checks::reply_format`. It is absent in the catalogue, and if the operator accepts changed
+    /// results. The member is then not compared with other versions of the program.
     #[prost(uint32, optional, tag = "6")]
     pub reply_format: ::core::option::Option<u32>,
+    /// `Config::program_version`.
+    #[prost(uint32, tag = "7")]
+    pub program_version: u32,
+    /// The index after which the member has applied entries with this version, and not an earlier one.
+    /// It is 0 if the digest of its state does not depend on how the program encodes values.
+    #[prost(uint64, tag = "8")]
+    pub upgraded_at: u64,
 }
 /// The entries after the index `after`, up to and including `through`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -402,6 +423,12 @@ pub struct Verdict {
     /// In the catalogue: the raft ids of the nodes that have last answered `has_opposed_replica`.
     #[prost(uint64, repeated, tag = "15")]
     pub opposed_nodes: ::prost::alloc::vec::Vec<u64>,
+    /// Replies have differed too, perhaps after `since`.
+    #[prost(bool, tag = "16")]
+    pub has_other_replies: bool,
+    /// The difference is confirmed, and no rollout explains it. So a minority is isolated by default.
+    #[prost(bool, tag = "17")]
+    pub isolates: bool,
 }
 /// The fields of the log's membership record that raft.proto lacks. Its bytes follow those of the
 /// record, which protobuf reads as one message.
@@ -425,6 +452,9 @@ pub struct RecordExtension {
     pub program_version: u32,
     #[prost(uint64, tag = "106")]
     pub inherited_through: u64,
+    /// The operator has accepted that entries and snapshots up to this index lose fields.
+    #[prost(uint64, tag = "108")]
+    pub accepted_through: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Class {
@@ -433,6 +463,9 @@ pub struct Class {
     /// A quorum of witnesses has belonged to it. That still holds when members come and go.
     #[prost(bool, tag = "2")]
     pub is_majority: bool,
+    /// There is no majority, and only this class serves calls.
+    #[prost(bool, tag = "3")]
+    pub is_serving: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Placed {

@@ -213,12 +213,18 @@ fn judge(
     let space = |m: &MemberStatus| if is_full(m) { Fitness::Full } else { Fitness::Fit };
     let lacks_space = quorum_of(status, &[], space).lacks_space();
 
+    // A held node serves nothing, and its cure is a restart. The other held nodes still vote (R77).
+    let cures_hold = stop == Stop::Restart && known.held.contains(&node);
+
     // `Fitness` is ordered from best to worst, so `max` takes the worse of two.
     let fitness = |m: &MemberStatus| {
         let answer = answers.iter().find(|(id, _)| *id == m.id);
         let answer = answer.map_or(Fitness::Doubtful, |(_, fitness)| *fitness);
         match m.reachable {
             Some(false) => Fitness::Down,
+            _ if cures_hold && known.held.contains(&m.id) && m.acknowledges != Some(false) => {
+                Fitness::Fit
+            }
             _ if answer == Fitness::Hanging && m.acknowledges == Some(false) => Fitness::Down,
             _ if lacks_space && has_caught_up(m) && !differs(m.id) => answer.max(space(m)),
             _ if answer == Fitness::Fit && is_fit(status, m) && !differs(m.id) => answer,

@@ -33,8 +33,8 @@ macro_rules! bugs {
 
 #[cfg(any(test, feature = "internal"))]
 use Layer::{
-    Archive, CrashStates, Failures, Flawed, Flips, Groups, IoFaults, Lean, Lifecycle, NoSpace,
-    Plain, Planner, SharedLog, Sim, Skips, Tenants,
+    Archive, CrashStates, Deploys, Failures, Flawed, Flips, Groups, IoFaults, Lean, Lifecycle,
+    NoSpace, Plain, Planner, SharedLog, Sim, Skips, Tenants,
 };
 
 /// The knobs with which a run begins by killing its leader.
@@ -209,6 +209,10 @@ bugs! {
     SlowSnapshotOnLeader "slow-snapshot-on-leader" "R41" Lean(300, "slow_capture=800 snapshot_entries=20 durable_store=0"), "a leader takes a slow snapshot without a transfer";
     SlowSnapshotUnreported "slow-snapshot-unreported" "R41" Lean(300, "slow_capture=800 snapshot_entries=20 durable_store=0"), "a leader does not learn that its successor takes a slow snapshot";
     ReplayUnchecked "replay-unchecked" "R57" Sim(300), "a replay is not compared with the replies of the last run";
+    ReplayServed "replay-served" "R77" Deploys(100), "a replica serves although its new program has changed a replay";
+    UpgradesOutvote "upgrades-outvote" "R77" Deploys(100), "upgraded members that follow another rule outvote the old one";
+    FieldsIgnored "fields-ignored" "R77" Deploys(100), "a Store drops a field that holds a value, without consent";
+    MinorityServes "minority-serves" "R49" Deploys(100), "a replica that differs from a quorum keeps answering";
     AnyDirectory "any-directory" "R21" Sim(500), "a Store is used beside the log of another data directory";
     RestoreForgotten "restore-forgotten" "R11" Lean(500, "snapshot_entries=4 trailing=0 power=4000"), "a start forgets that a restore was interrupted";
     TransferUnreported "transfer-unreported" "H7" Sim(500), "the engine never hears how a snapshot's transfer ended";
@@ -329,6 +333,8 @@ pub enum Layer {
     Plain(u64),
     /// Likewise, with Stores that fail at a command or lack the space for it.
     Failures(u64),
+    /// Likewise, with the deploy of a correct or a faulty release.
+    Deploys(u64),
     /// The simulation of nodes with many groups, within so many seeds.
     Groups(u64),
     /// Likewise, with Stores that differ, fail and hang.

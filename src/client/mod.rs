@@ -159,7 +159,7 @@ impl<M: Replicated, C: Codec> Client<M, C> {
     /// # Errors
     /// As [`Client::propose`].
     pub async fn propose_indexed(&self, command: M::Command) -> Result<(M::Reply, Index)> {
-        let command = remote::encode_command::<M, C>(command)?;
+        let command = remote::encode_command::<M, C>(command, true)?;
         let answer = self.calls.propose(&Key::generated(&new_key()?), &command).await?;
         Ok((remote::decode_reply::<M, C>(&answer.data)?, answer.index))
     }
@@ -173,7 +173,7 @@ impl<M: Replicated, C: Codec> Client<M, C> {
         &self,
         commands: impl IntoIterator<Item = M::Command>,
     ) -> Vec<Result<M::Reply>> {
-        remote::propose_many::<M, C, _>(commands, |all| self.calls.propose_many(all)).await
+        remote::propose_many::<M, C, _>(commands, true, |all| self.calls.propose_many(all)).await
     }
 
     /// Like [`Client::propose`], with your own key of 1 to 1024 bytes, so that you can repeat the
@@ -188,7 +188,7 @@ impl<M: Replicated, C: Codec> Client<M, C> {
         key: impl AsRef<[u8]>,
         command: M::Command,
     ) -> Result<M::Reply> {
-        let command = remote::encode_command::<M, C>(command)?;
+        let command = remote::encode_command::<M, C>(command, true)?;
         let answer = self.calls.propose(&Key::given(key.as_ref()), &command).await?;
         remote::decode_reply::<M, C>(&answer.data)
     }
@@ -231,9 +231,9 @@ impl<M: Queryable, C: Codec> Client<M, C> {
         query: M::Query,
         consistency: Consistency,
     ) -> Result<(M::Answer, Index)> {
-        let query = remote::encode_value::<_, C>("query", query)?;
+        let query = remote::encode_query::<_, C>(query)?;
         let response = self.calls.query(query.into(), consistency).await?;
-        Ok((remote::decode_value::<_, C>("answer", &response.data)?, response.index))
+        Ok((remote::decode_answer::<_, C>(&response.data)?, response.index))
     }
 }
 

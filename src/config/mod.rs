@@ -368,6 +368,15 @@ impl Config {
         u64::try_from(time.as_nanos().div_ceil(tick)).unwrap_or(u64::MAX)
     }
 
+    /// What an error adds to its advice to run raftctl, if this node would refuse that.
+    pub(crate) fn raftctl_hint(&self) -> &'static str {
+        let is_certified = self.tls.as_ref().is_some_and(|tls| !tls.allow_plain);
+        if is_certified || self.admin_without_tls {
+            return "";
+        }
+        " (without TLS, raftctl needs Config::admin_without_tls)"
+    }
+
     /// The shortest election timeout.
     pub fn election_timeout(&self) -> Duration {
         self.heartbeat.saturating_mul(u32::try_from(self.election_tick).unwrap_or(u32::MAX))

@@ -36,6 +36,13 @@ impl Mailbox {
         self.replica.status.borrow().program_version
     }
 
+    /// Whether a member may run an older version of the user's program than this node.
+    #[inline]
+    pub(crate) fn is_rolling_out(&self) -> bool {
+        let own = self.replica.config.program_version;
+        own > 0 && self.replica.status.borrow().program_version < own
+    }
+
     /// Waits until every member runs this version of the user's program. Returns what is left of
     /// the timeout. If the version is still missing at the deadline, the error is `NotReady`.
     pub(crate) async fn await_program(&self, program: u32) -> Result<Duration> {
@@ -45,7 +52,10 @@ impl Mailbox {
         // time.
         #[cfg(feature = "sqlite")]
         if let Some(migrated) = self.replica.database.gate(program, self.timeout) {
-            return self.with_timeout(migrated.await?).wait_for_program(program).await;
+            // A replica that refuses calls explains why it has not migrated.
+            let left =
+                migrated.await.or_else(|error| self.replica.check_serves().and(Err(error)))?;
+            return self.with_timeout(left).wait_for_program(program).await;
         }
 
         if program == 0 || self.replica.status.borrow().program_version >= program {

@@ -120,8 +120,10 @@ causes! {
         ReplicaDiffers,
         /// Replicas differ, and no quorum of them agrees.
         NoQuorumAgrees,
-        /// This node answers nothing from its state, because it differs from a quorum.
+        /// This node answers nothing from its state, because it differs from the others.
         Isolated,
+        /// This node answers nothing from its state, because its program changes earlier results.
+        Held,
         /// The Store has failed to compute the digest of its state.
         DigestFails,
         /// The program has dropped fields of a snapshot.

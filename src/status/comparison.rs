@@ -134,7 +134,7 @@ impl fmt::Display for Difference {
     }
 }
 
-/// An upgraded database whose replies and digest both differ from those of an old one (R33).
+/// An upgraded replica whose replies and digest both differ from those of an old one (R33).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FaultyUpgrade {
     pub(crate) node: NodeId,
@@ -153,14 +153,11 @@ impl fmt::Display for FaultyUpgrade {
             f,
             "the replies and the state of node {node} with program version {version} differ from \
              those of version {old_version} on {}. Stop the rollout, and before any resync see \
-             docs/changing.md#an-upgraded-database-differs",
+             docs/changing.md#a-node-is-held",
             nodes(old_nodes)
         )
     }
 }
-
-pub(crate) const ISOLATED: &str =
-    "this node refuses calls, because its state differs from that of a quorum";
 
 /// For example "node 3" or "nodes 1, 2".
 fn nodes(ids: &[NodeId]) -> String {
@@ -173,8 +170,7 @@ fn nodes(ids: &[NodeId]) -> String {
 pub(crate) enum ReplayHold {
     /// The replies of the replay are still being checked.
     Checking,
-    /// The replay has given another reply than before the restart, and a quorum of the voters
-    /// still has a state that does not result from the change.
+    /// The replica is held (R77), or a quorum of the voters opposes its changed replay.
     Opposed,
 }
 
@@ -183,9 +179,8 @@ impl ReplayHold {
         match self {
             Self::Checking => "this node is checking the replay of its log",
             Self::Opposed => {
-                "this program has replayed the log to other replies than callers got. If this \
-                 persists, stop the rollout. See \
-                 docs/changing.md#the-health-problem-replay-differs"
+                "this program changes results that callers got (replay-differs). If this \
+                 persists, stop the rollout. See docs/changing.md#a-node-is-held"
             }
         }
     }
@@ -220,8 +215,16 @@ pub(crate) struct Replicas {
     pub(crate) minority: Vec<RaftId>,
     /// Whether calls that can go to another replica must not use this one (R49).
     pub(crate) is_avoided: bool,
-    /// Whether this replica answers no call at all (`Checks::isolate_minority`).
-    pub(crate) is_isolated_as_diverged: bool,
+    /// Whether this replica answers no call at all, because it is isolated or held.
+    pub(crate) refuses_calls: bool,
+    /// The error for the calls that one of those two fields refuses.
+    pub(crate) refusal: String,
+    /// Whether watchers must get no change of this replica now.
+    pub(crate) withholds_changes: bool,
+    /// The members that are held (R77).
+    pub(crate) held: Vec<NodeId>,
+    /// In a catalogue: whether another replica of this node is held.
+    pub(crate) has_held_groups: bool,
     /// The index at which this run has last replaced a state that may have been wrong; 0: never.
     pub(crate) discarded_at: Index,
     /// The log index at which a backup has last replaced the state; 0 if none is known.
@@ -246,12 +249,6 @@ impl Replicas {
             if counts { Fitness::Fit } else { Fitness::Doubtful }
         };
         quorum_of(status, &self.unproven_links, fitness).spare()
-    }
-
-    /// The error for a call that this replica refuses, because it differs.
-    pub(crate) fn refusal(&self) -> String {
-        let difference = self.difference.as_ref().map(ToString::to_string).unwrap_or_default();
-        format!("{ISOLATED} ({difference}): use another node")
     }
 
     /// The release that a member runs, such as "0.9.0", if this node knows it.

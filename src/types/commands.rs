@@ -169,6 +169,8 @@ commands! {
         /// Answers with the index of the snapshot.
         Snapshot = "snapshot",
         ResetTime = "reset-time",
+        /// Concerns only the replica that gets it. Answers whether that had anything to accept.
+        AcceptReplay = "accept-replay",
         /// Answers with the id of a download. A stale one needs no quorum.
         Backup(stale: bool) = "backup",
     }

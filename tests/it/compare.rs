@@ -121,9 +121,10 @@ fn sides(node: &Mailbox) -> (Vec<u64>, Vec<Vec<u64>>) {
 }
 
 #[simulated(only)]
-async fn a_reply_that_differs_names_its_node_and_entry_and_stops_nothing() {
+async fn a_reply_that_differs_names_its_node_and_entry_and_without_isolation_stops_nothing() {
     for (wrong, majority) in [(1, [2, 3]), (3, [1, 2])] {
-        let (nodes, stores) = cluster(Checks::default().compare_every(None), [0; 3]).await;
+        let checks = Checks::default().compare_every(None).isolate_minority(false);
+        let (nodes, stores) = cluster(checks, [0; 3]).await;
         stores[wrong as usize - 1].change(|state| state.count += 1);
         let index = nodes[1].propose_indexed("x").await.unwrap().index;
         for _ in 0..200 {
@@ -186,8 +187,9 @@ async fn a_member_that_cannot_be_compared_is_left_out_with_the_reason() {
     let (nodes, stores) = cluster(Checks::default(), [1, 1, 2]).await;
     let left_out = async || nodes[1].compare().await.unwrap().left_out;
     assert_eq!(left_out().await, [], "equal digests agree whatever the program");
-    stores[2].change(|state| state.count += 1);
     nodes[0].propose("x").await.unwrap();
+    nodes[2].read_index().await.unwrap();
+    stores[2].change(|state| state.count += 1);
     assert_eq!(left_out().await, [(3, LeftOut::OtherProgram)]);
     stores[2].change(|state| state.digest = Digest::Panics);
     assert_eq!(left_out().await, [(3, LeftOut::Failed)]);

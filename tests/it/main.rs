@@ -28,6 +28,7 @@ mod groups_backup;
 mod groups_client;
 mod groups_database;
 mod grpc;
+mod holds;
 mod host;
 mod jobs;
 mod large_state;

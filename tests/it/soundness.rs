@@ -128,7 +128,8 @@ async fn r49_a_client_leaves_a_node_that_differs_and_its_watcher_gets_a_gap() {
 
     wrong.peek(|tally| tally.count.store(100, Relaxed)).unwrap();
     until_outvoted(wrong.mailbox()).await;
-    assert_eq!(wrong.query(()).await.unwrap(), 100, "a direct call cannot go elsewhere");
+    wrong.mailbox().reports("isolated").await;
+    assert_err!(wrong.query(()).await, Error::NotReady { .. });
     assert_eq!(caller.query(()).await.unwrap(), 1);
     assert_eq!(client().with_timeout(DEADLINE).query(()).await.unwrap(), 1);
     leader.propose(()).await.unwrap();

@@ -27,6 +27,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use raftline::testing::crash_states::{flips, io_faults};
+use raftline::testing::sim::lifecycle::deploys;
 use raftline::testing::sim::lifecycle::groups::{flawed, flawed::skips, tenants, tenants::archive};
 use raftline::testing::sim::lifecycle::{self as nodes, failures, groups, plain};
 
@@ -46,6 +47,7 @@ Examples:
   whole nodes with many groups that sleep, wake, move and are deleted:
     cargo test --release --test prove -- groups --seeds 1000
   the same with Stores that differ, fail, hang and restore slowly:
+    cargo test --release --test prove -- deploys --seeds 1000
     cargo test --release --test prove -- flawed --seeds 1000
   the same by name, with rollouts, restores, timers and full disks:
     cargo test --release --test prove -- tenants --seeds 1000
@@ -85,6 +87,8 @@ enum Check {
     Plain(lifecycle::Args),
     /// Simulates whole nodes whose Stores fail at a command, or lack the space for it.
     Failures(lifecycle::Args),
+    /// Simulates the deploy of correct and faulty releases of a program.
+    Deploys(lifecycle::Args),
     /// Simulates whole nodes with many groups, with many seeds.
     Groups(lifecycle::Args),
     /// Likewise, with Stores that differ, fail, hang and restore slowly.
@@ -118,6 +122,7 @@ fn main() -> ExitCode {
         Check::Failures(args) => {
             lifecycle::run(&args, "failures", failures::check, failures::trace)
         }
+        Check::Deploys(args) => lifecycle::run(&args, "deploys", deploys::check, deploys::trace),
         Check::Groups(args) => lifecycle::run(&args, "groups", groups::check, groups::trace),
         Check::Flawed(args) => lifecycle::run(&args, "flawed", flawed::check, flawed::trace),
         Check::GroupSkips(args) => lifecycle::run(&args, "group-skips", skips::check, skips::trace),

@@ -101,6 +101,7 @@ fn budget(layer: Layer) -> String {
         Layer::Groups(seeds) => format!("groups, {seeds} seeds"),
         Layer::Tenants(seeds) => format!("tenants, {seeds} seeds"),
         Layer::Archive(seeds) => format!("archive, {seeds} seeds"),
+        Layer::Deploys(seeds) => format!("deploys, {seeds} seeds"),
         Layer::Flawed(seeds) => format!("flawed, {seeds} seeds"),
         Layer::Planner(seeds) => format!("planner, {seeds} seeds"),
         Layer::NoSpace(seeds) => format!("no space, {seeds} seeds"),
@@ -139,6 +140,7 @@ fn weight(layer: Layer) -> u64 {
         | Layer::Planner(cases) => cases,
         Layer::SharedLog(cases) | Layer::Groups(cases) | Layer::Plain(cases) => cases * 100,
         Layer::Failures(seeds)
+        | Layer::Deploys(seeds)
         | Layer::Flawed(seeds)
         | Layer::Tenants(seeds)
         | Layer::Archive(seeds) => seeds * 100,
@@ -256,6 +258,7 @@ fn child(name: &str, first: u64) -> ExitCode {
         Layer::Plain(seeds) => whole_nodes(sim::lifecycle::plain::check, seeds),
         Layer::Failures(seeds) => whole_nodes(sim::lifecycle::failures::check, seeds),
         Layer::Groups(seeds) => whole_nodes(sim::lifecycle::groups::check, seeds),
+        Layer::Deploys(seeds) => whole_nodes(sim::lifecycle::deploys::check, seeds),
         Layer::Flawed(seeds) => whole_nodes(sim::lifecycle::groups::flawed::check, seeds),
         Layer::Archive(seeds) => {
             whole_nodes(sim::lifecycle::groups::tenants::archive::check, seeds)

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::transfer::{Transfers, download};
 use crate::admin::overview::json;
 use crate::admin::wire::{Absent, Compared, OnState};
-use crate::consensus::node::event::Purpose;
+use crate::consensus::node::event::{ComparisonEvent, Event, Purpose};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::status::comparison::{Comparison, LeftOut};
@@ -34,6 +34,10 @@ pub(crate) async fn execute(
         OnState::Resync(id, from) => resync(&replica, id, from, timed.timeout()).await?,
         OnState::Snapshot => json(&timed.snapshot_now().await?),
         OnState::ResetTime => timed.reset_time().await.map(|()| json(&0))?,
+        OnState::AcceptReplay => {
+            let accept = |reply| Event::Comparison(ComparisonEvent::Accept { reply });
+            json(&replica.replica.ask(limit, accept).await?)
+        }
         OnState::Backup(stale) => {
             let open = async move {
                 if stale {

@@ -26,6 +26,7 @@ fn for_one_raft() -> Vec<(Command, &'static str)> {
         (within(A::State(S::Resync(3, None))), "within 30 resync 3"),
         (within(A::State(S::Resync(3, Some(2)))), "within 30 resync 3 2"),
         (within(A::State(S::Snapshot)), "within 30 snapshot"),
+        (within(A::State(S::AcceptReplay)), "within 30 accept-replay"),
         (within(A::State(S::ResetTime)), "within 30 reset-time"),
         (within(A::State(S::Backup(false))), "within 30 backup"),
     ]

@@ -31,6 +31,7 @@ use crate::runtime::driver::applier::thread::lend;
 use crate::runtime::driver::data_dir::blocking;
 use crate::storage::snapshot::SnapshotReader;
 use crate::storage::vfs::OpenMode;
+use crate::store::consent::{self, Standing};
 use crate::store::idempotency::IdempotentStore;
 use crate::store::stream::Snapshot;
 use crate::store::{Store, digest};
@@ -53,6 +54,7 @@ pub(super) struct Replayed {
     pub(super) index: Index,
     /// The time of the last command, or else of the base.
     pub(super) time: u64,
+    consent: Arc<Standing>,
 }
 
 impl Replayed {
@@ -63,8 +65,9 @@ impl Replayed {
         call: impl for<'a> FnOnce(&'a mut Wrapped) -> BoxFuture<'a, Result<T>> + Send + 'static,
     ) -> Result<(Self, T)> {
         let result;
+        let consent = self.consent.clone();
         (self.store, result) = lend(self.store, self.scratch.clone(), |store| {
-            AssertUnwindSafe(call(store)).catch_unwind().boxed()
+            AssertUnwindSafe(consent::scope(consent, call(store))).catch_unwind().boxed()
         })
         .await?;
         Ok((self, result.map_err(|panic| Error::Invalid(panicked("the Store", &*panic)))??))
@@ -167,7 +170,14 @@ impl Reading {
         let index = meta.position.index;
         let membership = meta.membership;
         let mut snapshot = Snapshot::new(index, meta.size, reader.into_body()).of_replica();
-        let state = Replayed { store, scratch, membership, index, time };
+        let accepts = self.options.accepts_changed_replies || self.options.is_forced;
+        let version = self.member.root()?.replica.config.program_version;
+        let consent = Arc::new(Standing {
+            accepts,
+            version,
+            advice: "drop them with --accept-changed-replies",
+        });
+        let state = Replayed { store, scratch, membership, index, time, consent };
         let restored = state.call(|store| {
             Box::pin(async move {
                 store.belongs_to(DIRECTORY).await?;

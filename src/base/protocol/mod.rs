@@ -62,6 +62,9 @@ pub(crate) const WAKES: u32 = 3;
 /// The first protocol version in which a command with a key can carry a client's `since` (R39).
 pub(crate) const KEY_HORIZON: u32 = 3;
 
+/// The first protocol version in which no program drops a stored field without consent (R77).
+pub(crate) const STRICT_FIELDS: u32 = 8;
+
 /// The first protocol version with groups.
 #[cfg(all(feature = "groups", feature = "typed"))]
 pub(crate) const GROUPS: u32 = 3;

@@ -163,6 +163,10 @@ fn loss(
                 "replace the state of node {id} in {part}cluster {cluster} by that of {source}{risk}"
             ))
         }
+        Command::State(state::Command::AcceptReplay { yes: false }) => Some(format!(
+            "let the held nodes of cluster {cluster} serve, although acknowledged writes may have \
+             lost their effect"
+        )),
         Command::Restore { yes: false, .. } => Some(format!(
             "replace the whole state of cluster {cluster}, and undo every write that the backup \
              lacks (ALL WRITES if it is an import or a before-join file)"

@@ -3,8 +3,8 @@
 //! Invariant: with many groups and without `--group`, the exit code is 0 only if the command has
 //! succeeded for the catalogue and for every group.
 //!
-//! These are `compare`, `resync`, `snapshot` and `reset-time`. `run` selects the Raft groups,
-//! `execute` carries the command out for one of them, and `everywhere` sums up the results of all.
+//! These are `compare`, `resync`, `accept-replay`, `snapshot` and `reset-time`. `run` selects the
+//! Raft groups, `execute` carries the command out for one of them, and `everywhere` sums up the results of all.
 
 use raftline::admin_wire::{Action, GroupStatus, OnGroups, OnState};
 use raftline::admin_wire::{ReplicaState, Selection};
@@ -39,6 +39,13 @@ pub(crate) enum Command {
         #[arg(long)]
         yes: bool,
     },
+    /// Let held nodes serve the results of their new program, although acknowledged writes may have
+    /// lost their effect. With many groups, it accepts those of every group unless you give --group.
+    AcceptReplay {
+        /// Do not ask for confirmation.
+        #[arg(long)]
+        yes: bool,
+    },
     /// Take a snapshot on the node, and compact its log. With many groups, it takes a snapshot on
     /// one replica of every group unless you give --group.
     Snapshot,
@@ -63,7 +70,9 @@ pub(crate) async fn run(
     let own = match command {
         Command::Compare => target.insist(node, Repeat::Always, execute_own).await,
         Command::ResetTime => target.insist(node, Repeat::IfNotApplied, execute_own).await,
-        Command::Resync { .. } | Command::Snapshot => execute_own(node).await,
+        Command::Resync { .. } | Command::AcceptReplay { .. } | Command::Snapshot => {
+            execute_own(node).await
+        }
     };
     if node.has_groups() && group.is_none() { everywhere(command, node, own).await } else { own }
 }
@@ -103,6 +112,7 @@ async fn execute(
             facts["done"] = true.into();
             Output { code: 0, text, facts }
         }
+        Command::AcceptReplay { .. } => accept_replay(node, group).await,
         Command::Snapshot => {
             let (id, index) = send::<u64>(OnState::Snapshot, node, group).await?;
             let text = format!("Node {id} has a snapshot at index {index}.");
@@ -114,6 +124,49 @@ async fn execute(
             done(format!("The {whose}'s time was reset to the system clocks."))
         }
     })
+}
+
+/// Asks every replica, because a held group may have no leader.
+async fn accept_replay(node: &Connection, group: Option<&GroupStatus>) -> Output {
+    let members = tables::view(&node.overview).status.members.iter().map(|member| member.id);
+    let mut ids: Vec<NodeId> = match group {
+        Some(group) => group.replicas.iter().map(|replica| replica.node).collect(),
+        None => members.collect(),
+    };
+    // The connected node relays the other requests, and may stop once it has accepted.
+    ids.sort_by_key(|id| *id == node.id());
+
+    let (mut lines, mut accepted, mut code) = (Vec::new(), Vec::new(), 0);
+    for id in ids {
+        let answer = match group {
+            Some(group) => send_to(id, OnState::AcceptReplay, node, group).await.map(|(_, a)| a),
+            None => node.to(id).act(Action::State(OnState::AcceptReplay)).await,
+        };
+        match answer {
+            Ok(true) => {
+                accepted.push(id);
+                lines.push(format!("Node {id} serves the results of its program."));
+            }
+            Ok(false) => {}
+            Err(error) => {
+                code = 1;
+                lines.push(format!(
+                    "Node {id} has not accepted anything: {}",
+                    plain(&error.to_string())
+                ));
+            }
+        }
+    }
+    lines.push(match (accepted.is_empty(), code) {
+        (true, 0) => "No node had anything to accept.".to_owned(),
+        (_, 0) => "Run `raftctl compare` to confirm that the replicas agree.".to_owned(),
+        _ => "Repeat this command once those nodes answer.".to_owned(),
+    });
+    Output {
+        code,
+        text: lines.join("\n"),
+        facts: json!({ "done": code == 0, "accepted": accepted }),
+    }
 }
 
 /// Sends a command to the nodes with a replica, until one executes it. Returns the id of that node,

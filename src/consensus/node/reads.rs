@@ -68,6 +68,8 @@ pub(super) struct Reads {
     rounds: Vec<Round>,
     /// Reads by their read index, until the entries up to that index are queued for the Store.
     ready: BTreeMap<Index, Vec<Read>>,
+    /// Reads for which [`waits_for_hold`] was true.
+    pub(super) parked: Vec<Read>,
 }
 
 #[derive(Debug)]
@@ -83,7 +85,8 @@ impl Reads {
     pub(super) fn new(raft_id: RaftId, nonce: u64, least: u64, most: u64) -> Self {
         let timeout = RoundTimeout { least, most: most.max(least), ticks: least };
         let context = ReadContext { raft_id, nonce, counter: 0 };
-        Self { timeout, context, queue: Vec::new(), rounds: Vec::new(), ready: BTreeMap::new() }
+        let (queue, rounds, parked) = Default::default();
+        Self { timeout, context, queue, rounds, ready: BTreeMap::new(), parked }
     }
 
     /// The number that distinguishes the contexts of this run from those of earlier runs.
@@ -94,7 +97,10 @@ impl Reads {
     /// Whether no read waits.
     #[cfg(feature = "groups")]
     pub(super) fn is_idle(&self) -> bool {
-        self.queue.is_empty() && self.rounds.is_empty() && self.ready.is_empty()
+        self.queue.is_empty()
+            && self.rounds.is_empty()
+            && self.ready.is_empty()
+            && self.parked.is_empty()
     }
 
     /// Whether a read waits for an entry above this index.
@@ -283,6 +289,7 @@ impl Reads {
     pub(super) fn sweep(&mut self) {
         let alive = |r: &Read| !r.reply.is_closed();
         self.queue.retain(alive);
+        self.parked.retain(alive);
         self.rounds.iter_mut().for_each(|round| round.reads.retain(alive));
         self.ready.retain(|_, reads| {
             reads.retain(alive);
@@ -295,7 +302,14 @@ impl Reads {
         self.queue.clear();
         self.rounds.clear();
         self.ready.clear();
+        self.parked.clear();
     }
+}
+
+/// Whether a read waits, because the replica may be about to be held, or to be released (R77).
+#[inline]
+pub(super) fn waits_for_hold(core: &Core, read: &Read) -> bool {
+    core.delays_reads() && read.freshness != Freshness::Stale
 }
 
 /// Whether a leader is known, and this log has no entry of that leader's term.

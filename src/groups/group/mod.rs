@@ -24,7 +24,7 @@ use crate::runtime::driver::multi_raft_io::hosted::Hosted;
 use crate::state::typed::calls::own_methods;
 use crate::state::typed::changes::{decoded, foreign};
 use crate::state::typed::remote::{
-    self, Encoded, decode_reply, decode_value, encode_command, encode_value,
+    self, Encoded, decode_answer, decode_reply, encode_command, encode_query,
 };
 use crate::state::typed::{Change, Handle, MessagePack, Queryable, TypedHandle};
 use crate::store::cursor::Cursor;
@@ -119,9 +119,13 @@ impl<M: Queryable> Group<M> {
     /// # Errors
     /// As [`Group::propose`].
     pub async fn propose_indexed(&self, command: M::Command) -> Result<(M::Reply, Index)> {
-        let command = encode_command::<M, MessagePack>(command)?;
+        let command = encode_command::<M, MessagePack>(command, self.is_rolling_out())?;
         let answer = self.target.propose(None, command).await?;
         Ok((decode_reply::<M, MessagePack>(&answer.data)?, answer.index))
+    }
+
+    fn is_rolling_out(&self) -> bool {
+        self.target.shared.root.is_rolling_out()
     }
 
     /// Replicates many commands in order: see [`Handle::propose_many`].
@@ -130,7 +134,7 @@ impl<M: Queryable> Group<M> {
         commands: impl IntoIterator<Item = M::Command>,
     ) -> Vec<Result<M::Reply>> {
         let send = |commands| self.target.propose_many(commands);
-        remote::propose_many::<M, MessagePack, _>(commands, send).await
+        remote::propose_many::<M, MessagePack, _>(commands, self.is_rolling_out(), send).await
     }
 
     /// As [`Group::propose`], with an idempotency key: see [`Handle::propose_once`]. Each group
@@ -143,7 +147,7 @@ impl<M: Queryable> Group<M> {
         key: impl AsRef<[u8]>,
         command: M::Command,
     ) -> Result<M::Reply> {
-        let command = encode_command::<M, MessagePack>(command)?;
+        let command = encode_command::<M, MessagePack>(command, self.is_rolling_out())?;
         // 0: the key has no `since`, so the command is never rejected for the age of its key.
         let answer = self.target.propose(Some((key.as_ref(), 0)), command).await?;
         decode_reply::<M, MessagePack>(&answer.data)
@@ -179,9 +183,9 @@ impl<M: Queryable> Group<M> {
             return call.recover(error).await.and(Err(Error::Dropped));
         }
 
-        let query = encode_value::<_, MessagePack>("query", query)?;
+        let query = encode_query::<_, MessagePack>(query)?;
         let answer = Box::pin(call.read_elsewhere(query.into(), consistency)).await?;
-        Ok((decode_value::<_, MessagePack>("answer", &answer.data)?, answer.index))
+        Ok((decode_answer::<_, MessagePack>(&answer.data)?, answer.index))
     }
 
     /// Returns what the group applies after a position, each change once and in order, on any node

@@ -136,7 +136,7 @@ impl Parts {
             }
             Effect::Publish(condition) => replica.publish(*condition),
             Effect::PublishReplicas(replicas) => {
-                replica.feed.hold(replicas.is_isolated_as_diverged);
+                replica.feed.hold(replicas.withholds_changes);
                 #[cfg(feature = "archive")]
                 replica.report_wrong_state(&replicas);
                 *lock(&replica.replicas) = *replicas;

@@ -8,15 +8,16 @@ use std::time::SystemTime;
 
 use async_trait::async_trait;
 
-use super::codec::{Subject, decode_as, decode_stored};
-use super::snapshot::{encode_state, undecodable, write_state};
-use super::{Codec, Machine, StateMachine, digest, retries, schema};
+use super::codec::{Subject, decode_as, decode_stored, strict};
+use super::fields::unwritten;
+use super::snapshot::{check_state, encode_state, split_writer, undecodable, write_state};
+use super::{Codec, Machine, StateMachine, digest, extent, retries, schema};
 use crate::base::large_buffer::LargeBuffer;
 use crate::error::{Error, Result};
 use crate::store::digest::{CommandHasher, DigestView, Internals, ReplyDigests};
 use crate::store::stream::{Capture, Snapshot};
 use crate::store::wake::Journal;
-use crate::store::{self, Store};
+use crate::store::{self, Store, consent};
 use crate::types::digest::mix;
 
 #[async_trait]
@@ -31,8 +32,19 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
         shared.readers.leave_gap().await;
         let mut writer = shared.readers.writer();
         for entry in batch.chunk_by(is_same_entry) {
-            let state = writer.lock(&shared.lock).await;
-            if let Err(failure) = self.apply_entry(state, entry, &mut replies) {
+            let mut resume = None;
+            let failure = loop {
+                let state = writer.lock(&shared.lock).await;
+                let pause = match self.apply_entry(state, entry, resume, &mut replies) {
+                    Ok(Some(pause)) => pause,
+                    ended => break ended.err(),
+                };
+                if let Err(failure) = Box::pin(consent::ask(pause.dropping)).await {
+                    break Some(failure);
+                }
+                resume = Some(pause.done);
+            };
+            if let Some(failure) = failure {
                 replies.push(Err(failure));
                 break;
             }
@@ -48,13 +60,14 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
 
     async fn capture(&self) -> Result<Capture> {
         let state = self.read()?;
+        let writer = self.writer.get().copied();
         // A view is a cheap copy from `StateMachine::view`. It is encoded later, while commands are
         // applied.
         if let Some(view) = self.extent.view(&state.machine) {
             return Ok(Capture::checked(None, move |out| {
                 let encoded = encode_state::<M, C>(&view)?;
                 drop(view);
-                write_state::<M, C>(encoded, out)
+                write_state::<M, C>(encoded, writer, out)
             }));
         }
 
@@ -62,7 +75,9 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
         // to the same state runs later.
         let encoded = encode_state::<M, C>(&state.machine).map_err(Error::fatal)?;
         self.extent.set_size(&state.machine, encoded.size());
-        Ok(Capture::checked(Some(encoded.size()), move |out| write_state::<M, C>(encoded, out)))
+        Ok(Capture::checked(Some(encoded.size()), move |out| {
+            write_state::<M, C>(encoded, writer, out)
+        }))
     }
 
     async fn digest(&self) -> Result<Option<DigestView>> {
@@ -95,7 +110,7 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
     fn check_snapshot(snapshot: &mut Snapshot) -> Result<()> {
         let mut bytes = Vec::new();
         snapshot.read_to_end(&mut bytes)?;
-        decode_stored::<M, C>(&bytes).map(drop).map_err(undecodable)
+        decode_stored::<M, C>(split_writer(&bytes).1).map(drop).map_err(undecodable)
     }
 
     fn repeats_are_equal(&self) -> bool {
@@ -109,7 +124,7 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
     }
 
     fn check(message: &[u8]) -> Result<()> {
-        let decoded = decode_as::<M::Command, C>(Subject::Message, message);
+        let decoded = strict::decode_whole::<M::Command, C>(message);
         decoded.map(drop).map_err(|reason| Error::Rejected(format!("not a command: {reason}")))
     }
 }
@@ -125,6 +140,18 @@ impl<M: StateMachine, C: Codec> Internals for Machine<M, C> {
 
     fn dropped_fields(&self) -> Option<String> {
         (!self.dropped.is_empty()).then(|| self.dropped.to_string())
+    }
+
+    fn set_writer(&self, version: u32) {
+        self.writer.get_or_init(|| version);
+    }
+
+    fn has_unwritten_field(&self) -> bool {
+        let Some(state) = self.read().ok().filter(|state| extent::is_tiny(&state.machine)) else {
+            return false;
+        };
+        let checked = encode_state::<M, C>(&state.machine).and_then(check_state::<M, C>);
+        checked.is_err_and(|reason| unwritten::is_cause_of(&reason))
     }
 
     fn next_wake(&self) -> Result<Option<SystemTime>> {

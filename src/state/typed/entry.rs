@@ -5,6 +5,8 @@
 //! - `next_wake` runs at the end of the entry that has changed the state, so its panic names that
 //!   entry.
 //! - The error of a panic blames a command only if exactly that one can be its cause.
+//! - A command that would lose a field is not applied. The entry pauses before it, and no reader
+//!   sees the state meanwhile (R77).
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -13,12 +15,18 @@ use std::sync::RwLockWriteGuard;
 use super::wake::{failed, panicked, withheld};
 use super::{Applied, Codec, Machine, StateMachine, codec, decode_command, lost_reply};
 use crate::error::{Error, Result};
+use crate::store::consent::Dropping;
 use crate::store::skipping::Handling;
 use crate::store::{Command, Panicked, SKIP_REMEDY, panic_text, progress};
 
 impl<M: StateMachine, C: Codec> Machine<M, C> {
-    fn decode_unless_no_op(command: &Command<'_>) -> Result<Option<M::Command>> {
-        (!command.is_no_op).then(|| decode_command::<M::Command, C>(command)).transpose()
+    fn decode_unless_no_op(
+        command: &Command<'_>,
+    ) -> Result<(Option<M::Command>, Option<Dropping>)> {
+        if command.is_no_op {
+            return Ok((None, None));
+        }
+        decode_command::<M::Command, C>(command).map(|(decoded, lost)| (Some(decoded), lost))
     }
 
     /// Calls `wake` if it is due before the entry that begins with this command.
@@ -39,16 +47,22 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
     }
 
     /// Applies the commands of one entry, and appends their replies. The caller appends an error in
-    /// place of the reply to the command that has caused it.
+    /// place of the reply to the command that has caused it. After a [`Pause`], it needs consent, and
+    /// passes the number of the commands that are done as `resume`.
     pub(super) fn apply_entry(
         &mut self,
         state: RwLockWriteGuard<'_, Applied<M>>,
         entry: &[Command<'_>],
+        resume: Option<usize>,
         replies: &mut Vec<Result<Vec<u8>>>,
-    ) -> Result<()> {
-        let Some(first) = entry.first() else { return Ok(()) };
+    ) -> Result<Option<Box<Pause>>> {
+        let done = resume.unwrap_or(0);
+        let Some(first) = entry.get(done) else { return Ok(None) };
         let index = first.context.index;
-        let earlier_replies = replies.len();
+        let earlier_replies = replies.len() - done;
+        let pause = |done, lost: Option<Dropping>| {
+            lost.filter(|_| resume.is_none()).map(|dropping| Box::new(Pause { done, dropping }))
+        };
         let mut step = Step::Apply;
 
         // Hold the lock for a whole entry, so that an index identifies exactly what a reader saw. A
@@ -56,23 +70,36 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
         let applied = catch_unwind(AssertUnwindSafe(|| {
             // The first command is decoded before anything changes, so that its failure leaves the
             // state readable.
-            let mut ahead = Self::decode_unless_no_op(first)?;
+            let (mut ahead, lost) = Self::decode_unless_no_op(first)?;
+            if let paused @ Some(_) = pause(0, lost) {
+                return Ok(paused);
+            }
             // The closure owns the guard, so that a panic drops it while it unwinds.
             let mut state = state;
 
-            step = Step::Wake;
-            self.wake_if_due(&mut state, first);
+            if done == 0 {
+                step = Step::Wake;
+                self.wake_if_due(&mut state, first);
+            } else {
+                state.is_torn = false;
+            }
 
-            for (command, count) in entry.iter().zip(1..) {
+            for (command, count) in entry[done..].iter().zip(done + 1..) {
                 progress::begin_command();
                 step = Step::Apply;
                 // One at a time, so that each reuses the memory that the last one has freed.
-                let decoded =
-                    if count == 1 { Ok(ahead.take()) } else { Self::decode_unless_no_op(command) };
-                if decoded.is_err() {
-                    state.is_torn = true;
-                }
-                let decoded = decoded?;
+                let decoded = if count == done + 1 {
+                    ahead.take()
+                } else {
+                    let decoded = Self::decode_unless_no_op(command);
+                    match decoded.map(|(decoded, lost)| (decoded, pause(count - 1, lost))) {
+                        Ok((decoded, None)) => decoded,
+                        stopped => {
+                            state.is_torn = true;
+                            return stopped.map(|(_, paused)| paused);
+                        }
+                    }
+                };
 
                 // A no-op has no command. It gets an empty reply with the digest 0.
                 let (encoded, digest) = decoded.map_or((Ok(Vec::new()), 0), |decoded| {
@@ -95,7 +122,7 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
                 replies.push(encoded.map_err(|reason| lost_reply("encoded", &reason)));
             }
             state.index = index;
-            Ok(())
+            Ok(None)
         }));
 
         applied.unwrap_or_else(|panic| {
@@ -106,6 +133,13 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
             Err(step.error(first, &*panic))
         })
     }
+}
+
+/// An entry has stopped before a command that would lose a field.
+pub(super) struct Pause {
+    /// How many of its commands are applied.
+    pub(super) done: usize,
+    pub(super) dropping: Dropping,
 }
 
 /// The method of the state machine that is running.

@@ -19,6 +19,7 @@ use super::shape::state_digest;
 const LARGE: u64 = 8 << 20;
 /// A snapshot of fewer bytes says too little about what a large state would consist of.
 const SMALL: u64 = LARGE / 8;
+const TINY: u64 = 64 << 10;
 
 /// What the last snapshot has shown about a state.
 #[derive(Debug, Default)]
@@ -59,6 +60,11 @@ impl Extent {
         let limit = self.limit.load(Relaxed).max(LARGE);
         self.size.load(Relaxed) > LARGE || measure(state, limit) > limit
     }
+}
+
+/// Whether a state is so small that encoding and decoding it delays nothing.
+pub(super) fn is_tiny<M: StateMachine>(state: &M) -> bool {
+    measure(state, TINY) <= TINY
 }
 
 /// Estimates the size of a state, and stops above `limit`. A byte of a `Vec<u8>` counts several times.

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::codec::{self, Checked, Subject, Unchecked};
+use super::codec::{self, Checked, Subject, Unchecked, strict};
 use super::{Codec, Replicated, depth, lost_reply};
 use crate::error::{Error, Result};
 
@@ -38,13 +38,15 @@ impl Encoded {
 pub(crate) type Replies = Vec<Result<Vec<u8>>>;
 
 /// Has `send` propose those of the commands that can be encoded, and decodes the replies.
+/// `lists_defaults` is as in [`encode_command`].
 pub(crate) async fn propose_many<M: Replicated, C: Codec, F: Future<Output = Replies>>(
     commands: impl IntoIterator<Item = M::Command>,
+    lists_defaults: bool,
     send: impl FnOnce(Vec<Encoded>) -> F,
 ) -> Vec<Result<M::Reply>> {
     let mut encoded = Vec::new();
     let encode = |command| -> Result<()> {
-        encoded.push(encode_command::<M, C>(command)?);
+        encoded.push(encode_command::<M, C>(command, lists_defaults)?);
         Ok(())
     };
     // One result for each command, whereas `encoded` lacks those that have failed.
@@ -74,21 +76,34 @@ pub(crate) fn needed(commands: &[Encoded]) -> Vec<u32> {
     commands.iter().map(|command| command.program).collect()
 }
 
-pub(crate) fn encode_command<M: Replicated, C: Codec>(command: M::Command) -> Result<Encoded> {
+/// `lists_defaults` must be true if an older program may get the command (R77).
+pub(crate) fn encode_command<M: Replicated, C: Codec>(
+    command: M::Command,
+    lists_defaults: bool,
+) -> Result<Encoded> {
     let program = M::required_version(&command);
     // As a `Message`, a command is never packed, so a retry has the same bytes in every release.
     let subject = if M::HAS_FIXED_BYTES { Subject::Message } else { Subject::Command };
-    let Checked { bytes, is_packed } = encode::<_, C>(subject, "command", command)?;
+    let Checked { mut bytes, is_packed } = encode::<_, C>(subject, "command", command)?;
+    if lists_defaults && !M::HAS_FIXED_BYTES {
+        strict::list_defaults::<M::Command, C>(&mut bytes);
+    }
     Ok(Encoded { bytes: bytes.into(), program, is_packed })
 }
 
-/// Encodes a query or an answer. `what` names it in the error.
+/// Encodes a query for another node, which may run an older program.
 #[cfg(any(feature = "client", feature = "groups"))]
-pub(crate) fn encode_value<T: Serialize + DeserializeOwned, C: Codec>(
-    what: &str,
-    value: T,
+pub(crate) fn encode_query<T: Serialize + DeserializeOwned, C: Codec>(query: T) -> Result<Vec<u8>> {
+    let mut bytes = encode::<T, C>(Subject::Message, "query", query)?.bytes;
+    strict::list_defaults::<T, C>(&mut bytes);
+    Ok(bytes)
+}
+
+#[cfg(any(feature = "client", feature = "groups"))]
+pub(crate) fn encode_answer<T: Serialize + DeserializeOwned, C: Codec>(
+    answer: T,
 ) -> Result<Vec<u8>> {
-    Ok(encode::<T, C>(Subject::Message, what, value)?.bytes)
+    Ok(encode::<T, C>(Subject::Message, "answer", answer)?.bytes)
 }
 
 fn encode<T: Serialize + DeserializeOwned, C: Codec>(
@@ -103,12 +118,30 @@ fn encode<T: Serialize + DeserializeOwned, C: Codec>(
     })
 }
 
-/// Decodes a command, a query or an answer. `what` names it in the error.
+/// Decodes a command or a query, and refuses one that would lose a field. `what` names it in the
+/// error.
 #[cfg(any(feature = "client", feature = "groups"))]
-pub(crate) fn decode_value<T: DeserializeOwned, C: Codec>(what: &str, bytes: &[u8]) -> Result<T> {
+pub(crate) fn decode_request<T: Serialize + DeserializeOwned, C: Codec>(
+    what: &str,
+    bytes: &[u8],
+) -> Result<T> {
+    decode_with::<T, C>(what, bytes, strict::decode_whole::<T, C>)
+}
+
+/// Decodes an answer, of which a caller may know only some fields.
+#[cfg(any(feature = "client", feature = "groups"))]
+pub(crate) fn decode_answer<T: DeserializeOwned, C: Codec>(bytes: &[u8]) -> Result<T> {
+    decode_with::<T, C>("answer", bytes, |bytes| codec::decode_as::<T, C>(Subject::Message, bytes))
+}
+
+#[cfg(any(feature = "client", feature = "groups"))]
+fn decode_with<T, C: Codec>(
+    what: &str,
+    bytes: &[u8],
+    decode: fn(&[u8]) -> Result<T, String>,
+) -> Result<T> {
     use std::any::TypeId;
 
-    let decode = |bytes: &[u8]| codec::decode_as::<T, C>(Subject::Message, bytes);
     let reason = match decode(bytes) {
         Ok(value) => return Ok(value),
         Err(reason) => reason,
@@ -126,6 +159,7 @@ pub(crate) fn decode_value<T: DeserializeOwned, C: Codec>(what: &str, bytes: &[u
 /// Turns a value of the default codec into plain MessagePack, in which `Some(None)` is nil.
 #[cfg(feature = "client")]
 pub(crate) fn plain(mut value: Bytes) -> Bytes {
+    value.truncate(super::fields::defaults::strip(&value).len());
     let (_, bare) = super::nils::split(&value);
     let header_len = value.len() - bare.len();
     if header_len > 0 {

@@ -7,6 +7,7 @@
 //! Invariant: in one program, a command and its retry never have two different digests.
 
 use super::codec::decode_stored;
+use super::fields::defaults;
 use super::remote::encode_command;
 use super::shape::state_digest;
 use super::{Codec, Replicated, schema};
@@ -18,6 +19,7 @@ pub(super) fn hasher<M: Replicated, C: Codec>() -> CommandHasher {
 
 /// The digest of a command by its value. None if it cannot be compared, and so counts as a retry.
 fn digest<M: Replicated, C: Codec>(bytes: &[u8]) -> Option<u64> {
+    let bytes = defaults::strip(bytes);
     let command = decode_stored::<M::Command, C>(bytes).ok()?;
     // The closure would limit the rate of the hashing. A command needs no limit.
     let digest = state_digest(&command, &|_| Ok(())).ok()?;
@@ -25,7 +27,7 @@ fn digest<M: Replicated, C: Codec>(bytes: &[u8]) -> Option<u64> {
     // A node with another program may have dropped a field that the other attempt still has. So the
     // command is encoded again, with and without packed lists of bytes, and one of these must have
     // the original length. Unlike the bytes, the length does not depend on the order in a map.
-    let own = encode_command::<M, C>(command).ok()?;
+    let own = encode_command::<M, C>(command, false).ok()?;
     let has_same_fields = own.bytes.len() == bytes.len() || own.unpacked().len() == bytes.len();
     has_same_fields.then_some(digest.value)
 }

@@ -6,7 +6,7 @@
 
 use std::any::{Any, TypeId};
 
-use super::remote::{Encoded, decode_value, encode_command, encode_value};
+use super::remote::{Encoded, decode_request, encode_command, encode_query};
 use super::{Change, Codec, MessagePack, Queryable};
 use crate::error::{Error, Result};
 use crate::store::feed::Record;
@@ -38,14 +38,14 @@ impl ValueTypes {
             query: TypeId::of::<M::Query>(),
             change: TypeId::of::<Change<M>>(),
             transcode_command: |bytes, inspect| {
-                let mut command = decode_value::<M::Command, C>("command", bytes)?;
+                let mut command = decode_request::<M::Command, C>("command", bytes)?;
                 inspect(&mut command)?;
-                encode_command::<M, C>(command)
+                encode_command::<M, C>(command, true)
             },
             transcode_query: |bytes, inspect| {
-                let mut query = decode_value::<M::Query, C>("query", bytes)?;
+                let mut query = decode_request::<M::Query, C>("query", bytes)?;
                 inspect(&mut query)?;
-                encode_value::<M::Query, C>("query", query)
+                encode_query::<M::Query, C>(query)
             },
             filter_change: |record, filter| {
                 let mut change = Change::<M>::decode::<C>(record).map_err(undecodable)?;

@@ -2,6 +2,9 @@
 //!
 //! `adapter` does that in two steps. `encode_state` needs the state. `write_state` needs only the
 //! bytes, so it can check and write them on another thread while commands are applied.
+//!
+//! From protocol version 8 on, a node puts [`WRITER`] and its `Config::program_version` before the
+//! state. Only such a snapshot can hold a replica that would drop one of its fields (R77).
 
 use std::io::Write;
 
@@ -10,6 +13,17 @@ use super::{Codec, StateMachine};
 use crate::base::large_buffer::LargeBuffer;
 use crate::error::Error;
 use crate::store::stream::BoxError;
+
+/// It is long, because another codec may begin a state with any bytes.
+const WRITER: &[u8] = b"\xc1\x06writer";
+
+/// The program version that has written a state, if it is named, and the state.
+pub(super) fn split_writer(bytes: &[u8]) -> (Option<u32>, &[u8]) {
+    match bytes.strip_prefix(WRITER).and_then(<[u8]>::split_first_chunk) {
+        Some((version, state)) => (Some(u32::from_le_bytes(*version)), state),
+        None => (None, bytes),
+    }
+}
 
 /// The error for a snapshot that fails a check, such as that of a backup. The data directory is not
 /// the cause, so the text does not suggest deleting it.
@@ -49,8 +63,12 @@ pub(super) fn check_state<M: StateMachine, C: Codec>(state: Unchecked) -> Result
 /// Checks an encoded state, and writes it.
 pub(super) fn write_state<M: StateMachine, C: Codec>(
     encoded: Unchecked,
+    writer: Option<u32>,
     out: &mut dyn Write,
 ) -> Result<(), BoxError> {
     let bytes = LargeBuffer(check_state::<M, C>(encoded)?.bytes);
+    if let Some(version) = writer {
+        out.write_all(&[WRITER, &version.to_le_bytes()].concat())?;
+    }
     Ok(out.write_all(bytes.as_ref())?)
 }

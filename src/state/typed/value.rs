@@ -6,7 +6,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::Codec;
-use super::codec::{Subject, Unchecked, decode_noting};
+use super::codec::strict::{Dropped, decode_state};
+use super::snapshot::split_writer;
 #[cfg(feature = "groups")]
 use super::{MessagePack, StateMachine, codec::unpack, encode_state, snapshot::check_state};
 #[cfg(feature = "groups")]
@@ -17,15 +18,7 @@ use crate::{store::digest::DigestView, store::stream::BoxError};
 /// # Errors
 /// If the bytes do not decode, or have a field that `T` would drop.
 pub(crate) fn decode<T: Serialize + DeserializeOwned, C: Codec>(bytes: &[u8]) -> Result<T, String> {
-    let (value, mut dropped) = decode_noting::<T, C>(bytes)?;
-    // `dropped` lists the fields that the decoding has skipped. A field that `T` itself writes but
-    // never reads, such as the tag of a struct, is not lost, and is removed from that list.
-    if !dropped.is_empty()
-        && let Some(unread) =
-            Unchecked::new::<T, C>(Subject::State, &value)?.unread_fields::<T, C>()
-    {
-        dropped.remove(&unread);
-    }
+    let (value, Dropped { all: dropped, .. }) = decode_state::<T, C>(split_writer(bytes).1)?;
     if dropped.is_empty() { Ok(value) } else { Err(format!("fields would be lost: {dropped}")) }
 }
 

@@ -165,9 +165,17 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         kind: Kind::Isolated,
         code: "isolated",
         level: Level::Unavailable,
-        summary: "this node differs from the quorum, and refuses calls",
+        summary: "this node differs from the others, and refuses calls",
         remedy: "send calls to another node, and call Mailbox::resync for this node",
         command: Some("send calls to another node, and run raftctl resync for this node"),
+    },
+    Wording {
+        kind: Kind::Held,
+        code: "held",
+        level: Level::Unavailable,
+        summary: "this program changes what callers were told, so this node refuses calls",
+        remedy: "stop the rollout. See docs/changing.md#a-node-is-held",
+        command: None,
     },
     Wording {
         kind: Kind::DigestFails,
@@ -389,12 +397,11 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         kind: Kind::ReplayDiffers,
         code: "replay-differs",
         level: Level::AtRisk,
-        summary: "a replay of the log has changed what callers were told",
-        remedy: "if that node stays unready, stop the rollout: start the old program there, \
-            resync the node if it has a database, and make the change depend on \
-            Context::program_version. If all nodes keep serving, a rollback would change newer \
-            results: check the data, and clear this report by restarting those nodes with \
-            Checks::accept_changed_replay. See docs/changing.md#the-health-problem-replay-differs",
+        summary: "a program has changed what callers were told",
+        remedy: "stop the rollout: start the old program on that node, resync the node if it has \
+            a database, and make the change depend on Context::program_version. To keep the new \
+            results instead, check the data, and run raftctl accept-replay or restart with \
+            Checks::accept_changed_replay. See docs/changing.md#a-node-is-held",
         command: None,
     },
     Wording {

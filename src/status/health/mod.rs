@@ -249,7 +249,7 @@ pub(super) fn defer_resync(health: &mut HealthReport) {
             "solve snapshot-withheld first. See docs/troubleshooting.md#replicas-have-diverged"
                 .clone_into(&mut problem.remedy);
         } else if replayed_on == Some(problem.node) {
-            "solve replay-differs first. See docs/changing.md#the-health-problem-replay-differs"
+            "solve replay-differs first. See docs/changing.md#a-node-is-held"
                 .clone_into(&mut problem.remedy);
         }
     }

@@ -352,6 +352,13 @@ pub(crate) fn refusal(e: BoxError) -> Error {
 #[async_trait]
 impl<D: DurableStore> Store for Durable<D> {
     async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
+        // A transaction cannot wait, so a typed database asks before it begins one.
+        if let Some(dropping) = self.store.internals().and_then(|typed| typed.would_drop(batch))
+            && let Err(error) = super::consent::ask(dropping).await
+        {
+            return vec![Err(error)];
+        }
+
         let mark = match self.marks.after(batch) {
             Ok(mark) => mark,
             Err(error) => return vec![Err(error)],

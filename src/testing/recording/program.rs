@@ -11,6 +11,7 @@ use super::value::Value;
 use crate::error::Error;
 #[cfg(feature = "typed")]
 use crate::state::typed::{Codec, StateMachine};
+use crate::store::consent::{self, Standing};
 use crate::store::stream::Snapshot;
 use crate::store::{Command, Context, Store, wake};
 use crate::testing::contain::{contained, contained_future, last_place};
@@ -234,7 +235,9 @@ impl Replica<'_> {
         let command = Command::new(&entry.command.bytes, context);
         let batch = [Command { key: entry.key.as_deref(), is_no_op: entry.is_wake, ..command }];
         let applied = async {
-            match self.store.apply_commands(&batch).await.pop() {
+            // The recording names a dropped field itself, and knows which are ignored.
+            let consent = Arc::new(Standing { accepts: true, version, advice: "" });
+            match consent::scope(consent, self.store.apply_commands(&batch)).await.pop() {
                 Some(Ok(bytes)) => Ok(Ok(bytes)),
                 Some(Err(Error::Rejected(reason))) => Ok(Err(reason)),
                 Some(Err(error)) => Err(error),

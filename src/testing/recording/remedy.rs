@@ -46,7 +46,8 @@ impl Direction {
     pub(super) fn changed_type(self, field: &str) -> String {
         let rename = format!(
             "{RENAME}: a default alone loses the value, and with an alias old nodes cannot read \
-             the new name. If it was removed on purpose, add .ignore({field:?})"
+             the new name. If it was removed on purpose, declare it as IgnoredAny, or nodes are \
+             held at old data, and add .ignore({field:?})"
         );
         match self {
             Self::Own => "its type must decode to the value that was encoded".to_owned(),

@@ -84,18 +84,20 @@ pub(super) async fn changed_replay(site: &mut Site) {
 
     let rule = hooks::set(Point::Rule, number);
     site.nodes.config_mut().program_version = 2;
-    start(site, id).await;
+    site.nodes.restart(id);
     let home = site.replica(site.home).await;
     let text = format!("version 2 has replayed entry {index} to other replies than version 1 gave");
     let reported = home.wait_for(|status| status.health.contains(&text)).await;
     assert!(reported.is_ok(), "{text:?} is not in {:?}", home.watch().borrow().health);
-    site.nodes.mailbox(id).wait_for(|s| s.health().level == Level::AtRisk).await.unwrap();
+    site.nodes.mailbox(id).wait_for(|s| s.health().level >= Level::AtRisk).await.unwrap();
     assert!(home.difference().unwrap().is_in_minority(id));
     let root = site.nodes.mailbox(site.home).wait_for(|s| s.has_leader()).await.unwrap().leader_id;
     let members = site.nodes.mailbox(root).status().await.unwrap().members;
     assert!(members.iter().all(|m| m.program_version < Some(2)), "it holds the version back");
     let reason = || site.nodes.mailbox(id).ready().unwrap_err().to_string();
-    until(async || reason().contains("replay-differs").then_some(())).await;
+    until(async || reason().contains("#a-node-is-held").then_some(())).await;
+    let brief = site.replica(id).await.with_timeout(Duration::from_millis(200));
+    assert!(brief.read_index().await.unwrap_err().to_string().contains("raftctl accept-replay"));
     let refused = site.replica(id).await.snapshot_now().await;
     assert!(matches!(refused, Err(Error::NotReady { .. })), "{refused:?}");
 
@@ -104,12 +106,14 @@ pub(super) async fn changed_replay(site: &mut Site) {
     assert!(report.differs || report.groups.iter().any(|group| group.differs), "{report}");
     drop(rule);
     site.nodes.config_mut().program_version = 1;
-    start(site, id).await;
+    site.nodes.restart(id);
     // A database has committed the changed replay.
     if matches!(site.state, State::Sqlite | State::Redb) {
+        site.replica(id).await.wait_for(|status| status.has_leader()).await.unwrap();
         assert!(site.nodes.mailbox(id).ready().is_err());
         home.resync(id).await.unwrap();
     }
+    site.settle().await;
     await_agreement(site).await;
     for id in &site.replicas {
         let replica = site.replica(*id).await;

@@ -177,8 +177,9 @@ async fn r49_a_resync_keeps_no_backup_only_if_a_new_snapshot_fails_too() {
         assert_contains(asked, &["WITHOUT A BACKUP"]);
         let (replica, failures) = (group.mailbox().unwrap(), nodes[2].counts.of("a").1);
         failures.store(1, Relaxed);
+        let before = replica.status().await.unwrap().applied;
         group.propose_once("second", "x").await.unwrap();
-        replica.read_index().await.unwrap();
+        replica.until(|status| status.applied > before).await;
         assert_fails(replica.snapshot_now().await, "unreadable");
         replica.reports("unreadable").await;
         failures.store(is_damaged.into(), Relaxed);

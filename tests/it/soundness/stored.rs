@@ -57,7 +57,8 @@ async fn with_a_difference(root: &Path, network: &MemoryNetwork) -> [Running; 3]
     until_outvoted(&nodes[2]).await;
     nodes[1].reports("replica-differs").await;
     nodes[0].put("b").await;
-    nodes[2].count().await;
+    let applied = nodes[0].status().await.unwrap().applied;
+    nodes[2].until(|status| status.applied >= applied).await;
     nodes
 }
 

@@ -109,7 +109,7 @@ async fn r33_an_upgraded_database_that_differs_keeps_only_the_old_nodes_from_a_r
     };
     within_limit(async {
         while !(is_stopped(1).await && is_stopped(2).await) {}
-        while two.may_restart(3).await.is_err() || three.ready().is_err() {}
+        while two.may_restart(3).await.is_err() || three.ready().is_ok() {}
     })
     .await;
     crash_all([one, two, three]).await;

@@ -163,6 +163,10 @@ pub(crate) enum ComparisonEvent {
     Kept(bool),
     /// Asks the leader to compare the states of all members.
     Compare { reply: Reply<Comparison> },
+    /// The Store asks whether it may drop these fields of the entry or snapshot at this index (R77).
+    Dropping { index: Index, fields: String, reply: Reply<Index> },
+    /// The operator accepts what this replica reports. The reply is false if there is nothing.
+    Accept { reply: Reply<bool> },
 }
 
 /// A Store that is slow, has failed, or lacks disk space.

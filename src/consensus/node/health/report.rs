@@ -7,7 +7,7 @@ use crate::consensus::node::core::Core;
 use crate::consensus::node::effect::Effect;
 use crate::consensus::node::{Node, versions};
 use crate::status::alarm::Alarm;
-use crate::status::comparison::Replicas;
+use crate::status::comparison::{ReplayHold, Replicas};
 use crate::status::{
     Audience, Condition, Level, MemberStatus, Replication, Role, Status, VotingRole,
 };
@@ -99,6 +99,7 @@ impl Node {
             uncompared: self.comparer.why_uncompared(core, &compared),
             is_only_in_replay: core.differs_only_in_replay(),
             replay_hold: core.replay_hold(),
+            has_held_groups: core.hosting.replays == Some(ReplayHold::Opposed),
             restored_at: core.sessions.current.restored_at,
             unproven_links: mesh.map(|mesh| mesh.unproven(core)).unwrap_or_default(),
             is_catching_up: !(self.vitals.has_caught_up

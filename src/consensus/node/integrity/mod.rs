@@ -11,7 +11,8 @@
 //!
 //! | before it | the node asks |
 //! | --- | --- |
-//! | answers a caller from the local state | `Core::is_isolated_as_diverged` |
+//! | answers a caller from the local state | `Core::refuses_calls`, `Core::delays_reads` |
+//! | appends or forwards a command | `Core::has_held_leader` |
 //! | transfers leadership to a member | `Core::is_avoided` |
 //! | sends a snapshot | `Core::is_source`, `Comparer::has_informed` |
 //! | installs a snapshot | `Core::admit_snapshot` |
@@ -36,6 +37,10 @@ impl Node {
             E::Replied { index, digest } => comparer.on_replied(core, index, digest),
             E::Digested { round, digested } => comparer.on_digested(core, round, digested),
             E::Compare { reply } => comparer.request(core, reply),
+            E::Dropping { index, fields, reply } => {
+                core.on_dropping(comparer.run(), index, fields, reply);
+            }
+            E::Accept { reply } => reply.send(Ok(core.accept_replay())),
             E::Kept(is_kept) => core.soundness.on_kept(is_kept),
         }
     }

@@ -13,6 +13,7 @@ use prost::Message as _;
 use super::replies::Replies;
 use crate::base::internal::{RecordExtension, Verdict};
 use crate::base::zoo::{self, Bug};
+use crate::call::reply::Reply;
 use crate::types::{Index, NodeId, RaftId};
 
 /// The replica that a move removes, and the one that it adds.
@@ -75,6 +76,14 @@ pub(in crate::consensus::node) struct Soundness {
     pub(super) check: Check,
     pub(super) misses: Misses,
     pub(super) backup: Backup,
+    /// A restart or a snapshot may have ended a difference that the verdict still lists.
+    pub(super) may_be_healed: bool,
+    /// The tick at which this replica was last held, or may have been healed.
+    pub(super) held_since: u64,
+    /// The operator has accepted a report of this run, which covers the rest of the run.
+    pub(super) has_consented: bool,
+    /// The Store waits for this reply before it drops fields.
+    pub(super) dropping: Option<Reply<Index>>,
 }
 
 /// Reads what [`Soundness::extend`] has appended to a membership record. The default if the record
@@ -95,6 +104,7 @@ impl Soundness {
     pub(in crate::consensus::node) fn new(mut record: RecordExtension) -> Self {
         Self {
             is_recorded: record.verdict.is_some(),
+            may_be_healed: record.verdict.as_ref().is_some_and(Verdict::has_findings),
             verdict: record.verdict.take().unwrap_or_default(),
             replaced: (record.replaced_at, record.source),
             replies: Replies::recorded(record),

@@ -33,7 +33,7 @@ pub(in crate::consensus::node) fn of(core: &Core, id: RaftId) -> Option<Versions
 /// The program version that this member reports. While its replay may stop the rollout, that is the
 /// version of the cluster, so that the old program can still start (R57).
 pub(in crate::consensus::node) fn offered_program(core: &Core) -> u32 {
-    let waits_for_groups = core.hold_of_groups().is_some();
+    let waits_for_groups = core.hosting.replays.is_some();
     if core.soundness.is_checking_replay() || core.keeps_history() || waits_for_groups {
         core.limits.program.min(core.sessions.current.program())
     } else {

@@ -3,7 +3,7 @@
 use super::cluster::Cluster;
 use crate::call::reply::reply;
 use crate::config::Checks;
-use crate::consensus::node::event::{Event, Purpose, SnapshotEvent};
+use crate::consensus::node::event::{ComparisonEvent, Event, Purpose, SnapshotEvent};
 use crate::error::Result;
 use crate::status::comparison::ReplayHold;
 use crate::types::{Index, NodeId, SnapshotMeta};
@@ -70,17 +70,18 @@ fn r57_a_changed_replay_differs_until_the_old_program_is_back() {
         let text = format!("version 1 has replayed entry {index} to other replies than version 0");
         for id in 1..=3 {
             let health = c.node(id).status().health;
-            assert!(health.starts_with("at risk") && health.contains(&text), "{health}");
+            let level = if id == 3 { "unavailable" } else { "at risk" };
+            assert!(health.starts_with(level) && health.contains(&text), "{health}");
             assert!(c.core(id).is_avoided(3));
         }
         assert_eq!(unready(&mut c), [3]);
         assert!(snapshot(&mut c, 3).is_err());
         assert_eq!(c.node(3).snapshots.newest(), 0);
     }
-    // The new version answers this one differently, so the old one also replays it differently.
+    // The new version answers this one differently too, but no caller gets that reply.
     delete(&mut c);
     run(&mut c, 3, 0, "");
-    assert!(reports(&mut c, 3));
+    assert!(!c.core(3).soundness.reports_changed_replay());
     c.tick_all(30);
     assert_eq!([1, 2, 3].map(|id| reports(&mut c, id)), [false; 3]);
     assert_eq!(c.machines[&3].store.state, c.machines[&1].store.state);
@@ -99,28 +100,59 @@ fn r57_a_node_is_not_ready_during_its_check() {
 }
 
 #[test]
-fn r57_nodes_that_were_replaced_together_only_report() {
+fn r77_nodes_that_were_replaced_together_are_held_until_the_operator_accepts() {
     for nodes in [1, 2, 3] {
         let (mut c, _) = with_history(nodes, false);
         (1..=nodes).for_each(|id| c.crash(id));
         (1..=nodes).for_each(|id| run(&mut c, id, 1, "delete"));
-        c.tick_all(100);
-        assert!(unready(&mut c).is_empty());
-        for id in 1..=nodes {
-            assert!(c.node(id).status().health.contains(". All nodes keep serving"));
-            assert_eq!(c.node(id).status().program_version, 1);
-            assert_eq!(c.node(id).replicas().difference, None);
-            assert!(c.core(id).may_give_up(nodes));
-            snapshot(&mut c, id).expect("a snapshot");
+        for _ in 0..2 {
+            c.tick_all(100);
+            for id in 1..=nodes {
+                assert!(c.core(id).refuses_calls() && snapshot(&mut c, id).is_err());
+                assert_eq!(c.node(id).status().program_version, 0);
+                assert_eq!(c.node(id).replicas().difference, None);
+            }
+            (1..=nodes).for_each(|id| c.restart(id));
         }
+
+        (1..=nodes).for_each(|id| assert!(accept(&mut c, id) && !accept(&mut c, id)));
+        c.tick_all(100);
         (1..=nodes).for_each(|id| c.restart(id));
         c.tick_all(100);
-        assert!(reports(&mut c, 1), "the report outlasts the replayed entries");
+        assert!(!reports(&mut c, 1) && unready(&mut c).is_empty());
+        assert_eq!(c.node(1).status().program_version, 1);
     }
 }
 
+fn accept(c: &mut Cluster, id: NodeId) -> bool {
+    let (reply, mut waiter) = reply(None);
+    c.event(id, Event::Comparison(ComparisonEvent::Accept { reply }));
+    waiter.answer().expect("an answer").expect("no error")
+}
+
+/// Restarts all nodes with the same build, which now gives other replies. That holds none of them.
+fn with_warnings(change: fn(&mut Cluster, NodeId)) -> Cluster {
+    let (mut c, _) = with_history(3, false);
+    (1..=3).for_each(|id| c.crash(id));
+    (1..=3).for_each(|id| change(&mut c, id));
+    (1..=3).for_each(|id| c.restart(id));
+    c.elect(1);
+    c.tick_all(100);
+    assert!(reports(&mut c, 1) && unready(&mut c).is_empty());
+    c
+}
+
 #[test]
-fn r57_the_last_node_of_a_rollout_only_reports_also_while_a_voter_is_down() {
+fn r77_a_change_that_was_served_without_a_hold_stays_a_warning_in_the_next_build() {
+    let mut c = with_warnings(|c, id| c.at(id).store.refused = "delete");
+    (1..=3).for_each(|id| c.crash(id));
+    (1..=3).for_each(|id| run(&mut c, id, 1, "delete"));
+    c.tick_all(100);
+    assert!(reports(&mut c, 1) && unready(&mut c).is_empty());
+}
+
+#[test]
+fn r57_the_last_node_of_a_rollout_is_held_alone_also_while_a_voter_is_down() {
     let (mut c, _) = with_history(3, false);
     (1..=3).for_each(|id| snapshot(&mut c, id).expect("a snapshot"));
     // Node 2 answers the entry with the new program, so it is no witness.
@@ -134,12 +166,12 @@ fn r57_the_last_node_of_a_rollout_only_reports_also_while_a_voter_is_down() {
         run(&mut c, id, 1, "");
         c.tick_all(60);
     }
-    assert!(reports(&mut c, 3) && unready(&mut c).is_empty());
+    assert!(reports(&mut c, 3) && unready(&mut c) == [3]);
     c.crash(2);
     c.restart(1);
     c.tick_all(100);
-    assert!(reports(&mut c, 3) && unready(&mut c).is_empty());
-    assert_eq!(c.node(3).status().program_version, 1);
+    assert!(reports(&mut c, 3) && unready(&mut c) == [3]);
+    assert_eq!(c.node(3).status().program_version, 0);
 }
 
 #[test]
@@ -154,13 +186,7 @@ fn r57_a_witness_that_is_down_still_stops_the_rollout() {
 #[test]
 fn r57_the_reports_of_an_earlier_deploy_do_not_let_the_next_one_pass() {
     for has_snapshots in [false, true] {
-        let (mut c, _) = with_history(3, false);
-        c.machines.values_mut().for_each(|machine| machine.store.reworded = "delete");
-        (1..=3).for_each(|id| c.crash(id));
-        (1..=3).for_each(|id| run(&mut c, id, 1, ""));
-        c.elect(1);
-        c.tick_all(100);
-        assert!(reports(&mut c, 1) && unready(&mut c).is_empty());
+        let mut c = with_warnings(|c, id| c.at(id).store.reworded = "delete");
         for id in (1..=3).filter(|_| has_snapshots) {
             snapshot(&mut c, id).expect("a snapshot");
         }
@@ -186,11 +212,7 @@ fn r57_two_wrong_versions_do_not_clear_each_other() {
 
 #[test]
 fn r57_members_with_reports_and_equal_states_outvote_one_that_diverges_later() {
-    let (mut c, _) = with_history(3, false);
-    (1..=3).for_each(|id| c.crash(id));
-    (1..=3).for_each(|id| run(&mut c, id, 1, "delete"));
-    c.elect(1);
-    c.tick_all(100);
+    let mut c = with_warnings(|c, id| c.at(id).store.refused = "delete");
     c.at(3).store.refused = "";
     delete(&mut c);
     c.tick_all(30);
@@ -230,14 +252,14 @@ fn r57_a_reworded_reply_passes_a_rollout_without_a_critical_alert() {
 }
 
 #[test]
-fn r57_upgraded_members_outvote_no_other_and_keep_serving_until_they_consent() {
+fn r57_upgraded_members_outvote_no_other_and_are_held_until_they_consent() {
     let (mut c, _) = with_history(3, false);
     for id in [3, 2, 1] {
         run(&mut c, id, 1, "delete");
         c.tick_all(100);
-        assert_eq!([1, 2, 3].map(|other| c.core(1).is_avoided(other)), [false, false, id == 3]);
-        assert_eq!(unready(&mut c), if id == 3 { &[3][..] } else { &[] });
-        assert_eq!(c.node(1).status().program_version, u32::from(id == 1));
+        assert_eq!([1, 2, 3].map(|other| c.core(1).is_avoided(other)), [1, 2, 3].map(|n| n >= id));
+        assert_eq!(unready(&mut c), Vec::from_iter(id..=3));
+        assert_eq!(c.node(1).status().program_version, 0);
     }
     for (version, is_reported) in [(0, true), (1, false)] {
         c.at(3).store.checks = Some(Checks::default().accept_changed_replay(version));

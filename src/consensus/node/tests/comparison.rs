@@ -106,19 +106,19 @@ fn faulty_upgrade(c: &mut Cluster, id: NodeId) -> Option<(NodeId, Vec<NodeId>)> 
 }
 
 #[test]
-fn r33_an_upgraded_database_with_other_replies_and_another_digest_is_reported_but_not_isolated() {
+fn r33_an_upgraded_database_with_other_replies_and_another_digest_is_held() {
     let mut c = with_upgraded_node(true, 0);
     c.at(3).store.refused = "delete";
     delete(&mut c);
     assert_eq!(faulty_upgrade(&mut c, 1), Some((3, vec![1, 2])));
-    assert!((1..=3).all(|id| !c.core(id).soundness.has_difference()));
+    assert_eq!([1, 2, 3].map(|id| c.core(id).refuses_calls()), [false, false, true]);
 
     c.crash(1);
     c.config.program_version = 0;
     c.start(1).expect("a start");
-    c.elect(3);
+    c.elect(2);
     c.tick_all(10);
-    assert_eq!(faulty_upgrade(&mut c, 3), Some((3, vec![1, 2])), "the next leader finds it again");
+    assert_eq!(faulty_upgrade(&mut c, 2), Some((3, vec![1, 2])), "the next leader finds it again");
 }
 
 #[test]
@@ -138,13 +138,13 @@ fn r33_the_report_of_an_upgraded_database_outlasts_its_restart_and_ends_with_a_r
 }
 
 #[test]
-fn r33_an_upgrade_is_reported_only_for_a_database_whose_replies_and_digest_differ_in_one_format() {
+fn r33_an_upgrade_is_reported_only_if_its_replies_and_digest_differ_in_one_format() {
     for case @ (is_durable, format, is_reworded, is_encoded_anew, is_reported) in [
         (true, 0, true, true, true),
         (true, 0, true, false, false),
         (true, 0, false, true, false),
         (true, 1, true, true, false),
-        (false, 0, true, true, false),
+        (false, 0, true, true, true),
     ] {
         let mut c = with_upgraded_node(is_durable, format);
         c.at(3).store.reworded = if is_reworded { "delete" } else { "" };
@@ -152,6 +152,8 @@ fn r33_an_upgrade_is_reported_only_for_a_database_whose_replies_and_digest_diffe
         delete(&mut c);
         compare(&mut c, |c| c.tick_all(1));
         assert_eq!(faulty_upgrade(&mut c, 1).is_some(), is_reported, "{case:?}");
+        c.tick_all(3);
+        assert_eq!(c.core(3).refuses_calls(), is_reported, "{case:?}");
     }
 }
 
@@ -168,4 +170,62 @@ fn r33_the_reworded_replies_of_an_upgraded_database_cause_ever_rarer_comparisons
     c.at(3).store.refused = "delete";
     (0..32).for_each(|_| delete(&mut c));
     assert_eq!(faulty_upgrade(&mut c, 1), Some((3, vec![1, 2])), "a rule has changed too");
+}
+
+/// Three databases with default settings, which were found equal. Node 1 leads.
+fn with_defaults() -> Cluster {
+    let mut c = Cluster::new(1).bootstrap(3, true);
+    for id in 1..=3 {
+        c.at(id).store.checks = Some(Checks::default());
+        c.restart(id);
+    }
+    c.elect(1);
+    c.tick_all(100);
+    c
+}
+
+/// Gives these nodes a state of their own, compares, and returns which nodes refuse calls.
+fn isolated_after(c: &mut Cluster, spoilt: &[NodeId]) -> [bool; 3] {
+    spoilt.iter().for_each(|id| c.at(*id).store.state.push(format!("only on {id}")));
+    c.write(1);
+    compare(c, |c| c.tick_all(1));
+    c.tick_all(10);
+    [1, 2, 3].map(|id| c.core(id).refuses_calls())
+}
+
+#[test]
+fn r49_a_minority_is_isolated_unless_a_rollout_explains_its_state() {
+    assert_eq!(isolated_after(&mut with_defaults(), &[3]), [false, false, true]);
+
+    let mut c = with_defaults();
+    c.config.program_version = 1;
+    for id in [3, 2, 1] {
+        c.write(1);
+        c.at(id).store.state.extend((id == 3).then(|| "a wider row".to_owned()));
+        c.restart(id);
+        c.tick_all(100);
+    }
+    c.elect(1);
+    assert_eq!(isolated_after(&mut c, &[]), [false; 3]);
+    assert_eq!(minority(&mut c, 1), [3]);
+
+    c.at(3).store.refused = "delete";
+    delete(&mut c);
+    assert_eq!(isolated_after(&mut c, &[]), [false, false, true], "its replies differ too");
+}
+
+#[test]
+fn r49_without_a_quorum_all_serve_until_replies_differ_and_then_only_the_side_of_the_leader() {
+    let mut c = with_defaults();
+    assert_eq!(isolated_after(&mut c, &[2, 3]), [false; 3]);
+
+    c.at(3).store.refused = "delete";
+    delete(&mut c);
+    assert_eq!(isolated_after(&mut c, &[]), [false, true, true]);
+    assert!(minority(&mut c, 1).is_empty() && !c.core(1).may_give_up(3), "it is no majority");
+    assert!(c.core(3).refusal().contains("raftctl resync 3 --from 1"));
+
+    c.crash(1);
+    c.tick_all(100);
+    assert!(c.core(2).refuses_calls() && c.core(3).refuses_calls(), "the choice outlasts the term");
 }

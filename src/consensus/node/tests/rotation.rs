@@ -110,7 +110,7 @@ fn r41_a_changed_replay_is_cleared_at_once_whichever_member_leads() {
         let mut c = before_deploy();
         let leader_reports = reporters[0] == 1;
         if leader_reports {
-            // Node 2 keeps its report. With a quorum against it, the leader would hand over.
+            // Node 2 keeps its report.
             c.at(2).store.refused = "delete";
             c.restart(2);
             c.tick_all(30);
@@ -126,7 +126,6 @@ fn r41_a_changed_replay_is_cleared_at_once_whichever_member_leads() {
         c.tick_all(30);
         let reports = [1, 2, 3].map(|id| c.core(id).soundness.reports_changed_replay());
         assert_eq!(reports, [false, leader_reports, false], "{reporters:?}");
-        assert_eq!((pauses(&c) > 0, c.leader()), (reporters.len() > 1, Some(1)), "{reporters:?}");
     }
 }
 

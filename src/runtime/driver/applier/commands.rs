@@ -132,6 +132,10 @@ impl<S: Store> Task<S> {
             return Err(skip::needless(first));
         }
         self.report_applied(work, has_digests)?;
+        self.batches += 1;
+        if matches!(self.batches, 1 | 4 | 16 | 256 | 4096) {
+            self.try_types();
+        }
         yield_if_busy(&mut self.work).await;
         Ok(count)
     }
@@ -217,6 +221,7 @@ impl<S: Store> Task<S> {
         replica.metrics().history.applied(batch.len());
         #[cfg(feature = "sqlite")]
         self.shared.settle_hang()?;
+        self.shared.settle_dropping()?;
 
         // A lack of space is the only failure after which a call is repeated (R58). The Store stops
         // at the command that fails, so the error is the last answer, and `rest` begins with that

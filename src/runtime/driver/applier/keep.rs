@@ -29,6 +29,7 @@ impl<S: Store> Task<S> {
         let captured = match lack {
             Some(reason) => Ok(Err(Error::fatal(reason))),
             None => {
+                self.name_writer(&membership);
                 let call = self.read_state(self.is_slow_to_read(), |store| store.capture());
                 self.shared.slow_calls.watch("capture", position.index, 0, call).await
             }

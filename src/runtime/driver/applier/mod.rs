@@ -58,7 +58,7 @@ use crate::consensus::node::event::{Event, StoreEvent};
 use crate::consensus::replica::skip::{Held, Skips};
 use crate::error::{Error, Result};
 use crate::storage::snapshot::dir::SnapshotDir;
-use crate::store::{Store, wake};
+use crate::store::{Store, consent, wake};
 use crate::types::Index;
 use capture::SnapshotSlot;
 use failures::notes::{Note, Notes};
@@ -196,12 +196,13 @@ impl Applier {
             digests: digest::Latest::default(),
             queried: Duration::ZERO,
             work: 0,
+            batches: 0,
             shared: self.clone(),
             _holds: holds,
         };
 
         let counted = self.slow_calls.begun.clone().scope(supervise(task, exit));
-        reentry::scope(self.replica.inbox.clone(), counted).boxed()
+        reentry::scope(self.replica.inbox.clone(), consent::scope(self.clone(), counted)).boxed()
     }
 
     /// Queues jobs. After the task has ended they are dropped, which fails their callers. If a job
@@ -323,6 +324,8 @@ struct Task<S> {
     queried: Duration,
     /// Proposals and queries since the task last yielded.
     work: usize,
+    /// How many batches the Store has applied in this run.
+    batches: u64,
     shared: Arc<Applier>,
     /// Dropping this sender tells the host that the Store is gone, so it must be the last field.
     _holds: mpsc::Sender<()>,

@@ -99,6 +99,14 @@ impl SlowCallMonitor {
         output
     }
 
+    /// Runs a wait inside a call of the Store, whose time begins again afterwards.
+    pub(crate) async fn unwatched<F: Future>(&self, wait: F) -> F::Output {
+        let call = lock(&self.state).call.take();
+        let output = wait.await;
+        lock(&self.state).call = call.map(|call| Call { started: Instant::now(), ..call });
+        output
+    }
+
     /// Whether a batch has reached another command since the last check, or is within its
     /// [`ALLOWANCE`]. A new command restarts the time of the call.
     pub(crate) fn sample_batch(&self) -> bool {

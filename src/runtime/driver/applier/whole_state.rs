@@ -19,8 +19,10 @@ use tokio::time::Instant;
 use super::failures::shortage::{Shortage, lack_in};
 use super::{Applier, Task, still_shared};
 use crate::base::lock::lock;
+use crate::base::protocol::STRICT_FIELDS;
 use crate::base::system;
 use crate::base::tasks;
+use crate::consensus::node::event::Purpose;
 use crate::consensus::node::event::Work;
 use crate::consensus::node::event::{Event, SnapshotEvent};
 use crate::consensus::replica::batch::{Panic, panicked, reason_of};
@@ -35,6 +37,7 @@ use crate::status::alarm::Kind;
 use crate::storage::snapshot::SnapshotReader;
 use crate::storage::snapshot::dir::SnapshotDir;
 use crate::store::Store;
+use crate::store::digest::Internals;
 use crate::store::stream::Snapshot;
 use crate::types::{BackupId, Index, Membership, Position, SnapshotMeta};
 
@@ -77,6 +80,7 @@ impl<S: Store> Task<S> {
             return slot.cancel(&reason);
         }
 
+        self.name_writer(&membership);
         let call = self.read_state(is_slow, |store| store.capture());
         let reason = match slow_calls.watch("capture", position.index, 0, call).await {
             Ok(Ok(capture)) => {
@@ -116,6 +120,31 @@ impl<S: Store> Task<S> {
     pub(super) fn is_slow_to_read(&self) -> bool {
         let is_slow = || self.store.internals().is_some_and(|store| store.is_slow_to_read());
         catch_unwind(AssertUnwindSafe(is_slow)).unwrap_or(false)
+    }
+
+    /// Lets a typed state name this program in its snapshot, if every member can read that (R77).
+    pub(super) fn name_writer(&self, membership: &Membership) {
+        if let Some(typed) = self.store.internals().filter(|_| membership.protocol >= STRICT_FIELDS)
+        {
+            typed.set_writer(self.shared.replica.config.program_version);
+        }
+    }
+
+    /// Asks for a snapshot if it is certain to fail, so that the health report shows a mistake in
+    /// the types of a state during development, long before a snapshot is due.
+    #[cold]
+    pub(super) fn try_types(&mut self) {
+        let typed = self.store.internals();
+        let is_flawed = AssertUnwindSafe(|| typed.is_some_and(Internals::has_unwritten_field));
+        if catch_unwind(is_flawed).unwrap_or(false) {
+            let replica = self.shared.replica.clone();
+            let take =
+                |reply| Event::Snapshot(SnapshotEvent::Take { purpose: Purpose::Rewrite, reply });
+            // The node reports the failure itself.
+            self.writes.spawn(async move {
+                drop(replica.ask(replica.config.request_timeout, take).await)
+            });
+        }
     }
 
     /// Makes a call that reads the whole state. A slow one runs on a blocking thread, because the
@@ -332,6 +361,7 @@ impl<S: Store> Task<S> {
         let restored = self.shared.slow_calls.watch("restore", index, 0, call.catch_unwind()).await;
         #[cfg(feature = "sqlite")]
         self.shared.settle_hang()?;
+        self.shared.settle_dropping()?;
 
         if let Ok(Err(error)) = &restored
             && let Some(lack) = lack_in(&*self.store, error)

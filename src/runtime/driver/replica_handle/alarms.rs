@@ -18,6 +18,7 @@ use crate::config::Durability;
 use crate::error::{Error, Result};
 use crate::runtime::host::Phase;
 use crate::status::alarm::{Alarm, Kind};
+use crate::status::comparison::ReplayHold;
 use crate::status::{
     Audience, BRIEF_OUTAGE, Caveats, HealthReport, Level, Role, Status, lacks_quorum,
     may_have_lost_quorum,
@@ -146,17 +147,18 @@ impl ReplicaHandle {
         let is_behind = lock(&self.replicas).is_catching_up
             || self.alarms.groups_behind.load(Ordering::Relaxed);
 
+        let hold = lock(&self.replicas).replay_hold;
         let reason = match health.level {
             _ if drops_entries => "the disk of this node is full: free some space".to_owned(),
+            _ if hold == Some(ReplayHold::Opposed) => ReplayHold::Opposed.reason().to_owned(),
             Level::Unavailable => health.summary,
             _ if is_loading => "the replicas of this node are starting".to_owned(),
             _ if is_behind => "this node has not caught up since its start".to_owned(),
             Level::Healthy | Level::Degraded | Level::AtRisk => {
                 self.check_no_restore()?;
                 self.check_no_pending_vote(&status)?;
-                // A replay that is still being checked, or has changed replies, keeps the node
-                // unready (R57).
-                let Some(hold) = lock(&self.replicas).replay_hold else { return Ok(()) };
+                // A replay that is still being checked keeps the node unready (R57).
+                let Some(hold) = hold else { return Ok(()) };
                 hold.reason().to_owned()
             }
         };

@@ -4,7 +4,9 @@
 //! `flatten` and `untagged`, whatever the codec has written. Format 1 holds the compact form, and
 //! format 2 the readable one. Format 4 puts a header before either, for values such as `Some(None)`.
 //! A *packed* value has format 1, with its long lists of bytes as MessagePack's `bin`. A suffix
-//! with the number 3 marks it, so there is no format 3 of its own.
+//! with the number 3 marks it, so there is no format 3 of its own. A suffix with the number 5 lists
+//! defaults (`fields::defaults`), and a prefix with the number 6 names the writer of a state
+//! (`snapshot`).
 //!
 //! A command or a state is encoded in two steps. [`Unchecked::new`] writes it in each format that it
 //! may need. [`Unchecked::check`] decodes those again, and picks the first that preserves the value.
@@ -14,6 +16,7 @@
 mod explain;
 mod packed;
 mod path;
+pub(super) mod strict;
 
 use std::any::{TypeId, type_name};
 use std::cell::Cell;
@@ -24,12 +27,13 @@ use serde::de::DeserializeOwned;
 
 use super::Codec;
 use super::depth::{self, MAX_DEPTH, MAX_STATE_DEPTH, MAX_STORED_DEPTH, with_stack};
-use super::dropped;
+use super::dropped::{self, Notes};
+use super::fields::unwritten;
 use super::narrow::{Narrow, Style};
 use super::nils;
-use super::shape::{Shape, is_too_deep, reply_digest};
+use super::shape::{Shape, is_too_deep, reply_digest, written_names};
 use crate::base::protocol::{NIL_IN_SOME, NeedsProtocol};
-pub(super) use packed::unpack;
+pub(super) use packed::{SUFFIX as PACKED_SUFFIX, unpack};
 
 /// Data in any format after format 1 begins with this byte, followed by the format number. No
 /// MessagePack value begins with this byte.
@@ -72,8 +76,7 @@ pub struct MessagePack;
 struct Call {
     formats: Formats,
     subject: Subject,
-    /// Whether decoding notes the fields that the type does not know.
-    notes_dropped: bool,
+    notes: Notes,
     /// Whether a packed value must decode without being unpacked first. The round-trip check sets
     /// it, so that a value is packed only if it decodes in one pass.
     is_strict: bool,
@@ -138,7 +141,7 @@ impl Call {
     const OWN: Self = Self {
         formats: Formats::Both,
         subject: Subject::Own,
-        notes_dropped: false,
+        notes: Notes::None,
         is_strict: false,
         names_path: false,
         has_nil_in_some: false,
@@ -190,13 +193,12 @@ impl Codec for MessagePack {
     }
 
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-        let Call { subject, notes_dropped, is_strict, .. } = CALL.get();
+        let Call { subject, notes, is_strict, .. } = CALL.get();
         let Located { value, depth, style, counts } = locate(bytes, subject)?;
         let mut reader = Deserializer::from_read_ref(value);
         reader.set_max_depth(MAX_STORED_DEPTH);
 
-        match with_stack(depth, || dropped::deserialize(&mut reader, notes_dropped, style, counts))
-        {
+        match with_stack(depth, || dropped::deserialize(&mut reader, notes, style, counts)) {
             Ok(value) => Ok(value),
             Err(error) => {
                 // The type may have changed into one that reads only an array, not a packed list.
@@ -308,7 +310,7 @@ fn locate(bytes: &[u8], subject: Subject) -> Result<Located<'_>, String> {
         [LATER_FORMAT, READABLE, readable @ ..] if reads_readable => {
             (readable, depth::of_bytes(readable, limit)?.0, Style::READABLE)
         }
-        _ if rest == packed::SUFFIX => (body, depth, Style::PACKED),
+        _ if rest.starts_with(&packed::SUFFIX) => (body, depth, Style::PACKED),
         _ => (body, depth, Style::COMPACT),
     };
     Ok(Located { value, depth, style, counts })
@@ -325,7 +327,7 @@ pub(super) fn decode_stored<T: DeserializeOwned, C: Codec>(bytes: &[u8]) -> Resu
 pub(super) fn decode_noting<T: DeserializeOwned, C: Codec>(
     bytes: &[u8],
 ) -> Result<(T, dropped::Fields), String> {
-    let call = Call { subject: Subject::Stored, notes_dropped: true, ..Call::OWN };
+    let call = Call { subject: Subject::Stored, notes: Notes::Dropped, ..Call::OWN };
     let (value, fields) = dropped::Fields::collect(|| call.decode::<T, C>(bytes));
     Ok((value?, fields))
 }
@@ -408,15 +410,25 @@ impl Unchecked {
         let subject = self.subject;
         let shape = self.shape;
         self.choose(&|bytes, names_path| {
-            let call = Call { subject, is_strict: true, names_path, ..Call::OWN };
-            let back: T = call
-                .decode::<T, C>(bytes)
-                .map_err(|reason| format!("its encoding cannot be decoded again ({reason})"))?;
+            let notes = if subject == Subject::State { Notes::Structs } else { Notes::None };
+            let call = Call { subject, notes, is_strict: true, names_path, ..Call::OWN };
+            let decode = || call.decode::<T, C>(bytes);
+            let (back, structs) = if notes == Notes::Structs {
+                unwritten::collect(decode)
+            } else {
+                (decode(), Vec::new())
+            };
+            let back =
+                back.map_err(|reason| format!("its encoding cannot be decoded again ({reason})"))?;
             match shape {
                 Some(shape) if !Shape::of(&back, subject.max_depth())?.matches(shape) => {
                     Err(explain::changed(call, bytes, &|| C::encode(&back)))
                 }
-                _ => Ok(()),
+                _ if structs.is_empty() => Ok(()),
+                _ => {
+                    let written = || written_names(&back);
+                    unwritten::check(type_name::<T>(), structs, &written, &|| drop(decode()))
+                }
             }
         })
     }

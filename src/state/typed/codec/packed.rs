@@ -7,14 +7,16 @@
 //! [`unpack`] needs no type, and returns exactly the bytes that the value has without packing.
 
 use crate::state::typed::depth::{self, MAX_STORED_DEPTH};
+use crate::state::typed::fields::defaults;
 use crate::state::typed::nils;
 use crate::state::typed::scalar::MIN_PACKED;
 
-pub(super) const SUFFIX: [u8; 2] = [super::LATER_FORMAT, 3];
+pub(in crate::state::typed) const SUFFIX: [u8; 2] = [super::LATER_FORMAT, 3];
 
-/// Returns the bytes of a packed value with arrays in place of its `bin`s, and without the suffix.
+/// Returns the bytes of a packed value with arrays in place of its `bin`s, and without its suffix.
 /// None if `bytes` is not a packed value.
 pub(in crate::state::typed) fn unpack(bytes: &[u8]) -> Option<Vec<u8>> {
+    let (bytes, defaults) = bytes.split_at(defaults::strip(bytes).len());
     let (_, value) = nils::split(bytes);
     let mut rest = value.strip_suffix(&SUFFIX)?;
     // The suffix must follow the value. A value that is not packed may end with the same bytes.
@@ -38,5 +40,6 @@ pub(in crate::state::typed) fn unpack(bytes: &[u8]) -> Option<Vec<u8>> {
             _ => out.extend_from_slice(item),
         }
     }
+    out.extend_from_slice(defaults);
     Some(out)
 }

@@ -341,7 +341,7 @@ impl<X> Attempt<'_, X> {
             }
             (None, None) => {
                 let reply = call::<T, _, _>(&mut self.tx, |tx| {
-                    tx.apply(decode_command::<_, C>(command)?, context)
+                    tx.apply(decode_command::<_, C>(command)?.0, context)
                 });
                 reply.map(|reply| encode_reply::<_, C>(&reply, context.protocol))
             }

@@ -34,15 +34,19 @@ use std::time::SystemTime;
 
 use slog::Logger;
 
+use super::codec::strict;
 use super::codec::{Subject, decode_as};
+use super::decode_command;
 use super::{Codec, MessagePack, retries, schema};
 use crate::base::lock::lock;
+use crate::base::protocol::STRICT_FIELDS;
 use crate::config::{Config, Durability};
 use crate::error::{Error, Result};
 use crate::raft::Raft;
 use crate::state::typed::Handle;
 use crate::storage::vfs::{RealVfs, Vfs, is_full};
 use crate::store::Command;
+use crate::store::consent::Dropping;
 use crate::store::demands::Demands;
 use crate::store::digest::{CommandHasher, DigestView, Internals, ReplyDigests};
 use crate::store::durable::{Durable, DurableStore, Mark};
@@ -346,7 +350,7 @@ impl<T: Backend, C: Codec> DurableStore for Database<T, C> {
         if let Some(payload) = command.strip_prefix(RESERVED) {
             return Ok(T::check_reserved(payload)?);
         }
-        let decoded = decode_as::<T::Command, C>(Subject::Message, command);
+        let decoded = strict::decode_whole::<T::Command, C>(command);
         decoded.map(drop).map_err(|reason| format!("not a command: {reason}").into())
     }
 
@@ -371,6 +375,17 @@ impl<T: Backend, C: Codec> Internals for Database<T, C> {
 
     fn oldest_key_if_full(&self) -> Option<u64> {
         self.progress.oldest_key_if_full
+    }
+
+    fn would_drop(&self, batch: &[Command<'_>]) -> Option<Dropping> {
+        let is_decoded = |command: &&Command<'_>| {
+            !command.is_no_op
+                && !command.handling.is_withheld()
+                && !command.data.starts_with(RESERVED)
+        };
+        let strict = batch.iter().filter(|command| command.context.protocol >= STRICT_FIELDS);
+        // A command that does not decode fails in its turn.
+        strict.filter(is_decoded).find_map(|c| decode_command::<T::Command, C>(c).ok()?.1)
     }
 
     fn dropped_fields(&self) -> Option<String> {

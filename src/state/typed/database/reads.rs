@@ -30,7 +30,7 @@ use crate::call::reply::clock::Time;
 use crate::call::reply::shedding::Halfway;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
-use crate::state::typed::codec::{Subject, decode_as, encode_reply};
+use crate::state::typed::codec::encode_reply;
 use crate::state::typed::{Codec, Handle, Machine, MessagePack, Queryable};
 use crate::status::alarm::Kind;
 use crate::storage::vfs::check_free_descriptors;
@@ -310,7 +310,7 @@ impl<T: Backend, C: Codec> Durable<Database<T, C>> {
         T: Answering,
     {
         self.store_mut().answer = Some(|readers, view, query| {
-            let query = decode_as::<T::Query, C>(Subject::Message, query)
+            let query = crate::state::typed::codec::strict::decode_whole::<T::Query, C>(query)
                 .map_err(|reason| Error::rejected(format!("not a query: {reason}")))?;
             // `.0` drops the digest, which only the replies to commands need.
             let answer = encode_reply::<_, C>(&T::answer(readers, view, query)?, NEWEST).0;
@@ -368,7 +368,7 @@ impl<T, C: Codec> Handle<T, C> {
     where
         T: Backend,
     {
-        self.mailbox.replica.check_not_isolated_as_diverged()?;
+        self.mailbox.replica.check_serves()?;
         let queue = self.pool()?.queue(|| ReadPermits::new(MAX_READS, None)).clone();
 
         let halfway = Halfway::of(limit);

@@ -1,7 +1,8 @@
 //! Notes the fields of a snapshot that the program's structs do not know, while it is decoded.
 //!
 //! serde skips such a field with `deserialize_ignored_any`. Under `flatten`, `tag` and `untagged` it
-//! decodes from a buffer of its own, so those fields are not seen. The crate serde_ignored works in
+//! decodes from a buffer of its own, so those fields are not seen. Both cases raise a [`doubt`],
+//! which `fields::unknown` then settles from the bytes. The crate serde_ignored works in
 //! the same way, but allocates for every key, and cannot tell a field from the key of a map.
 //!
 //! Every value of the default codec is decoded through the wrapper [`Noting`], which has two more
@@ -24,6 +25,7 @@ use std::fmt;
 
 use serde::de::{self, Deserialize, DeserializeSeed, Deserializer, Visitor};
 
+use super::fields::unwritten;
 use super::narrow::Style;
 use super::nils::Nil;
 use super::scalar::MIN_PACKED;
@@ -42,10 +44,29 @@ thread_local! {
     /// The fields that were dropped on this thread. [`deserialize`] cannot return them, because a
     /// user's codec may wrap the default one, and returns only the value.
     static NOTED: RefCell<Fields> = RefCell::default();
+    /// Whether a decoding on this thread may have dropped a field.
+    static IS_IN_DOUBT: Cell<bool> = const { Cell::new(false) };
+}
+
+/// What a decoding reports beside its value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Notes {
+    None,
+    /// The fields that the type does not know, to [`Fields::collect`].
+    Dropped,
+    /// Each struct, to `unwritten::enter`.
+    Structs,
+}
+
+/// Runs `decode`, and returns whether it has skipped a value or let serde buffer one.
+#[inline]
+pub(super) fn doubt<R>(decode: impl FnOnce() -> R) -> (R, bool) {
+    IS_IN_DOUBT.set(false);
+    (decode(), IS_IN_DOUBT.get())
 }
 
 /// Dropped fields, as `Struct.field`, in the order in which they were first seen.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Fields(Vec<String>);
 
 impl Fields {
@@ -61,6 +82,17 @@ impl Fields {
 
     pub(super) fn remove(&mut self, other: &Self) {
         self.0.retain(|field| !other.0.contains(field));
+    }
+
+    /// Adds a field, with the name of its struct if `noted` has that.
+    pub(super) fn add(&mut self, field: &str, noted: &Self) {
+        let field = String::from_iter(printable(field));
+        let owned = noted.0.iter().filter(|path| path.rsplit('.').next() == Some(&field));
+        let before = self.0.len();
+        self.0.extend(owned.cloned());
+        if self.0.len() == before {
+            self.0.push(field);
+        }
     }
 
     fn note(&mut self, owner: &str, field: &str) {
@@ -86,19 +118,19 @@ impl fmt::Display for Fields {
     }
 }
 
-/// Decodes a value. If `notes_dropped`, [`Fields::collect`] gets the fields that it skips.
-/// `style` is that in which it was written, and `counts` are those of format 4, if any.
+/// Decodes a value. `style` is that in which it was written, and `counts` are those of format 4, if any.
 ///
 /// These are values and not types, because a program compiles the `Deserialize` of each of its types
 /// once for each type of deserializer.
 pub(super) fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
     deserializer: D,
-    notes_dropped: bool,
+    notes: Notes,
     style: Style,
     counts: &'de [u8],
 ) -> Result<T, D::Error> {
     let decoding = &Decoding {
-        notes_dropped,
+        notes,
+        has_skipped: false.into(),
         style,
         counts,
         nils: Cell::new(0),
@@ -117,7 +149,7 @@ pub(super) fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
 
 /// One call of [`deserialize`].
 struct Decoding<'de> {
-    notes_dropped: bool,
+    notes: Notes,
     style: Style,
     /// For each nil, the number of `Some`s around it. Empty unless the value has format 4.
     counts: &'de [u8],
@@ -127,6 +159,8 @@ struct Decoding<'de> {
     text: Cell<&'de str>,
     /// Whether a type may have read a packed list differently from an array, such as for a text.
     needs_arrays: Cell<bool>,
+    /// Whether the type has skipped a value, also on purpose.
+    has_skipped: Cell<bool>,
 }
 
 impl Decoding<'_> {
@@ -186,11 +220,38 @@ impl<'a, 'de> Place<'a, 'de> {
     /// Notes that the current value is skipped, if it is a field that its struct does not know.
     fn note_skipped(self) {
         let field = self.decoding.text.get();
+        self.decoding.has_skipped.set(true);
         // A field that is declared as `IgnoredAny` is dropped on purpose.
-        let owner = self.owner.filter(|owner| !owner.fields.contains(&field));
-        if let Some(owner) = owner.filter(|_| self.decoding.notes_dropped) {
+        if self.owner.is_some_and(|owner| owner.fields.contains(&field)) {
+            return;
+        }
+        IS_IN_DOUBT.set(true);
+        if let Some(owner) = self.owner.filter(|_| self.decoding.notes == Notes::Dropped) {
             NOTED.with_borrow_mut(|noted| noted.note(owner.name, field));
         }
+    }
+
+    /// The bytes that `fields::unwritten` offers this struct in place of its own, if any.
+    #[inline]
+    fn offer(self, owner: &Owner<'_>) -> Option<&'static [u8]> {
+        if self.decoding.notes == Notes::Structs {
+            unwritten::enter(owner.name, owner.fields)
+        } else {
+            None
+        }
+    }
+
+    /// Lets a struct decode an offer, which ends after its key. That ends the whole decoding.
+    #[cold]
+    fn try_offer<V: Visitor<'de>, E: de::Error>(self, offer: &'static [u8], visitor: V) -> E {
+        self.decoding.has_skipped.set(false);
+        let mut reader = rmp_serde::Deserializer::from_read_ref(offer);
+        let result = reader.deserialize_struct("", &[], self.within(None).wrap(visitor));
+        let wants_value = matches!(result, Err(rmp_serde::decode::Error::InvalidMarkerRead(_)));
+        if wants_value && !self.decoding.has_skipped.get() {
+            unwritten::note_read();
+        }
+        E::custom("")
     }
 }
 
@@ -226,6 +287,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Noting<'_, 'de, D> {
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        IS_IN_DOUBT.set(true);
         let place = self.place.within(None);
         let visitor: Noting<'_, 'de, V, true> = Noting { wrapped: visitor, place };
         self.wrapped.deserialize_any(visitor)
@@ -243,6 +305,9 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Noting<'_, 'de, D> {
         visitor: V,
     ) -> Result<V::Value, D::Error> {
         let owner = Owner { name, fields };
+        if let Some(offer) = self.place.offer(&owner) {
+            return Err(self.place.try_offer(offer, visitor));
+        }
         self.wrapped.deserialize_struct(name, fields, self.place.within(Some(&owner)).wrap(visitor))
     }
 
@@ -420,6 +485,9 @@ impl<'de, A: de::VariantAccess<'de>> de::VariantAccess<'de> for Noting<'_, 'de, 
         visitor: V,
     ) -> Result<V::Value, A::Error> {
         let owner = Owner { name: self.place.decoding.text.get(), fields };
+        if let Some(offer) = self.place.offer(&owner) {
+            return Err(self.place.try_offer(offer, visitor));
+        }
         self.wrapped.struct_variant(fields, self.place.within(Some(&owner)).wrap(visitor))
     }
 }

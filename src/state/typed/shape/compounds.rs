@@ -11,6 +11,7 @@ use rmp_serde::encode::Error;
 use serde::ser::{self, Serialize};
 
 use super::{Entries, Name, Parts};
+use crate::state::typed::fields::unwritten::Written;
 use crate::state::typed::scalar::{KINDS, named};
 use crate::state::typed::stored::Origin;
 use crate::types::digest::mix;
@@ -37,6 +38,7 @@ macro_rules! structs {
             type Ok = u64;
             type Error = Error;
             fn serialize_field<T: Serialize + ?Sized>(&mut self, name: Name, field: &T) -> Result<(), Error> {
+                self.walk.found.note(|written| written.field(name));
                 let name = named(0, &[name]);
                 let blanks = &self.walk.found.blanks;
                 // A blank field stays out of the digest: see `Shape::digest`.
@@ -46,7 +48,14 @@ macro_rules! structs {
                 }
                 Ok(())
             }
-            fn end(self) -> Result<u64, Error> { Ok(self.digest) }
+            fn skip_field(&mut self, name: Name) -> Result<(), Error> {
+                self.walk.found.note(|written| written.field(name));
+                Ok(())
+            }
+            fn end(self) -> Result<u64, Error> {
+                self.walk.found.note(Written::end);
+                Ok(self.digest)
+            }
         }
     )*};
 }

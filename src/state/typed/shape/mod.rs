@@ -19,13 +19,14 @@
 mod compounds;
 
 use std::any::type_name;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::io;
 
 use rmp_serde::encode::Error;
 use serde::ser::{Error as _, Serialize, Serializer};
 
 use super::depth::{MAX_STORED_DEPTH, SHALLOW, too_deep};
+use super::fields::unwritten::Written;
 use super::scalar::{
     BYTE, BYTE_ITEMS, MIN_PACKED, float, named, number, packed_length, unordered_bytes, wide_number,
 };
@@ -106,6 +107,16 @@ pub(super) fn state_digest<T: Serialize + ?Sized>(
     Ok(StateDigest { value: value.map_err(|e| e.to_string())?, is_partial: walk.is_partial.get() })
 }
 
+/// The names of the fields that the structs of a value write or skip.
+#[cold]
+pub(super) fn written_names<T: Serialize + ?Sized>(value: &T) -> Written {
+    let written = RefCell::default();
+    let found = Found { limit: MAX_STORED_DEPTH, written: Some(&written), ..Found::default() };
+    // The value has been encoded, so the walk does not fail.
+    _ = value.serialize(found.walk());
+    written.into_inner()
+}
+
 /// The value of an item whose type is `&u8`, which generic code can get only through `Serialize`.
 /// It uses `Walk`, because a program would compile each of its types again for another serializer.
 #[inline]
@@ -140,6 +151,8 @@ struct Found<'a> {
     somes: Cell<u8>,
     /// Present only in [`state_digest`].
     state: Option<&'a StateWalk<'a>>,
+    /// Present only in [`written_names`].
+    written: Option<&'a RefCell<Written>>,
     /// The greatest depth so far, or `usize::MAX` once the limit is exceeded.
     depth: Cell<usize>,
     has_two_forms: Cell<bool>,
@@ -152,6 +165,13 @@ struct Found<'a> {
 }
 
 impl Found<'_> {
+    #[inline]
+    fn note(&self, note: impl FnOnce(&mut Written)) {
+        if let Some(written) = self.written {
+            note(&mut written.borrow_mut());
+        }
+    }
+
     #[cold]
     fn refuse_depth(&self) -> Error {
         self.depth.set(usize::MAX);
@@ -438,6 +458,7 @@ impl<'a> Serializer for Walk<'a> {
     // Inlined, so that the compiler hashes the name.
     #[inline]
     fn serialize_struct(self, name: Name, _: usize) -> Result<Parts<'a>, Error> {
+        self.found.note(|written| written.begin(name));
         self.begin(1, named(29, &[name]))
     }
 
@@ -448,6 +469,7 @@ impl<'a> Serializer for Walk<'a> {
         variant: Name,
         _: usize,
     ) -> Result<Parts<'a>, Error> {
+        self.found.note(|written| written.begin(variant));
         self.begin(2, named(30, &[name, variant]))
     }
 

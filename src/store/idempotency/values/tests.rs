@@ -77,7 +77,7 @@ async fn captured(replica: &Replica) -> Vec<u8> {
 async fn the_order_of_a_list_counts_but_neither_its_packing_nor_the_order_of_a_map() {
     let mut replica = replica::<true>(1);
     let mut bytes: Vec<u8> = (0..=255).cycle().take(2048).collect();
-    let packed = encode_command::<Count<true>, MessagePack>(value(&bytes)).unwrap().bytes;
+    let packed = encode_command::<Count<true>, MessagePack>(value(&bytes), false).unwrap().bytes;
     assert!(packed.len() < put(&bytes).len());
     assert!(!refuses(&mut replica, 5, &packed).await);
     assert!(!refuses(&mut replica, 5, &put(&bytes)).await);

@@ -27,6 +27,8 @@
 //! | R62 | if health says that a node may fail, or `may_stop` agrees, writes go on without that node |
 
 mod contents;
+#[cfg(feature = "typed")]
+pub mod deploys;
 pub mod failures;
 mod forks;
 #[cfg(feature = "groups")]

@@ -10,7 +10,7 @@
 //! | 2. check | [`Core::start_replay_check`] |
 //! | 3. report | [`Core::on_replay_checked`], [`Verdict::set_replay`] |
 //! | 4. ask for witnesses | [`Core::witnesses`], [`Core::abstentions`] |
-//! | 5. stop the rollout | `rollout`, [`Core::sides`] |
+//! | 5. stop the rollout | `hold`, `rollout`, [`Core::sides`] |
 //! | 6. end the report | [`Core::accept_cleared_replay`] |
 //!
 //! A report is identified by its `run`, a number that changes with each restart of its member. It
@@ -27,6 +27,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use super::history::History;
+use super::hold::describe;
 use crate::base::internal::{ChangedReplay, Class, Placed, Verdict, Witness};
 use crate::base::sort::Sort;
 use crate::config::Durability;
@@ -83,21 +84,20 @@ impl Core {
         let all = self.members().iter().map(|member| Placed { id: member.raft_id, seen_at: since });
         let unplaced = all.filter(|member| verdict.class_of(member.id).is_none());
         let members = unplaced.filter(|m| has_report(m) || !verdict.has_difference()).collect();
-        sides.classes.push(Class { members, is_majority: false });
+        sides.classes.push(Class { members, ..Class::default() });
 
         // Each class then splits into the members with a report and the others.
         for class in std::mem::take(&mut sides.classes) {
             let (changed, members) = class.members.into_iter().partition(has_report);
             sides.classes.push(Class { members, ..class });
-            sides.classes.push(Class { members: changed, is_majority: false });
+            sides.classes.push(Class { members: changed, ..Class::default() });
         }
         // No member has left. This only drops the empty classes.
         sides.prune(|_| true);
         Cow::Owned(sides)
     }
 
-    /// Begins the check of the entries above `floor`, which is None if the replies of the Store are
-    /// not comparable. Call it before the Store has applied anything.
+    /// Begins the check of the entries above `floor`. Call it before the Store has applied anything.
     pub(super) fn start_replay_check(&mut self, run: u64, floor: Index) {
         // The catalogue is no part of the program.
         let applies = self.config.durability != Durability::Volatile && !self.hosting.is_catalogue;
@@ -124,12 +124,12 @@ impl Core {
     pub(super) fn on_replay_checked(&mut self) {
         self.status_changed = true;
         let Some(report) = &self.soundness.replies.report else { return };
-        // The setting accepts the program versions up to its value. None is below every `Some`, so
-        // it accepts none.
-        if self.checks.accept_changed_replay >= Some(self.config.program_version) {
+        if self.accepts_changes() || self.soundness.has_consented {
             slog::warn!(self.logger, "the replay has changed replies, and the settings accept that";
                 "difference" => describe(report));
             self.soundness.replies.accept();
+        } else if report.holds {
+            self.begin_hold();
         } else {
             slog::warn!(self.logger, "the replay has changed replies: see the health of this node";
                 "difference" => describe(report));
@@ -151,20 +151,20 @@ impl Core {
     /// true if there is no leader, because the verdict cannot change then.
     #[cfg(feature = "groups")]
     pub(in crate::consensus::node) fn is_replay_judged(&self) -> bool {
-        let own = self.soundness.replies.report.as_ref().map(|report| report.run);
+        let own = self.soundness.replies.current().map(|report| report.run);
         own == self.soundness.verdict.replay_of(self.raft_id()).map(|report| report.run)
             || self.raw.raft.leader_id == 0
     }
 
     /// The own report, as the verdict has it.
     fn judged_replay(&self) -> Option<&ChangedReplay> {
-        let own = self.soundness.replies.report.as_ref()?;
+        let own = self.soundness.replies.current()?;
         self.soundness.verdict.changed_replays.iter().find(|report| report.run == own.run)
     }
 
     /// The own report, with what the leader has added to it.
     pub(super) fn own_replay(&self) -> Option<&ChangedReplay> {
-        self.judged_replay().or(self.soundness.replies.report.as_deref())
+        self.judged_replay().or(self.soundness.replies.current())
     }
 
     /// Lets the next poll record the digests of the last replies, if that is due. `snapshot` is the
@@ -180,7 +180,7 @@ impl Core {
         }
     }
 
-    fn record_soon(&mut self) {
+    pub(super) fn record_soon(&mut self) {
         self.soundness.is_changed = true;
         self.status_changed = true;
     }
@@ -195,7 +195,9 @@ impl Core {
         // the result of that entry from an earlier version.
         let is_upgraded =
             report.given_by < report.replayed_by && report.given_by < self.config.program_version;
-        is_sound && (!is_upgraded || report.last <= replies.inherited_through)
+        // Equal states do not show that a dropped field is needless: a digest may leave it out.
+        let can_be_cleared = report.dropped.is_empty();
+        can_be_cleared && is_sound && (!is_upgraded || report.last <= replies.inherited_through)
     }
 
     /// The `run` of each open report for which this member is no witness.
@@ -220,33 +222,21 @@ impl Core {
     pub(super) fn replay_alarm(&self) -> Option<Alarm> {
         let others = self.soundness.verdict.open_replays().filter(|r| r.id != self.raft_id());
         let mut reports = Vec::from_iter(others.chain(self.own_replay()));
-        reports.order_by_key(|report| (!self.is_opposed(report), report.id));
+        reports.order_by_key(|report| (!self.is_opposed(report), !report.holds, report.id));
         let (report, others) = reports.split_first()?;
 
         let node = self.node_of(report.id);
         let mut detail = format!("on node {node}, {}", describe(report));
         detail.extend(others.iter().map(|r| format!(", also on node {}", self.node_of(r.id))));
-        if self.stops_rollout(report) {
+        if !self.is_opposed(report) {
+            detail +=
+                if report.holds { ". Such a replica is held" } else { ". All nodes keep serving" };
+        } else if self.stops_rollout(report) {
             detail += &format!(". A quorum has the earlier results, so node {node} is not ready");
-        } else if self.is_opposed(report) {
-            detail += ". A quorum of its group has the earlier results, so resync that replica";
         } else {
-            detail += ". All nodes keep serving";
+            detail += ". A quorum of its group has the earlier results, so resync that replica";
         }
         detail.extend(self.soundness.replies.undo_copy.iter().map(|advice| format!(". {advice}")));
         Some(Alarm { kind: Kind::ReplayDiffers, node, detail })
     }
-}
-
-fn describe(report: &ChangedReplay) -> String {
-    let ChangedReplay { first, last, given_by, replayed_by, .. } = report;
-    let entries = if first == last {
-        format!("entry {first}")
-    } else {
-        format!("some of the entries {first} to {last}")
-    };
-    format!(
-        "program version {replayed_by} has replayed {entries} to other replies than version \
-         {given_by} gave"
-    )
 }

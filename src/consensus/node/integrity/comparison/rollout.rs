@@ -1,18 +1,18 @@
-//! Decides whether a changed replay stops a rollout, or is only reported (R57, step 5).
+//! Decides whether a changed replay stops a rollout (R57, step 5).
 //!
-//! `replays` defines reports and witnesses. A report is *opposed* while a quorum of the voters can
-//! witness against it. Every member computes that from the verdict, in which a voter that is down
-//! keeps its last answer. A report is *settled* once a comparison has found all members equal.
+//! `replays` defines reports and witnesses, and `hold` what a held replica refuses. A report is
+//! *opposed* while a quorum of the voters can witness against it. Every member computes that from
+//! the verdict, in which a voter that is down keeps its last answer. A report is *settled* once a
+//! comparison has found all members equal.
 //!
 //! A *rollout* restarts the nodes one by one with a new program, and waits for each to be ready. So
-//! a node stops it by not becoming ready, and a *hold* is the reason for that. With many groups,
-//! the *catalogue* (group 0) collects the holds of all replicas of its node.
+//! a node stops it by not becoming ready. With many groups, the *catalogue* (group 0) decides that
+//! for all replicas of its node.
 //!
 //! Invariants:
 //! - A witness has no opposed report, so only a minority of the voters has one.
-//! - With many groups, only a minority of the nodes turns unready.
-//! - A report that is not opposed stops nothing. Its member acknowledges new writes, so a return to
-//!   the old program would lose data too.
+//! - With many groups, only a minority of the nodes turns unready. The other groups keep serving.
+//! - A report that neither holds nor is opposed stops nothing. Its member acknowledges new writes.
 
 use crate::base::internal::ChangedReplay;
 use crate::consensus::node::core::Core;
@@ -56,19 +56,23 @@ impl Core {
 
     /// Whether a report keeps the node of its member from being ready.
     pub(super) fn stops_rollout(&self, report: &ChangedReplay) -> bool {
-        self.is_opposed(report) && !self.hosting.has_many_opposed_nodes
+        (report.holds || self.is_opposed(report)) && !self.hosting.has_many_opposed_nodes
     }
 
     /// Whether the snapshot and the log must stay as they are, for the old program. The caller must
     /// then record no new snapshot.
     #[inline]
     pub(in crate::consensus::node) fn keeps_history(&self) -> bool {
-        self.soundness.replies.report.is_some()
-            && self.own_replay().is_some_and(|report| self.stops_rollout(report))
+        self.soundness.replies.current().is_some()
+            && (self.is_held(self.raft_id())
+                || self.own_replay().is_some_and(|report| self.stops_rollout(report)))
     }
 
     /// What the replay of this replica asks of its node, whatever the other groups report.
     pub(in crate::consensus::node) fn own_hold(&self) -> Option<ReplayHold> {
+        if self.is_held(self.raft_id()) {
+            return Some(ReplayHold::Opposed);
+        }
         if self.soundness.replies.is_checking() {
             return Some(ReplayHold::Checking);
         }
@@ -82,18 +86,12 @@ impl Core {
         }
         // `Checking` is left out here. The node waits for the checks of its replicas together with
         // their logs, and that wait is bounded.
-        self.hold_of_groups().filter(|hold| *hold == ReplayHold::Opposed)
-    }
-
-    /// In the catalogue: what the replays of the other replicas ask of this node.
-    pub(in crate::consensus::node) fn hold_of_groups(&self) -> Option<ReplayHold> {
-        let applies = |hold: &_| *hold == ReplayHold::Checking || !self.has_many_opposed_nodes();
+        let applies = |hold: &_| *hold == ReplayHold::Opposed && !self.has_many_opposed_nodes();
         self.hosting.replays.filter(applies)
     }
 
-    /// In the catalogue: whether at least half of the nodes have an opposed replica. In each group
-    /// such replicas are a minority, but they may be on different nodes. The holds then do not
-    /// apply, because only a minority of the nodes may turn unready.
+    /// In the catalogue: whether at least half of the nodes have a held or opposed replica. All
+    /// nodes then stay ready, because only a minority of them may turn unready.
     pub(in crate::consensus::node) fn has_many_opposed_nodes(&self) -> bool {
         let known = &self.soundness.verdict.opposed_nodes;
         let is_new = self.has_opposed_replica() == Some(true) && !known.contains(&self.raft_id());

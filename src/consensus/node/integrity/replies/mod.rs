@@ -20,6 +20,8 @@
 //!   has ended. So every restart finds the difference again.
 //! - A report that no replay can find again, because a database or a snapshot holds the result,
 //!   stays in the record.
+//! - A held replica adds no reply to the record, because no caller gets one. The old program
+//!   would otherwise find that *it* has changed those replies.
 
 mod spans;
 
@@ -50,6 +52,12 @@ pub(super) struct Replies {
     check: Option<Box<Check>>,
     /// The changed replay that this member reports.
     pub(super) report: Option<Box<ChangedReplay>>,
+    /// The report of the fields that the Store waits to drop (R77).
+    pub(super) dropping: Option<Box<ChangedReplay>>,
+    /// Up to this index, the operator has accepted that fields are dropped.
+    pub(super) accepted_through: Index,
+    /// The last entry whose replies a caller may have got.
+    shown_through: Index,
     /// Up to this index, the replies are recorded already, or will not be replayed.
     covered: Index,
     /// The program version in the record. [`Replies::start`] replaces it by that of this run.
@@ -75,6 +83,11 @@ struct Check {
     report: ChangedReplay,
     /// The digest of the new replies in the range `report.replayed`.
     sum: ReplyDigest,
+    /// Whether another build or program version has given any of the replies.
+    is_of_other_build: bool,
+    /// An earlier run has reported a change up to this index without a hold, and has served its
+    /// result. So the same change causes no hold now.
+    served_through: Index,
 }
 
 /// What a run begins with.
@@ -95,6 +108,7 @@ impl Replies {
             report: record.changed_replay.map(Box::new),
             program_version: record.program_version,
             inherited_through: record.inherited_through,
+            accepted_through: record.accepted_through,
             ..Self::default()
         }
     }
@@ -120,23 +134,48 @@ impl Replies {
 
         self.blank = Some(blank);
         self.covered = end;
+        self.shown_through = end;
         if std::mem::replace(&mut self.program_version, blank.version) != blank.version {
             self.inherited_through = end;
         }
 
         // An old report is dropped if this replay covers its entry, because the check then decides.
         let is_found_again = |old: &ChangedReplay| self.given.iter().any(|s| s.first <= old.first);
-        self.report.take_if(|old| is_found_again(old));
+        let served = self.report.take_if(|old| is_found_again(old)).filter(|old| !old.holds);
+        let served_through =
+            served.map_or(0, |old| old.replayed.map_or(end, |range| range.through));
+        // With a new format, the program says that it has only reworded the disputed replies.
+        self.report.take_if(|old| old.disputed_format.is_some_and(|old| old != format));
         // A recovery may have given this directory another raft id.
         self.report.iter_mut().for_each(|old| old.id = report.id);
 
-        let check = Check { position: 0, replayed: blank, report, sum: ReplyDigest::default() };
+        let is_of_other_build = self.given.iter().any(|span| !span.is_by(blank));
+        let (position, sum) = (0, ReplyDigest::default());
+        let check =
+            Check { position, replayed: blank, report, sum, is_of_other_build, served_through };
         self.check = (!self.given.is_empty()).then(|| Box::new(check));
     }
 
     #[inline]
     pub(super) fn is_checking(&self) -> bool {
         self.check.is_some()
+    }
+
+    #[inline]
+    pub(super) fn checks_other_build(&self) -> bool {
+        self.check.as_ref().is_some_and(|check| check.is_of_other_build)
+    }
+
+    /// What this member reports to the others.
+    #[inline]
+    pub(super) fn current(&self) -> Option<&ChangedReplay> {
+        self.dropping.as_deref().or(self.report.as_deref())
+    }
+
+    /// Whether callers get no reply of this Store now.
+    #[inline]
+    fn withholds(&self) -> bool {
+        self.checks_other_build() || self.report.as_ref().is_some_and(|report| report.holds)
     }
 
     /// Takes the digest of the replies to one entry (step 1). The caller must keep the log's order.
@@ -147,7 +186,10 @@ impl Replies {
             self.add_replayed(span);
         }
         self.own.push(span);
-        self.is_unrecorded |= index > self.covered;
+        if !self.withholds() {
+            self.shown_through = self.shown_through.max(index);
+            self.is_unrecorded |= index > self.covered;
+        }
         if self.own.len() >= MERGE_AT {
             self.merge();
         }
@@ -193,6 +235,7 @@ impl Replies {
             check.position = 0;
             check.replayed = blank;
             check.report.replayed = None;
+            check.report.holds = false;
             check.sum = ReplyDigest::default();
         }
         if self.given.is_empty() {
@@ -225,6 +268,7 @@ impl Replies {
     /// run, and the report.
     pub(super) fn for_record(&self) -> RecordExtension {
         let later = self.own.iter().filter(|span| span.first > self.given_through());
+        let later = later.filter(|span| !self.withholds() || span.last <= self.shown_through);
         let mut later = Vec::from_iter(later.copied());
         spans::merge(&mut later, &self.all_cuts());
 
@@ -236,6 +280,7 @@ impl Replies {
             changed_replay: self.report.as_deref().or(early).cloned(),
             program_version: self.program_version,
             inherited_through: self.inherited_through,
+            accepted_through: self.accepted_through,
             ..RecordExtension::default()
         }
     }
@@ -245,8 +290,8 @@ impl Replies {
     }
 
     /// The indices across which no span may be merged.
-    fn all_cuts(&self) -> [Index; 3] {
-        [self.cuts[0], self.cuts[1], self.covered]
+    fn all_cuts(&self) -> [Index; 4] {
+        [self.cuts[0], self.cuts[1], self.covered, self.shown_through]
     }
 
     #[cold]
@@ -284,8 +329,9 @@ impl Replies {
                 self.is_unrecorded = true;
                 report.replayed = Some(Range { after: given.first - 1, ..Range::default() });
             }
-            if is_changed && (given.version, given.build) != (blank.version, blank.build) {
+            if is_changed && !given.is_by(blank) {
                 report.is_same_build = false;
+                report.holds |= given.last > check.served_through;
             }
 
             // Witnesses compare their replies from that span to the end of the replay (step 4).
@@ -304,8 +350,9 @@ impl Replies {
 fn combine(earlier: ChangedReplay, later: ChangedReplay) -> ChangedReplay {
     let is_next_deploy =
         !later.is_same_build && (earlier.is_same_build || earlier.replayed_by <= later.replayed_by);
+    let holds = earlier.holds || later.holds;
     let kept = if is_next_deploy { later } else { earlier };
     // The replies to the earlier entries are gone, so equal replies could not vouch for both
     // changes. Without `replayed`, only an equal state clears the report.
-    ChangedReplay { replayed: None, ..kept }
+    ChangedReplay { replayed: None, holds, ..kept }
 }

@@ -29,6 +29,11 @@ impl ReplySpan {
         Self { first: index, last: index, sum: digest.to_bits(), weighted, ..self }
     }
 
+    /// Whether the same executable and program version have given both.
+    pub(super) fn is_by(self, other: Self) -> bool {
+        (self.version, self.build) == (other.version, other.build)
+    }
+
     pub(super) fn digest(self) -> ReplyDigest {
         ReplyDigest::from_bits(self.sum)
     }

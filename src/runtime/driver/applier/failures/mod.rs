@@ -11,6 +11,7 @@
 //! | `skipping` | agrees with the members on the commands to skip (R32, R35) |
 //! | `shortage` | waits for disk space, and answers reads meanwhile (R58) |
 //! | `refusing` | agrees with the members that a command fits nowhere (R58) |
+//! | `dropping` | waits for consent before a typed state drops a field (R77) |
 //! | `hangs` | names a command that does not return |
 //!
 //! The decisions themselves need no IO, and are in [`Skips`] and [`Suspects`].
@@ -23,6 +24,7 @@
 //! the Store has run out of space. A queued snapshot *covers* an entry if its restore makes
 //! applying the entry needless.
 
+mod dropping;
 #[cfg(feature = "sqlite")]
 mod hangs;
 pub(crate) mod notes;
@@ -32,7 +34,7 @@ pub(super) mod shortage;
 pub(crate) mod skipping;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::queries::Reader;
 use super::{Applier, Origin};
@@ -67,13 +69,17 @@ pub(super) struct Failures {
 #[derive(Debug, Default)]
 pub(super) struct Watchdog {
     is_asking: AtomicBool,
+    /// Up to this index, the Store may drop fields that it does not know.
+    may_drop_through: AtomicU64,
+    /// The node has stopped while the Store waited for that consent.
+    is_given_up: AtomicBool,
     #[cfg(feature = "sqlite")]
     hangs: hangs::Hangs,
 }
 
 impl Watchdog {
-    /// Whether the task asks the members about an entry that is not listed for a skip. That wait
-    /// ends by itself, so it is not a hang.
+    /// Whether the task asks the members about an entry that is not listed for a skip, or the
+    /// node for its consent. Neither wait is a hang.
     pub(super) fn is_asking(&self) -> bool {
         self.is_asking.load(Ordering::Relaxed)
     }

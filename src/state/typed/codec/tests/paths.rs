@@ -75,7 +75,7 @@ async fn an_import_can_hold_a_nil_in_a_some() {
 
 #[test]
 fn an_error_of_decoding_shows_no_value() {
-    fn error<T: DeserializeOwned>(value: impl Serialize) -> String {
+    fn error<T: Serialize + DeserializeOwned>(value: impl Serialize) -> String {
         let bytes = MessagePack::encode(&value).unwrap();
         let command = crate::store::Command::new(&bytes, Context::at(1, 1, 0));
         let error = crate::state::typed::decode_command::<T, MessagePack>(&command).err().unwrap();

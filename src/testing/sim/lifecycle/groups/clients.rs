@@ -78,7 +78,7 @@ impl Client {
 
 /// Proposes a command without a sequence number, so that no session hides a second copy of it.
 async fn propose_unnumbered(mailbox: &Mailbox, write: Write) -> Result<usize> {
-    let command = encode_command::<Journal, MessagePack>(write)?.bytes;
+    let command = encode_command::<Journal, MessagePack>(write, true)?.bytes;
     let reply = mailbox.propose_many([command]).await.pop().expect("each command has an outcome");
     decode_reply::<Journal, MessagePack>(&reply?)
 }

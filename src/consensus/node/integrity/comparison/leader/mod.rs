@@ -60,6 +60,8 @@ struct Member {
     has_opposed_replica: Option<bool>,
     /// The first entry of its changed replay whose replies differ from the leader's.
     changed_entry: Option<Index>,
+    /// The leader's report that it differs from an older program, until the member has adopted it.
+    dispute: Option<Box<ChangedReplay>>,
 }
 
 /// The result of a round, and the callers that wait for it.
@@ -151,10 +153,12 @@ impl Leader {
             return self.announcement(to);
         }
 
-        // If a member is known to differ from this leader, its replies are compared only up to
-        // `since`, the lowest index of the difference. Only there can an earlier one be found.
+        // Once replies are known to differ, those of a member on another side are compared only up
+        // to `since`, the lowest index of the difference. Only there can an earlier one be found.
         let classes = verdict.class_of(to).zip(verdict.class_of(core.raft_id()));
-        let is_known = classes.is_some_and(|(a, b)| a != b) && cursor.checked >= verdict.since;
+        let is_known = classes.is_some_and(|(a, b)| a != b)
+            && cursor.checked >= verdict.since
+            && verdict.differs_in_replies();
         let history = history.filter(|_| origin.is_some() && !is_known);
 
         Some(Question {
@@ -204,7 +208,11 @@ impl Leader {
             self.judged = Some(core.tick);
         }
 
-        let is_new = member.origin.replace(origin) != Some(origin) || has_new_report;
+        let is_other_origin = member.origin.replace(origin) != Some(origin);
+        let is_held = answer.changed_replay.as_ref().is_some_and(|report| report.holds);
+        member.dispute.take_if(|_| is_other_origin || is_held);
+
+        let is_new = is_other_origin || has_new_report;
         if is_new {
             // A restarted member applies old entries again, perhaps with another program.
             member.cursor = Cursor::default();
@@ -342,6 +350,12 @@ impl Leader {
         self.trace_copies(core, verdict);
         verdict.prune(is_member);
         verdict.mark_majority(core);
+        if verdict.has_difference() && !verdict.is_unconfirmed {
+            // Only after a round are the origins of all running members known.
+            let is_unexplained = || ended.is_some() && !self.follows_rollout(core, verdict);
+            verdict.isolates |= verdict.differs_in_replies() || is_unexplained();
+            verdict.mark_serving(core, self.has_one_program(core));
+        }
         if differed && !verdict.has_difference() {
             self.poll = None;
         }
@@ -356,7 +370,8 @@ impl Leader {
     fn collect_replays(&mut self, core: &Core, verdict: &mut Verdict) {
         let known = self.members.iter().filter(|(_, m)| m.origin.is_some() && !m.is_replaying);
         for (id, member) in known {
-            self.recheck |= verdict.set_replay(*id, member.changed_replay.as_deref());
+            let report = member.dispute.as_deref().or(member.changed_replay.as_deref());
+            self.recheck |= verdict.set_replay(*id, report);
         }
         verdict.changed_replays.truncate(MAX_LISTED);
 

@@ -30,6 +30,7 @@ impl Leader {
         let round = self.round.take()?;
         self.clear_replays(core, verdict, &round, &groups);
         self.weigh_states(core, &round);
+        self.dispute_upgrades(core, verdict, &round);
 
         // If the leader's digest is needed, this round is dropped and repeated. No caller is
         // dropped with it, because a round with callers is never declined.

@@ -1,13 +1,20 @@
-//! Finds an upgraded database that applies commands differently than the old program (R33).
+//! Finds an upgraded replica that applies commands differently than the old program (R33, R77).
 //!
 //! Between two programs, other replies may be a rewording, and another digest may be a new encoding
-//! of the same rows. Only both together are reported. Invariants:
-//! - It never changes the verdict, so no member becomes unready, avoided or isolated.
-//! - Only the leader knows of it. Its successor compares the remembered replies again.
+//! of the same rows. Only both together count. Until the version has risen, the older program is
+//! taken to be right, however many members run the newer one. So the leader *disputes* each such
+//! member: it gets a report like that of a changed replay, is held, and counts towards no majority.
+//!
+//! Invariants:
+//! - Only an old *voter* causes a dispute. Of an old learner, the leader only reports the difference.
+//! - A member that equals any old voter is not disputed.
+//! - Only the leader knows the evidence. Its successor compares the remembered replies again.
 
 use super::{Leader, Member};
-use crate::base::internal::Origin;
+use crate::base::internal::{ChangedReplay, Origin, Verdict};
+use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
+use crate::consensus::node::integrity::comparison::hold::dispute_of;
 use crate::consensus::node::integrity::comparison::rounds::Round;
 use crate::status::comparison::FaultyUpgrade;
 use crate::types::{Index, RaftId};
@@ -76,14 +83,102 @@ impl Leader {
         }
     }
 
-    /// The difference between this leader and a running member with another program version.
+    /// Disputes the upgraded members that this round shows to differ from the old voters.
+    pub(super) fn dispute_upgrades(&mut self, core: &Core, verdict: &mut Verdict, round: &Round) {
+        let ids = core.members().iter().map(|member| member.raft_id);
+        let found = ids.filter_map(|id| self.dispute(core, verdict, round, id));
+        for report in Vec::from_iter(found.filter(|_| !zoo::has(Bug::UpgradesOutvote))) {
+            verdict.distrust(report.id);
+            verdict.set_replay(report.id, Some(&report));
+            if let Some(member) = self.members.get_mut(&report.id) {
+                member.dispute = Some(Box::new(report));
+            }
+        }
+    }
+
+    fn dispute(
+        &self,
+        core: &Core,
+        verdict: &Verdict,
+        round: &Round,
+        id: RaftId,
+    ) -> Option<ChangedReplay> {
+        let own = core.raft_id();
+        let new = self.origin(id).filter(|_| verdict.replay_of(id).is_none_or(|r| !r.holds))?;
+        let format = new.reply_format?;
+
+        // A Store without a digest is known only by the commands that it has rejected.
+        let are_equal = |a, b| match round.digest_of(a).zip(round.digest_of(b)) {
+            Some((a, b)) => Some(a == b),
+            None => verdict.class_of(a).zip(verdict.class_of(b)).map(|(a, b)| a == b),
+        };
+        // The index at which the replies of a member have differed from those of this leader.
+        let differs_at = |other| {
+            let in_content = self.members.get(&other)?.evidence.in_replies.map(|(at, _)| at);
+            let sides = verdict.class_of(other).zip(verdict.class_of(own));
+            let in_outcome = verdict.differs_in_replies() && sides.is_some_and(|(a, b)| a != b);
+            in_content.or(in_outcome.then_some(verdict.since))
+        };
+
+        let voters = core.members().iter().map(|m| m.raft_id).filter(|id| !core.is_learner(*id));
+        let is_older =
+            |old: &Origin| old.release == new.release && old.program_version < new.program_version;
+        let older =
+            Vec::from_iter(voters.filter_map(|id| Some((id, self.origin(id).filter(is_older)?))));
+        if older.iter().any(|(old, _)| are_equal(*old, id) == Some(true)) {
+            return None;
+        }
+
+        // Replies are compared only with the leader's, which stand for those of its equals.
+        let is_like_leader = |other| other == own || are_equal(other, own) == Some(true);
+        older.into_iter().find_map(|(old, origin)| {
+            let unlike = [(old, id), (id, old)].into_iter().find(|(a, _)| is_like_leader(*a))?.1;
+            let since = differs_at(unlike).filter(|_| are_equal(old, id) == Some(false))?;
+            Some(ChangedReplay {
+                id,
+                run: dispute_of(new.run),
+                first: since,
+                last: round.id.index.max(since),
+                given_by: origin.program_version,
+                replayed_by: new.program_version,
+                holds: true,
+                disputed_format: Some(format),
+                ..ChangedReplay::default()
+            })
+        })
+    }
+
+    /// Whether the states were never found equal since a rollout. Members that have written the
+    /// same values in different encodings then differ without a fault.
+    pub(super) fn follows_rollout(&self, core: &Core, verdict: &Verdict) -> bool {
+        let release = self.origin(core.raft_id()).map(|own| own.release);
+        let mut origins = self.members.values().filter_map(|member| member.origin);
+        origins.any(|o| o.upgraded_at > verdict.agreed_at || Some(o.release) != release)
+    }
+
+    /// Whether all voters run the program of this leader. One that is down has at least its version.
+    pub(super) fn has_one_program(&self, core: &Core) -> bool {
+        let program = |id| self.origin(id).map(|origin| origin.program);
+        let has_risen = core.sessions.current.program() >= core.config.program_version;
+        let own = program(core.raft_id());
+        let mut voters = core.members().iter().filter(|member| !core.is_learner(member.raft_id));
+        voters.all(|voter| program(voter.raft_id).map_or(has_risen, |other| Some(other) == own))
+    }
+
+    /// The difference between this leader and a running member with another program version, unless
+    /// a replay has shown it.
     pub(in super::super) fn faulty_upgrade(&self, core: &Core) -> Option<FaultyUpgrade> {
-        let own = (core.limits.program, core.raft_id());
+        let own = (core.config.program_version, core.raft_id());
+        let is_replayed = |id| {
+            let report = core.soundness.verdict.replay_of(id);
+            report.is_some_and(|report| report.holds && report.disputed_format.is_none())
+        };
         let differing = |(id, member): (&RaftId, &Member)| {
             let Evidence { in_replies, in_state, .. } = member.evidence;
-            let versions = member.origin.and(core.peers[*id].versions)?;
+            let other = (member.origin?.program_version, *id);
             let (since, _) = in_replies?;
-            (in_state && versions.program != own.0).then_some(((versions.program, *id), since))
+            (in_state && other.0 != own.0 && !is_replayed(own.max(other).1))
+                .then_some((other, since))
         };
         let (other, since) = self.members.iter().find_map(differing)?;
 
@@ -91,7 +186,6 @@ impl Leader {
         let (old_version, old) = own.min(other);
         let (version, upgraded) = own.max(other);
 
-        // A member reports a lower version than it runs while it checks its replay.
         let program = |id| self.origin(id).map(|origin| origin.program);
         let old_members = core.members().iter().filter(|m| program(m.raft_id) == program(old));
         let old_nodes = old_members.map(|member| member.node_id).collect();

@@ -9,6 +9,7 @@
 //! | group | Members with equal digests in one comparison. A group is an input to the verdict. |
 //! | class | Members that the verdict lists as equal, from all comparisons so far. |
 //! | majority | The class that is taken to have the right state. There may be none. |
+//! | serving | Without a majority: the class that alone serves calls. That does not make it right. |
 //! | copy | A member whose state may come from a snapshot that already held the difference. |
 //! | witness | A member that counts towards a majority. |
 //!
@@ -155,6 +156,7 @@ impl Verdict {
             return;
         }
         self.note_difference(index, in_replies);
+        self.has_other_replies |= in_replies;
 
         for class in std::mem::take(&mut self.classes) {
             let spread = class.spread(groups);
@@ -167,7 +169,7 @@ impl Verdict {
             self.classes.extend(spread.into_iter().map(|g| {
                 let members = class.members.iter().filter(|m| position(groups, m.id) == Some(g));
                 let seen = |m: &Placed| Placed { seen_at: m.seen_at.max(index), ..*m };
-                Class { members: members.map(seen).collect(), is_majority: false }
+                Class { members: members.map(seen).collect(), ..Class::default() }
             }));
         }
 
@@ -182,7 +184,7 @@ impl Verdict {
             let mut alike = self.classes.iter_mut().filter(|c| group.iter().any(|id| c.has(*id)));
             match (alike.next(), alike.next()) {
                 (Some(class), None) => class.members.push(placed),
-                (None, _) => self.classes.push(Class { members: vec![placed], is_majority: false }),
+                (None, _) => self.classes.push(Class { members: vec![placed], ..Class::default() }),
                 (Some(_), Some(_)) => {}
             }
         }
@@ -205,7 +207,7 @@ impl Verdict {
 
         let class = |group: &Vec<RaftId>| Class {
             members: group.iter().map(|id| Placed { id: *id, seen_at: index }).collect(),
-            is_majority: false,
+            ..Class::default()
         };
         let old = std::mem::replace(&mut self.classes, groups.iter().map(class).collect());
         // A member that took no part follows the rest of its class, unless that has split.
@@ -219,6 +221,7 @@ impl Verdict {
                 [only] => {
                     self.classes[only].members.append(&mut class.members);
                     self.classes[only].is_majority |= class.is_majority;
+                    self.classes[only].is_serving |= class.is_serving;
                 }
                 // The class has split, so the side of its absent members is unknown.
                 _ => {}
@@ -266,6 +269,8 @@ impl Verdict {
             self.in_replies = false;
             self.witnesses = Vec::new();
             self.is_unconfirmed = false;
+            self.has_other_replies = false;
+            self.isolates = false;
         }
     }
 
@@ -294,7 +299,7 @@ impl Verdict {
 
     /// Records that the operator has chosen the state of `source` for a member. That decision makes
     /// the member a witness although it is a copy. Any class but that of `source` loses its mark as
-    /// the majority.
+    /// the majority, and the class of `source` serves if only one does.
     pub(super) fn note_resync(&mut self, id: RaftId, source: Option<RaftId>) {
         if !self.witnesses.contains(&id) && self.witnesses.len() < MAX_LISTED {
             // The list gets a real id, so it no longer needs the zeros of `note_copy`.
@@ -302,8 +307,13 @@ impl Verdict {
             self.witnesses.push(id);
         }
         if let Some(chosen) = source.and_then(|source| self.class_of(source)) {
-            let others = self.classes.iter_mut().enumerate().filter(|(at, _)| *at != chosen);
-            others.for_each(|(_, class)| class.is_majority = false);
+            let is_chosen_anew = self.serving().is_some() && self.class_of(id) != Some(chosen);
+            for (at, class) in self.classes.iter_mut().enumerate() {
+                class.is_majority &= at == chosen;
+                if is_chosen_anew {
+                    class.is_serving = at == chosen;
+                }
+            }
         }
     }
 
@@ -315,6 +325,41 @@ impl Verdict {
         if let Some(majority) = first.and_then(|id| self.class_of(id)) {
             self.classes[majority].is_majority = true;
         }
+    }
+
+    /// Whether replies have differed, at any index.
+    pub(super) fn differs_in_replies(&self) -> bool {
+        self.in_replies || self.has_other_replies
+    }
+
+    /// Lets the class of the leader serve alone, if no quorum agrees, and callers would get other
+    /// replies from the other classes. They have got those of the leader. The choice outlasts the term.
+    pub(super) fn mark_serving(&mut self, core: &Core, is_one_program: bool) {
+        let own = core.raft_id();
+        let may_choose = is_one_program && self.isolates && self.differs_in_replies();
+        if self.majority(core).is_some() {
+            self.classes.iter_mut().for_each(|class| class.is_serving = false);
+        } else if may_choose
+            && self.serving().is_none()
+            && !core.is_held(own)
+            && let Some(class) = self.class_of(own)
+        {
+            self.classes[class].is_serving = true;
+        }
+    }
+
+    pub(super) fn serving(&self) -> Option<&Class> {
+        self.classes.iter().find(|class| class.is_serving)
+    }
+
+    /// Whether a member is known to be outside the class that alone serves.
+    pub(super) fn is_sidelined(&self, id: RaftId) -> bool {
+        self.serving().is_some_and(|class| !class.has(id)) && self.class_of(id).is_some()
+    }
+
+    /// Takes the mark of the majority from the class of a member that no longer counts.
+    pub(super) fn distrust(&mut self, id: RaftId) {
+        self.classes.iter_mut().for_each(|class| class.is_majority &= !class.has(id));
     }
 
     /// Whether a member differs from the marked majority. It needs no membership.

@@ -8,7 +8,7 @@ fn a_verdict_has_the_released_bytes() {
     let verdict = Verdict {
         term: 3,
         serial: 2,
-        classes: vec![Class { members: vec![Placed { id: BIG, seen_at: 2 }], is_majority: false }],
+        classes: vec![Class { members: vec![Placed { id: BIG, seen_at: 2 }], ..Class::default() }],
         since: 4,
         in_replies: true,
         equal_at: 6,

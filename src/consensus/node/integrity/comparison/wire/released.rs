@@ -14,7 +14,7 @@ fn questions_and_answers_have_the_released_bytes() {
         2b0a0b080110021880808080802012130801108080808080201a080300000000000000188080808080202200";
     assert_messages(&[question], released);
     let origin =
-        Origin { program: 1, release: 2, run: 3, replaced_at: BIG, source: 5, reply_format: None };
+        Origin { program: 1, release: 2, run: 3, replaced_at: BIG, source: 5, ..Origin::default() };
     let result = Some(Hashed { digest: 1, reason: 2, is_partial: false });
     let (range, entry) = (range(2), range(3));
     let answer = Answer { origin, range, entry, round, result, verdict, ..Answer::default() };

@@ -1,0 +1,232 @@
+//! What one program loses of the values of another.
+
+use std::collections::{BTreeMap, HashMap};
+use std::net::IpAddr;
+use std::time::Duration;
+
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::{Deserialize, Serialize};
+
+use super::defaults;
+use crate::state::typed::MessagePack;
+use crate::state::typed::codec::{self, Subject, Unchecked, strict};
+
+macro_rules! types {
+    ($($item:item)*) => { $(#[derive(Clone, Default, Serialize, Deserialize)] $item)* }
+}
+
+fn checked<T: Serialize + DeserializeOwned>(
+    subject: Subject,
+    value: &T,
+) -> Result<Vec<u8>, String> {
+    Ok(Unchecked::new::<T, MessagePack>(subject, value)?.check::<T, MessagePack>()?.bytes)
+}
+
+/// A command as a node writes it during a rollout.
+fn listed<T: Serialize + DeserializeOwned>(value: &T) -> Vec<u8> {
+    let mut bytes = checked(Subject::Command, value).unwrap();
+    strict::list_defaults::<T, MessagePack>(&mut bytes);
+    bytes
+}
+
+fn lost_in<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> String {
+    strict::decode::<T, MessagePack>(Subject::Stored, bytes).unwrap().1.unwrap_or_default()
+}
+
+fn lost<T: Serialize + DeserializeOwned>(value: impl Serialize + DeserializeOwned) -> String {
+    lost_in::<T>(&listed(&value))
+}
+
+types! {
+    enum Speed { #[default] Normal, Express }
+    struct Old { owner: String }
+    struct New {
+        owner: String,
+        #[serde(default)]
+        speed: Speed,
+        #[serde(default = "three")]
+        tries: u8,
+        #[serde(default)]
+        limit: Option<u64>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        note: Option<Option<String>>,
+        #[serde(default)]
+        pause: Duration,
+    }
+    #[serde(tag = "type")]
+    enum Tagged<T> { #[default] None, Some(T) }
+    #[serde(tag = "type", content = "data")]
+    enum Adjacent<T> { #[default] None, Some { inner: T } }
+    #[serde(untagged)]
+    enum Untagged<T> { #[default] None, Some(T) }
+    struct Flat<T> { id: u8, #[serde(flatten)] rest: T }
+    struct Beside<T> { blob: Vec<u8>, labels: HashMap<String, T> }
+    #[serde(tag = "type")]
+    enum Readable<T> { #[default] None, Some { at: IpAddr, inner: T } }
+}
+
+fn three() -> u8 {
+    3
+}
+
+/// The default, and each value that differs from it in one field, with the name of that field.
+fn news() -> [(New, &'static str); 7] {
+    let default = || New { tries: 3, ..New::default() };
+    [
+        (default(), ""),
+        (New { speed: Speed::Express, ..default() }, "speed"),
+        (New { tries: 0, ..default() }, "tries"),
+        (New { limit: Some(0), ..default() }, "limit"),
+        (New { limit: Some(7), ..default() }, "limit"),
+        (New { note: Some(None), ..default() }, "note"),
+        (New { pause: Duration::from_secs(1), ..default() }, "pause"),
+    ]
+}
+
+#[test]
+fn r77_a_new_field_passes_exactly_at_its_default_wherever_it_is() {
+    for (new, field) in news() {
+        let labels = |new: &New| (0..40).map(|n| (format!("key {n}"), new.clone())).collect();
+        let at = IpAddr::from([10, 0, 0, 1]);
+        let found = [
+            lost::<Old>(new.clone()),
+            lost::<Vec<Old>>(vec![news()[0].0.clone(), new.clone()]),
+            lost::<Tagged<Old>>(Tagged::Some(new.clone())),
+            lost::<Adjacent<Old>>(Adjacent::Some { inner: new.clone() }),
+            lost::<Untagged<Old>>(Untagged::Some(new.clone())),
+            lost::<Flat<Old>>(Flat { id: 1, rest: new.clone() }),
+            lost::<Beside<Old>>(Beside { blob: vec![200; 999], labels: labels(&new) }),
+            lost::<Readable<Old>>(Readable::Some { at, inner: new.clone() }),
+        ];
+        assert_eq!(found.map(|name| name.replace("Old.", "")), [field; 8]);
+        assert_eq!(lost::<New>(new.clone()) + &lost::<Tagged<New>>(Tagged::Some(new)), "");
+    }
+}
+
+#[test]
+fn r77_without_a_list_only_a_blank_value_passes() {
+    types! { struct Wider { owner: String, count: u64, list: Vec<u8>, on: bool, rate: f64 } }
+    let plain = |value| lost_in::<Old>(&checked(Subject::Command, &value).unwrap());
+    assert_eq!(plain(Wider::default()), "");
+    assert_eq!(plain(Wider { count: 1, on: true, ..Wider::default() }), "Old.count, Old.on");
+}
+
+#[test]
+fn r77_a_field_that_a_type_knows_in_any_way_is_not_lost() {
+    types! {
+        struct Stored { owner: String, old: u8, retired: u8, shown: u8, map: BTreeMap<String, u8> }
+        struct Reader {
+            #[serde(alias = "owner")]
+            name: String,
+            #[serde(default, skip_serializing_if = "is_one")]
+            old: u8,
+            #[serde(default, skip_serializing)]
+            #[expect(dead_code, reason = "it only names the field")]
+            retired: IgnoredAny,
+            #[serde(skip_deserializing)]
+            shown: u8,
+            #[serde(alias = "map")]
+            renamed: BTreeMap<String, u8>,
+        }
+    }
+    fn is_one(number: &u8) -> bool {
+        *number == 1
+    }
+    let map = [("key".to_owned(), 1)].into();
+    let stored = Stored { owner: "ada".into(), old: 1, retired: 1, shown: 1, map };
+    assert_eq!(lost::<Reader>(stored.clone()), "");
+    assert_eq!(lost::<Tagged<Reader>>(Tagged::Some(stored.clone())), "");
+    assert_eq!(lost::<serde_json::Value>(stored), "");
+}
+
+#[test]
+fn r77_a_field_that_has_moved_is_lost() {
+    types! {
+        struct Before { coupon: Option<u8>, extra: Old }
+        struct Extra { coupon: Option<u8>, owner: String }
+        struct After { extra: Extra }
+    }
+    assert_eq!(lost::<After>(Before { coupon: Some(5), ..Before::default() }), "After.coupon");
+}
+
+#[test]
+fn the_list_of_defaults_is_rare_and_can_be_taken_off() {
+    types! { struct Usual { amount: u64, note: Option<String>, blob: Vec<u8> } }
+    let usual = Usual { note: Some("a".into()), ..Usual::default() };
+    assert_eq!(listed(&usual), checked(Subject::Command, &usual).unwrap());
+
+    let value = (vec![200_u8; 999], news()[0].0.clone());
+    let (bytes, bare) = (listed(&value), checked(Subject::Command, &value).unwrap());
+    assert!(bytes.len() > bare.len());
+    assert_eq!(defaults::strip(&bytes), bare);
+    assert_eq!(defaults::strip(&codec::unpack(&bytes).unwrap()), codec::unpack(&bare).unwrap());
+    assert_eq!(lost_in::<(Vec<u8>, Old)>(&codec::unpack(&bytes).unwrap()), "");
+}
+
+#[test]
+fn damaged_bytes_cause_no_panic() {
+    let bytes = listed(&Tagged::Some(news()[5].0.clone()));
+    let mut decoded = 0;
+    for (at, byte) in
+        (0..bytes.len()).flat_map(|at| [0, 0x8f, 0xa1, 0xc0, 0xc1, 0xdf].map(|b| (at, b)))
+    {
+        let mut damaged = bytes.clone();
+        damaged[at] = byte;
+        for bytes in [&damaged[..], &damaged[..=at]] {
+            defaults::strip(bytes);
+            let result = strict::decode::<Tagged<Old>, MessagePack>(Subject::Message, bytes);
+            decoded += usize::from(result.is_ok());
+        }
+    }
+    assert!(decoded > 0);
+}
+
+#[test]
+#[expect(dead_code, reason = "the fields only have to exist")]
+fn r77_a_state_with_a_field_that_is_never_written_gets_no_snapshot() {
+    types! {
+        struct Hash { name: u8, #[serde(skip_serializing)] hash: Option<String> }
+        struct Only { #[serde(skip_serializing)] hash: Option<String> }
+        struct Aliased { #[serde(alias = "n")] name: u8, #[serde(default, skip_serializing)] hash: String }
+        #[serde(deny_unknown_fields)]
+        struct Denying { name: u8, #[serde(default, skip_serializing)] hash: String }
+        #[serde(tag = "type")]
+        struct WithTag { name: u8, #[serde(default, skip_serializing)] hash: String }
+        enum Variant { #[default] None, User { #[serde(default, skip_serializing)] hash: String } }
+    }
+    fn refusal<T: Serialize + DeserializeOwned>(value: T) -> String {
+        checked(Subject::State, &(1, vec![value])).unwrap_err()
+    }
+    for reason in [
+        refusal(Hash::default()),
+        refusal(Only::default()),
+        refusal(Aliased::default()),
+        refusal(Denying::default()),
+        refusal(WithTag::default()),
+        refusal(Variant::User { hash: String::new() }),
+    ] {
+        assert!(super::unwritten::is_cause_of(&reason) && reason.contains("hash"), "{reason}");
+    }
+}
+
+#[test]
+#[expect(dead_code, reason = "the fields only have to exist")]
+fn r77_a_field_that_is_left_out_on_purpose_passes() {
+    types! {
+        struct Skipped { name: u8, #[serde(skip)] cache: u8 }
+        struct Sparse { #[serde(default, alias = "a", skip_serializing_if = "Option::is_none")] note: Option<u8> }
+        #[serde(deny_unknown_fields)]
+        struct Aliased { #[serde(alias = "a", alias = "b")] name: u8 }
+        struct Retired { #[serde(default, skip_serializing)] owner: IgnoredAny, name: u8 }
+        struct Legacy { name: u8, #[serde(default, skip_serializing)] old_name: Option<u8> }
+        #[serde(from = "Legacy")]
+        struct Converted { name: u8 }
+    }
+    impl From<Legacy> for Converted {
+        fn from(old: Legacy) -> Self {
+            Self { name: old.old_name.unwrap_or(old.name) }
+        }
+    }
+    let state = <(Skipped, Sparse, Aliased, Retired, Converted, Duration)>::default();
+    checked(Subject::State, &state).unwrap();
+}
