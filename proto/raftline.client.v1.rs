@@ -229,6 +229,9 @@ pub struct Change {
     /// as the state machine saw it
     #[prost(uint32, tag = "8")]
     pub program_version: u32,
+    /// The change has taken effect although `rejected` is set: that text says why there is no reply.
+    #[prost(bool, tag = "9")]
+    pub reply_lost: bool,
     #[prost(oneof = "change::Result", tags = "2, 3")]
     pub result: ::core::option::Option<change::Result>,
 }

@@ -54,7 +54,7 @@ async fn propose(mailbox: &Mailbox) -> Result<()> {
     if !DONE.load(Ordering::Relaxed) {
         let command = serde_json::to_vec(&Command::Upgrade).map_err(Error::fatal)?;
         match mailbox.propose(command).await {
-            Ok(_) | Err(Error::ReplyLost) => DONE.store(true, Ordering::Relaxed),
+            Ok(_) | Err(Error::ReplyLost { .. }) => DONE.store(true, Ordering::Relaxed),
             // The caller's own command was not proposed.
             Err(error) if error.outcome_unknown() => return Err(Error::Timeout),
             Err(error) => return Err(error),

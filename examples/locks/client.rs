@@ -9,6 +9,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use futures::StreamExt;
 use raftline::sqlite::Sqlite;
+use raftline::typed::NoReply;
 use raftline::{ChangesError, Client, Consistency, Error, Result, Tls};
 
 use machine::{Command, Locks, Reply};
@@ -80,7 +81,9 @@ async fn watch(client: &Client<Sqlite<Locks>>) -> Result<()> {
             Ok((Some(command), Ok(reply))) => println!("{command:?}: {reply:?}"),
             Ok((None, Ok(expired))) => println!("{expired:?}"),
             // A refused command has changed nothing.
-            Ok((_, Err(_))) => {}
+            Ok((_, Err(NoReply::Rejected(_)))) => {}
+            // Only the reply says what has changed, so the state must be read again.
+            Ok((_, Err(NoReply::Lost(_)))) => break,
             Err(ChangesError::Failed(error)) => return Err(error),
             Err(_) => break,
         }

@@ -11,7 +11,7 @@ use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 
 use super::wire::{self, failure::Kind};
-use crate::error::Error;
+use crate::error::{Error, legacy};
 use crate::store::feed::Missed;
 use crate::store::idempotency::horizon::KEY_FORGOTTEN;
 use crate::store::skipping::FITS_NOWHERE;
@@ -110,7 +110,7 @@ fn describe(error: Error) -> (Kind, String, [u64; 3]) {
         Error::WrongCluster(reason) => (Kind::WrongCluster, reason, [0; 3]),
         Error::Unknown { reason } => (Kind::Unknown, reason, [0; 3]),
         Error::NoSuchGroup { name } => (Kind::NoSuchGroup, name, [0; 3]),
-        Error::ReplyLost => (Kind::ReplyLost, text, [0; 3]),
+        Error::ReplyLost { reason } => (Kind::ReplyLost, reason, [0; 3]),
         Error::NoLeader | Error::NotLeader { .. } => (Kind::NoLeader, text, [0; 3]),
         Error::Timeout => (Kind::Timeout, text, [0; 3]),
         Error::TooLarge { size, limit } => (Kind::TooLarge, text, [size, limit, 0]),
@@ -139,8 +139,11 @@ impl Failure {
                 let error = Error::DiskFull { node: 0, free: 0, reserve: 0 };
                 return Some(Self::Applied(error, index));
             }
-            Kind::Rejected => return Some(Self::Applied(Error::Rejected(reason), index)),
-            Kind::ReplyLost => return Some(Self::Applied(Error::ReplyLost, index)),
+            // A node of 0.8.0 sends a reply that it cannot encode as a rejection.
+            Kind::Rejected => {
+                return Some(Self::Applied(legacy::for_caller(Error::Rejected(reason)), index));
+            }
+            Kind::ReplyLost => return Some(Self::Applied(Error::ReplyLost { reason }, index)),
             Kind::KeyExpired => return Some(Self::KeyExpired(index)),
             Kind::Missed if node != 0 => {
                 return Some(Self::Retracted(Missed { through: index }, node));

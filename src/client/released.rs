@@ -86,6 +86,7 @@ fn watches_have_the_released_bytes() {
     let released = "0508001a0163061201701a0163";
     assert_messages(&[After::Index(0), After::Position("p".into())].map(request), released);
     let change = |result| Change {
+        reply_lost: false,
         command: Some("".into()),
         result: Some(result),
         key: Some("k".into()),
@@ -148,7 +149,7 @@ fn failures_have_the_released_codes_and_trailers() {
     let failures = [
         F::Error(Error::unknown("")),
         F::Applied(Error::rejected(""), BIG),
-        F::Applied(Error::ReplyLost, 2),
+        F::Applied(Error::reply_lost(), 2),
         F::Error(Error::Invalid(String::new())),
         F::Error(Error::TooLarge { size: 3, limit: 4 }),
         F::Error(Error::NoLeader),

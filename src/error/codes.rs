@@ -26,7 +26,7 @@ impl Error {
             | Self::Removed { .. }
             | Self::Timeout
             | Self::Unreachable { .. } => 503,
-            Self::ReplyLost
+            Self::ReplyLost { .. }
             | Self::Reentrant
             | Self::Fatal(_)
             | Self::Storage(_)
@@ -75,7 +75,7 @@ impl Error {
             Self::ShuttingDown,
             Self::Timeout,
             Self::unknown("lost"),
-            Self::ReplyLost,
+            Self::reply_lost(),
             Self::membership("no"),
             Self::Removed { node: 1 },
             Self::Internal { part: "x", reason: String::new() },
@@ -107,7 +107,8 @@ mod tests {
     fn a_code_never_promises_more_than_the_error() {
         for error in Error::samples() {
             let (http, grpc) = (error.http_status(), error.grpc_code());
-            let may_be_applied = error.outcome_unknown() || matches!(error, Error::ReplyLost);
+            let may_be_applied =
+                error.outcome_unknown() || matches!(error, Error::ReplyLost { .. });
             assert_eq!(matches!(http, 500 | 504), may_be_applied, "{error}: {http}");
             let retry = matches!(grpc, tonic::Code::Unavailable | tonic::Code::ResourceExhausted);
             assert!(!retry || error.outcome() == Outcome::NotApplied, "{error}: {grpc:?}");

@@ -40,7 +40,7 @@ impl fmt::Debug for Error {
 fn write_variant(error: &Error, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     as_derived! {
         error, f,
-        units: NoLeader, Dropped, ShuttingDown, Timeout, ReplyLost, Reentrant;
+        units: NoLeader, Dropped, ShuttingDown, Timeout, Reentrant;
         tuples: Rejected, Invalid, Fatal, Membership, WrongCluster, Storage, PermissionDenied;
         structs:
             NotLeader { leader },
@@ -49,6 +49,7 @@ fn write_variant(error: &Error, f: &mut fmt::Formatter<'_>) -> fmt::Result {
             TooLarge { size, limit },
             DiskFull { node, free, reserve },
             Unknown { reason },
+            ReplyLost { reason },
             NoSuchGroup { name },
             NotHere { name },
             Removed { node },
@@ -73,7 +74,6 @@ fn message_adds_to_fields(error: &Error) -> bool {
         | Error::TooLarge { .. }
         | Error::DiskFull { .. }
         | Error::Timeout
-        | Error::ReplyLost
         | Error::Reentrant
         | Error::NoSuchGroup { .. }
         | Error::NotHere { .. }
@@ -86,6 +86,7 @@ fn message_adds_to_fields(error: &Error) -> bool {
         | Error::NotLeader { .. }
         | Error::NotReady { .. }
         | Error::Unknown { .. }
+        | Error::ReplyLost { .. }
         | Error::Membership(_)
         | Error::WrongCluster(_)
         | Error::Config { .. }

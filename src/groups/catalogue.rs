@@ -92,7 +92,7 @@ pub(super) async fn propose(root: &Mailbox, command: Command) -> Result<Option<R
         // The reply is empty, or has the code of a refusal in one byte.
         Ok(reply) => Ok(reply.first().and_then(|code| Refusal::try_from(i32::from(*code)).ok())),
         // Every caller looks at the catalogue afterwards.
-        Err(Error::ReplyLost) => Ok(None),
+        Err(Error::ReplyLost { .. }) => Ok(None),
         Err(error) => Err(error),
     }
 }

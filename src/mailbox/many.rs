@@ -15,7 +15,7 @@ use super::Mailbox;
 use crate::call::reply::clock::Time;
 use crate::call::reply::{Reply, Waiter};
 use crate::consensus::node::event::{Again, Applied, Event, Proposal};
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, legacy};
 use crate::runtime::host::Host;
 use crate::types::deadline::Deadline;
 
@@ -166,6 +166,6 @@ impl<'a> InOrder<'a> {
     pub(crate) fn record(&mut self, result: Result<Applied>) {
         self.in_doubt |= result.as_ref().is_err_and(Error::outcome_unknown);
         self.is_shed |= result.as_ref().is_err_and(Error::is_shed);
-        self.outcomes.push(result.map(|applied| applied.data));
+        self.outcomes.push(result.map(|applied| applied.data).map_err(legacy::for_caller));
     }
 }

@@ -14,7 +14,7 @@ use raftline::{
     async_trait, redb, sqlite,
 };
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::hooks::{self, Point};
 
@@ -49,10 +49,37 @@ pub(crate) enum Command {
     Version,
     /// Has a wake do that, as soon as possible.
     VersionAtWake,
+    /// Pushes 0, and replies with this count.
+    Count(usize),
 }
 
+/// A [`Count`] that cannot be encoded, and one that cannot be decoded.
+pub(crate) const UNENCODABLE: usize = 3_000_001;
+pub(crate) const UNDECODABLE: usize = 3_000_002;
+
 /// The number of items after the command.
-pub(crate) type Reply = Result<usize, String>;
+#[derive(Debug)]
+pub(crate) struct Count(pub(crate) usize);
+
+impl Serialize for Count {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.0 {
+            UNENCODABLE => Err(serde::ser::Error::custom("no such count")),
+            count => count.serialize(serializer),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Count {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        match usize::deserialize(deserializer)? {
+            UNDECODABLE => Err(serde::de::Error::custom("no such count")),
+            count => Ok(Self(count)),
+        }
+    }
+}
+
+pub(crate) type Reply = Result<Count, String>;
 
 /// The typed states of the model.
 pub(crate) trait Typed:
@@ -107,6 +134,10 @@ impl Model {
             Command::Resize(bytes) => self.padding = "x".repeat(bytes),
             Command::Note(note) if note == self.note => return Err(REFUSAL.to_owned()),
             Command::Note(note) => self.note = note,
+            Command::Count(count) => {
+                self.items.push(0);
+                return Ok(Count(count));
+            }
             Command::Diverge(number) => {
                 let mut applies = APPLIES.lock().unwrap();
                 let count = applies.entry(number).or_default();
@@ -114,7 +145,7 @@ impl Model {
                 self.items.push(if *count == 2 { WRONG } else { 0 });
             }
         }
-        Ok(self.items.len())
+        Ok(Count(self.items.len()))
     }
 }
 
@@ -224,7 +255,7 @@ macro_rules! in_one_row {
         fn apply(&self, tx: &$tx, command: Command, context: &Context) -> Result<Reply> {
             if let Command::Resize(bytes) = command {
                 Self::pad(tx, &vec![0; bytes])?;
-                return Ok(Ok(Self::load(tx)?.items.len()));
+                return Ok(Ok(Count(Self::load(tx)?.items.len())));
             }
             let count = Self::change(tx, |model| model.execute(command, context))?;
             Ok(Ok(count.map_err(Error::Rejected)?))

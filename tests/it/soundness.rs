@@ -88,7 +88,7 @@ async fn r49_an_isolated_replica_gives_no_reply_peek_or_change() {
     for count in 2..20 {
         match wrong.propose(()).await {
             Ok(reply) => assert_eq!(reply, count),
-            Err(error) => assert!(matches!(error, Error::ReplyLost), "{error}"),
+            Err(error) => assert!(matches!(error, Error::ReplyLost { .. }), "{error}"),
         }
     }
     let last = leader.mailbox().read_index().await.unwrap();

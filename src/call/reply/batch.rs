@@ -204,7 +204,7 @@ mod tests {
         let answers = decoded(waiter.give_up("no leader"));
         assert!(matches!(
             answers[..],
-            [Err(Error::ReplyLost), Err(Error::Unknown { .. }), Err(Error::Timeout)]
+            [Err(Error::ReplyLost { .. }), Err(Error::Unknown { .. }), Err(Error::Timeout)]
         ));
         assert!(!queued.begin() && appended.is_closed());
     }

@@ -34,7 +34,7 @@ pub(crate) fn refuse(error: &Error, leader: Option<Leader>) -> pb::Refused {
         Error::Membership(_) => Code::Membership,
         Error::WrongCluster(_) => Code::WrongCluster,
         Error::Timeout => Code::Timeout,
-        Error::ReplyLost => Code::AppliedBefore,
+        Error::ReplyLost { .. } => Code::AppliedBefore,
         Error::Rejected(_)
         | Error::Invalid(_)
         | Error::Reentrant
@@ -106,7 +106,7 @@ pub(crate) fn error(refused: &pb::Refused, size: u64, limit: u64) -> Error {
         Ok(Code::WrongCluster) => Error::WrongCluster(message),
         Ok(Code::Invalid) => Error::Membership(format!("the peer refused: {message}")),
         Ok(Code::Timeout) => Error::Timeout,
-        Ok(Code::AppliedBefore) => Error::ReplyLost,
+        Ok(Code::AppliedBefore) => Error::reply_lost(),
         Err(_) => Error::unknown(format!("the peer answered with an unknown code: {message}")),
     }
 }
@@ -192,7 +192,7 @@ pub(crate) fn resolve(proposal: Proposal, answer: Result<Applied>) -> Option<Pro
     match &answer {
         Err(e) if may_forward_again(e) => reply.retract(),
         Err(Error::Dropped) if is_numbered => reply.retract(),
-        Err(Error::ReplyLost) if is_numbered => {
+        Err(Error::ReplyLost { .. }) if is_numbered => {
             proposal.reply.leave_to_twin();
             return None;
         }

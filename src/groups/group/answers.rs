@@ -49,6 +49,6 @@ mod tests {
         };
         assert!(counts(Ok(Applied { index: 1, data: Vec::new() })));
         assert!(counts(Err(Error::Rejected("no".to_owned()))));
-        assert!(!counts(Err(Error::NoLeader)) && !counts(Err(Error::ReplyLost)));
+        assert!(!counts(Err(Error::NoLeader)) && !counts(Err(Error::reply_lost())));
     }
 }

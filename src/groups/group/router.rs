@@ -183,22 +183,20 @@ pub(super) async fn propose(
 ) -> Result<Applied> {
     (target.check)(&command).map_err(Error::into_invalid)?;
     let Some((key, since)) = key else {
-        return propose_numbered(target, command, false, program).await;
+        return propose_numbered(target, command, false, program).await.map_err(legacy::for_caller);
     };
 
     let data = envelope::with_key(key, since, &command).map_err(Error::Invalid)?;
     let began = clock::Time::now();
     let first = propose_numbered(target, data.clone(), true, program).await;
-    let Err(Error::ReplyLost) = first else { return first.map_err(legacy::keyed_error) };
+    let Err(Error::ReplyLost { .. }) = first else { return first.map_err(legacy::for_caller) };
 
     // The command was applied, and the group remembers its reply under the key. A repeat fetches
     // that reply.
     let rest = Target { timeout: target.timeout.saturating_sub(began.elapsed()), ..target.clone() };
-    propose_numbered(&rest, data, true, program).await.map_err(|error| {
-        match legacy::keyed_error(error) {
-            rejected @ Error::Rejected(_) => rejected,
-            _ => Error::unknown("the entry was applied, and its reply has not reached this node"),
-        }
+    propose_numbered(&rest, data, true, program).await.map_err(|error| match error {
+        Error::Rejected(_) => legacy::for_caller(error),
+        _ => Error::unknown("the entry was applied, and its reply has not reached this node"),
     })
 }
 

@@ -118,7 +118,7 @@ mod tests {
         for (error, code, outcome, retryable) in [
             (Error::ShuttingDown, 503, "not-applied", true),
             (Error::unknown("no answer"), 504, "unknown", false),
-            (Error::ReplyLost, 500, "applied", false),
+            (Error::reply_lost(), 500, "applied", false),
         ] {
             let response = error.into_response();
             assert_eq!(response.status().as_u16(), code);

@@ -6,7 +6,9 @@ use std::task::{Poll, ready};
 use futures::stream::{self, Stream, StreamExt};
 
 use super::codec::decode_stored;
+use super::remote::undecodable_reply;
 use super::{Codec, Handle, Replicated};
+use crate::error::Error;
 use crate::store::Context;
 use crate::store::cursor::Cursor;
 use crate::store::feed::{Missed, Record};
@@ -17,9 +19,9 @@ use crate::types::Index;
 pub struct Change<M: Replicated> {
     /// The command, or None for a wake.
     pub command: Option<M::Command>,
-    /// The reply, or the reason of the [`Error::Rejected`](crate::Error::Rejected) that the
-    /// proposer got in its place.
-    pub reply: Result<M::Reply, String>,
+    /// The reply, or why there is none. Only [`NoReply::Rejected`] means that the command was
+    /// refused.
+    pub reply: Result<M::Reply, NoReply>,
     /// The context that `apply` or `wake` was called with.
     pub context: Context,
     /// The idempotency key of the command, if it has one.
@@ -28,16 +30,40 @@ pub struct Change<M: Replicated> {
     pub position: Cursor,
 }
 
+/// Why a [`Change`] has no reply. It converts into the [`Error`] that the proposer gets.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NoReply {
+    /// The command was refused for this reason. In SQLite and redb, it has changed nothing.
+    #[error("{0}")]
+    Rejected(String),
+    /// The command or the wake **has taken effect**, and its reply cannot be encoded, or cannot be
+    /// decoded by this program.
+    #[error("{0}")]
+    Lost(String),
+}
+
+impl From<NoReply> for Error {
+    fn from(no_reply: NoReply) -> Self {
+        match no_reply {
+            NoReply::Rejected(reason) => Self::Rejected(reason),
+            NoReply::Lost(reason) => Self::ReplyLost { reason },
+        }
+    }
+}
+
 impl<M: Replicated> Change<M> {
     /// # Errors
     /// If the command does not decode.
     pub(super) fn decode<C: Codec>(record: Record) -> Result<Self, String> {
+        let is_lost = record.has_lost_reply();
         let Record { change, is_wake, position } = record;
         let command = (!is_wake).then(|| decode_stored::<_, C>(&change.command)).transpose()?;
-        let reply = change.answer.and_then(|reply| {
-            decode_stored::<_, C>(&reply)
-                .map_err(|reason| format!("the reply cannot be decoded: {reason}"))
-        });
+        let reply = match change.answer {
+            Ok(reply) => decode_stored::<_, C>(&reply)
+                .map_err(|reason| NoReply::Lost(undecodable_reply(&reason))),
+            Err(reason) if is_lost => Err(NoReply::Lost(reason)),
+            Err(reason) => Err(NoReply::Rejected(reason)),
+        };
         Ok(Self { command, reply, context: change.context, key: change.key, position })
     }
 }
@@ -100,5 +126,5 @@ where
 /// The error of [`decoded`] for a record that another program may have written.
 #[cfg(any(feature = "client", feature = "groups"))]
 pub(crate) fn foreign(_: Index, reason: String) -> crate::store::feed::ChangesError {
-    crate::error::Error::Invalid(format!("a change cannot be decoded: {reason}")).into()
+    Error::Invalid(format!("a change cannot be decoded: {reason}")).into()
 }

@@ -13,7 +13,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::RwLockWriteGuard;
 
 use super::wake::{failed, panicked, withheld};
-use super::{Applied, Codec, Machine, StateMachine, codec, decode_command, lost_reply};
+use super::{Applied, Codec, Machine, StateMachine, codec, decode_command};
+use crate::error::legacy::unencodable_reply;
 use crate::error::{Error, Result};
 use crate::store::consent::Dropping;
 use crate::store::skipping::Handling;
@@ -119,7 +120,7 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
                 // A lost reply affects only the caller: the command counts as applied, and the
                 // node keeps running.
                 self.replies.add(index, Some(digest));
-                replies.push(encoded.map_err(|reason| lost_reply("encoded", &reason)));
+                replies.push(encoded.map_err(|reason| Error::Rejected(unencodable_reply(&reason))));
             }
             state.index = index;
             Ok(None)

@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::codec::{self, Checked, Subject, Unchecked, strict};
-use super::{Codec, Replicated, depth, lost_reply};
+use super::{Codec, Replicated, depth};
 use crate::error::{Error, Result};
 
 /// An encoded command, and the version that every member must run before it is proposed.
@@ -174,5 +174,11 @@ pub(crate) fn plain(mut value: Bytes) -> Bytes {
 }
 
 pub(crate) fn decode_reply<M: Replicated, C: Codec>(bytes: &[u8]) -> Result<M::Reply> {
-    codec::decode_stored::<_, C>(bytes).map_err(|reason| lost_reply("decoded", &reason))
+    codec::decode_stored::<_, C>(bytes)
+        .map_err(|reason| Error::ReplyLost { reason: undecodable_reply(&reason) })
+}
+
+/// The text for a reply that this program cannot decode.
+pub(super) fn undecodable_reply(reason: &str) -> String {
+    format!("the command was applied, and its reply cannot be decoded: {reason}")
 }

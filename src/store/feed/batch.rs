@@ -45,8 +45,11 @@ pub(crate) type Records =
     std::pin::Pin<Box<dyn Stream<Item = Result<Record, ChangesError>> + Send>>;
 
 impl From<Record> for wire::Change {
-    fn from(Record { change, is_wake, position }: Record) -> Self {
+    fn from(record: Record) -> Self {
+        let reply_lost = record.has_lost_reply();
+        let Record { change, is_wake, position } = record;
         Self {
+            reply_lost,
             command: (!is_wake).then(|| change.command.into()),
             result: Some(match change.answer {
                 Ok(reply) => change::Result::Reply(reply.into()),

@@ -83,6 +83,17 @@ pub(crate) struct Record {
     pub(crate) position: Cursor,
 }
 
+impl Record {
+    /// Whether an error in place of the reply only means that the reply cannot be encoded. That is
+    /// the only error of a wake, because a refused wake is no change.
+    #[cfg(feature = "typed")]
+    pub(crate) fn has_lost_reply(&self) -> bool {
+        let is_lost =
+            |reason: &String| self.is_wake || crate::error::legacy::is_unencodable_reply(reason);
+        self.change.answer.as_ref().is_err_and(is_lost)
+    }
+}
+
 #[derive(Debug)]
 struct Buffer {
     is_enabled: bool,

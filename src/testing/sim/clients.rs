@@ -386,7 +386,7 @@ impl World {
         self.marks.hit_if(Mark::LongWait, long && answer.is_ok());
         let installs = self.at(op.node).running().is_some_and(|r| r.is_recording_install());
         let is_covered = match answer {
-            Err(Error::ReplyLost) => true,
+            Err(Error::ReplyLost { .. }) => true,
             Err(Error::Unknown { .. }) => installs,
             _ => false,
         };
@@ -395,7 +395,7 @@ impl World {
         let ending = match answer {
             Ok(applied) => Ending::Ok(applied),
             Err(Error::Rejected(reason)) => Ending::Rejected(reason),
-            Err(Error::ReplyLost) => Ending::ReplyLost,
+            Err(Error::ReplyLost { .. }) => Ending::ReplyLost,
             Err(e) if e.outcome() == Outcome::NotApplied => Ending::NotApplied(e.to_string()),
             Err(e) => Ending::Unknown(e.to_string()),
         };
@@ -436,7 +436,7 @@ impl World {
                 let sole = sole.is_some_and(|(_, m)| m.conf_state.voters.len() == 1);
                 marks.hit_if(Mark::SoleVoter, sole);
             }
-            (_, Err(Error::ReplyLost)) => marks.hit(Mark::ReplyLost),
+            (_, Err(Error::ReplyLost { .. })) => marks.hit(Mark::ReplyLost),
             (_, Err(Error::Dropped)) => marks.hit(Mark::OutcomeDropped),
             (_, Err(Error::Timeout)) => marks.hit(Mark::OutcomeTimeout),
             (_, Err(e)) if e.is_shed() => marks.hit(Mark::Shed),

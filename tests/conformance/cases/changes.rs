@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use futures::StreamExt;
-use raftline::{ChangesError, Consistency, Cursor};
+use raftline::typed::NoReply;
+use raftline::{ChangesError, Consistency, Cursor, Error};
 
 use crate::calls::{Feed, Seen};
-use crate::model::Command::{Push, Refuse, WakeIn};
-use crate::model::{REFUSAL, WOKE};
+use crate::model::Command::{Count, Push, Refuse, WakeIn};
+use crate::model::{REFUSAL, UNDECODABLE, UNENCODABLE, WOKE};
 use crate::site::Site;
 use crate::{State, Way};
 
@@ -34,7 +35,7 @@ pub(super) async fn changes(site: &mut Site) {
     calls.propose(Push(5)).await.unwrap();
 
     let pushed = |n: u32| (Some(Push(n)), Ok(before + n as usize));
-    let refused = (Some(Refuse), Err(REFUSAL.to_owned()));
+    let refused = (Some(Refuse), Err(NoReply::Rejected(REFUSAL.to_owned())));
     let mut all = Vec::new();
     for expected in [pushed(1), refused, pushed(2), pushed(3), pushed(4), pushed(5)] {
         let seen = next(&mut feed).await;
@@ -48,6 +49,31 @@ pub(super) async fn changes(site: &mut Site) {
         }
         assert!(seen.position < following.position, "{all:?}");
         assert_eq!(next(&mut calls.changes(seen.position)).await, *following);
+    }
+}
+
+/// A command whose reply cannot be encoded or decoded is applied once, and is never reported as
+/// rejected: not to its caller, not to a retry, and not in the feed.
+pub(super) async fn lost_replies(site: &mut Site) {
+    for (count, step) in [(UNENCODABLE, "encoded"), (UNDECODABLE, "decoded")] {
+        let (calls, (before, mut feed)) = (&site.calls, watch(site).await);
+        let has_cause = |reason: &str| reason.contains(step) && reason.contains("no such count");
+
+        let mut results = calls.propose_many(vec![Count(count)]).await;
+        results.push(calls.propose(Count(count)).await);
+        for _ in 0..2 {
+            results.push(calls.propose_once(step, Count(count)).await);
+        }
+        for result in results {
+            let is_lost = matches!(&result, Err(Error::ReplyLost { reason }) if has_cause(reason));
+            assert!(is_lost, "{result:?}");
+        }
+
+        assert_eq!(site.items().await.len(), before + 3);
+        for _ in 0..3 {
+            let reply = next(&mut feed).await.reply;
+            assert!(matches!(&reply, Err(NoReply::Lost(reason)) if has_cause(reason)), "{reply:?}");
+        }
     }
 }
 

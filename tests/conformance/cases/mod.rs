@@ -66,6 +66,7 @@ pub(crate) const CASES: &[Case] = cases![
     status::watched_group_sleeps: Scope::Once(&[Way::Routed]),
     outcomes::reads: Scope::All,
     changes::changes: Scope::All,
+    changes::lost_replies: Scope::Typed,
     changes::reads_then_changes: Scope::All,
     changes::unreached_index: Scope::All,
     changes::timers: Scope::Typed,

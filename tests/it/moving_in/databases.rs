@@ -188,7 +188,7 @@ async fn the_replies_of_a_store_of_bytes_are_converted_or_dropped_and_its_keys_s
         node.restore_foreign(&to).await.unwrap();
         match sum.propose_once("applied", 1).await {
             retried if converts => assert_eq!(retried.unwrap(), (1, token, time)),
-            retried => drop(assert_err!(retried, Error::ReplyLost)),
+            retried => drop(assert_err!(retried, Error::ReplyLost { .. })),
         }
         assert_fails(sum.propose_once("rejected", 1).await, "rejected as asked");
         assert_eq!(sum.propose(0).await.unwrap().0, 1);

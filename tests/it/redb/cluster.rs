@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, mpsc};
 use futures::StreamExt;
 use raftline::redb::Redb;
 use raftline::testing::cluster::Cluster;
-use raftline::typed::Handle;
+use raftline::typed::{Handle, NoReply};
 use raftline::{Config, Raft};
 
 use super::*;
@@ -36,7 +36,10 @@ async fn a_cluster_applies_once_wakes_and_fills_a_wiped_node() {
     two.propose(Command::Bonus { account: 1, after_ms: 1 }).await.unwrap();
     let changes = changes.map(|change| change.unwrap().reply).take(4).collect::<Vec<_>>();
     let [five, also, ten] = [5, 5, 10].map(|balance| Ok(Reply::Balance(balance)));
-    assert_eq!(within_limit(changes).await, [five, Err("overdrawn".to_owned()), also, ten]);
+    assert_eq!(
+        within_limit(changes).await,
+        [five, Err(NoReply::Rejected("overdrawn".to_owned())), also, ten]
+    );
 
     two.propose_once("report", Command::Report).await.unwrap();
     cluster.stop(3).await.unwrap();

@@ -122,7 +122,7 @@ fn a_command_with_a_number_comes_back_when_its_outcome_is_in_doubt() {
     // The leader has applied it before, and only the local Store knows the reply.
     let (mut command, mut waiter) = proposal(1, numbered());
     let twin = command.reply.twin();
-    assert!(propose(command, proposed([Err(Error::ReplyLost)])).is_none());
+    assert!(propose(command, proposed([Err(Error::reply_lost())])).is_none());
     twin.send(applied(4));
     assert_eq!(waiter.answer().unwrap().unwrap().index, 4);
 }

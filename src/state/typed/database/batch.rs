@@ -21,9 +21,10 @@ use std::time::SystemTime;
 use super::keys::Keys;
 use super::{Backend, Outcome, RESERVED, Transaction, Writer, postponed};
 use crate::base::protocol::DATABASE_RULES;
+use crate::error::legacy::unencodable_reply;
 use crate::error::{Error, Result};
 use crate::state::typed::codec::encode_reply;
-use crate::state::typed::{Codec, decode_command, lost_reply, wake};
+use crate::state::typed::{Codec, decode_command, wake};
 use crate::store::digest::{CommandHasher, ReplyDigests};
 use crate::store::durable::Mark;
 use crate::store::progress::begin_command;
@@ -370,10 +371,7 @@ impl Progress {
     /// only its caller gets an error.
     fn replied(&mut self, index: Index, (encoded, digest): (Outcome, u64)) -> Outcome {
         self.replies.add(index, Some(digest));
-        encoded.map_err(|reason| match lost_reply("encoded", &reason) {
-            Error::Rejected(text) => text,
-            other => other.to_string(),
-        })
+        encoded.map_err(|reason| unencodable_reply(&reason))
     }
 }
 

@@ -326,7 +326,7 @@ impl World {
         let mut applied = BTreeSet::new();
         for (number, result) in std::mem::take(&mut self.proposed) {
             match result.await.expect("a call never panics") {
-                Ok(_) | Err(Error::ReplyLost) => applied.insert(number),
+                Ok(_) | Err(Error::ReplyLost { .. }) => applied.insert(number),
                 Err(e) => !e.outcome_unknown() && self.refused.insert(number),
             };
         }

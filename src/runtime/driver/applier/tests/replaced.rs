@@ -85,6 +85,6 @@ async fn of_several_snapshots_at_once_the_newest_is_restored() {
 async fn assert_reply_lost(waiters: impl IntoIterator<Item = Waiter<Applied>>) {
     for waiter in waiters {
         let answer = waiter.wait(LONG).await;
-        assert!(matches!(answer, Err(Error::ReplyLost)), "{answer:?}");
+        assert!(matches!(answer, Err(Error::ReplyLost { .. })), "{answer:?}");
     }
 }
