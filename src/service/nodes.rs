@@ -158,6 +158,12 @@ impl Service {
     /// exist yet. A Store with files keeps them in a subdirectory, so that they are lost or kept
     /// with the log.
     ///
+    /// The first call of `open` makes the live Store. With an archive, the node calls it again, with
+    /// another directory, whenever it rebuilds a past state. **Each call must return a new Store**,
+    /// never a clone of the live one. A restore or a rehearsal refuses a clone of the live `Machine`,
+    /// but cannot see what a Store of your own shares. For a handle, keep a clone of the first
+    /// result, for example in a `OnceLock`.
+    ///
     /// # Errors
     /// Those of `open` and of [`Raft::new`].
     pub fn store<S: Store>(

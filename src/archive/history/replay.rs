@@ -8,6 +8,7 @@
 //! Invariants (R55):
 //! - The Store gets each command as the live one did: with its time, token, key, skip and agreed
 //!   program version. No clock is read.
+//! - A Store that has applied entries, or a `Machine` that is in use, is refused before any change.
 //! - A failure or a panic of that Store ends only the call.
 
 use std::collections::BTreeSet;
@@ -162,6 +163,12 @@ impl Reading {
         if store.applied().is_some_and(|applied| applied > 0) {
             let reason =
                 "its Store is not empty: open a new one in the directory that the factory gets";
+            return Err(Error::Invalid(reason.to_owned()));
+        }
+        if store.internals().is_some_and(|typed| !typed.claim()) {
+            let reason = "its Store is a clone of a Machine that is in use, and a replay would \
+                overwrite that state. The closure of Service::store or with_archive, or the \
+                StoreFactory, must call Machine::new each time";
             return Err(Error::Invalid(reason.to_owned()));
         }
 

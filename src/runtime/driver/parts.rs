@@ -61,6 +61,9 @@ pub(super) fn node(
 
     adapt(&mut node);
     node.set_frees_space(store.frees_space());
+    // The archive then refuses a clone of this Store (R55). An earlier start may have claimed it.
+    #[cfg(feature = "archive")]
+    digest::Internals::claim(store);
     #[cfg(feature = "groups")]
     if replica.is_catalogue() {
         node.set_catalogue();

@@ -163,6 +163,11 @@ impl<M: StateMachine, C: Codec> Internals for Machine<M, C> {
     }
 
     #[cfg(feature = "archive")]
+    fn claim(&self) -> bool {
+        self.state.claimed.set(()).is_ok()
+    }
+
+    #[cfg(feature = "archive")]
     fn typed_handle(&self, mailbox: &dyn std::any::Any) -> Option<Box<dyn std::any::Any>> {
         Some(Box::new(self.handle(mailbox.downcast_ref().cloned()?)))
     }

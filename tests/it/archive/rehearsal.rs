@@ -43,6 +43,41 @@ async fn a_rehearsal_replaces_nothing() {
 }
 
 #[simulated]
+async fn r55_a_rehearsal_refuses_a_clone_of_the_live_machine() {
+    for has_commands in [false, true] {
+        let site = Site::new();
+        let machine = Machine::<Words>::new(Words::default());
+        let raft = Raft::new(ANY_PORT, machine.clone(), logger(), site.config("1")).unwrap();
+        let words = machine.handle(raft.mailbox());
+        let node = raft.with_archive(site.archive(DAY), move |_| Ok(machine.clone())).spawn_lead(1);
+        let point = flush(&node).await;
+        if has_commands {
+            add(&words, "kept").await;
+        }
+        let found = node.history().rehearse(point).await.unwrap();
+        assert_contains(found, &["clone of a Machine that is in use", "Machine::new"]);
+        assert_eq!(words.query(()).await.unwrap(), if has_commands { "kept" } else { "" });
+    }
+}
+
+#[simulated]
+async fn a_rehearsal_takes_a_new_machine_of_which_the_program_keeps_a_clone() {
+    let site = Site::new();
+    let (raft, words) =
+        Raft::typed(ANY_PORT, Words::<false>::default(), logger(), site.config("1")).unwrap();
+    let kept = std::sync::Mutex::new(Vec::new());
+    let empty = move |_: &Path| {
+        let machine = Machine::new(Words::default());
+        kept.lock().unwrap().push(machine.clone());
+        Ok(machine)
+    };
+    let node = raft.with_archive(site.archive(DAY), empty).spawn_lead(1);
+    flush(&node).await;
+    let found = node.history().rehearse(add(&words, "word").await).await.unwrap();
+    assert!(found.rebuilt == 1 && found.problems.is_empty(), "{found}");
+}
+
+#[simulated]
 async fn a_rehearsal_finds_a_state_that_does_not_survive_its_backup() {
     let site = Site::new();
     let raft = Raft::new(ANY_PORT, Forgetful(0), logger(), site.config("1")).unwrap();
