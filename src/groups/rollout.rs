@@ -22,13 +22,11 @@ use super::survey::{self, PATIENCE, Question};
 use crate::base::protocol::FLOOR;
 use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::consensus::multi_raft::catalogue::records::{Command, NodeRecord, Program, Programs};
+use crate::consensus::node::event::Event;
 use crate::error::Result;
 use crate::storage::log::shared::GroupId;
 #[cfg(feature = "sqlite")]
-use crate::{
-    consensus::node::event::{Database, Event},
-    runtime::driver::replica_handle::database::Allowed,
-};
+use crate::{consensus::node::event::Database, runtime::driver::replica_handle::database::Allowed};
 
 /// The most replicas that get new versions in one heartbeat. Each leader among them wakes up.
 const RAISED_AT_ONCE: usize = 250;
@@ -128,17 +126,25 @@ impl GroupsState {
         ))
     }
 
-    /// Gives a new cluster about an election timeout to agree on the version of the program, so
-    /// that its first group begins with that version. It waits at most for `longest`.
+    /// Whether this program has a version, and the cluster has neither one nor ever had a group.
+    fn lacks_first_version(&self) -> bool {
+        self.config.program_version > 0
+            && self.root.replica.status.borrow().program_version == 0
+            && self.catalogue.read().last_group() == 0
+    }
+
+    /// Gives a new cluster time to agree on the version of the program, so that its first group
+    /// begins with that version. It waits at most for `longest`.
     pub(super) async fn await_first_version(&self, longest: Duration) {
-        let config = &self.config;
-        if config.program_version == 0 || self.catalogue.read().last_group() > 0 {
+        if !self.lacks_first_version() {
             return;
         }
 
-        let patience = config.election_timeout() + config.heartbeat * LOADING_HEARTBEATS;
+        // The leader waits for a silent node during the first of the two election timeouts.
+        let config = &self.config;
+        let patience = config.election_timeout() * 2 + config.heartbeat * LOADING_HEARTBEATS;
         let root = self.root.with_timeout(patience.min(longest));
-        // If a node is silent or has no version, the wait times out and the group begins at 0.
+        // If a node has no version, the wait times out and the group begins at 0.
         _ = root.wait_for(|status| status.program_version > 0).await;
     }
 
@@ -173,6 +179,28 @@ impl GroupsState {
 
         self.hub.set_agreed(group, (protocol, program.max(migration)));
     }
+}
+
+/// Keeps a silent node from holding a new cluster at version 0 of the program for longer than an
+/// election timeout. The replica of the catalogue cannot tell whether there has been a group.
+pub(super) async fn limit_first_wait(shared: &GroupsState) -> Infallible {
+    let replica = &shared.root.replica;
+    while shared.lacks_first_version() {
+        if !replica.leads() {
+            sleep(shared.config.heartbeat).await;
+            continue;
+        }
+        sleep(shared.config.election_timeout()).await;
+
+        // After the read, the local catalogue has every group that was created before it.
+        while replica.leads() && shared.lacks_first_version() {
+            if shared.root.read_index().await.is_ok() && shared.lacks_first_version() {
+                replica.inbox.complete(Event::NoGroupYet);
+            }
+            sleep(shared.config.heartbeat * 2).await;
+        }
+    }
+    std::future::pending().await
 }
 
 /// Keeps the programs in the catalogue current, for as long as the node runs.

@@ -104,6 +104,7 @@ pub(super) async fn run(shared: &Arc<GroupsState>, settings: &Settings) -> Infal
         biased;
         never = watch_nodes(shared, settings) => never,
         never = rollout::record(shared) => never,
+        never = rollout::limit_first_wait(shared) => never,
         never = report_zone(shared, settings) => never,
         never = lead(shared) => never,
         never = survey_on_demand(shared) => never,

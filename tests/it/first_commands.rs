@@ -98,3 +98,28 @@ async fn r51_the_first_group_waits_for_the_version_of_a_late_node() {
     let group = first.await.unwrap().unwrap();
     assert_eq!(group.propose(0).await.unwrap().version, 1);
 }
+
+#[simulated(multi_thread)]
+async fn r51_a_silent_node_holds_the_version_only_once_there_is_a_group() {
+    for has_group in [false, true] {
+        let mut nodes = start(3, 3, Config { program_version: 0, ..config() }).await;
+        if has_group {
+            kind(&nodes, 1).open("first").await.unwrap();
+        }
+        // The kind must be agreed before a node may be silent.
+        tokio::time::sleep(config().election_timeout() * 5).await;
+        for id in 1..=3 {
+            nodes.stop(id).await.unwrap();
+        }
+        nodes.config_mut().program_version = 2;
+        for id in 1..=2 {
+            nodes.restart(id).unwrap();
+        }
+        nodes.leader().await.unwrap();
+        if has_group {
+            tokio::time::sleep(config().election_timeout() * 5).await;
+        }
+        let group = kind(&nodes, 1).open("first").await.unwrap();
+        assert_eq!(group.propose(0).await.unwrap().version, if has_group { 0 } else { 2 });
+    }
+}

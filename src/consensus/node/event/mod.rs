@@ -90,6 +90,10 @@ pub(crate) enum Event {
     /// The state is in SQLite, and its migrations have come this far.
     #[cfg_attr(not(any(test, feature = "sqlite")), expect(dead_code, reason = "only for SQLite"))]
     Database(Database),
+    /// This node has led the catalogue for an election timeout, and there has never been a group. So
+    /// the first version of the program need not wait for silent members any longer (R51).
+    #[cfg(feature = "groups")]
+    NoGroupYet,
 }
 
 impl Event {

@@ -350,6 +350,12 @@ impl Changes {
         false
     }
 
+    /// Handles [`Event::NoGroupYet`](crate::consensus::node::event::Event::NoGroupYet).
+    #[cfg(feature = "groups")]
+    pub(super) fn on_no_group_yet(&mut self, core: &mut Core) {
+        self.program.stop_waiting(core);
+    }
+
     /// Appends the entry that replaces the state of every Store by a backup (R27). The caller is
     /// answered when it is committed.
     pub(super) fn replace_state(

@@ -9,6 +9,8 @@
 //! - Nothing waits for the commit of that entry, because its place in the log is enough.
 //! - Commands wait for other members only in a term that began before the first command of a new or
 //!   restored cluster, and only for a bounded time after the leader's replay.
+//! - If the cluster has no version after that time, it takes that of the members that have answered.
+//!   The alternative is version 0, whose rules perhaps none of them has ever run.
 
 use super::versions;
 use crate::base::pb;
@@ -16,7 +18,7 @@ use crate::consensus::node::core::Core;
 use crate::consensus::node::envelope::Packer;
 
 /// Once all members have answered, the first commands wait at most this many election timeouts for
-/// the changes that precede the raise. After that they run under the old version.
+/// the changes that precede the raise. After that the raise no longer waits for them.
 const MAX_WAIT_TIMEOUTS: u64 = 4;
 
 /// What this leader has done about the version in its term.
@@ -43,19 +45,34 @@ impl Raise {
             self.new_since.get_or_insert(core.tick);
         }
 
-        let next = versions::next_program(core).filter(|version| *version > self.proposed);
         let is_blocked = !is_settled && versions::follows_members(core);
-        if let Some(program) = next.filter(|_| !is_blocked) {
-            let notes = pb::Notes { program, ..pb::Notes::default() };
-            if core.propose_data(Packer::new(core.protocol(), 0).finish(&notes)).is_ok() {
-                self.proposed = program;
-            }
-        }
+        let next = versions::next_program(core).filter(|_| !is_blocked);
+        self.propose(core, next);
 
-        self.new_since.is_some_and(|since| {
-            let timeouts = (core.tick - since) / core.limits.election_tick;
-            timeouts < patience(core, is_blocked) && self.is_possible(core)
-        })
+        let Some(since) = self.new_since else { return false };
+        if (core.tick - since) / core.limits.election_tick < patience(core, is_blocked) {
+            return self.is_possible(core);
+        }
+        if is_new {
+            self.stop_waiting(core);
+        }
+        false
+    }
+
+    /// Gives a cluster without a version that of the members that have answered. Call it only before
+    /// the first command: a member with an older program is then refused, like a late joiner.
+    pub(super) fn stop_waiting(&mut self, core: &mut Core) {
+        if self.proposed == 0 {
+            self.propose(core, versions::first_program(core));
+        }
+    }
+
+    fn propose(&mut self, core: &mut Core, next: Option<u32>) {
+        let Some(program) = next.filter(|version| *version > self.proposed) else { return };
+        let notes = pb::Notes { program, ..pb::Notes::default() };
+        if core.propose_data(Packer::new(core.protocol(), 0).finish(&notes)).is_ok() {
+            self.proposed = program;
+        }
     }
 
     /// Whether nothing that this leader knows rules out a further raise.

@@ -12,6 +12,7 @@
 //! - A leader uses a version only after it has applied the entry that raised it. So every entry of
 //!   that version comes after that entry in the log.
 //! - The version of the program is raised in the same way, by an entry without commands (`program`).
+//!   Only its first raise, before the first command of a cluster, may leave out a silent member.
 //! - One of many groups takes both versions from the catalogue, whatever its members report (R51).
 
 use crate::base::protocol::FLOOR;
@@ -88,13 +89,28 @@ pub(super) fn follows_members(core: &Core) -> bool {
 
 /// The version to which this leader can raise the program now, if any.
 pub(super) fn next_program(core: &Core) -> Option<u32> {
+    let of_members = if follows_members(core) { lowest(core, |v| v.program) } else { None };
+    program_above_current(core, of_members)
+}
+
+/// The first version of a new cluster that no longer waits for its other members: the lowest one
+/// that a member has reported. None if the cluster has a version, or a member reports none.
+pub(super) fn first_program(core: &Core) -> Option<u32> {
+    if core.sessions.current.program() > 0 || core.hosting.is_hosted() {
+        return None;
+    }
+    let reports = core.members().iter().filter_map(|member| of(core, member.raft_id));
+    program_above_current(core, reports.map(|versions| versions.program).min())
+}
+
+/// The version to raise the program to, if `of_members` is the one that the members have reached.
+fn program_above_current(core: &Core, of_members: Option<u32>) -> Option<u32> {
     let known = core.sessions.current.program();
     let agreed = core.hosting.agreed;
     if core.limits.program <= known || core.is_outdated() || core.disk.refuses_commands() {
         return None;
     }
 
-    let of_members = if follows_members(core) { lowest(core, |v| v.program) } else { None };
     let common = of_members.unwrap_or(0).max(agreed.program.min(core.limits.program));
     Some(database::limit_program(core, common)).filter(|v| *v > known)
 }

@@ -61,12 +61,38 @@ fn r22_a_silent_member_delays_only_the_first_command_by_an_election_timeout() {
     let mut c = running(&[2, 2, 2]);
     c.crash(3);
     c.elect(1);
-    assert_eq!(write(&mut c, 1), (0, 10));
+    assert_eq!(write(&mut c, 1), (2, 10));
     c.transfer(1, Some(2), "transfer");
     while c.leader() != Some(2) {
         c.tick_all(1);
     }
-    assert_eq!(write(&mut c, 2), (0, 0));
+    assert_eq!(write(&mut c, 2), (2, 0));
+}
+
+#[test]
+fn r22_a_new_cluster_takes_the_lowest_version_of_the_members_that_answer() {
+    for (programs, first) in [([3, 2, 1], 2), ([2, 3, 3], 2), ([2, 0, 2], 0)] {
+        let mut c = running(&programs);
+        c.crash(3);
+        c.elect(1);
+        assert_eq!(write(&mut c, 1).0, first, "{programs:?}");
+    }
+}
+
+#[test]
+fn r22_a_silent_member_holds_the_version_once_there_is_one_or_a_command() {
+    for (old, has_command) in [(0, true), (1, false)] {
+        let mut c = running(&[old; 3]);
+        c.elect(1);
+        c.tick_all(4);
+        if has_command {
+            write(&mut c, 1);
+        }
+        c.crash(3);
+        (1..=2).for_each(|id| c.core(id).limits.program = 2);
+        c.tick_all(60);
+        assert_eq!(write(&mut c, 1).0, old);
+    }
 }
 
 #[test]
