@@ -107,7 +107,8 @@ async fn run_node(id: u64, dir: PathBuf, peers: &[String], cli: &Cli) -> Result<
     let config = Config { data_dir: Some(dir), ..Config::default() };
     let logger = raftline::tracing_logger();
     let (raft, list) = Raft::typed("127.0.0.1:0", List::default(), logger, config)?;
-    let mut options = ServeOptions::default();
+    // The clients watch the changes.
+    let mut options = ServeOptions::default().authorize(|_| async { Ok(()) });
     // Nothing listens there.
     options.advertise_addr = cli.balancer.then(|| "127.0.0.1:1".to_owned());
     if let Some(count) = cli.idle {

@@ -5,6 +5,8 @@ mod machine;
 use std::process::ExitCode;
 
 use raftline::service::{self, Service, Settings};
+use raftline::sqlite::Sqlite;
+use raftline::typed::Change;
 use raftline::{BoxError, Config, NodeId, ServeOptions};
 
 #[derive(serde::Deserialize)]
@@ -31,12 +33,25 @@ async fn run() -> Result<(), BoxError> {
     let mut settings = Settings::new(file.id, members);
     settings.http_addr = Some(http);
     settings.peers = file.nodes;
+    let options = permissions(&file.raft);
     settings.config = file.raft;
     settings.archive = file.archive;
 
     let service = Service::new(settings)?;
     let (node, locks) = service.sqlite(|| machine::Locks)?;
-    locks.serve_clients(clients, ServeOptions::default())?;
+    locks.serve_clients(clients, options)?;
     let routes = service::routes(node.mailbox());
     service.run(node, routes).await
+}
+
+/// Every client may use and watch every lock.
+fn permissions(config: &Config) -> ServeOptions {
+    let options = ServeOptions::default();
+    if config.tls.is_some() || config.insecure {
+        // A client has shown a certificate, or the operator has declared the network safe.
+        options.authorize(|_| async { Ok(()) })
+    } else {
+        // Without `authorize`, the library serves clients only on loopback.
+        options.filter_changes(|_, _: &Change<Sqlite<machine::Locks>>| true)
+    }
 }

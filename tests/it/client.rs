@@ -136,7 +136,7 @@ impl Node {
     }
 
     fn member(on: &MemoryNetwork, id: u64, via: u64) -> Self {
-        Self::start(on, id, via, volatile(), ServeOptions::default())
+        Self::start(on, id, via, volatile(), trusting())
     }
 
     async fn trio(on: &MemoryNetwork) -> Vec<Self> {
@@ -152,7 +152,7 @@ impl Node {
 
 /// Options for a node that clients reach only through this proxy.
 fn behind(proxy: &Proxy) -> ServeOptions {
-    let mut options = ServeOptions::default();
+    let mut options = trusting();
     options.advertise_addr = Some(proxy.addr.clone());
     options
 }
@@ -321,7 +321,7 @@ async fn r39_a_retry_gets_its_reply_from_a_node_that_has_restored_a_snapshot() {
 #[real(sockets)]
 async fn a_watcher_asks_every_member_before_it_reports_a_gap() {
     let (network, dir) = (MemoryNetwork::new(1), tempfile::tempdir().unwrap());
-    let start = || Node::start(&network, 1, 1, on_disk(&dir), ServeOptions::default());
+    let start = || Node::start(&network, 1, 1, on_disk(&dir), trusting());
     let (first, second) = (start(), Node::member(&network, 2, 1));
     second.running.voters(2).await;
     let (_, index) = second.handle.read_indexed(|_| ()).await.unwrap();
@@ -339,7 +339,7 @@ async fn a_watcher_asks_every_member_before_it_reports_a_gap() {
 #[real(sockets)]
 async fn a_watcher_gets_no_position_beyond_a_gap() {
     let dir = tempfile::tempdir().unwrap();
-    let start = || Node::alone(Config { own_thread: false, ..on_disk(&dir) }, Default::default());
+    let start = || Node::alone(Config { own_thread: false, ..on_disk(&dir) }, trusting());
     let node = start().await;
     node.handle.propose(7).await.unwrap();
     node.running.snapshot_now().await.unwrap();
@@ -366,7 +366,7 @@ async fn a_watcher_gets_no_position_beyond_a_gap() {
 #[real(sockets)]
 async fn an_idle_watcher_moves_past_entries_without_changes() {
     let dir = tempfile::tempdir().unwrap();
-    let start = || Node::alone(on_disk(&dir), ServeOptions::default());
+    let start = || Node::alone(on_disk(&dir), trusting());
     let node = start().await;
     node.handle.propose_once("key", 7).await.unwrap();
     let index = node.running.read_index().await.unwrap();
@@ -397,8 +397,8 @@ async fn a_client_finds_the_members_from_one_name() {
 
 #[real(sockets)]
 async fn an_address_of_another_cluster_gets_no_command() {
-    let ours = Node::alone(volatile(), ServeOptions::default()).await;
-    let theirs = Node::alone(volatile(), ServeOptions::default()).await;
+    let ours = Node::alone(volatile(), trusting()).await;
+    let theirs = Node::alone(volatile(), trusting()).await;
     let id = ours.running.status().await.unwrap().cluster_id;
     let both = Client::<List>::new([&theirs.addr, &ours.addr], None).unwrap().for_cluster(id);
     assert_eq!(both.propose(7).await.unwrap(), 1);
@@ -411,7 +411,7 @@ async fn an_address_of_another_cluster_gets_no_command() {
 
 #[real(sockets)]
 async fn a_command_waits_for_its_version_whatever_the_client_claims() {
-    let node = Node::alone(volatile(), ServeOptions::default()).await;
+    let node = Node::alone(volatile(), trusting()).await;
     let (client, mut raw) = (client_of(&node.addr), limits::connect(&node.addr).await);
     assert_eq!(client.propose(7).await.unwrap(), 1);
     let understated = limits::append(NEW);

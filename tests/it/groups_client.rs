@@ -86,7 +86,7 @@ struct Setup {
 
 impl Setup {
     fn of(nodes: u64, replicas: usize) -> Self {
-        Self { nodes, replicas, config: config(), options: ServeOptions::default() }
+        Self { nodes, replicas, config: config(), options: trusting() }
     }
 
     /// Clients reach the nodes only through this proxy.
@@ -445,6 +445,27 @@ async fn r50_only_the_node_of_a_recent_lookup_repeats_it() {
 }
 
 #[real(sockets)]
+async fn r66_without_a_callback_clients_only_open_and_call_groups_on_loopback() {
+    let setup = Setup { options: ServeOptions::default(), ..Setup::of(1, 1) };
+    let nodes = setup.start().await;
+    let lists = lists_at(&nodes[0].addr);
+    let list = lists.open("a").await.unwrap();
+    assert_eq!((list.propose(1).await.unwrap(), list.query(()).await.unwrap()), (1, vec![1]));
+    assert_err!(lists.list().await, Error::PermissionDenied(_));
+    assert_err!(lists.delete("a").await, Error::PermissionDenied(_));
+    assert_fails(list.changes(0).next().await.unwrap(), "authorize or filter_changes");
+    assert!(nodes[0].lists.get("a").await.unwrap().is_some());
+
+    let (_raft, handle) = Raft::typed(ANY_PORT, List::default(), logger(), volatile()).unwrap();
+    let filtered =
+        ServeOptions::default().filter_changes(|_, _: &raftline::typed::Change<List>| true);
+    for options in [ServeOptions::default(), filtered] {
+        assert_fails(handle.serve_clients("0.0.0.0:0", options), "Set ServeOptions::authorize");
+    }
+    handle.serve_clients("localhost:0", ServeOptions::default()).unwrap();
+}
+
+#[real(sockets)]
 async fn r66_each_kind_has_the_callbacks_for_its_types() {
     let mut setup = Setup::of(1, 1);
     setup.options = ServeOptions::default()
@@ -462,7 +483,7 @@ async fn r66_each_kind_has_the_callbacks_for_its_types() {
     let list = client.kind::<List>("list").open("a").await.unwrap();
     assert_fails(list.propose(1).await, "permission denied: no numbers");
     assert_fails(list.query(()).await, "permission denied: no lists");
-    assert_fails(client.kind::<List>("list").delete("a").await, "needs ServeOptions::authorize");
+    assert_fails(client.kind::<List>("list").delete("a").await, "with ServeOptions::authorize");
 
     let journal = client.kind::<Raw>("journal").open("b").await.unwrap();
     journal.propose("first in ").await.unwrap();

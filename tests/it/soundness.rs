@@ -16,7 +16,8 @@ use raftline::{
 use serde::{Deserialize, Serialize};
 
 use crate::support::{
-    ANY_PORT, Calls, DEADLINE, Spawn, addrs, assert_err, in_memory, steady, volatile, within_limit,
+    ANY_PORT, Calls, DEADLINE, Spawn, addrs, assert_err, in_memory, steady, trusting, volatile,
+    within_limit,
 };
 
 /// Counts its commands. A test changes one replica through `peek`.
@@ -118,7 +119,7 @@ async fn r49_an_isolation_ends_by_itself_if_only_the_replies_have_differed() {
 #[real(sockets)]
 async fn r49_a_client_leaves_a_node_that_differs_and_its_watcher_gets_a_gap() {
     let nodes = tallies(Checks::default()).await;
-    let served = nodes.each_ref().map(|n| n.serve_clients(ANY_PORT, <_>::default()).unwrap());
+    let served = nodes.each_ref().map(|n| n.serve_clients(ANY_PORT, trusting()).unwrap());
     let [leader, _, wrong] = &nodes;
     let client = || Client::<Tally>::new([served[2].to_string()], None).unwrap();
     let caller = client().with_timeout(DEADLINE);

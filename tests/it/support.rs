@@ -11,7 +11,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use raftline::{Config, Durability, Error, Result, Store, async_trait};
+use raftline::{Config, Durability, Error, Result, ServeOptions, Store, async_trait};
 use tokio::sync::{Notify, Semaphore};
 
 pub(crate) use ::support::{harness, sized};
@@ -185,6 +185,11 @@ pub(crate) fn steady(config: Config) -> Config {
 
 pub(crate) fn on_disk(dir: impl AsRef<Path>) -> Config {
     Config { data_dir: Some(dir.as_ref().to_owned()), ..config() }
+}
+
+/// Lets clients make every call.
+pub(crate) fn trusting() -> ServeOptions {
+    ServeOptions::default().authorize(|_| async { Ok(()) })
 }
 
 pub(crate) fn volatile() -> Config {

@@ -129,6 +129,10 @@ impl ServeOptions {
     /// Has `check` admit each call before anything is read, proposed or created. If it returns an
     /// error, the client gets `PERMISSION_DENIED` with that text. A panic also refuses the call.
     ///
+    /// Without this callback, `serve_clients` listens only on loopback, and refuses `ListGroups`,
+    /// `DeleteGroup` and, unless [`filter_changes`](Self::filter_changes) is set, `Watch`. To trust
+    /// every client that can connect, pass `|_| async { Ok(()) }`.
+    ///
     /// An open watch is checked again every 10 s, with the metadata that it began with. If that
     /// fails or takes 4 s, it ends with `UNAVAILABLE`. A `Client` then resumes it with its current
     /// metadata, and reports `PermissionDenied` only if that is refused too.
@@ -178,10 +182,10 @@ pub(super) async fn authorize(
     asked: impl FnOnce() -> (MetadataMap, Named),
 ) -> Result<()> {
     let options = &call.limits.options;
+    verdict(&call.limits, Ok(options.check_operation(operation)))?;
     if options.authorizer.is_none() && options.callbacks.is_empty() {
         return Ok(());
     }
-    verdict(&call.limits, Ok(options.check_operation(operation)))?;
 
     let (metadata, (kind, group)) = asked();
     let identity = call.peer.identity.clone();

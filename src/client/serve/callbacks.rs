@@ -75,8 +75,7 @@ impl ServeOptions {
     ///
     /// `T` is the `Command` of the state, or `Vec<u8>` for Stores of bytes. `serve_clients` fails if
     /// it serves no such state. With many groups, it also fails unless every served kind has a
-    /// callback, so call this once for each type. Callbacks for the same type run in order. Clients
-    /// can then delete a group only if `authorize` is set, and admits that.
+    /// callback, so call this once for each type. Callbacks for the same type run in order.
     ///
     /// It runs on the thread for clients, and must not block. It runs again for each retry, perhaps
     /// on another node, and the first attempt that is applied counts. Make the same change each
@@ -120,7 +119,8 @@ impl ServeOptions {
     }
 
     /// Sends a watcher only the changes for which `keep` returns true, and those without their
-    /// idempotency keys. A panic ends the watch with `PERMISSION_DENIED`.
+    /// idempotency keys. A panic ends the watch with `PERMISSION_DENIED`. With this callback, clients
+    /// may watch even without [`authorize`](Self::authorize).
     ///
     /// `T` is [`typed::Change<M>`](crate::typed::Change), or [`Change`](crate::Change) for Stores of
     /// bytes. It selects the states as in [`authorize_commands`](Self::authorize_commands). `keep`
@@ -184,23 +184,26 @@ impl ServeOptions {
         self.callbacks.iter().any(|callback| callback.subject == subject)
     }
 
-    /// Refuses an operation that would lead around a callback.
+    /// Refuses an operation that the program has not allowed, or that would lead around a callback.
     pub(super) fn check_operation(&self, operation: ClientOperation) -> Result<(), String> {
-        if operation == ClientOperation::Watch
-            && self.has_callback(Subject::Query)
-            && !self.has_callback(Subject::Change)
-        {
-            let reason = "the node checks queries, so a watch needs ServeOptions::filter_changes";
-            return Err(reason.to_owned());
-        }
-        if operation == ClientOperation::DeleteGroup
-            && self.has_callback(Subject::Command)
-            && self.authorizer.is_none()
-        {
-            let reason = "the node checks commands, so a deletion needs ServeOptions::authorize";
-            return Err(reason.to_owned());
-        }
-        Ok(())
+        use ClientOperation::{DeleteGroup, ListGroups, Watch};
+        let is_unchecked = self.authorizer.is_none();
+        let reason = match operation {
+            Watch if self.has_callback(Subject::Change) => return Ok(()),
+            Watch if self.has_callback(Subject::Query) => {
+                "the node checks queries, so a watch needs ServeOptions::filter_changes"
+            }
+            Watch if is_unchecked => {
+                "a watch shows the commands of all callers, so the program of the node must allow \
+                 it with ServeOptions::authorize or filter_changes"
+            }
+            DeleteGroup | ListGroups if is_unchecked => {
+                "clients may list or delete groups only if the program of the node allows that \
+                 with ServeOptions::authorize"
+            }
+            _ => return Ok(()),
+        };
+        Err(reason.to_owned())
     }
 }
 
@@ -281,7 +284,9 @@ pub(super) fn panicked(what: &str, panic: &(dyn Any + Send)) -> Error {
 
 #[test]
 fn r66_a_check_of_queries_closes_unfiltered_watches() {
-    let options = ServeOptions::default().authorize_queries(|_, _: &mut u8| Ok(()));
+    let options = ServeOptions::default().authorize(|_| async { Ok(()) });
+    assert_eq!(options.check_operation(ClientOperation::Watch), Ok(()));
+    let options = options.authorize_queries(|_, _: &mut u8| Ok(()));
     assert!(options.check_operation(ClientOperation::Watch).is_err());
     let options = options.filter_changes(|_, _: &u8| true);
     assert_eq!(options.check_operation(ClientOperation::Watch), Ok(()));

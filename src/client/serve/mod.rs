@@ -138,13 +138,15 @@ impl<M: Queryable, C: Codec> Handle<M, C> {
     /// `host:port` until the node shuts down. Returns the address that was bound. Call it once on
     /// every node, before the start. Needs no runtime.
     ///
-    /// Clients can make every call that [`ServeOptions::authorize`] admits. With `Config::tls`
+    /// Clients can make every call that [`ServeOptions::authorize`] admits. Without that callback,
+    /// the address must be on loopback, and clients cannot watch. With `Config::tls`
     /// they need a secret for clients, or a certificate from
     /// [`Tls::client_ca`](crate::Tls::client_ca).
     /// See [`manual::clients`](crate::manual::clients).
     ///
     /// # Errors
-    /// `Listen` if the address cannot be bound. `Config` if an option is out of range, the node has
+    /// `Listen` if the address cannot be bound. `Config` if an option is out of range, the address
+    /// is not on loopback and `authorize` is not set, the node has
     /// TLS with neither a secret nor `client_ca`, a callback takes a type that the state does not
     /// have, or the node serves clients already.
     pub fn serve_clients(
@@ -176,7 +178,7 @@ fn start(
     grpc.logger = replica.logger.clone();
     grpc.handshake_timeout = options.handshake_timeout;
     grpc.idle_timeout = options.idle_timeout;
-    let (listener, bound) = bind(listen, &grpc)?;
+    let (listener, bound) = bind(listen, &grpc, options.authorizer.is_some())?;
 
     // On every interface, the default is `:port`, which stands for the host of the node's address.
     let name = listen.rsplit_once(':').filter(|_| !bound.ip().is_unspecified());
@@ -204,8 +206,9 @@ fn internal(reason: impl ToString) -> Error {
     Error::Internal { part: "thread for clients", reason: reason.to_string() }
 }
 
-/// Binds the first address of `listen` that can be bound.
-fn bind(listen: &str, options: &GrpcOptions) -> Result<(Listener, SocketAddr)> {
+/// Binds the first address of `listen` that can be bound. Unless the program `checks_calls`, all of
+/// them must be on loopback (R66).
+fn bind(listen: &str, options: &GrpcOptions, checks_calls: bool) -> Result<(Listener, SocketAddr)> {
     let invalid = |source: io::Error| {
         let hint = match source.kind() {
             io::ErrorKind::InvalidInput => "Give the address for clients as host:port",
@@ -213,8 +216,18 @@ fn bind(listen: &str, options: &GrpcOptions) -> Result<(Listener, SocketAddr)> {
         };
         Error::Listen { addr: listen.to_owned(), hint, source }
     };
+    let addrs = Vec::from_iter(listen.to_socket_addrs().map_err(invalid)?);
+    if !checks_calls && addrs.iter().any(|addr| !addr.ip().to_canonical().is_loopback()) {
+        let reason = format!(
+            "{listen} is not on loopback, and no callback decides what its clients may do. Set \
+             ServeOptions::authorize. If every client that can connect is trusted, use \
+             `.authorize(|_| async {{ Ok(()) }})`. See docs/clients.md#permissions"
+        );
+        return Err(Error::Config { field: "serve_clients", reason });
+    }
+
     let mut listener = Err(invalid(io::ErrorKind::AddrNotAvailable.into()));
-    for addr in listen.to_socket_addrs().map_err(invalid)? {
+    for addr in addrs {
         listener = listener.or_else(|_| Listener::bind(addr, options.clone()));
     }
     let listener = listener?;

@@ -51,7 +51,7 @@ fn method(name: &str) -> String {
 
 #[real(sockets)]
 async fn a_call_ends_at_its_grpc_deadline_and_proposes_nothing_later() {
-    let node = Node::alone(volatile(), ServeOptions::default()).await;
+    let node = Node::alone(volatile(), trusting()).await;
     let ahead = wire::QueryRequest { at_least: Some(999), ..ask(&Query::All) };
     let expired = Code::DeadlineExceeded;
     assert_eq!(call(&node.addr, &method("Propose"), "0n", append(1)).await.0, expired);
@@ -169,7 +169,7 @@ impl Queries for Echo {
 #[real(sockets)]
 async fn only_rust_clients_get_the_prefix_of_format_2() {
     let (raft, handle) = Raft::typed(ANY_PORT, Echo, logger(), volatile()).unwrap();
-    let port = handle.serve_clients(ANY_PORT, ServeOptions::default()).unwrap().to_string();
+    let port = handle.serve_clients(ANY_PORT, trusting()).unwrap().to_string();
     let (_node, ip) = (raft.spawn_lead(1), IpAddr::from([10, 0, 0, 1]));
     let client = Client::<Echo>::new([&port], None).unwrap();
     assert_eq!(client.propose(ip).await.unwrap(), Echo.query(ip));
@@ -350,7 +350,7 @@ async fn the_log_packs_bytes_and_other_languages_never_see_that() {
     let bytes = vec![200_u8; 100];
     let plain = Bytes::from(MessagePack::encode(&bytes).unwrap());
     let (raft, handle) = Raft::typed(ANY_PORT, Blob::default(), logger(), volatile()).unwrap();
-    let port = handle.serve_clients(ANY_PORT, ServeOptions::default()).unwrap().to_string();
+    let port = handle.serve_clients(ANY_PORT, trusting()).unwrap().to_string();
     let (node, client) = (raft.spawn_lead(1), Client::<Blob>::new([&port], None).unwrap());
     assert_eq!(client.propose(bytes.clone()).await.unwrap(), bytes);
     assert_eq!(node.changes(0).next().await.unwrap().unwrap().command.len(), 104);

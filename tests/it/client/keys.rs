@@ -39,7 +39,7 @@ async fn forget_a_key(running: &Running, addr: &str) -> u64 {
 #[real(sockets)]
 async fn r39_every_replica_refuses_an_attempt_whose_key_may_be_forgotten() {
     let (network, dir) = (MemoryNetwork::new(1), tempfile::tempdir().unwrap());
-    let start = |id, config| Node::start(&network, id, 1, on_this_thread(config), <_>::default());
+    let start = |id, config| Node::start(&network, id, 1, on_this_thread(config), trusting());
     let first = start(1, on_disk(&dir));
     first.running.voters(1).await;
     let since = forget_a_key(&first.running, &first.addr).await;
@@ -93,7 +93,7 @@ async fn r39_an_attempt_whose_entry_arrives_in_a_snapshot_is_retried() {
     let [one, two, three] = [1, 2, 3].map(|id: u64| {
         let config = on_disk(root.path().join(id.to_string()));
         let config = Config { snapshot_trailing_entries: 0, election_tick: 300, ..config };
-        Node::start(&network, id, 1, config, ServeOptions::default())
+        Node::start(&network, id, 1, config, trusting())
     });
     one_cluster([&one.running, &two.running, &three.running], 3).await;
     let since = three.running.read_index().await.unwrap();
@@ -120,7 +120,7 @@ async fn r39_an_attempt_whose_entry_arrives_in_a_snapshot_is_retried() {
 #[real(sockets)]
 async fn r39_the_horizon_in_a_backup_of_a_longer_log_refuses_nothing() {
     let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
-    let start = |dir| Node::alone(on_this_thread(on_disk(dir)), ServeOptions::default());
+    let start = |dir| Node::alone(on_this_thread(on_disk(dir)), trusting());
     let (longer, node, file) = (start(&dirs[0]).await, start(&dirs[1]).await, dirs[2].path());
     for number in 100..150 {
         longer.handle.propose(number).await.unwrap();
@@ -166,7 +166,7 @@ async fn r39_a_database_refuses_an_attempt_whose_key_may_be_forgotten() {
     let start = async || {
         let config = on_this_thread(on_disk(&dir));
         let (raft, table) = Raft::sqlite(ANY_PORT, Table, logger(), config).unwrap();
-        let addr = table.serve_clients(ANY_PORT, ServeOptions::default()).unwrap().to_string();
+        let addr = table.serve_clients(ANY_PORT, trusting()).unwrap().to_string();
         let running = raft.spawn_lead(1);
         running.voters(1).await;
         (running, addr)

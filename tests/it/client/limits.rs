@@ -41,7 +41,7 @@ pub(crate) fn kind(status: &Status) -> Kind {
 }
 
 async fn limited(change: impl FnOnce(&mut ServeOptions)) -> Node {
-    let mut options = ServeOptions::default();
+    let mut options = trusting();
     options.handshake_timeout = Duration::from_secs(600);
     change(&mut options);
     Node::alone(volatile(), options).await
@@ -122,7 +122,7 @@ async fn malformed_and_oversized_requests_are_refused_and_change_nothing() {
     assert_fails(client.propose_once([0; 5000], 1).await, "max_message_size");
     assert_eq!(client.propose(7).await.unwrap(), 1);
 
-    assert_fails(node.handle.serve_clients(ANY_PORT, ServeOptions::default()), "already");
+    assert_fails(node.handle.serve_clients(ANY_PORT, trusting()), "already");
     assert_fails(Client::<List>::new(["no-port"], None), "does not end in a port");
     assert_fails(Client::<List>::new([""; 0], None), "at least one node");
 }
@@ -146,7 +146,7 @@ async fn a_silent_connection_is_closed() {
 
 #[real(sockets)]
 async fn r39_clients_get_only_a_share_of_the_calls_of_a_node() {
-    let mut options = ServeOptions::default();
+    let mut options = trusting();
     options.handshake_timeout = Duration::from_secs(600);
     let node = Node::alone(Config { max_pending_requests: 8, ..volatile() }, options).await;
     let mut raw = connect(&node.addr).await;
@@ -196,8 +196,8 @@ async fn leaves_half<F: Future<Output = ()> + Send>(
         ..volatile()
     };
     let network = MemoryNetwork::new(1);
-    let node = Node::start(&network, 1, 1, config.clone(), ServeOptions::default());
-    let other = Node::start(&network, 2, 1, config, ServeOptions::default());
+    let node = Node::start(&network, 1, 1, config.clone(), trusting());
+    let other = Node::start(&network, 2, 1, config, trusting());
     one_cluster([&node.running, &other.running], 2).await;
     other.running.crash().await;
     node.running.until(|status| !status.has_leader()).await;

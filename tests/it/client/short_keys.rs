@@ -51,7 +51,7 @@ async fn alone(options: ServeOptions) -> Node {
 
 #[real(sockets)]
 async fn r65_only_the_own_keys_of_ordinary_calls_are_short_lived() {
-    let node = alone(ServeOptions::default()).await;
+    let node = alone(trusting()).await;
     assert_eq!(expired_keys(&client_of(&node.addr)).await, OWN_KEYS_EXPIRE);
 }
 
@@ -60,7 +60,7 @@ async fn r65_sqlite_forgets_only_short_lived_keys_early() {
     let dir = tempfile::tempdir().unwrap();
     let config = on_this_thread(on_disk(&dir));
     let (raft, table) = Raft::sqlite(ANY_PORT, Table, logger(), config).unwrap();
-    let addr = table.serve_clients(ANY_PORT, ServeOptions::default()).unwrap().to_string();
+    let addr = table.serve_clients(ANY_PORT, trusting()).unwrap().to_string();
     let running = raft.spawn_lead(1);
     running.until(|status| status.protocol == PROTOCOL).await;
     assert_eq!(expired_keys(&client_of(&addr)).await, OWN_KEYS_EXPIRE);
@@ -98,7 +98,7 @@ async fn r65_redb_forgets_only_short_lived_keys_early() {
     let dir = tempfile::tempdir().unwrap();
     let config = on_this_thread(on_disk(&dir));
     let (raft, length) = Raft::redb(ANY_PORT, Length, logger(), config).unwrap();
-    let addr = length.serve_clients(ANY_PORT, ServeOptions::default()).unwrap().to_string();
+    let addr = length.serve_clients(ANY_PORT, trusting()).unwrap().to_string();
     let running = raft.spawn_lead(1);
     running.until(|status| status.protocol == PROTOCOL).await;
     assert_eq!(expired_keys(&client_of(&addr)).await, OWN_KEYS_EXPIRE);
@@ -130,7 +130,7 @@ async fn r65_a_late_retry_ends_as_unknown_only_if_its_key_is_short_lived() {
 /// If the first attempt were refused and its response lost, the call would end as `Unknown`.
 #[real(sockets)]
 async fn r39_an_idle_client_renews_its_index_before_a_short_lived_key() {
-    let node = alone(ServeOptions::default()).await;
+    let node = alone(trusting()).await;
     let idle = client_of(&node.addr);
     // As in a synchronous program, the runtime of this client runs only during its calls.
     let first = spawn_blocking(move || {

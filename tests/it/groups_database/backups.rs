@@ -9,11 +9,13 @@ use raftline::redb::Redb;
 use raftline::sqlite::Sqlite;
 use raftline::testing::cluster::addr;
 use raftline::transport::memory::MemoryNetwork;
-use raftline::{Client, Groups, ServeOptions};
+use raftline::{Client, Groups};
 
 use super::counters::Counter;
 use super::{length, put, stored};
-use crate::support::{ANY_PORT, Running, addrs, assert_fails, logger, on_disk, one_cluster};
+use crate::support::{
+    ANY_PORT, Running, addrs, assert_fails, logger, on_disk, one_cluster, trusting,
+};
 
 struct Node {
     running: Running,
@@ -31,7 +33,7 @@ fn start(network: &MemoryNetwork, id: u64, root: &Path) -> Node {
     let in_sqlite = node.sqlite("sqlite", |_| Counter::default());
     let in_redb = node.redb("redb", |_| Counter::default());
     let lists = node.database("list", stored(&dir));
-    let served = node.serve_clients(ANY_PORT, ["sqlite", "redb"], ServeOptions::default());
+    let served = node.serve_clients(ANY_PORT, ["sqlite", "redb"], trusting());
     let client = Client::new([served.unwrap().to_string()], None).unwrap();
     let (mailbox, task) = (node.mailbox(), tokio::spawn(node.start(id, addrs(3))));
     let running = Running { id, addr: addr(id), mailbox, task };

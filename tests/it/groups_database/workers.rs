@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use tokio::task::JoinHandle;
 
 use super::lists::Probe;
-use crate::support::{ANY_PORT, addrs, logger, on_disk, steady, within_limit};
+use crate::support::{ANY_PORT, addrs, logger, on_disk, steady, trusting, within_limit};
 
 const COUNT: TableDefinition<(), u32> = TableDefinition::new("count");
 
@@ -129,8 +129,7 @@ impl Node {
         let worker = Worker(probe.clone());
         let worker = move |_: &str| worker.clone();
         let (sqlite, redb) = (node.sqlite("sqlite", worker.clone()), node.redb("redb", worker));
-        let for_clients =
-            node.serve_clients(ANY_PORT, ["sqlite"], <_>::default()).unwrap().to_string();
+        let for_clients = node.serve_clients(ANY_PORT, ["sqlite"], trusting()).unwrap().to_string();
         let (mailbox, task) = (node.mailbox(), tokio::spawn(node.start(id, addrs(of))));
         Self { sqlite, redb, probe, mailbox, for_clients, task }
     }

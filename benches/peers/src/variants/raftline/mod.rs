@@ -62,6 +62,7 @@ fn serve_options(setup: &Setup) -> ServeOptions {
     let mut options = ServeOptions::default();
     options.advertise_addr = Some(setup.own(&setup.api_links).to_owned());
     if setup.many_watchers {
+        options = options.authorize(|_| async { Ok(()) });
         options.max_watchers = 10_000;
         options.max_connections = 10_100;
     }
