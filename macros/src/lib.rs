@@ -38,8 +38,8 @@ use tool::Tool;
 ///   use.
 /// - "Down" files and hidden files are left out. Files are UTF-8, or UTF-16 with a byte order mark.
 ///   All line ends become LF.
-/// - The files of `sqlx` begin with foreign keys on. **As in sqlx, `DROP TABLE` then cascades**,
-///   also to rebuild a table. If your sqlx connection had foreign keys off, name `plain`.
+/// - The files of `sqlx` begin with foreign keys on. As in sqlx, `DROP TABLE` then cascades, but
+///   the rebuild of a table is refused if it would lose rows of others. If your sqlx connection had foreign keys off, name `plain`.
 /// - The files of other tools begin with foreign keys off. Their `PRAGMA foreign_keys` has no
 ///   effect if the tool runs them in a transaction. A `DROP TABLE` that would cascade into rows is
 ///   refused if the tool would fail, and for `plain` and `flyway`. `docs/sqlite.md` has the rules

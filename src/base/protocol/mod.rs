@@ -56,6 +56,10 @@ pub(crate) const CASCADING_DROPS: u32 = 5;
 #[cfg(feature = "sqlite")]
 pub(crate) const TOOL_CASCADES: u32 = 6;
 
+/// The first protocol version in which a migration is refused if the rebuild of a table cascades.
+#[cfg(feature = "sqlite")]
+pub(crate) const SAFE_REBUILDS: u32 = 8;
+
 /// The first protocol version in which state machines are woken at their deadlines.
 pub(crate) const WAKES: u32 = 3;
 

@@ -59,6 +59,7 @@ mod native;
 mod pending;
 mod progress;
 mod readers;
+mod rebuilds;
 mod rules;
 mod schema;
 mod script;

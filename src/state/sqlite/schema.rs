@@ -363,3 +363,8 @@ pub(super) fn deviating(applied: &[Applied], known: Migrations) -> Vec<Applied> 
     let pairs = applied.iter().zip(known).filter(|(ran, own)| ran.1 != text::proposed(own.1));
     pairs.map(|(ran, _)| ran.clone()).collect()
 }
+
+/// Whether the schema has a table, an index, a view or a trigger of this name.
+pub(super) fn has_object(db: &Connection, name: &str) -> rusqlite::Result<bool> {
+    db.prepare("SELECT 1 FROM sqlite_master WHERE name = ? COLLATE NOCASE")?.exists([name])
+}

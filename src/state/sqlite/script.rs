@@ -14,7 +14,8 @@ use rusqlite::config::DbConfig;
 use super::errors::{Cause, brief};
 use super::guard::{Guard, is_reserved};
 use super::native;
-use super::schema::quote;
+use super::rebuilds::{Key, Rebuilds};
+use super::schema::{has_object, quote};
 use super::tokens::{self, Token};
 use crate::error::{Error, Result};
 
@@ -65,12 +66,25 @@ struct Script<'a> {
     /// The tables that the current run of `CREATE` statements has created, so that they are surely
     /// empty. `Script::create` may drop them if they turn out to be shadow tables.
     listed: Vec<String>,
+    /// Set if the caller wants to know what the rebuilds of tables cost.
+    rebuilds: Option<&'a mut Rebuilds>,
 }
 
 /// Runs the statements of `sql`. A refusal names the line that has failed.
 ///
 /// Call it in a transaction, under `Mode::Migration`. It leaves foreign keys off, and unchecked.
 pub(super) fn run(db: &Connection, guard: &Guard, sql: &str, rows: Rows) -> Result<()> {
+    run_noting(db, guard, sql, rows, None)
+}
+
+/// As [`run`], and notes the renamed tables and the cascading drops in `rebuilds`.
+pub(super) fn run_noting(
+    db: &Connection,
+    guard: &Guard,
+    sql: &str,
+    rows: Rows,
+    rebuilds: Option<&mut Rebuilds>,
+) -> Result<()> {
     let mut script = Script {
         db,
         guard,
@@ -79,6 +93,7 @@ pub(super) fn run(db: &Connection, guard: &Guard, sql: &str, rows: Rows) -> Resu
         has_begun: false,
         declared: Vec::new(),
         listed: Vec::new(),
+        rebuilds,
     };
     script.defer(rows != Rows::Strict)?;
 
@@ -117,7 +132,7 @@ impl Script<'_> {
         let head: Vec<_> = tokens::of(sql).take(32).collect();
         let Some((verb, rest)) = head.split_first() else { return Ok(()) };
         let table = rest.iter().find(|token| !PREAMBLE.iter().any(|word| token.is(word)));
-        let table = table.map(|name| name.unquoted().to_ascii_lowercase()).unwrap_or_default();
+        let table = table.map(lower_name).unwrap_or_default();
         // A shadow table is named after its virtual table, as `docs_data` is after `docs`.
         let owner = table.rsplit_once('_').map(|(owner, _)| owner.to_owned());
         let is_declared = owner.is_some_and(|owner| self.declared.contains(&owner));
@@ -144,6 +159,12 @@ impl Script<'_> {
                 Err(self.guard.violate("a savepoint outside of a transaction".to_owned()))
             }
             "alter" | "drop" | "savepoint" | "release" | "rollback" => {
+                if let (Some(rebuilds), [.., old, rename, to, new]) = (&mut self.rebuilds, rest)
+                    && rename.is("rename")
+                    && to.is("to")
+                {
+                    rebuilds.on_rename(&lower_name(old), &lower_name(new));
+                }
                 self.unguarded(FLUSH)?;
                 self.execute(sql, false)
             }
@@ -184,7 +205,7 @@ impl Script<'_> {
 
     /// Runs a `DROP` while the script has foreign keys on. The usual way to rebuild a table would
     /// then delete the rows that refer to it, so [`Drops`] decides.
-    fn drop_with_keys(&self, sql: &str, tokens: &[Token<'_>]) -> rusqlite::Result<()> {
+    fn drop_with_keys(&mut self, sql: &str, tokens: &[Token<'_>]) -> rusqlite::Result<()> {
         let drops = match self.rows {
             Rows::Change(drops) | Rows::WithoutActions(drops) => drops,
             Rows::Strict => Drops::Cascade,
@@ -203,6 +224,11 @@ impl Script<'_> {
                 name.text
             )));
         }
+        if let (Some(rebuilds), [kind, .., name]) = (&mut self.rebuilds, tokens)
+            && kind.is("table")
+        {
+            self.guard.lifted(|| rebuilds.before_drop(self.db, &lower_name(name)))?;
+        }
 
         self.unguarded(FLUSH)?;
         self.execute(sql, drops == Drops::Cascade)
@@ -212,10 +238,7 @@ impl Script<'_> {
     /// table. Creating that table then fails, so the empty shadow tables are dropped first.
     fn create(&mut self, sql: &str, tokens: &[Token<'_>], table: String) -> rusqlite::Result<()> {
         let is = |kind| tokens.first().is_some_and(|token| token.is(kind));
-        if is("table")
-            && !self.db.prepare(EXISTS)?.exists([&table])?
-            && !tokens.iter().any(|t| t.is("as"))
-        {
+        if is("table") && !has_object(self.db, &table)? && !tokens.iter().any(|t| t.is("as")) {
             self.listed.push(table.clone());
         }
 
@@ -311,6 +334,10 @@ impl Script<'_> {
     }
 }
 
+fn lower_name(name: &Token<'_>) -> String {
+    name.unquoted().to_ascii_lowercase()
+}
+
 /// Removes the settings and the temporary objects of a script.
 pub(super) fn clean_up(db: &Connection) -> rusqlite::Result<()> {
     db.execute_batch(FLUSH)?;
@@ -333,23 +360,14 @@ pub(super) fn clean_up(db: &Connection) -> rusqlite::Result<()> {
 
 /// Another table with a row that the deletion of all rows of `parent` would delete or change.
 fn dependent(db: &Connection, parent: &str) -> rusqlite::Result<Option<String>> {
-    let mut keys = db.prepare(
-        r#"SELECT t.name, group_concat(printf('"%w" IS NOT NULL', k."from"), ' AND ')
-        FROM sqlite_master AS t, pragma_foreign_key_list(t.name) AS k
-        WHERE t.type = 'table' AND t.name != ?1 COLLATE NOCASE AND k."table" = ?1 COLLATE NOCASE
-            AND k.on_delete IN ('CASCADE', 'SET NULL', 'SET DEFAULT')
-        GROUP BY t.name, k.id ORDER BY t.name"#,
-    )?;
-    for key in keys.query_map([parent], |row| Ok((row.get(0)?, row.get(1)?)))? {
-        let (table, refers): (String, String) = key?;
-        if db.prepare(&format!("SELECT 1 FROM {} WHERE {refers}", quote(&table)))?.exists([])? {
-            return Ok(Some(table));
+    for key in Key::all_to(db, parent)? {
+        if key.count(db)? > 0 {
+            return Ok(Some(key.child));
         }
     }
     Ok(None)
 }
 
-const EXISTS: &str = "SELECT 1 FROM sqlite_master WHERE name = ? COLLATE NOCASE";
 /// Makes FTS write what it holds in memory, before a change of the schema disconnects it.
 const FLUSH: &str = "SAVEPOINT raftline_flush; RELEASE raftline_flush";
 /// Adds a virtual table to the schema without creating its shadow tables.

@@ -160,7 +160,7 @@ impl Batch<'_> {
         let work = |_: &Machine, tx: &Transaction<'_>| match rules {
             Rules::Original => Ok(tx.execute_batch(sql)?),
             Rules::Current if protocol >= TOOL_CASCADES => {
-                cascades::run(tx.db, &guard, sql, is_new)
+                cascades::run(tx.db, &guard, sql, is_new, protocol)
             }
             Rules::Current => script::run(tx.db, &guard, sql, Rows::Change(drops)),
         };

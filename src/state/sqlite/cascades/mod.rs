@@ -14,6 +14,8 @@
 //! - An action takes effect only if the whole file succeeds in the way that its tool runs it.
 //! - If that way is unknown or fails, a `DROP` that would cascade into rows is refused, unless the
 //!   database is new.
+//! - From `SAFE_REBUILDS` on, so is the rebuild of a table that loses rows of other tables, even if
+//!   the tool would lose them too.
 
 #[cfg(test)]
 mod tests;
@@ -21,13 +23,21 @@ mod tests;
 use rusqlite::Connection;
 
 use super::guard::Guard;
+use super::rebuilds::Rebuilds;
 use super::script::{self, Drops, Rows};
 use super::text::{self, Tool};
 use super::tokens;
+use crate::base::protocol::SAFE_REBUILDS;
 use crate::error::{Error, Result};
 
 /// Like [`script::run`]. `is_new`: the database has only the rows that its migrations insert.
-pub(super) fn run(db: &Connection, guard: &Guard, sql: &str, is_new: bool) -> Result<()> {
+pub(super) fn run(
+    db: &Connection,
+    guard: &Guard,
+    sql: &str,
+    is_new: bool,
+    protocol: u32,
+) -> Result<()> {
     let run = |sql: &str, rows| script::run(db, guard, sql, rows);
     let drops = if is_new { Drops::Keep } else { Drops::Refuse };
     let sql = match text::tool(sql).filter(|_| mentions_pragma(sql)) {
@@ -42,7 +52,8 @@ pub(super) fn run(db: &Connection, guard: &Guard, sql: &str, is_new: bool) -> Re
     // The file first runs strictly, as its tool runs it. If that fails, it runs without actions.
     let library = |sql: &str| guard.lifted(|| db.execute_batch(sql));
     library("SAVEPOINT raftline_file")?;
-    match run(sql, Rows::Strict) {
+    let mut rebuilds = (protocol >= SAFE_REBUILDS && !is_new).then(Rebuilds::default);
+    match script::run_noting(db, guard, sql, Rows::Strict, rebuilds.as_mut()) {
         // Protocol version 5 has run many files that their tool refuses, and most of them harm no
         // row.
         Err(Error::Rejected(first)) if !db.is_autocommit() => {
@@ -55,7 +66,14 @@ pub(super) fn run(db: &Connection, guard: &Guard, sql: &str, is_new: bool) -> Re
                 error => error,
             })?;
         }
-        result => result?,
+        result => {
+            result?;
+            if let Some(rebuilds) = rebuilds
+                && let Some(reason) = guard.lifted(|| rebuilds.refusal(db))?
+            {
+                return Err(Error::Rejected(reason));
+            }
+        }
     }
     Ok(library("RELEASE raftline_file")?)
 }

@@ -1,10 +1,11 @@
 //! Folders of migrations, and clusters that have run their files whole.
 
 use std::path::Path;
+use std::time::SystemTime;
 
 use raftline::sqlite::{self, StateMachine, Transaction, migrations};
 use raftline::typed::{Codec, MessagePack};
-use raftline::{Context, Raft, Result};
+use raftline::{Command, Context, Incarnation, Raft, Result, Store};
 
 use super::{outside, run};
 use crate::support::{ANY_PORT, Spawn, assert_fails, logger, on_disk};
@@ -110,6 +111,34 @@ async fn a_rebuild_that_saves_the_rows_from_the_cascade_of_sqlx_does_not_double_
     program!(Rebuild, migrations!("it/sqlite/folders/rebuild", sqlx));
     let dir = tempfile::tempdir().unwrap();
     assert_eq!(after(&[], Rebuild, dir.path(), "SELECT * FROM posts").await, "1 2");
+}
+
+#[simulated(multi_thread)]
+async fn r53_a_rebuild_of_sqlx_cascades_only_in_an_entry_below_version_8() {
+    const CAREFUL: &str = "PRAGMA foreign_keys = ON; BEGIN; /* raftline: f */
+        PRAGMA foreign_keys = OFF;
+        CREATE TABLE wider(id INTEGER PRIMARY KEY, name TEXT);
+        INSERT INTO wider SELECT id, '' FROM users;
+        DROP TABLE users;
+        ALTER TABLE wider RENAME TO users";
+    program!(First, &[Dbmate::MIGRATIONS[0]]);
+    program!(Second, &[Dbmate::MIGRATIONS[0], (2, CAREFUL)]);
+    for (protocol, posts) in [(7, 0), (8, 2)] {
+        let dir = tempfile::tempdir().unwrap();
+        drop(sqlite::open_migrated(dir.path(), First).unwrap());
+        let mut store = sqlite::open(dir.path(), Second).unwrap();
+        store.belongs_to(Incarnation::from_u128(1)).await.unwrap();
+        let context = Context::new(2, SystemTime::UNIX_EPOCH).with_protocol(protocol);
+        let data = entry(Second::MIGRATIONS);
+        let result = store.apply_commands(&[Command::new(&data, context)]).await.remove(0);
+        if protocol == 8 {
+            assert_fails(result, "the file rebuilds users with foreign keys on");
+        }
+        drop(store);
+        let count =
+            outside(dir.path()).query_row("SELECT count(*) FROM posts", [], |row| row.get(0));
+        assert_eq!(count, Ok(posts));
+    }
 }
 
 #[simulated(multi_thread)]
