@@ -45,6 +45,9 @@ pub struct Entry {
     /// The agreed version of the program.
     #[prost(uint32, tag = "8")]
     pub program: u32,
+    /// From protocol version 8: the 16 bytes from which SQL has drawn its random numbers, or none.
+    #[prost(bytes = "bytes", tag = "9")]
+    pub entropy: ::prost::bytes::Bytes,
 }
 /// The data of a piece.
 #[derive(Clone, PartialEq, ::prost::Message)]

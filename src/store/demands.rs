@@ -20,6 +20,8 @@ pub struct Demands {
     /// Limits the frozen views of the state that are open at once. Each view for a snapshot or a
     /// comparison needs one permit.
     pub(crate) views: Option<Arc<Semaphore>>,
+    /// Whether the leader must add random bytes to each entry (R80).
+    pub(crate) needs_entropy: bool,
 }
 
 /// How a file will grow, in bytes.

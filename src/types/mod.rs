@@ -10,6 +10,7 @@ mod addr;
 pub(crate) mod commands;
 pub(crate) mod deadline;
 pub(crate) mod digest;
+pub(crate) mod entropy;
 pub(crate) mod fields;
 pub(crate) mod generated_key;
 mod membership;

@@ -12,6 +12,7 @@ mod hangs;
 mod imports;
 mod kit;
 mod migrations;
+mod random;
 mod releases;
 mod rollouts;
 mod scripts;

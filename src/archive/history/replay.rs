@@ -6,8 +6,8 @@
 //! use it.
 //!
 //! Invariants (R55):
-//! - The Store gets each command as the live one did: with its time, token, key, skip and agreed
-//!   program version. No clock is read.
+//! - The Store gets each command as the live one did: with its time, token, key, skip, random
+//!   bytes and agreed program version. No clock is read.
 //! - A Store that has applied entries, or a `Machine` that is in use, is refused before any change.
 //! - A failure or a panic of that Store ends only the call.
 
@@ -37,6 +37,7 @@ use crate::store::idempotency::IdempotentStore;
 use crate::store::stream::Snapshot;
 use crate::store::{Store, digest};
 use crate::types::digest::ReplyDigest;
+use crate::types::entropy::Entropy;
 use crate::types::{Index, Membership, Position};
 
 /// A replay needs this many times the size of its base on disk: for a file, the Store and its WAL.
@@ -285,7 +286,7 @@ async fn apply(store: &mut Wrapped, group: u64, entries: Vec<Entry>, compares: b
 }
 
 fn committed(
-    &Entry { mark: Mark { term, index }, time, protocol, program, ref data, .. }: &Entry,
+    &Entry { mark: Mark { term, index }, time, protocol, program, ref data, ref entropy, .. }: &Entry,
 ) -> Committed {
     Committed {
         index,
@@ -293,6 +294,7 @@ fn committed(
         time,
         protocol,
         program,
+        entropy: entropy.first_chunk().copied().map(Entropy),
         is_suspect: false,
         estimate: Default::default(),
         data: data.clone(),

@@ -31,7 +31,7 @@ struct Kept {
 
 impl Kept {
     fn size(&self) -> usize {
-        size_of::<Self>() + self.entry.data.len()
+        size_of::<Self>() + self.entry.data.len() + self.entry.entropy.len()
     }
 }
 

@@ -107,6 +107,9 @@ pub(crate) const LATER_VARIANTS: u32 = 8;
 #[cfg(any(feature = "redb", feature = "sqlite"))]
 pub(crate) const DATABASE_DIGESTS: u32 = 8;
 
+/// The first protocol version in which an entry can carry random bytes of its leader (R80).
+pub(crate) const ENTROPY: u32 = 8;
+
 /// The first release that reads version 1, version 2, and so on. Not every release adds a version.
 const RELEASES: [Release; NEWEST as usize] = [
     Release(0x0001_0000),

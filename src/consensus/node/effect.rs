@@ -13,6 +13,7 @@ use crate::status::Condition;
 use crate::status::comparison::{Comparison, Replicas};
 use crate::storage::log::LogBatch;
 use crate::types::digest::RoundId;
+use crate::types::entropy::Entropy;
 use crate::types::spare::Spare;
 use crate::types::{
     BackupId, Entry, HardState, Index, Membership, Message, NodeId, Position, RaftId, SnapshotMeta,
@@ -136,6 +137,8 @@ pub(crate) struct Committed {
     pub(crate) protocol: u32,
     /// The agreed version of the program at this entry.
     pub(crate) program: u32,
+    /// The random bytes that the leader has added for a state in SQLite (R80).
+    pub(crate) entropy: Option<Entropy>,
     /// The Store of a leader has failed in a call with this entry, so it is a batch of its own.
     pub(crate) is_suspect: bool,
     pub(crate) estimate: Estimate,

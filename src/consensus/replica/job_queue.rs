@@ -231,6 +231,7 @@ mod tests {
             time: 0,
             protocol: 3,
             program: 0,
+            entropy: None,
             is_suspect: false,
             estimate: Estimate { commands: 3., per_command: 0.01, portion: None },
             data: "a".into(),

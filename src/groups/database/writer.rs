@@ -44,7 +44,11 @@ impl Write {
         parts().for_each(|part| bytes.extend_from_slice(part));
 
         let strip = |c: &Command<'_>| {
-            (Command { data: &[], key: None, ..*c }, c.data.len(), c.key.map(<[u8]>::len))
+            (
+                Command { data: &[], key: None, entropy: None, ..*c },
+                c.data.len(),
+                c.key.map(<[u8]>::len),
+            )
         };
         Self { group, before, mark, bytes, commands: commands.iter().map(strip).collect() }
     }

@@ -24,9 +24,11 @@ use crate::consensus::node::{Boot, Node};
 use crate::error::{Error, Result};
 use crate::storage::snapshot::dir::SnapshotDir;
 use crate::storage::vfs::Vfs;
+use crate::store::digest::Internals as _;
 use crate::store::idempotency::IdempotentStore;
 use crate::store::{Store, digest, panic_text};
 use crate::types::Index;
+use crate::types::entropy::Entropy;
 
 /// What a replica is started from.
 pub(crate) struct Start {
@@ -61,9 +63,12 @@ pub(super) fn node(
 
     adapt(&mut node);
     node.set_frees_space(store.frees_space());
+    if store.demands().needs_entropy {
+        node.set_entropy(Entropy::from_system().map_err(Error::fatal)?);
+    }
     // The archive then refuses a clone of this Store (R55). An earlier start may have claimed it.
     #[cfg(feature = "archive")]
-    digest::Internals::claim(store);
+    store.claim();
     #[cfg(feature = "groups")]
     if replica.is_catalogue() {
         node.set_catalogue();

@@ -13,9 +13,9 @@ use super::{Queries, Sqlite, StateMachine, migrate, schema};
 use crate::error::{Error, Result};
 use crate::state::typed::database::{self, Answering, Backend, Link, Readers as _};
 use crate::state::typed::{Codec, Handle, Queryable, Replicated};
-use crate::store::Context;
 use crate::store::durable::Mark;
 use crate::store::stream::{BoxError, Snapshot};
+use crate::store::{Command, Context};
 use crate::types::Index;
 
 impl<M: StateMachine> Replicated for Sqlite<M> {
@@ -65,6 +65,8 @@ impl<M: StateMachine> Backend for Sqlite<M> {
     type Readers = Readers;
     type Writer = Writer;
     const REFUSES_REUSED_KEYS: bool = M::REFUSES_REUSED_KEYS;
+
+    const NEEDS_ENTROPY: bool = true;
 
     fn new(link: Link<Readers>) -> Self {
         Self(link, PhantomData)
@@ -150,8 +152,8 @@ impl<M: StateMachine> database::Transaction<Sqlite<M>> for Batch<'_> {
         })
     }
 
-    fn begin_entry(&mut self, context: &Context) -> Result<()> {
-        self.metered(|batch| batch.enter(context))
+    fn begin_entry(&mut self, first: &Command<'_>) -> Result<()> {
+        self.metered(|batch| batch.enter(&first.context, first.entropy.copied()))
     }
 
     /// A stale connection, as after a migration, must be replaced before the next command. That is

@@ -7,6 +7,7 @@ use super::machine::Machine;
 use super::{Sqlite, StateMachine, Transaction, migrate, open_writer};
 use crate::error::Result;
 use crate::state::typed::database::{self, OldState};
+use crate::types::entropy::Entropy;
 
 /// Turns the backup `from` of a state in memory into the new backup `to` for `machine`, from which
 /// [`offline::restore_backup`](crate::offline::restore_backup) starts a cluster. The idempotency keys
@@ -28,13 +29,13 @@ pub fn convert<M: StateMachine>(
         let mut writer = open_writer(directory, Machine::new(machine))?;
 
         let mut batch = Batch::begin(&mut writer)?.anchored();
-        batch.enter(context)?;
+        batch.enter(context, Some(Entropy::from_system()?))?;
         batch.migrate(&migrate::up_to(M::MIGRATIONS, u32::MAX), context)?;
         batch.finish(None, false)?;
 
         // A command never shares the transaction or the connection of a migration.
         let mut batch = Batch::begin(&mut writer)?.anchored();
-        batch.enter(context)?;
+        batch.enter(context, Some(Entropy::from_system()?))?;
         batch.change(Work::Command { needs: 0 }, context, |_, tx| fill(old, tx))?;
         batch.finish(None, false)?;
         Ok(writer)

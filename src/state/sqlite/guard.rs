@@ -23,6 +23,7 @@ use super::errors::note_rollback;
 use super::rules::Rules;
 use crate::state::typed::database::Interrupt;
 use crate::store::Context;
+use crate::types::entropy::Entropy;
 
 /// The names of the library's tables and savepoints begin with this.
 const RESERVED: &str = "raftline_";
@@ -62,22 +63,31 @@ pub(super) enum Mode {
 pub(super) struct Agreed {
     pub(super) millis: i64,
     seed: u64,
+    /// The random bytes of the entry. Without them, the numbers follow from the seed alone.
+    entropy: Option<Entropy>,
     /// The number of random blocks that were drawn.
     drawn: u64,
 }
 
 impl Agreed {
-    pub(super) fn new(context: &Context) -> Self {
+    pub(super) fn new(context: &Context, entropy: Option<Entropy>) -> Self {
         let millis = context.time.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
-        Self { millis: i64::try_from(millis).unwrap_or(i64::MAX), seed: context.seed(), drawn: 0 }
+        Self {
+            millis: i64::try_from(millis).unwrap_or(i64::MAX),
+            seed: context.seed(),
+            entropy,
+            drawn: 0,
+        }
     }
 
-    /// Fills `bytes` with the next random bytes: the SHA-256 of the seed and a counter, for each 32
-    /// bytes. They become part of the state, so this algorithm must never change.
+    /// Fills `bytes` with the next random bytes: the SHA-256 of the entropy, the seed and a counter,
+    /// for each 32 bytes. They become part of the state, so this algorithm must never change.
     pub(super) fn fill(&mut self, bytes: &mut [u8]) {
         for chunk in bytes.chunks_mut(32) {
             let input = [self.seed.to_le_bytes(), self.drawn.to_le_bytes()];
-            let block = Sha256::digest(input.as_flattened());
+            let entropy = self.entropy.as_ref().map_or(&[][..], |entropy| &entropy.0);
+            let block =
+                Sha256::new_with_prefix(entropy).chain_update(input.as_flattened()).finalize();
             chunk.iter_mut().zip(block).for_each(|(byte, random)| *byte = random);
             self.drawn += 1;
         }

@@ -149,7 +149,8 @@ pub trait StateMachine: Send + Sync + 'static {
     /// Changes the database. Every node applies the same commands in the same order. The rules of
     /// [`StateMachine::apply`](crate::StateMachine::apply) hold here too.
     ///
-    /// `random()`, `'now'` and `CURRENT_TIMESTAMP` have agreed values. SQL that cannot be
+    /// `random()`, `'now'` and `CURRENT_TIMESTAMP` have agreed values, and unlike
+    /// [`Context::seed`], those of `random()` and `randomblob()` cannot be predicted. SQL that cannot be
     /// replicated, such as a `PRAGMA` or a temporary table, refuses the command.
     ///
     /// # Errors
@@ -295,7 +296,7 @@ pub fn open_migrated<M: StateMachine>(directory: impl AsRef<Path>, machine: M) -
     let mut writer = open_writer(directory.as_ref(), Machine::new(machine))?;
     let mut batch = batch::Batch::new(&mut writer).anchored();
     let context = Context::new(0, SystemTime::UNIX_EPOCH);
-    batch.enter(&context)?;
+    batch.enter(&context, None)?;
     batch.migrate(&migrate::up_to(M::MIGRATIONS, u32::MAX), &context)?;
     batch.finish(None, false)?;
     database::store(directory.as_ref(), writer.shared.clone(), writer)

@@ -12,6 +12,7 @@ use crate::base::protocol;
 use crate::consensus::node::conf_change;
 use crate::consensus::node::context::ReadContext;
 use crate::consensus::node::envelope::{self, Envelope, Packer};
+use crate::types::entropy::Entropy;
 use crate::types::{Membership, SnapshotMeta};
 
 /// Fuzzes the decoders of nested records. The first byte selects the kind of record.
@@ -53,6 +54,9 @@ fn payload(data: &Bytes) {
         // Its first byte may name any version that has this kind of entry.
         Ok(Envelope::Replace(backup)) => assert_eq!(envelope::replace(backup)[1..], data[1..]),
         Ok(Envelope::Time(millis)) => assert_eq!(envelope::set_time(millis)[1..], data[1..]),
+        Ok(Envelope::Wake(millis)) if envelope::entropy(data).is_some() => {
+            assert_eq!(data[2..data.len() - Entropy::SIZE], millis.to_le_bytes());
+        }
         Ok(Envelope::Wake(millis)) => {
             assert_eq!(envelope::wake(protocol::of_entry(data), millis), *data)
         }

@@ -18,6 +18,9 @@
 //! wake:       from version 3 on: u64 LE, the timestamp
 //! decision:   from version 5 on: the fields of [`Decision`], as u64, u32 and u32 LE
 //! ```
+//!
+//! From version 8 on, the top bit of the kind can be set for commands and for a wake. Sixteen random
+//! bytes then follow the body (R80).
 
 mod blocks;
 mod notes;
@@ -25,7 +28,8 @@ mod notes;
 use bytes::Bytes;
 
 use crate::base::pb;
-use crate::base::protocol::{self, KEY_HORIZON, REFUSALS, Release, TIME_RESETS, WAKES};
+use crate::base::protocol::{self, ENTROPY, KEY_HORIZON, REFUSALS, Release, TIME_RESETS, WAKES};
+use crate::types::entropy::Entropy;
 use crate::types::fields::Part as _;
 use crate::types::spare::Spare;
 use crate::types::{BackupId, Index, sessions};
@@ -38,6 +42,10 @@ const REPLACE: u8 = 4;
 const TIME: u8 = 5;
 const WAKE: u8 = 6;
 const DECISION: u8 = 7;
+/// A flag in the kind: the entry ends with an [`Entropy`].
+const WITH_ENTROPY: u8 = 1 << 7;
+const COMMANDS_WITH_ENTROPY: u8 = COMMANDS | WITH_ENTROPY;
+const WAKE_WITH_ENTROPY: u8 = WAKE | WITH_ENTROPY;
 /// The size of an entry's header: one byte for the protocol version, and one for the kind.
 const HEADER: usize = 2;
 /// Protocol version 2, which adds sessions, idempotency keys and timestamps to commands.
@@ -239,6 +247,22 @@ pub(crate) fn wake(protocol: u32, millis: u64) -> Bytes {
     payload(protocol, WAKE, &millis.to_le_bytes())
 }
 
+/// Adds bytes from `generator` to a payload with commands or a wake, if its version allows that.
+pub(crate) fn add_entropy(data: &mut Bytes, generator: &mut Entropy) {
+    if let [version, kind @ (COMMANDS | WAKE), body @ ..] = &data[..]
+        && u32::from(*version) >= ENTROPY
+    {
+        *data = [&[*version, kind | WITH_ENTROPY], body, &generator.draw().0].concat().into();
+    }
+}
+
+/// The bytes that [`add_entropy`] has added to the payload of a normal entry.
+#[inline]
+pub(crate) fn entropy(data: &[u8]) -> Option<Entropy> {
+    let has_entropy = data.get(1).is_some_and(|kind| kind & WITH_ENTROPY != 0);
+    if has_entropy { data.last_chunk().copied().map(Entropy) } else { None }
+}
+
 /// The `N` little-endian numbers in `body`. None if it has another length.
 fn numbers<const N: usize>(body: &[u8]) -> Option<[u64; N]> {
     let (chunks, []) = body.as_chunks() else { return None };
@@ -278,6 +302,13 @@ pub(super) fn read_with(
 
     let version = u32::from(version);
     let body = &data[HEADER..];
+    let (kind, body) = match (version, kind) {
+        (ENTROPY.., COMMANDS_WITH_ENTROPY | WAKE_WITH_ENTROPY) if version <= speaks => {
+            let rest = body.split_last_chunk::<{ Entropy::SIZE }>();
+            (kind & !WITH_ENTROPY, rest.ok_or("the entry's random bytes end early")?.0)
+        }
+        _ => (kind, body),
+    };
     match (version, kind) {
         _ if version > speaks => {
             let release = body.first_chunk().filter(|_| kind == RAISE);
@@ -449,6 +480,31 @@ mod tests {
     }
 
     #[test]
+    fn r80_only_commands_and_wakes_of_version_8_get_entropy_and_keep_their_content() {
+        let commands = |protocol| {
+            let mut packer = Packer::new(protocol, 0);
+            packer.push(b"a", false);
+            packer.finish(&pb::Notes { time: 7, ..pb::Notes::default() })
+        };
+        let mut generator = Entropy([7; Entropy::SIZE]);
+        for (plain, gets_entropy) in [
+            (commands(ENTROPY), true),
+            (wake(ENTROPY, 7), true),
+            (commands(ENTROPY - 1), false),
+            (wake(ENTROPY - 1, 7), false),
+            (raise(ENTROPY), false),
+            (set_time(7), false),
+        ] {
+            let mut data = plain.clone();
+            let expected = Some({ generator }.draw()).filter(|_| gets_entropy);
+            add_entropy(&mut data, &mut generator);
+            assert_eq!((entropy(&plain), entropy(&data)), (None, expected));
+            assert_eq!(data == plain, !gets_entropy);
+            assert_eq!(open(&data).unwrap(), open(&plain).unwrap());
+        }
+    }
+
+    #[test]
     fn newer_and_torn_payloads_are_refused_with_a_reason() {
         assert_eq!(open(&Bytes::new()), Ok(Envelope::Empty));
         for (bytes, complaint) in [
@@ -457,6 +513,8 @@ mod tests {
             (&[2, 2], "has no kind 2"),
             (&[1, 3, 0, 0, 0, 0], "has no kind 3"),
             (&[1], "one byte"),
+            (&[7, 129, 0, 0, 0, 0], "has no kind 129"),
+            (&[8, 129, 0, 0, 0, 0], "random bytes end early"),
             (&[1, 1, 5, 0, 0, 0, 1], "end early"),
             (&[2, 1, 5, 0, 0, 0, 1], "end early"),
             (&[2, 1, 0, 0, 0, 0, 1], "notes"),

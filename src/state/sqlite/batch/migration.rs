@@ -128,7 +128,7 @@ impl Batch<'_> {
     ) -> Result<Schema> {
         let mut schema = Schema::default();
         // The migrations of one command draw from one sequence of random numbers.
-        let mut agreed = Some(Agreed::new(context));
+        let mut agreed = Some(Agreed::new(context, self.entropy));
         for migration in missing {
             let migrated = self.run_migration(migration, protocol, &mut agreed);
             schema = migrated.map_err(|error| match error {

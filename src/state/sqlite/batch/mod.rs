@@ -35,6 +35,7 @@ use crate::state::typed::database::Records;
 use crate::store::Context;
 use crate::store::durable::Mark;
 use crate::store::stream::BoxError;
+use crate::types::entropy::Entropy;
 
 /// The lowest default of `max_page_count` in any version of SQLite.
 const UNLIMITED_PAGES: u32 = (1 << 30) - 1;
@@ -45,6 +46,8 @@ pub(crate) struct Batch<'a> {
     migrated: Option<Schema>,
     /// The format that the database has once this batch is committed: see [`schema::format`].
     format: Rules,
+    /// The random bytes of the current entry, if it has any.
+    entropy: Option<Entropy>,
     /// The errors of the last call that may be faults of this replica.
     doubts: Vec<(Cause, String)>,
     /// Whether a conflict with `ROLLBACK` has ended the transaction.
@@ -87,6 +90,7 @@ impl<'a> Batch<'a> {
             writer,
             migrated: None,
             format,
+            entropy: None,
             doubts: Vec::new(),
             is_aborted: false,
             is_repaired: false,
@@ -129,8 +133,10 @@ impl<'a> Batch<'a> {
         shared.space.check_commit(vacuum::pages(db).map_err(Error::fatal)?)
     }
 
-    /// Adopts the rules of this entry's protocol version (R53). Call it before each entry.
-    pub(super) fn enter(&mut self, context: &Context) -> Result<()> {
+    /// Adopts the rules of this entry's protocol version (R53), and its random bytes (R80). Call it
+    /// before each entry.
+    pub(super) fn enter(&mut self, context: &Context, entropy: Option<Entropy>) -> Result<()> {
+        self.entropy = entropy;
         let rules = Rules::of(context);
         // `Rules::Current` is greater than `Rules::Original`, so the format only rises.
         if rules > self.format {
@@ -196,7 +202,8 @@ impl<'a> Batch<'a> {
             self.writer.shared.progress.calls.begin((kind != Work::Wake).then_some(context));
         self.undoable(|batch| {
             let before = batch.writer.db.total_changes();
-            let (value, call) = batch.call(kind, Some(Agreed::new(context)), work)?;
+            let (value, call) =
+                batch.call(kind, Some(Agreed::new(context, batch.entropy)), work)?;
 
             let Writer { db, guard, rules, .. } = &*batch.writer;
             let schema = batch.schema();

@@ -16,10 +16,10 @@ use crate::state::sqlite::machine::Machine;
 use crate::state::sqlite::space::Role;
 use crate::state::sqlite::{Sqlite, StateMachine, Transaction, migrate, open_writer};
 use crate::state::typed::database::{self, Readers as _, Transaction as _, View as _, Writer as _};
-use crate::store::Context;
 use crate::store::durable::Mark;
 use crate::store::space::OutOfSpace;
 use crate::store::stream::Snapshot;
+use crate::store::{Command, Context};
 
 const MIB: u64 = 1 << 20;
 const RESERVE: u64 = 8 * MIB;
@@ -77,7 +77,7 @@ fn open(directory: &Path) -> Writer {
 
 fn apply(writer: &mut Writer, sql: &str) -> Result<()> {
     let mut batch = typed(writer).begin()?;
-    batch.begin_entry(&context())?;
+    batch.begin_entry(&Command::new(&[], context()))?;
     batch.apply(sql.to_owned(), &context())?;
     batch.commit(mark(), false)
 }
@@ -129,7 +129,7 @@ fn a_program_cannot_hide_a_lack_of_space() {
         for way in ["return", "swallow", "rewrap", "unwrap"] {
             let context = Context { protocol, ..context() };
             let mut batch = typed(&mut writer).begin().unwrap();
-            batch.begin_entry(&context).unwrap();
+            batch.begin_entry(&Command::new(&[], context)).unwrap();
             // The journal of the savepoint does not fit.
             needed(batch.apply(format!("UPDATE t SET a = hex(a) -- {way}"), &context));
             drop(batch);

@@ -31,6 +31,9 @@ pub(crate) trait Backend: Replicated + Sized {
     /// Whether a known key is refused if it comes with a command of another value.
     const REFUSES_REUSED_KEYS: bool;
 
+    /// Whether commands can draw random numbers that must be unpredictable (R80).
+    const NEEDS_ENTROPY: bool = false;
+
     fn new(link: Link<Self::Readers>) -> Self;
 
     fn link(&self) -> &Link<Self::Readers>;
@@ -203,8 +206,8 @@ pub(crate) trait Transaction<T: Backend>: Records {
         false
     }
 
-    /// Called before the wake and the commands of each entry.
-    fn begin_entry(&mut self, _context: &Context) -> Result<()> {
+    /// Called before the wake and the commands of each entry, with the first of those commands.
+    fn begin_entry(&mut self, _first: &Command<'_>) -> Result<()> {
         Ok(())
     }
 

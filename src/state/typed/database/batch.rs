@@ -206,7 +206,7 @@ impl<X> Attempt<'_, X> {
         for entry in batch.chunk_by(|a, b| a.context.index == b.context.index) {
             let Some(first) = entry.first() else { continue };
             let Context { protocol, time, .. } = first.context;
-            self.tx.begin_entry(&first.context)?;
+            self.tx.begin_entry(first)?;
 
             // A wake that is due runs before the commands of the entry (R38).
             if let Some(context) = self.progress.journal.wake_before(first, self.progress.deadline)

@@ -411,6 +411,10 @@ impl<T: Backend, C: Codec> Internals for Database<T, C> {
 
     fn demands(&self) -> Demands {
         let pool = &self.files.pool;
-        Demands { growth: pool.readers.growth(), views: pool.budget().map(|b| b.views.clone()) }
+        Demands {
+            growth: pool.readers.growth(),
+            views: pool.budget().map(|b| b.views.clone()),
+            needs_entropy: T::NEEDS_ENTROPY,
+        }
     }
 }

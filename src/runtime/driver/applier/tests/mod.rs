@@ -284,6 +284,7 @@ fn entry(index: Index, commands: &[&str]) -> (Committed, Vec<Waiter<Applied>>) {
             term: 1,
             time: 0,
             protocol: 3,
+            entropy: None,
             is_suspect: false,
             estimate: Default::default(),
             program: 0,
