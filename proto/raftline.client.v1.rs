@@ -80,6 +80,9 @@ pub struct ProposeResponse {
     /// a query with at_least = index sees the command
     #[prost(uint64, tag = "2")]
     pub index: u64,
+    /// for WatchRequest.date
+    #[prost(uint32, tag = "3")]
+    pub date: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ProposeBatchRequest {
@@ -144,6 +147,9 @@ pub struct QueryResponse {
     /// The answer shows the state at this index; a watch can begin there.
     #[prost(uint64, tag = "2")]
     pub index: u64,
+    /// for WatchRequest.date
+    #[prost(uint32, tag = "3")]
+    pub date: u32,
 }
 /// The messages of QueryBatch keep the field numbers and types of those of ProposeBatch, so that a
 /// client can use one implementation for both.
@@ -188,6 +194,10 @@ pub struct WatchRequest {
     pub cluster_id: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "4")]
     pub group: ::core::option::Option<Group>,
+    /// With index: the date of the response that has returned it. The watch then fails with MISSED if
+    /// a disaster recovery has come between. 0: no such check.
+    #[prost(uint32, tag = "5")]
+    pub date: u32,
     #[prost(oneof = "watch_request::After", tags = "1, 2")]
     pub after: ::core::option::Option<watch_request::After>,
 }

@@ -221,6 +221,9 @@ pub struct Sessions {
     /// one more than the index of the last entry that gave a command to the Store; 0: unknown
     #[prost(uint64, tag = "6")]
     pub commands: u64,
+    /// the term in which the last recovery has continued the log; 0: none is known
+    #[prost(uint64, tag = "7")]
+    pub recovered_in: u64,
 }
 /// The newest start of a member that has proposed commands.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -32,6 +32,6 @@ token = msgpack.unpackb(acquired.reply)["Acquired"]
 held = node.Query(pb.QueryRequest(query=msgpack.packb("locks/")), timeout=10)
 print("held:", msgpack.unpackb(held.answer))
 node, _ = propose({"Release": {"name": "report", "token": token}})
-responses = node.Watch(pb.WatchRequest(index=acquired.index), timeout=60)
+responses = node.Watch(pb.WatchRequest(index=acquired.index, date=acquired.date), timeout=60)
 change = next(change for response in responses for change in response.changes)
 print("next change:", msgpack.unpackb(change.command))

@@ -38,7 +38,8 @@ use super::failure::{Failure, status_of};
 use super::metadata::Channel;
 use super::wire::{self, cluster_client::ClusterClient, query_outcome};
 use crate::base::lock::lock;
-use crate::mailbox::Answer;
+use crate::store::cursor::Date;
+use crate::types::Index;
 
 /// While this many batches are sent but not confirmed, further calls wait in the queue.
 const MAX_UNCONFIRMED: usize = 4;
@@ -60,9 +61,17 @@ const FRAMING: usize = 16;
 /// it, and proxies limit the number of resets.
 const LINGER: Duration = Duration::from_secs(1);
 
+/// A reply or an answer, as a node has sent it.
+#[derive(Debug)]
+pub(super) struct Answered {
+    pub(super) data: Vec<u8>,
+    pub(super) index: Index,
+    pub(super) date: Date,
+}
+
 /// What the caller of a queued request gets. None if the node has not taken the request, so that
 /// the caller must send it alone.
-pub(super) type Outcome = Option<Result<Answer, Status>>;
+pub(super) type Outcome = Option<Result<Answered, Status>>;
 
 /// A method that takes many requests. All of them have the same messages on the wire.
 #[derive(Clone, Copy, Debug)]
@@ -205,7 +214,7 @@ impl Batcher {
     }
 
     /// Sends a request, in a batch if other calls are in progress.
-    pub(super) async fn call(self: &Arc<Self>, request: Request) -> Result<Answer, Status> {
+    pub(super) async fn call(self: &Arc<Self>, request: Request) -> Result<Answered, Status> {
         // This is read before the next line counts this call as well.
         let is_concurrent = self.is_busy();
         let _in_progress = self.calls.clone();
@@ -220,7 +229,7 @@ impl Batcher {
         Box::pin(self.call_alone(request)).await
     }
 
-    async fn call_alone(&self, request: Request) -> Result<Answer, Status> {
+    async fn call_alone(&self, request: Request) -> Result<Answered, Status> {
         let cluster_id = self.cluster_id.clone();
         let mut service =
             ClusterClient::new(self.channel.clone()).max_decoding_message_size(usize::MAX);
@@ -228,12 +237,20 @@ impl Batcher {
             Request::Command(request) => {
                 let request = wire::ProposeRequest { cluster_id, ..request };
                 let response = service.propose(request).await?.into_inner();
-                Ok(Answer { data: response.reply.into(), index: response.index })
+                Ok(Answered {
+                    data: response.reply.into(),
+                    index: response.index,
+                    date: Date(response.date),
+                })
             }
             Request::Query(request) => {
                 let request = wire::QueryRequest { cluster_id, ..request };
                 let response = service.query(request).await?.into_inner();
-                Ok(Answer { data: response.answer.into(), index: response.index })
+                Ok(Answered {
+                    data: response.answer.into(),
+                    index: response.index,
+                    date: Date(response.date),
+                })
             }
         }
     }
@@ -383,7 +400,7 @@ fn deliver(outcome: wire::QueryOutcome, callers: &mut Callers, parts: &mut BTree
         }
         Some(query_outcome::Result::Response(response)) => {
             data.extend_from_slice(&response.answer);
-            Ok(Answer { data, index: response.index })
+            Ok(Answered { data, index: response.index, date: Date(response.date) })
         }
         Some(query_outcome::Result::Refusal(refusal)) => Err(status_of(refusal)),
         None => Err(Status::unavailable("the node has sent an outcome of an unknown sort")),

@@ -17,7 +17,7 @@ use prost::Message;
 use tokio::time::{Instant, timeout};
 
 use super::Calls;
-use super::batcher::Request;
+use super::batcher::{Answered, Request};
 use super::changes::Follower;
 use super::failure::Failure;
 use super::key::Key;
@@ -168,7 +168,7 @@ impl Calls {
         attempt: Attempt,
         key: &Key<'_>,
         command: &Encoded,
-    ) -> Result<Answer, Failure> {
+    ) -> Result<Answered, Failure> {
         let request = self.command_request(&attempt, key, command);
         let node = attempt.node;
         check_size(&node, &request)?;
@@ -180,14 +180,16 @@ impl Calls {
         let send = |attempt: Attempt| self.attempt_command(attempt, key, command);
         let result = retries::call(self, Effect::Writes, command.bytes.len(), None, send).await;
         self.note_outcome(&result);
-        Ok(result?)
+        let Answered { data, index, .. } = result?;
+        Ok(Answer::new(data, index))
     }
 
     /// Records the index in the outcome of a command. An outcome from the log, even an error, also
     /// shows that the group exists, so `confirm` ties the handle to that group.
-    pub(super) fn note_outcome(&self, result: &Result<Answer, Failure>) {
+    pub(super) fn note_outcome(&self, result: &Result<Answered, Failure>) {
         if let Ok(answer) = result {
             self.learn(answer.index);
+            self.index.note_date(answer.date);
         } else if let Err(Failure::Applied(_, index)) = result {
             self.confirm();
             self.saw(*index);
@@ -231,7 +233,14 @@ impl Calls {
             Consistency::Linearizable => self.learn(answer.index),
             Consistency::AtLeast(_) | Consistency::Stale => self.saw(answer.index),
         }
-        Ok(answer)
+        self.index.note_date(answer.date);
+        Ok(Answer::new(answer.data, answer.index))
+    }
+
+    /// The position after the entry with this index, which a recent response has returned (R81).
+    pub(super) fn cursor(&self, index: Index) -> Cursor {
+        let calls = self.current();
+        Cursor::in_group(calls.group_id().unwrap_or(0), index, calls.index.date())
     }
 
     pub(super) async fn members(&self) -> Result<Vec<(NodeId, String)>> {

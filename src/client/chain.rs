@@ -29,6 +29,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::Calls;
+use super::batcher::Answered;
 use super::batcher::{self, Batch, MAX_CHAIN_BYTES, Request, outcome};
 use super::failure::Failure;
 use super::key::Key;
@@ -36,7 +37,6 @@ use super::nodes::Node;
 use super::retries::{self, Attempt, Doubt, Effect};
 use super::supervision::{patience, supervise};
 use crate::error::{Error, Outcome, Result};
-use crate::mailbox::Answer;
 use crate::state::typed::remote::{Encoded, Replies};
 use crate::store::idempotency::generated::new_key;
 use crate::types::Index;
@@ -119,7 +119,11 @@ impl Calls {
     ///
     /// Returns None if the command was never applied, and the replicas refuse its key. They do so
     /// if they do not know the key before it in the chain, so the command needs a new key.
-    async fn retry_link(&self, link: &Link, command: &Encoded) -> Option<Result<Answer, Failure>> {
+    async fn retry_link(
+        &self,
+        link: &Link,
+        command: &Encoded,
+    ) -> Option<Result<Answered, Failure>> {
         let send = |attempt: Attempt| async move {
             let in_doubt = attempt.in_doubt;
             match self.attempt_command(attempt, &link.key, command).await {
@@ -342,7 +346,13 @@ impl Link {
 
     /// Records an attempt after which the command is sent again. The link is in doubt from now on
     /// if that attempt was or may have been applied.
-    fn note(&mut self, calls: &Calls, node: &Node, since: Index, result: Result<Answer, Failure>) {
+    fn note(
+        &mut self,
+        calls: &Calls,
+        node: &Node,
+        since: Index,
+        result: Result<Answered, Failure>,
+    ) {
         let reason = match result {
             // The command was applied, but replies are recorded only in order.
             Ok(_) | Err(Failure::Applied(..)) => "an earlier command had no reply".to_owned(),

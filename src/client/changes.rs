@@ -241,7 +241,8 @@ async fn receive(
             let after = Some(After::Position(after.to_string()));
             let cluster_id = node.cluster_id.clone();
             let group = group.cloned();
-            let mut request = Request::new(wire::WatchRequest { after, cluster_id, group });
+            let mut request =
+                Request::new(wire::WatchRequest { after, cluster_id, group, date: 0 });
             request.metadata_mut().insert(WATCHER, client.into());
             node.service().watch(request).await.map_err(|s| node.failure(&s))?.into_inner()
         }

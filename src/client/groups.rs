@@ -205,7 +205,7 @@ impl<T> ClientGroup<T> {
 
     /// As [`Group::cursor`](crate::groups::Group::cursor).
     pub fn cursor(&self, index: Index) -> Cursor {
-        Cursor::in_group(self.id(), index)
+        self.client.calls.cursor(index)
     }
 
     /// The same handle with another timeout than that of the client.

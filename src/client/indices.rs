@@ -9,12 +9,13 @@
 //! end with `Unknown`.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::base::lock::lock;
 use crate::base::system::wall_clock;
+use crate::store::cursor::Date;
 use crate::types::Index;
 
 /// A command first asks for the index of its group, unless the client has learned one within this
@@ -30,6 +31,8 @@ pub(super) struct KnownIndex {
     /// When an index was last current, in milliseconds since 1970; 0 if none ever was. This is the
     /// wall clock, because a monotonic clock may stand still while the machine is suspended.
     renewed: AtomicU64,
+    /// The newest [`Date`] of a response.
+    date: AtomicU32,
     /// Held by the command that asks a node for a new index, so that concurrent commands share one
     /// request.
     pub(super) renewing: tokio::sync::Mutex<()>,
@@ -49,6 +52,14 @@ impl KnownIndex {
     pub(super) fn renew(&self, index: Index, at: Duration) {
         self.raise(index);
         self.renewed.store((at.as_millis() as u64).max(1), Ordering::Release);
+    }
+
+    pub(super) fn date(&self) -> Date {
+        Date(self.date.load(Ordering::Acquire))
+    }
+
+    pub(super) fn note_date(&self, Date(date): Date) {
+        self.date.fetch_max(date, Ordering::AcqRel);
     }
 
     /// Whether the index is recent enough for a command. None if it was never renewed.

@@ -200,6 +200,12 @@ impl<M: Replicated, C: Codec> Client<M, C> {
         self.calls.index.last()
     }
 
+    /// The position after the entry with this index, which a call of this client or of a clone has
+    /// just returned. Store this and not the index: see [`Mailbox::cursor`](crate::Mailbox::cursor).
+    pub fn cursor(&self, index: Index) -> Cursor {
+        self.calls.cursor(index)
+    }
+
     /// Returns what the cluster applies after a position: each change once and in order, whichever
     /// nodes fail. `after` is the [`Change::position`] of the last change that you have handled, or
     /// the index that [`Client::query_with`] has returned. The stream ends only after an error.
@@ -239,6 +245,10 @@ impl<M: Queryable, C: Codec> Client<M, C> {
 
 impl<M: Queryable<Command: Send, Reply: Send>, C: Codec> TypedHandle for Client<M, C> {
     own_methods!();
+
+    fn cursor(&self, index: Index) -> Cursor {
+        Self::cursor(self, index)
+    }
 }
 
 impl<M: Queryable<Command: Send, Reply: Send>, C: Codec> Locator for Client<M, C> {

@@ -67,7 +67,7 @@ fn proposals_and_queries_have_the_released_bytes() {
         2b0a07636f6d6d616e6412036b65791880808080802028053201633807420d0a016b12016e18808080808020";
     assert_messages(&[propose], released);
     let released = "0a0a017210808080808020";
-    assert_messages(&[ProposeResponse { reply: "r".into(), index: BIG }], released);
+    assert_messages(&[ProposeResponse { reply: "r".into(), index: BIG, date: 0 }], released);
     let query = QueryRequest {
         query: "q".into(),
         at_least: Some(0),
@@ -77,12 +77,13 @@ fn proposals_and_queries_have_the_released_bytes() {
     };
     assert_messages(&[query], "190a017110001a016320042a0d0a016b12016e18808080808020");
     let released = "0a0a016110808080808020";
-    assert_messages(&[QueryResponse { answer: "a".into(), index: BIG }], released);
+    assert_messages(&[QueryResponse { answer: "a".into(), index: BIG, date: 0 }], released);
 }
 
 #[test]
 fn watches_have_the_released_bytes() {
-    let request = |after| WatchRequest { after: Some(after), cluster_id: "c".into(), group: None };
+    let request =
+        |after| WatchRequest { after: Some(after), cluster_id: "c".into(), group: None, date: 0 };
     let released = "0508001a0163061201701a0163";
     assert_messages(&[After::Index(0), After::Position("p".into())].map(request), released);
     let change = |result| Change {

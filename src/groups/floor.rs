@@ -31,6 +31,7 @@ use crate::consensus::multi_raft::catalogue::terms::{self, LAG, UNSEEN_ELECTIONS
 use crate::error::{Error, Outcome, Result};
 use crate::offline::numbering::{self, PAUSE, await_clock_above};
 use crate::storage::log::shared::GroupId;
+use crate::store::cursor::Date;
 use crate::types::{ClusterId, SnapshotMeta, Term};
 
 /// Restores share a floor for this many seconds, so that many groups need few pauses.
@@ -143,6 +144,13 @@ impl GroupsState {
         let term = first.max(self.term_after_loss(group, backup.position.term).await);
         self.lift_floor(term).await?;
         Ok(term)
+    }
+
+    /// The date for the cursors of a group (R81). Every node has it, also without a replica, because
+    /// the catalogue records the term of each recovery before the group uses it.
+    pub(super) fn date_of(&self, group: GroupId) -> Date {
+        let term = self.catalogue.read().group(group).map_or(0, |entry| entry.term.max(1));
+        Date::new(term, self.hub.host.view().protocol())
     }
 
     /// Records the term with which a group continues from one replica.

@@ -21,7 +21,7 @@ use crate::mailbox::{Answer, Consistency};
 use crate::state::typed::remote::Encoded;
 use crate::state::typed::served::ValueTypes;
 use crate::storage::log::shared::GroupId;
-use crate::store::cursor::Cursor;
+use crate::store::cursor::{Cursor, Date};
 use crate::types::Index;
 
 /// A kind that clients may call, whatever the type of its state.
@@ -118,6 +118,11 @@ impl ServedKind {
     /// For how long a local lookup may be repeated if its group is gone.
     pub(crate) fn lookup_lifetime(&self) -> Duration {
         self.kind.kind.shared.config.request_timeout
+    }
+
+    /// The date for the cursors of this group (R81).
+    pub(crate) fn date_of(&self, id: GroupId) -> Date {
+        self.kind.kind.shared.date_of(id)
     }
 
     /// Looks a name up linearizably. Its group may be being deleted already.

@@ -26,7 +26,7 @@ use crate::call::reply::Waiter;
 use crate::call::retry::Retry;
 use crate::consensus::node::event::{Applied, Event, FeedEvent, Freshness};
 use crate::error::Result;
-use crate::store::cursor::Cursor;
+use crate::store::cursor::{Cursor, Date};
 #[cfg(feature = "groups")]
 use crate::store::feed::batch;
 use crate::store::feed::{Change, Missed, Record};
@@ -35,7 +35,7 @@ use crate::types::Index;
 impl Mailbox {
     /// The commands that the Store of this node applies above this log index, in order: for a cache
     /// or a change feed in your program. [`Answer::index`](crate::Answer::index) of a read is the
-    /// index to begin with.
+    /// index to begin with. To resume after a restart, store and pass its [`Mailbox::cursor`].
     ///
     /// The last 16 MiB are kept from the first call of this method or of
     /// [`Mailbox::keep_changes`] on. A subscriber that reads more slowly, or asks for older
@@ -47,17 +47,25 @@ impl Mailbox {
     /// A command that came again with its [key](Mailbox::propose_once) is left out. Only a Store
     /// of bytes that remembers the answers itself lets it appear again. For a typed state, use
     /// `Handle::changes`, which also shows the wakes.
-    pub fn changes(
+    pub fn changes<P: Into<Cursor>>(
         &self,
-        after: Index,
-    ) -> impl Stream<Item = Result<Change, Missed>> + Send + Unpin + use<> {
+        after: P,
+    ) -> impl Stream<Item = Result<Change, Missed>> + Send + Unpin + use<P> {
         self.records(after.into()).try_filter(|record| ready(!record.is_wake)).map_ok(|r| r.change)
     }
 
-    /// The position after the entry with this index, such as that of a read. Unlike the index, it
-    /// names the group of this replica, so a later group of the same name reports [`Missed`] for it.
+    /// The position after the entry with this index, such as that of a read. Unlike for the index,
+    /// a feed reports [`Missed`] for it after a disaster recovery, and in a later group of the same
+    /// name. The former needs protocol version 8.
     pub fn cursor(&self, index: Index) -> Cursor {
-        Cursor::in_group(self.replica.group_id, index)
+        Cursor::in_group(self.replica.group_id, index, self.date())
+    }
+
+    /// The date for the cursors of the entries that this replica has applied (R81).
+    pub(crate) fn date(&self) -> Date {
+        let term = self.replica.status.borrow().term;
+        // A sleeping group may lag behind the version of its nodes, which are what must read a date.
+        Date::new(term, self.replica.host.view().protocol())
     }
 
     /// Keeps the last 16 MiB of changes from now on, although nobody has subscribed yet. Call it
@@ -129,7 +137,7 @@ impl Mailbox {
             loop {
                 match records.next().await? {
                     Err(Missed { through }) if mailbox.is_empty_gap(after, through).await => {
-                        after = through.into();
+                        after = after.moved_to(through);
                         records = mailbox.replica.feed.records(after);
                     }
                     item => {
@@ -203,7 +211,7 @@ impl Mailbox {
             match self.replica.feed.has_changes(after) {
                 Ok(false) => return self.cursor(applied),
                 Err(Missed { through }) if self.is_empty_gap(after, through).await => {
-                    after = through.into();
+                    after = after.moved_to(through);
                 }
                 Ok(true) | Err(_) => break,
             }

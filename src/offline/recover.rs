@@ -258,10 +258,11 @@ fn write_new_cluster(
     // The membership record also holds the sessions as of the start of the log, and what is known
     // about the soundness of this replica. The new record takes both from the old one.
     let begin = log.compacted.index;
-    let sessions = sessions::recorded(log.membership.clone().unwrap_or_default(), begin)
+    let mut sessions = sessions::recorded(log.membership.clone().unwrap_or_default(), begin)
         .map_err(|reason| refuse(dir, reason))?;
 
     let term = numbering::next_term(log.hard_state.term.max(last.term));
+    sessions.recovered_in = term;
     let record = sessions::record(&membership, [(begin, &sessions)]);
     wal.append(&[LogBatch {
         hard_state: Some(HardState { term, vote: 0, commit: last.index }),
@@ -323,8 +324,8 @@ impl fmt::Display for Plan {
         }
         writeln!(
             f,
-            "Log indices above {} will be reused: reset programs that store a log index, such as \
-             readers of a change feed.",
+            "Log indices above {} will be reused: reset programs that store a bare log index. \
+             A change feed reports the loss to a reader that has stored a cursor.",
             last.index
         )?;
 

@@ -1,15 +1,17 @@
 //! [`Cursor`], a position in the change feed that is valid on every node.
 //!
 //! A *change* is an applied command or wake. A cursor has the three numbers of a `Token`, and one
-//! of three forms:
+//! of four forms:
 //! - After a change: the numbers of its token. The offset is `END` if it is the last change of its
 //!   entry.
 //! - After a bare index: the offset is `END`, and the term is 0.
 //! - After an index in a group: the offset is `END`, and `term` holds `NO_TERM` and the group.
+//! - After an index, *dated*: `term` holds `NO_TERM` and the group or 0. In the encodings, a
+//!   [`Date`] takes the place of the offset, which is known to be `END`.
 //!
 //! With many groups, `term` is *qualified*: it has the term in its upper 32 bits, and the id of the
-//! group in the lower ones. The term lets a feed detect a cursor from before a *recovery*, which
-//! can lose entries and use their indices again.
+//! group in the lower ones. The term or the date lets a feed detect a cursor from before a
+//! *recovery*, which can lose entries and use their indices again (R81).
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -19,6 +21,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use super::token::{self, Token};
+use crate::base::protocol::DATED_CURSORS;
 use crate::error::{Error, Result};
 use crate::types::{Index, Term};
 
@@ -27,10 +30,29 @@ const END: u32 = u32::MAX;
 /// In place of the term, in a cursor that knows only its group. No group reaches it.
 const NO_TERM: Term = u32::MAX as Term;
 
+/// A term that a log has reached since its last recovery, and which is therefore below the terms
+/// after its next one (R81). 0: unknown.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Date(pub(crate) u32);
+
+impl Date {
+    /// Unknown if a cluster of this protocol version may have a node that cannot read a date.
+    pub(crate) fn new(term: Term, protocol: u32) -> Self {
+        if protocol >= DATED_CURSORS { Self::of(term) } else { Self::default() }
+    }
+
+    fn of(term: Term) -> Self {
+        Self(u32::try_from(term).ok().filter(|term| *term != END).unwrap_or(0))
+    }
+}
+
 /// A position between two changes, from which a consumer resumes on any node of the cluster. Each
 /// typed change has one. A log index converts into the position after that entry. With many
 /// groups, the cursor of a change is valid only in its own group: any other reports `Missed`.
-/// A bare index names no group, so convert it with the method `cursor` of the group's handle.
+///
+/// **Do not store a bare index.** It names no group, and a disaster recovery can use it again for
+/// another entry. Convert it with the method `cursor` of the handle, right after the call that has
+/// returned it. That cursor reports `Missed` in both cases.
 ///
 /// Store it as text, as bytes or with serde; these forms do not sort. Cursors compare by their
 /// place in the log, so a later one is greater, except across a recovery.
@@ -41,6 +63,8 @@ pub struct Cursor {
     offset: u32,
     /// As in the token of the change, or 0 if neither term nor group is known.
     term: Term,
+    /// Unknown for the position of a change, which has a term instead.
+    date: Date,
 }
 
 impl Cursor {
@@ -59,18 +83,47 @@ impl Cursor {
 
     /// The inverse of [`Cursor::to_bytes`].
     pub fn from_bytes(bytes: [u8; Self::SIZE]) -> Self {
-        Self::after(Token::from_bytes(bytes))
+        Self::decode(Token::from_bytes(bytes))
     }
 
     /// The position after the change with this token.
     pub(super) fn after(Token { term, index, offset }: Token) -> Self {
-        Self { index, offset, term }
+        Self { index, offset, term, date: Date(0) }
     }
 
-    /// The position after this entry of a group. That of group 0 is the bare index.
-    pub(crate) fn in_group(group: u64, index: Index) -> Self {
-        let term = if group == 0 { 0 } else { token::qualify(NO_TERM, group) };
-        Self { term, ..index.into() }
+    /// The inverse of [`Cursor::as_token`].
+    fn decode(token: Token) -> Self {
+        let cursor = Self::after(token);
+        let is_dated = token.term >> u32::BITS == NO_TERM && token.offset != END;
+        if is_dated { Self { date: Date(token.offset), ..cursor.end_of_entry() } } else { cursor }
+    }
+
+    /// The position after this entry of a group. In group 0 and without a date, it is the bare index.
+    pub(crate) fn in_group(group: u64, index: Index, date: Date) -> Self {
+        let is_bare = group == 0 && date == Date(0);
+        let term = if is_bare { 0 } else { NO_TERM << u32::BITS | u64::from(group as u32) };
+        Self { term, date, ..index.into() }
+    }
+
+    /// The position after a later entry, which is as old as this one.
+    pub(crate) fn moved_to(self, index: Index) -> Self {
+        Self::in_group(0, index, Date::of(self.known_term().unwrap_or(0)))
+    }
+
+    /// Whether it is known to be from a time before the log had reached this term.
+    pub(super) fn is_older_than(self, term: Term) -> bool {
+        self.known_term().is_some_and(|own| own < term)
+    }
+
+    /// Whether both are the position of the same change in the same log.
+    pub(super) fn is_same_change(self, other: Self) -> bool {
+        self.has_term() && self.as_token() == other.as_token()
+    }
+
+    /// The term of its change, or its date.
+    fn known_term(self) -> Option<Term> {
+        let term = if self.has_term() { token::split(self.term).0 } else { self.date.0.into() };
+        (term > 0).then_some(term)
     }
 
     /// The position after all changes of the same entry.
@@ -105,7 +158,8 @@ impl Cursor {
     }
 
     fn as_token(self) -> Token {
-        Token { term: self.term, index: self.index, offset: self.offset }
+        let offset = if self.date == Date(0) { self.offset } else { self.date.0 };
+        Token { term: self.term, index: self.index, offset }
     }
 }
 
@@ -136,7 +190,7 @@ impl Hash for Cursor {
 
 impl From<Index> for Cursor {
     fn from(index: Index) -> Self {
-        Self { index, offset: END, term: 0 }
+        Self { index, offset: END, term: 0, date: Date(0) }
     }
 }
 
@@ -156,7 +210,7 @@ impl FromStr for Cursor {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self> {
-        Token::parse(text).map(Self::after).ok_or_else(|| token::malformed("cursor"))
+        Token::parse(text).map(Self::decode).ok_or_else(|| token::malformed("cursor"))
     }
 }
 
@@ -171,5 +225,22 @@ impl TryFrom<String> for Cursor {
 
     fn try_from(text: String) -> Result<Self> {
         text.parse()
+    }
+}
+
+#[test]
+fn r81_a_date_survives_the_encodings_and_appears_only_in_version_8() {
+    for (group, protocol, text) in [
+        (0, 7, "0000000000000000-0000000000000009-ffffffff"),
+        (5, 7, "ffffffff00000005-0000000000000009-ffffffff"),
+        (0, 8, "ffffffff00000000-0000000000000009-00000003"),
+        (5, 8, "ffffffff00000005-0000000000000009-00000003"),
+    ] {
+        let cursor = Cursor::in_group(group, 9, Date::new(3, protocol));
+        assert_eq!(cursor.to_string(), text);
+        for read in text.parse().into_iter().chain([Cursor::from_bytes(cursor.to_bytes())]) {
+            assert_eq!((read, read.to_string()), (Cursor::from(9), text.to_owned()));
+            assert_eq!([3, 4].map(|term| read.is_older_than(term)), [false, protocol == 8]);
+        }
     }
 }

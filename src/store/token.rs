@@ -120,7 +120,6 @@ pub(super) fn qualify(term: Term, group: u64) -> u64 {
 }
 
 /// The inverse of [`qualify`]: the term, and the id of the group or 0.
-#[cfg(any(feature = "client", feature = "groups"))]
 pub(super) fn split(first: u64) -> (Term, u64) {
     match first >> u32::BITS {
         0 => (first, 0),

@@ -5,7 +5,8 @@
 //! commands of its callers, and retries a command under the same number if the outcome is unknown.
 //! Every replica records the numbers that it has applied. Invariants:
 //! - This state is derived from the log alone, so it is identical on all replicas at the same
-//!   index. Only `restored_at` may lack a restore from before protocol version 5.
+//!   index. Only `restored_at` may lack a restore from before protocol version 5. `recovered_in`
+//!   is written by the recovery, whose replica is the source of all later ones.
 //! - Once a later session of a member is known, commands of an earlier one are refused. So are
 //!   commands of a removed member.
 //! - A number below `settled` is never retried, so it is not recorded.
@@ -24,7 +25,7 @@ use bytes::Bytes;
 use litemap::{Entry, LiteMap};
 use prost::Message as _;
 
-use super::{Index, Membership, RaftId};
+use super::{Index, Membership, RaftId, Term};
 use crate::base::pb;
 use crate::base::zoo::{self, Bug};
 
@@ -104,6 +105,8 @@ pub(crate) struct Sessions {
     last_command: Option<Index>,
     /// The index of the last entry that has restored a backup, or 0 (R60).
     pub(crate) restored_at: Index,
+    /// The term in which the last recovery has continued the log, or 0 (R81).
+    pub(crate) recovered_in: Term,
 }
 
 impl Sessions {
@@ -247,6 +250,7 @@ impl Sessions {
             keyed: self.keyed,
             // The index plus one, so that 0 can mean unknown.
             commands: self.last_command.map_or(0, |index| index + 1),
+            recovered_in: self.recovered_in,
         }
     }
 
@@ -281,6 +285,7 @@ impl Sessions {
             keyed: p.keyed,
             last_command,
             restored_at,
+            recovered_in: p.recovered_in,
         })
     }
 }

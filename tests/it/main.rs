@@ -50,6 +50,7 @@ mod ported;
 mod proxies;
 mod raftctl;
 mod reach;
+mod recovered_feeds;
 mod redb;
 mod rejoin;
 mod released;

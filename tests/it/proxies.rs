@@ -192,7 +192,7 @@ impl Balancer {
                 };
                 wire::WatchResponse { changes: vec![change], position }.encode_to_vec()
             }
-            _ => wire::QueryResponse { answer: SEVEN.into(), index }.encode_to_vec(),
+            _ => wire::QueryResponse { answer: SEVEN.into(), index, date: 0 }.encode_to_vec(),
         }
     }
 

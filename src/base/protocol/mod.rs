@@ -110,6 +110,10 @@ pub(crate) const DATABASE_DIGESTS: u32 = 8;
 /// The first protocol version in which an entry can carry random bytes of its leader (R80).
 pub(crate) const ENTROPY: u32 = 8;
 
+/// The first protocol version in which the cursor of an index holds a term, which 0.8.0 would take
+/// for an offset (R81). It is compared with the version of the cluster.
+pub(crate) const DATED_CURSORS: u32 = 8;
+
 /// The first release that reads version 1, version 2, and so on. Not every release adds a version.
 const RELEASES: [Release; NEWEST as usize] = [
     Release(0x0001_0000),

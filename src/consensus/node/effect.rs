@@ -48,6 +48,8 @@ pub(crate) enum Effect {
     SetPeers(Box<Membership>),
     /// This decision is committed. The Store waits for it at an earlier entry, so it is no job.
     Decided(Decision),
+    /// A recovery has continued this log in this term (R81). It precedes the jobs for the Store.
+    Recovered(Term),
     /// The status changed.
     Publish(Box<Condition>),
     /// What the node knows about the replicas has changed.

@@ -77,9 +77,11 @@ impl<T> Group<T> {
     }
 
     /// The position after the entry with this index, such as that of a query. Store this and not
-    /// the index: it names the group, so a later one with the same name reports `Missed`.
+    /// the index: a feed reports `Missed` for it after a recovery of the group, and in a later group
+    /// with the same name.
     pub fn cursor(&self, index: Index) -> Cursor {
-        Cursor::in_group(self.id(), index)
+        let id = self.id();
+        Cursor::in_group(id, index, self.target.shared.date_of(id))
     }
 
     /// The same handle with another timeout than `Config::request_timeout`.

@@ -45,7 +45,7 @@ pub(super) async fn apply(life: &Life, loaded: Loaded, next_raft_id: RaftId) -> 
 
     let begin = log.compacted.index;
     let last = log.last_position();
-    let sessions = sessions::recorded(record.clone(), begin).map_err(Error::fatal)?;
+    let mut sessions = sessions::recorded(record.clone(), begin).map_err(Error::fatal)?;
     let membership = Membership {
         // With the last index, no membership change in the log is applied again.
         index: last.index,
@@ -66,6 +66,7 @@ pub(super) async fn apply(life: &Life, loaded: Loaded, next_raft_id: RaftId) -> 
         tokio::time::sleep(shared.config.election_timeout()).await;
     }
 
+    sessions.recovered_in = term;
     let new = sessions::record(&membership, [(begin, &sessions)]);
     let batch = LogBatch {
         hard_state: Some(HardState { term, vote: 0, commit: last.index }),

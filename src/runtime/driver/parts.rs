@@ -129,6 +129,7 @@ impl Parts {
             // The apply task waits at an earlier entry for this decision, so the decision cannot
             // travel through the queue of jobs (R58).
             Effect::Decided(decision) => lock(&replica.failures.log).decisions.record(decision),
+            Effect::Recovered(term) => replica.feed.recovered_in(term),
             Effect::DropSnapshots(obsolete) => self.remove_snapshots(obsolete),
             Effect::Scrub(order) => self.scrubber.carry_out(order, replica, log),
             Effect::Forward { leader, work } => {

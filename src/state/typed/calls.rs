@@ -73,7 +73,7 @@ pub trait TypedHandle: Clone + Send + Sync + 'static {
         consistency: Consistency,
     ) -> impl Future<Output = Result<(Answer<Self>, Index)>> + Send;
 
-    /// The position after the entry with this index. Unlike the index, it names its group: see
+    /// The position after the entry with this index. Store it instead of the index: see
     /// [`Mailbox::cursor`](crate::Mailbox::cursor).
     fn cursor(&self, index: Index) -> Cursor {
         index.into()

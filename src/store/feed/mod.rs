@@ -25,7 +25,7 @@ use super::wake::Journal;
 use super::{Command, Context};
 use crate::base::lock::lock;
 use crate::error::{Error, Result};
-use crate::types::Index;
+use crate::types::{Index, Term};
 use block::{Block, Borrowed};
 
 /// Size limit of the buffer; above it, the oldest changes are evicted. It also holds for all groups
@@ -102,6 +102,8 @@ struct Buffer {
     is_held: bool,
     /// The buffer holds every change after this position.
     begin: Cursor,
+    /// The term in which the last recovery has continued the log, or 0.
+    recovered_in: Term,
     blocks: VecDeque<Arc<Block>>,
     bytes: usize,
 }
@@ -118,7 +120,14 @@ pub(crate) struct Feed {
 
 impl Default for Feed {
     fn default() -> Self {
-        let buffer = Mutex::new(Buffer::new(false, 0));
+        let buffer = Mutex::new(Buffer {
+            is_enabled: false,
+            is_held: false,
+            begin: 0.into(),
+            recovered_in: 0,
+            blocks: VecDeque::new(),
+            bytes: 0,
+        });
         Self {
             buffer,
             notify: Mutex::new(Some(watch::Sender::new(()))),
@@ -196,7 +205,7 @@ impl Feed {
     /// Clears the buffer, because the Store has restored a snapshot at `index`.
     pub(super) fn restored(&self, index: Index) {
         let mut buffer = lock(&self.buffer);
-        *buffer = Buffer { is_held: buffer.is_held, ..Buffer::new(buffer.is_enabled, index) };
+        *buffer = Buffer { begin: index.into(), blocks: VecDeque::new(), bytes: 0, ..*buffer };
         drop(buffer);
         self.wake();
     }
@@ -208,6 +217,13 @@ impl Feed {
         if was_held != is_held {
             self.wake();
         }
+    }
+
+    /// Refuses the positions from before the recovery that has continued the log in this term (R81).
+    /// Call it before the Store applies an entry.
+    pub(crate) fn recovered_in(&self, term: Term) {
+        lock(&self.buffer).recovered_in = term;
+        self.wake();
     }
 
     /// Buffers changes from now on.
@@ -263,10 +279,6 @@ impl Feed {
 }
 
 impl Buffer {
-    fn new(is_enabled: bool, index: Index) -> Self {
-        Self { is_enabled, is_held: false, begin: index.into(), blocks: VecDeque::new(), bytes: 0 }
-    }
-
     /// Adds the changes of whole entries, and returns their size.
     fn append(&mut self, changes: &[Borrowed<'_>]) -> usize {
         let mut size = 0;
@@ -319,6 +331,11 @@ impl Buffer {
             Some((block, at @ 1..)) => block.position(at - 1),
             _ => before.checked_sub(1).map_or(self.begin, |last| self.blocks[last].end),
         };
+        // A position from before a recovery counts only if this log has its very change (R81).
+        if after.is_older_than(self.recovered_in) && !after.is_same_change(previous) {
+            return Err(Missed { through: after.index() });
+        }
+        // The rest finds what a recovery has lost that an earlier release has made, and not recorded.
         let next = first.as_ref().map(|(block, at)| block.position(*at));
         if [Some(previous), next].into_iter().flatten().any(|p| p.conflicts_with(after)) {
             return Err(Missed { through: after.index() });
@@ -437,6 +454,36 @@ mod tests {
         for (seen, record) in (1..).zip(&all) {
             assert_eq!(after(record.position).await, all[seen..]);
         }
+    }
+
+    #[tokio::test]
+    async fn r81_a_position_from_before_a_recovery_resumes_only_at_a_change_that_has_survived() {
+        use crate::store::cursor::Date;
+
+        let feed = Arc::new(Feed::default());
+        feed.enable();
+        feed.recovered_in(9);
+        push(&feed, 1..=2, 1);
+        let change = |index, term| Cursor::after(Context::at(index, term, 0).token());
+        let dated = |index, term| Cursor::in_group(0, index, Date(term));
+        let is_missed =
+            |after| matches!(feed.records(after).next().now_or_never(), Some(Some(Err(_))));
+        for (after, expected) in [
+            (change(2, 1), false),
+            (change(2, 1).end_of_entry(), false),
+            (change(2, 2), true),
+            (change(3, 1), true),
+            (dated(2, 8), true),
+            (dated(2, 9), false),
+            (2.into(), false),
+        ] {
+            assert_eq!(is_missed(after), expected, "{after}");
+        }
+
+        // The buffer no longer shows which entry has the index, and a gap must not hide the age.
+        feed.restored(5);
+        assert!(is_missed(change(5, 1).end_of_entry()) && is_missed(change(4, 1).moved_to(5)));
+        assert!(!is_missed(change(5, 9).end_of_entry()) && !is_missed(change(4, 9).moved_to(5)));
     }
 
     #[tokio::test]

@@ -379,7 +379,7 @@ impl World {
             Effect::SetPeers(membership) => self.set_peers(id, epoch, *membership),
             Effect::Publish(status) => self.publish(id, status.into_status()),
             Effect::PublishReplicas(replicas) => self.publish_replicas(id, *replicas),
-            Effect::Decided(_) => {}
+            Effect::Decided(_) | Effect::Recovered(_) => {}
             Effect::Compared(reply, comparison) => reply.send(Ok(*comparison)),
             Effect::Fatal(error) => self.stopped(id, &Cause::Node(error)),
         }

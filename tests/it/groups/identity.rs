@@ -77,7 +77,7 @@ pub(super) async fn stamp(group: &Group<Stamps>, key: &str) -> Stamp {
 }
 
 /// The nodes with a replica of this group, and one without. It pins the group there.
-pub(super) async fn placement(nodes: &Nodes, group: &str) -> (Vec<NodeId>, NodeId) {
+pub(crate) async fn placement(nodes: &Nodes, group: &str) -> (Vec<NodeId>, NodeId) {
     let cluster = nodes.handle(1).unwrap().1;
     let status = cluster.group(group).await.unwrap();
     cluster.prefer_leader(group, status.preferred).await.unwrap();

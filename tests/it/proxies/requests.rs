@@ -13,7 +13,7 @@ fn outcomes<const N: usize>(all: [(u32, Ended); N]) -> Vec<u8> {
 }
 
 fn number(number: u8) -> Ended {
-    Ended::Response(wire::QueryResponse { answer: vec![number].into(), index: 9 })
+    Ended::Response(wire::QueryResponse { answer: vec![number].into(), index: 9, date: 0 })
 }
 
 fn refusal(kind: Kind) -> Ended {

@@ -13,10 +13,13 @@ fn pin<M: prost::Message + Default + PartialEq>(pins: &mut Pins, name: &str, mes
 }
 
 /// Pins a message with all its fields, and returns it. `_` stands for the name of the field,
-/// brackets for a `Vec`, and braces for `Some`.
+/// brackets for a `Vec`, and braces for `Some`. `..` stands for the fields that a release lacks.
 macro_rules! pin {
     ($pins:ident => $type:ident { $($field:ident: $value:tt),* }) => {
         pin($pins, stringify!($type), $type { $($field: value!($field, $value)),* })
+    };
+    ($pins:ident => $type:ident { $($field:ident: $value:tt),* } ..) => {
+        pin($pins, stringify!($type), $type { $($field: value!($field, $value),)* ..Default::default() })
     };
 }
 
@@ -42,7 +45,7 @@ fn records(pins: &mut Pins) -> (Member, Membership, SnapshotHeader) {
         pin!(pins => Session { origin: 1, start: 2, token: BIG, settled: 4, applied: [5, 6] });
     let sessions = pin!(pins => Sessions {
         index: 1, sessions: [session], time: BIG, program: 4, keyed: true, commands: 6
-    });
+    } ..);
     let membership = pin!(pins => Membership {
         cluster_id: _, index: BIG, conf_state: {conf}, members: [member.clone()], next_raft_id: 5,
         protocol: 6, sessions: [sessions.clone()]

@@ -41,6 +41,7 @@ use crate::runtime::driver::reachability::failure_period;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::driver::replica_handle::outcomes::Path;
 use crate::status::StoreState;
+use crate::store::cursor::{Cursor, Date};
 use crate::store::idempotency::horizon::KEY_FORGOTTEN;
 use crate::types::Index;
 use batch::Sequencing;
@@ -173,9 +174,10 @@ impl Served {
         let deadline = self.begin(call, &request.cluster_id, request.timeout_ms)?;
         let format = self.state.format(call, request.group.as_ref());
         if let Some(group) = &request.group {
-            let proposed = self.kinds_for(group, call)?.propose(group, request, call, deadline);
-            let Answer { data, index } = proposed.await?;
-            return Ok(wire::ProposeResponse { reply: format(data.into()), index });
+            let kinds = self.kinds_for(group, call)?;
+            let Answer { data, index } = kinds.propose(group, request, call, deadline).await?;
+            let Date(date) = kinds.date(group);
+            return Ok(wire::ProposeResponse { reply: format(data.into()), index, date });
         }
 
         let typed = self.state.one()?;
@@ -195,7 +197,8 @@ impl Served {
         }
         match mailbox.propose_keyed(&request.key, request.since, typed.checked(command)?).await {
             Ok(Answer { data, index }) => {
-                Ok(wire::ProposeResponse { reply: format(data.into()), index })
+                let Date(date) = self.mailbox.date();
+                Ok(wire::ProposeResponse { reply: format(data.into()), index, date })
             }
             // The `since` of the command is too old. The client needs a current index to retry.
             Err(Error::Rejected(reason)) if reason == KEY_FORGOTTEN => {
@@ -237,7 +240,7 @@ impl Served {
         self.check_cluster(&request.cluster_id)?;
         let types = self.state.types(request.group.as_ref())?;
         let after = match request.after {
-            Some(After::Index(index)) => index.into(),
+            Some(After::Index(index)) => Cursor::in_group(0, index, Date(request.date)),
             Some(After::Position(position)) => position.parse()?,
             None => return Err(Error::Invalid("a watch needs an index or a position".to_owned())),
         };

@@ -18,6 +18,7 @@ use crate::client::serve::limits::Call;
 use crate::client::wire;
 use crate::error::{Error, Outcome, Result};
 use crate::mailbox::{Answer, Consistency};
+use crate::store::cursor::Date;
 use crate::types::Index;
 
 impl Served {
@@ -41,9 +42,14 @@ impl Served {
 
         if let Some(group) = &request.group {
             let query = (query, consistency);
-            let answered = self.kinds_for(group, call)?.query(group, query, deadline);
-            let Answer { data, index } = answered.await?;
-            return Ok(wire::QueryResponse { answer: call.answer(format(data.into()))?, index });
+            let kinds = self.kinds_for(group, call)?;
+            let Answer { data, index } = kinds.query(group, query, deadline).await?;
+            let Date(date) = kinds.date(group);
+            return Ok(wire::QueryResponse {
+                answer: call.answer(format(data.into()))?,
+                index,
+                date,
+            });
         }
 
         let typed = self.state.one()?;
@@ -87,6 +93,7 @@ impl Served {
         Ok(wire::QueryResponse {
             answer: call.answer(format(answer.into()))?,
             index: index.max(min_index),
+            date: self.mailbox.date().0,
         })
     }
 
