@@ -6,6 +6,7 @@ pub(crate) mod identity;
 mod leading;
 mod nodes;
 mod operators;
+mod power_cuts;
 mod readiness;
 mod restore;
 mod rollouts;

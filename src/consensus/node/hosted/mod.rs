@@ -80,6 +80,17 @@ impl Node {
         self.core.hosting.is_catalogue = true;
     }
 
+    /// Writes the commit index of group 0, if the log lacks it. After a restart without a quorum,
+    /// the catalogue lists only the groups that its log knows to be committed (R42).
+    pub(crate) fn log_commit(&mut self) {
+        // The entries that the commit index covers must be queued for the disk first (H8).
+        self.drain();
+        let core = &mut self.core;
+        if !core.failed && core.commit() > core.logged.commit {
+            core.persist_hard_state();
+        }
+    }
+
     /// What the replay of this replica asks of its node (R57).
     pub(crate) fn replay_hold(&self) -> Option<ReplayHold> {
         self.core.own_hold()

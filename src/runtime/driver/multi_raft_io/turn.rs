@@ -128,7 +128,12 @@ impl HostedReplicas {
         // ends, so if the flag is false, `take_posted` finds all replicas.
         let is_loading = self.hub.host.is_loading.load(Ordering::Acquire);
         // A replica that has started must not miss the bundles of this turn.
-        self.take_posted();
+        let has_records = self.take_posted();
+        // The record that creates or drops a replica shares its sync with the commit index. A node
+        // that writes no such record logs the index with its next tick (R42).
+        if has_records || now.uptime >= self.multi.next_tick() {
+            root.log_commit();
+        }
         self.multi.report_replays(root, is_loading);
         root.set_disk_stalled(self.multi.is_disk_stalled());
 
@@ -188,13 +193,15 @@ impl HostedReplicas {
         if loses_a_directory { operations.objection(change, members) } else { None }
     }
 
-    /// Carries out what other tasks have posted to the [`Hub`] since the last turn.
-    fn take_posted(&mut self) {
+    /// Carries out what other tasks have posted to the [`Hub`] since the last turn. Returns whether
+    /// that has queued records for the log.
+    fn take_posted(&mut self) -> bool {
         if let Some(posted) = lock(&self.hub.posted).as_mut() {
             std::mem::swap(posted, &mut self.posted);
         }
         // Before the orders, so that a replica which starts again gets no news of its last run.
         self.multi.on_persisted(self.hub.persisted.load(Ordering::Acquire));
+        let mut has_records = false;
         for order in self.posted.orders.drain(..) {
             match order {
                 HubOrder::Start(launch, volume) => {
@@ -220,10 +227,14 @@ impl HostedReplicas {
                     self.out.rpcs.push((node, group, rpc));
                 }
                 HubOrder::Send(node, group, rpc) => self.multi.send(node, group, rpc),
-                HubOrder::Log(job) => self.log.push_shared(job),
+                HubOrder::Log(job) => {
+                    has_records |= matches!(job, Job::Write(..));
+                    self.log.push_shared(job);
+                }
             }
         }
         self.posted.ready.drain(..).for_each(|group| self.multi.notify(group));
+        has_records
     }
 
     /// Steps the replicas, and carries out the result. Returns whether it has sent anything.
