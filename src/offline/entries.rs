@@ -53,8 +53,8 @@ pub struct LogEntry {
     pub index: Index,
     /// The term of the leader that appended it.
     pub term: Term,
-    /// `commands`, `decision`, `empty`, `membership`, `protocol`, `restore`, `time`, `wake` or
-    /// `unreadable`.
+    /// `commands`, `decision`, `empty`, `initial`, `membership`, `protocol`, `restore`, `time`,
+    /// `wake` or `unreadable`.
     pub kind: &'static str,
     /// The leader's timestamp, if the entry has one.
     pub time: Option<SystemTime>,
@@ -119,6 +119,7 @@ impl LogEntry {
             None | Some(Ok(Envelope::Membership(_))) => ("membership", 0, Vec::new()),
             Some(Ok(Envelope::Decision(_))) => ("decision", 0, Vec::new()),
             Some(Ok(Envelope::Empty)) => ("empty", 0, Vec::new()),
+            Some(Ok(Envelope::Initial(_))) => ("initial", 0, Vec::new()),
             Some(Ok(Envelope::Raise(_))) => ("protocol", 0, Vec::new()),
             Some(Ok(Envelope::Replace(_))) => ("restore", 0, Vec::new()),
             Some(Ok(Envelope::Time(millis))) => ("time", millis, Vec::new()),

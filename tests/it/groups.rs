@@ -3,6 +3,7 @@
 mod changes;
 mod files;
 pub(crate) mod identity;
+mod initial;
 mod leading;
 mod nodes;
 mod operators;

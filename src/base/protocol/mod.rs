@@ -73,6 +73,9 @@ pub(crate) const STRICT_FIELDS: u32 = 8;
 #[cfg(all(feature = "groups", feature = "typed"))]
 pub(crate) const GROUPS: u32 = 3;
 
+/// The first protocol version in which the first entry of a group holds its initial state (R85).
+pub(crate) const INITIAL_STATES: u32 = 8;
+
 /// The first protocol version in which tokens name their group, and the catalogue records the terms
 /// of deleted groups and the programs of the nodes (R50, R51).
 pub(crate) const GROUP_IDENTITY: u32 = 4;

@@ -388,7 +388,10 @@ impl Slot {
                 // The size from which the log is trimmed: a small one before a sleep, and otherwise
                 // the replica's share while all logs are too large. None: it is not trimmed.
                 let least = for_sleep.or_else(|| common.share_of_log.filter(|_| ticked));
-                if self.sleep.since.is_none() && least.is_some_and(|l| node.is_worth_trimming(l)) {
+                // The snapshot that stores an initial state is paced like any other trim (R85).
+                let is_due = least.is_some_and(|least| node.is_worth_trimming(least))
+                    || (node.lacks_initial_state() && node.may_trim());
+                if self.sleep.since.is_none() && is_due {
                     self.trim = Trim::Waits;
                     common.trim_queue.push_back(self.id.group);
                 }

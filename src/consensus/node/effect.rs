@@ -118,6 +118,8 @@ pub(crate) enum Job {
     Sync { position: Position },
     /// Restore the Store from this backup, as the entry at this index. Then report `Applied`.
     Replace { index: Index, backup: BackupId },
+    /// Give the Store this snapshot, which the entry at this index holds, as its initial state.
+    Initialize { index: Index, state: Bytes },
     /// Compute the digest of the Store after all earlier jobs. Then report `Digested`.
     /// `may_decline` is as for a capture.
     Digest { round: RoundId, may_decline: bool },

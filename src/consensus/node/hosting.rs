@@ -37,6 +37,10 @@ pub(super) struct Hosting {
     /// The tick at which the last sleep has ended. Up to that tick, a member counts as heard if its
     /// node was heard.
     pub(super) slept_until: u64,
+    #[cfg(feature = "groups")]
+    pub(super) initial: super::hosted::initial::Initial,
+    /// Whether this run has applied an entry with the initial state (R85).
+    pub(super) has_initial_entry: bool,
     /// This is the group 0 of a node with many groups.
     pub(super) is_catalogue: bool,
     /// In group 0: the most serious reason for which the replay of another replica keeps this node

@@ -201,7 +201,10 @@ impl Superseded {
                 }
                 Job::Keep { .. } => report(Event::Comparison(ComparisonEvent::Kept(false))),
                 Job::Install { .. } => keep_from = Some(self.by),
-                Job::Query(_) | Job::Replace { .. } | Job::DropBackups { .. } => {}
+                Job::Query(_)
+                | Job::Replace { .. }
+                | Job::Initialize { .. }
+                | Job::DropBackups { .. } => {}
             }
         }
         keep_from

@@ -46,7 +46,7 @@ pub(crate) fn check_sync(
 /// A call of `Store::restore_from` that has failed.
 #[derive(Debug)]
 pub(crate) struct RestoreFailed {
-    index: Index,
+    pub(crate) index: Index,
     reason: String,
     pub(crate) cause: Cause,
 }

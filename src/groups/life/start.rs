@@ -14,14 +14,15 @@ use crate::admin::remote::Remote;
 use crate::base::lock::lock;
 use crate::base::logger;
 use crate::consensus::node::Boot;
+use crate::consensus::node::hosted::initial::Initial;
 use crate::consensus::replica::batch::panicked;
 use crate::error::{Error, Result, StorageError};
 use crate::groups::factory::Opened as OpenedStore;
 use crate::mailbox::Mailbox;
 use crate::raft::{kept_state, start};
 use crate::runtime::driver::Start;
-use crate::runtime::driver::applier::Origin;
 use crate::runtime::driver::applier::thread::lend;
+use crate::runtime::driver::applier::{Origin, initial};
 use crate::runtime::driver::data_dir::{Opened, Storage, blocking};
 use crate::runtime::driver::multi_raft_io::files::Files;
 use crate::runtime::driver::multi_raft_io::hosted::{Placed, Running};
@@ -146,14 +147,30 @@ async fn start_now(life: &Life, recovery: RaftId, took_backup: &mut bool) -> Res
         || kept_state::Start::new(&boot, (files.path(), &on_disk), directory, &replica.logger);
     let store =
         start::prepare(&replica, store, &origin, opener.may_keep_state().then(kept), ()).await?;
+    let (store, state) = initial_state(&replica, store, &boot).await?;
+    let initial = Initial { state, is_rebuilt: !opener.may_keep_state() };
 
     let mailbox = Mailbox::new(replica.clone());
     let service = serve(mailbox.clone());
     let admin = Box::new(Remote::new(mailbox, false));
     let first = life.about.first;
     let counts = tally.counts.clone();
-    let placed = Placed { id, first, replica, service, admin, files, counts };
+    let placed = Placed { id, first, initial, replica, service, admin, files, counts };
     shared.hub.start(&life.place.attached, placed, Start { store, boot, storage, origin })
+}
+
+/// The snapshot of a new Store, if this replica may have to put it into the first entry (R85).
+async fn initial_state(
+    replica: &ReplicaHandle,
+    store: IdempotentStore<dyn Store>,
+    boot: &Boot,
+) -> Result<(IdempotentStore<dyn Store>, Option<Bytes>)> {
+    if !boot.may_store_initial_state() {
+        return Ok((store, None));
+    }
+    let writer = replica.config.program_version;
+    let limit = replica.config.max_entry_size;
+    lend(store, (), move |store| initial::encode(store, writer, limit).boxed()).await
 }
 
 /// Reads the replica from the log, and looks for its directory.

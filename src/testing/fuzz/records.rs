@@ -61,6 +61,7 @@ fn payload(data: &Bytes) {
             assert_eq!(envelope::wake(protocol::of_entry(data), millis), *data)
         }
         Ok(Envelope::Decision(decision)) => assert_eq!(decision.encode(), *data),
+        Ok(Envelope::Initial(state)) => assert_eq!(envelope::initial(&state), *data),
         Ok(Envelope::Raise(version)) => assert_eq!(version, protocol::of_entry(data)),
         Err(_) => {}
     }

@@ -101,6 +101,7 @@ impl World {
                 self.complete(id, epoch, Event::Comparison(ComparisonEvent::Kept(true)));
                 Ok(())
             }
+            Some(Job::Initialize { .. }) => unreachable!("only a hosted group has such an entry"),
             Some(Job::DropBackups { below }) => {
                 // NB: if a file cannot be removed, the next start tries again.
                 let _ = r.snapshots.drop_backups(below);

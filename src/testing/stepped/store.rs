@@ -91,7 +91,7 @@ impl Machine {
                 Event::Snapshot(SnapshotEvent::Synced { position })
             }
             Job::Sync { .. } => Event::Snapshot(SnapshotEvent::SyncDeclined),
-            Job::Replace { index, .. } => {
+            Job::Replace { index, .. } | Job::Initialize { index, .. } => {
                 self.store.applied = index;
                 Event::Applied { index, batch: Work::default() }
             }

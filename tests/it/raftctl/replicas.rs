@@ -70,6 +70,10 @@ impl Store for Counter {
 
     /// Like a Store that hands out unique numbers, it never lets a backup lower the count.
     async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
+        // A page that cannot be read stays so in a replay, which begins with the initial state.
+        if snapshot.index() == 1 && self.1.load(Relaxed) > 0 {
+            return Ok(());
+        }
         let floor = if snapshot.is_of_replica() { 0 } else { self.0.load(Relaxed) };
         self.restore(&snapshot.read_all().await?).await?;
         self.0.fetch_max(floor, Relaxed);

@@ -28,7 +28,9 @@ async fn r57_only_a_minority_of_the_nodes_turns_unready_for_its_groups() {
     // In version 1, each node replays the group with its own id differently.
     let start = Arc::new(AtomicU64::new(0));
     let of_version = start.clone();
-    let mut cluster = Cluster::groups(1, config(), move |id, mut node| {
+    // With this protocol version, the groups do not store their initial states.
+    let config = Config { max_protocol: Some(7), ..config() };
+    let mut cluster = Cluster::groups(1, config, move |id, mut node| {
         let start = of_version.load(Relaxed);
         let kind = node.typed("tally", move |name| {
             let count = if name == id.to_string() { start } else { 0 };

@@ -5,7 +5,7 @@
 //! ```text
 //! byte 0      protocol version
 //! byte 1      kind: 1 commands, 2 membership update, 3 raise, 4 state replacement, 5 agreed time,
-//!             6 wake, 7 decision
+//!             6 wake, 7 decision, 8 initial state
 //! commands:   from version 2 on: length of all commands, u32 LE
 //!             { length u32 LE, bytes } *
 //!             from version 2 on: the top bit of a length marks an idempotency key (`with_key`)
@@ -17,6 +17,7 @@
 //! agreed time: from version 3 on: u64 LE, milliseconds since 1970
 //! wake:       from version 3 on: u64 LE, the timestamp
 //! decision:   from version 5 on: the fields of [`Decision`], as u64, u32 and u32 LE
+//! initial state: from version 8 on: a snapshot of the Store
 //! ```
 //!
 //! From version 8 on, the top bit of the kind can be set for commands and for a wake. Sixteen random
@@ -28,7 +29,9 @@ mod notes;
 use bytes::Bytes;
 
 use crate::base::pb;
-use crate::base::protocol::{self, ENTROPY, KEY_HORIZON, REFUSALS, Release, TIME_RESETS, WAKES};
+use crate::base::protocol::{
+    self, ENTROPY, INITIAL_STATES, KEY_HORIZON, REFUSALS, Release, TIME_RESETS, WAKES,
+};
 use crate::types::entropy::Entropy;
 use crate::types::fields::Part as _;
 use crate::types::spare::Spare;
@@ -42,6 +45,7 @@ const REPLACE: u8 = 4;
 const TIME: u8 = 5;
 const WAKE: u8 = 6;
 const DECISION: u8 = 7;
+const INITIAL: u8 = 8;
 /// A flag in the kind: the entry ends with an [`Entropy`].
 const WITH_ENTROPY: u8 = 1 << 7;
 const COMMANDS_WITH_ENTROPY: u8 = COMMANDS | WITH_ENTROPY;
@@ -83,6 +87,8 @@ pub(crate) enum Envelope {
     /// A no-op with this timestamp, for a typed state whose deadline is due (R38).
     Wake(u64),
     Decision(Decision),
+    /// The first entry of a hosted group: every Store begins with this snapshot (R85).
+    Initial(Bytes),
 }
 
 /// What becomes of an earlier entry for which Stores have no space (R58). The members attempt such
@@ -263,6 +269,12 @@ pub(crate) fn entropy(data: &[u8]) -> Option<Entropy> {
     if has_entropy { data.last_chunk().copied().map(Entropy) } else { None }
 }
 
+/// The payload of the first entry of a group that begins with this snapshot.
+#[cfg(any(test, feature = "groups", feature = "internal"))]
+pub(crate) fn initial(state: &[u8]) -> Bytes {
+    payload(INITIAL_STATES, INITIAL, state)
+}
+
 /// The `N` little-endian numbers in `body`. None if it has another length.
 fn numbers<const N: usize>(body: &[u8]) -> Option<[u64; N]> {
     let (chunks, []) = body.as_chunks() else { return None };
@@ -332,6 +344,7 @@ pub(super) fn read_with(
         (REFUSALS, DECISION) => {
             Ok(Envelope::Decision(Decision::decode(data).ok_or("the entry's decision is damaged")?))
         }
+        (INITIAL_STATES, INITIAL) => Ok(Envelope::Initial(data.slice_ref(body))),
         (protocol::OLDEST, COMMANDS) => {
             count_commands(body, version)?;
             Ok(Envelope::Commands(data.slice_ref(body), pb::Notes::default()))

@@ -31,6 +31,13 @@ fn commands_have_the_released_bytes_in_each_version() {
 }
 
 #[test]
+fn an_initial_state_has_the_released_bytes() {
+    let payload = initial(b"state");
+    assert_bytes(&payload, "08087374617465");
+    assert_eq!(open(&payload), Ok(Envelope::Initial("state".into())));
+}
+
+#[test]
 fn the_other_entries_have_the_released_bytes() {
     let backup = BackupId { membership: 1, number: BIG };
     let (payloads, meanings): (Vec<_>, Vec<_>) = [

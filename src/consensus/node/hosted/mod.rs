@@ -11,6 +11,7 @@
 
 pub(crate) mod buffers;
 pub(crate) mod deferral;
+pub(crate) mod initial;
 
 use super::Node;
 use super::flow::lag;
@@ -359,8 +360,14 @@ impl Node {
     /// Whether the applied entries in the log are larger than `least` bytes, and than the state.
     pub(crate) fn is_worth_trimming(&self, least: u64) -> bool {
         let applied = self.core.cache().bytes_between(0, self.core.store.applied);
-        let may_trim = !self.is_trimming() && !self.core.keeps_history();
-        may_trim && applied > least.max(self.snapshots.newest_size())
+        // The entry with the initial state counts as the state, and not as log.
+        let initial = self.initial_bytes();
+        let state = self.snapshots.newest_size().max(initial);
+        self.may_trim() && applied.saturating_sub(initial) > least.max(state)
+    }
+
+    pub(crate) fn may_trim(&self) -> bool {
+        !self.is_trimming() && !self.core.keeps_history()
     }
 
     /// Takes a snapshot, and then drops the applied entries that no active member needs.

@@ -86,6 +86,7 @@ fn entry(e: &Entry) -> String {
         Ok(Envelope::Time(millis)) => format!("time {millis}"),
         Ok(Envelope::Decision(decision)) => format!("{decision:?}"),
         Ok(Envelope::Wake(millis)) => format!("wake {millis}"),
+        Ok(Envelope::Initial(_)) => "initial state".to_owned(),
         Err(reason) => reason,
     };
     format!("{}:{}:{what}", e.index, e.term)

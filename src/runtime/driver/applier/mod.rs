@@ -29,6 +29,7 @@ pub(crate) mod capture;
 mod commands;
 mod digest;
 pub(crate) mod failures;
+pub(crate) mod initial;
 mod keep;
 #[cfg(feature = "groups")]
 pub(crate) mod pool;
@@ -346,6 +347,7 @@ impl<S: Store> Task<S> {
                 Job::Install { meta } => self.install(*meta).await?,
                 Job::Sync { position } => self.sync(position).await?,
                 Job::Replace { index, backup } => self.replace(index, backup).await?,
+                Job::Initialize { index, state } => Box::pin(self.initialize(index, state)).await?,
                 Job::Digest { round, may_decline } => self.digest(round, may_decline).await,
                 Job::Keep { position, membership } => self.keep(position, *membership).await,
                 Job::DropBackups { below } => self.drop_backups(below),

@@ -374,9 +374,15 @@ impl<S: Store> Task<S> {
 
         self.failures.end_wait();
         self.applied = index;
+        self.report_restored()?;
+        Ok(Ok(Restored::Whole(size)))
+    }
+
+    /// Reports the deadline of a restored state, and the fields that the Store has dropped from it.
+    pub(super) fn report_restored(&mut self) -> Result<()> {
         self.report_deadline()?;
         let dropped = self.store.internals().and_then(|internals| internals.dropped_fields());
         self.shared.replica.set_alarm(Kind::FieldsDropped, dropped);
-        Ok(Ok(Restored::Whole(size)))
+        Ok(())
     }
 }

@@ -262,7 +262,7 @@ impl Opened {
     pub(crate) fn has_no_writes(&self) -> bool {
         let is_write = |entry: &Entry| match envelope::read(&entry.data, protocol::NEWEST) {
             Ok(Envelope::Commands(body, _)) => !body.is_empty(),
-            Ok(Envelope::Replace(_) | Envelope::Wake(_)) | Err(_) => true,
+            Ok(Envelope::Replace(_) | Envelope::Wake(_) | Envelope::Initial(_)) | Err(_) => true,
             Ok(
                 Envelope::Empty
                 | Envelope::Membership(_)
