@@ -7,7 +7,8 @@
 //! between any two calls. All Stores must give the same answers as the first one. A failure names
 //! the violated rule (a [`Law`]), the seed and the step.
 //!
-//! For a `StateMachine`, use `check_typed`. For a Store in memory, pass a closure that creates an empty one to [`check`]:
+//! For a `StateMachine`, use `check_typed_debug`, or `check_typed` if it does not implement `Debug`.
+//! For a Store in memory, pass a closure that creates an empty one to [`check`]:
 //!
 //! ```
 //! use raftline::testing::store_suite;
@@ -77,6 +78,7 @@
 
 mod files;
 mod json;
+mod outline;
 mod replica;
 mod script;
 mod suite;
@@ -199,8 +201,29 @@ impl fmt::Display for Broken {
 
 impl std::error::Error for Broken {}
 
+/// As [`check_typed`], and also compares the `Debug` output of each state with that of its restored
+/// snapshot. That finds a serializer that rounds, and two variants of an `untagged` enum that hold
+/// the same type.
+///
+/// It ignores the order in collections, and each field that all restores give the same value or the
+/// current time, as they do with `#[serde(skip)]`. So let `command` draw several values for each field.
+///
+/// # Panics
+/// As [`check_typed`].
+#[cfg(feature = "typed")]
+#[expect(clippy::panic, reason = "a test suite reports failures by panicking")]
+pub fn check_typed_debug<M: StateMachine + fmt::Debug>(
+    new: impl FnMut() -> M + Send + 'static,
+    command: impl FnMut(&mut Rng) -> M::Command + Send + 'static,
+    seeds: impl IntoIterator<Item = u64, IntoIter: Send + 'static>,
+) {
+    run_typed(new, Some(Machine::describe), command, or_given(seeds.into_iter()))
+        .unwrap_or_else(|broken| panic!("{broken}"));
+}
+
 /// Checks a [`StateMachine`], once for each seed. `new` creates its initial state, and `command`
-/// draws a command. States and replies are compared by their digests.
+/// draws a command. States and replies are compared by their digests, which cover only what is
+/// serialized. If the state implements `Debug`, [`check_typed_debug`] finds more.
 ///
 /// The suite has its own runtime, so call this from a plain `#[test]`. For another codec, pass a
 /// [`Machine`] to [`check`].
@@ -227,12 +250,26 @@ pub fn check_typed<M: StateMachine>(
 /// If a command cannot be encoded.
 #[cfg(feature = "typed")]
 pub fn find_typed<M: StateMachine>(
-    mut new: impl FnMut() -> M + Send + 'static,
-    mut command: impl FnMut(&mut Rng) -> M::Command + Send + 'static,
+    new: impl FnMut() -> M + Send + 'static,
+    command: impl FnMut(&mut Rng) -> M::Command + Send + 'static,
     seeds: impl IntoIterator<Item = u64, IntoIter: Send + 'static>,
 ) -> Result<(), Broken> {
+    run_typed(new, None, command, seeds.into_iter())
+}
+
+#[cfg(feature = "typed")]
+fn run_typed<M: StateMachine>(
+    mut new: impl FnMut() -> M + Send + 'static,
+    describe: Option<suite::Describe<Machine<M>>>,
+    mut command: impl FnMut(&mut Rng) -> M::Command + Send + 'static,
+    seeds: impl Iterator<Item = u64> + Send + 'static,
+) -> Result<(), Broken> {
+    let open = move |_| Machine::new(new());
     let command = move |rng: &mut Rng| super::canonical::encoded::<M>(&command(rng));
-    find(move || Machine::<M>::new(new()), command, |_| Vec::new(), seeds)
+    let query = |_: &mut Rng| Vec::new();
+    bounded(patience(), move |calls| {
+        suite::run(open, false, describe, command, query, seeds, calls)
+    })
 }
 
 /// Checks a Store in memory, once for each seed. `new` creates an empty Store. `command` and
@@ -264,7 +301,9 @@ pub fn find<S: Store>(
     seeds: impl IntoIterator<Item = u64, IntoIter: Send + 'static>,
 ) -> Result<(), Broken> {
     let seeds = seeds.into_iter();
-    bounded(patience(), move |calls| suite::run(|_| new(), false, command, query, seeds, calls))
+    bounded(patience(), move |calls| {
+        suite::run(|_| new(), false, None, command, query, seeds, calls)
+    })
 }
 
 /// Checks a durable Store, once for each seed. `open` opens the disk of the replica with this
@@ -297,7 +336,7 @@ pub fn find_durable<S: Store>(
     seeds: impl IntoIterator<Item = u64, IntoIter: Send + 'static>,
 ) -> Result<(), Broken> {
     let seeds = seeds.into_iter();
-    bounded(patience(), move |calls| suite::run(open, true, command, query, seeds, calls))
+    bounded(patience(), move |calls| suite::run(open, true, None, command, query, seeds, calls))
 }
 
 /// These seeds, or only that of `RAFTLINE_SEED` if it is set.

@@ -3,6 +3,7 @@
 mod crashes;
 mod keys;
 mod late;
+mod losses;
 mod states;
 
 use std::cell::Cell;
@@ -41,10 +42,14 @@ fn nondeterminism((law, text): Fault) -> Fault {
     (law, text + hint)
 }
 
+/// Prints the state of a Store with `{:#?}`.
+pub(super) type Describe<S> = fn(&S) -> String;
+
 /// Checks a Store with every seed.
 pub(super) fn run<S: Store>(
     mut open: impl FnMut(usize) -> S,
     durable: bool,
+    describe: Option<Describe<S>>,
     mut command: impl FnMut(&mut Rng) -> Vec<u8>,
     mut query: impl FnMut(&mut Rng) -> Vec<u8>,
     seeds: impl IntoIterator<Item = u64>,
@@ -68,7 +73,7 @@ pub(super) fn run<S: Store>(
         let open = &mut open;
         let (files, trace) = Default::default();
         let mut suite = Suite { open, durable, opened, script, rng, progress, files, trace };
-        let done = runtime.block_on(suite.all());
+        let done = runtime.block_on(suite.all(describe));
         opened = suite.opened;
         let step = suite.progress.step.get();
         done.map_err(|(law, detail)| Broken { law, seed, step, detail })?;
@@ -140,7 +145,7 @@ fn difference(expected: &[Answer], found: &[Answer]) -> Option<(usize, String)> 
 }
 
 impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
-    async fn all(&mut self) -> Result<(), Fault> {
+    async fn all(&mut self, describe: Option<Describe<S>>) -> Result<(), Fault> {
         self.trace = self.first_life().await?;
         states::let_the_clock_advance();
         self.twin().await.map_err(nondeterminism)?;
@@ -156,6 +161,9 @@ impl<S: Store, F: FnMut(usize) -> S> Suite<'_, F> {
             self.at(step);
         }
         done.map_err(nondeterminism)?;
+        if let Some(describe) = describe {
+            self.loses_nothing(describe).await?;
+        }
         // A Store in memory never gets a key.
         if self.durable && self.trace.remembers_answers { self.keys().await } else { Ok(()) }
     }

@@ -1,6 +1,7 @@
 //! A correct Store of each kind passes the suite. A Store with one flaw fails, with the right law.
 
 mod comparisons;
+mod losses;
 mod timers;
 mod views;
 
@@ -317,7 +318,15 @@ fn a_call_that_does_not_come_back_breaks_a_law() {
     for flaw in [Flaw::NeverAnswers, Flaw::Blocks] {
         // The first call hangs, so that no other call can be the slow one.
         let broken = bounded(Duration::from_secs(1), move |calls| {
-            suite::run(|_| Sums::new(flaw, 1, None), false, command, |_| vec![b'a'], 7..8, calls)
+            suite::run(
+                |_| Sums::new(flaw, 1, None),
+                false,
+                None,
+                command,
+                |_| vec![b'a'],
+                7..8,
+                calls,
+            )
         });
         let broken = broken.expect_err("it hangs");
         assert_eq!((broken.law, broken.seed, broken.step), (Law::Total, 7, 0), "{broken}");
