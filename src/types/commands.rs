@@ -97,8 +97,8 @@ commands! {
     enum OnArchive {
         /// Answers with the id of the task. The source is `own`, `other`, or the id of a cluster.
         Begin(
-            source: String, force: bool, accept_changed_replies: bool, task: ArchiveTask,
-            group: Name
+            source: String, force: bool, accept_changed_replies: bool, skip_missing: bool,
+            task: ArchiveTask, group: Name
         ) = "begin",
         /// Answers with [`PROGRESS`] and a text, or with [`RESULT`] and a chunk of that. The last
         /// answer is empty.

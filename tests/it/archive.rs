@@ -2,6 +2,7 @@
 
 mod checked;
 mod damage;
+mod missing;
 mod places;
 mod rehearsal;
 mod replicas;

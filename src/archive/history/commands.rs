@@ -37,14 +37,29 @@ pub(in crate::archive) async fn execute(member: &Member, command: OnArchive) -> 
     let (history, task) = match command {
         OnArchive::Next(id) => return member.commands.exchange(id, Bytes::new()).await,
         OnArchive::Leave(id) => return member.commands.exchange(id, LEAVE.into()).await,
-        OnArchive::Begin(source, is_forced, accepts_changed_replies, task, group) => {
+        OnArchive::Begin(
+            source,
+            is_forced,
+            accepts_changed_replies,
+            skips_missing,
+            task,
+            group,
+        ) => {
             let source = match &*source {
                 "own" => Source::Own,
                 "other" => Source::OnlyOther,
                 _ => Source::Cluster(source),
             };
             let group = Some(group.into_string()).filter(|name| !name.is_empty());
-            (History { source, group, is_forced, accepts_changed_replies, ..root.history() }, task)
+            let history = History {
+                source,
+                group,
+                is_forced,
+                accepts_changed_replies,
+                skips_missing,
+                ..root.history()
+            };
+            (history, task)
         }
     };
 

@@ -63,6 +63,7 @@ impl Mailbox {
             source: Source::default(),
             is_forced: false,
             accepts_changed_replies: false,
+            skips_missing: false,
             progress: Arc::default(),
         }
     }
@@ -80,6 +81,7 @@ pub struct History {
     source: Source,
     is_forced: bool,
     accepts_changed_replies: bool,
+    skips_missing: bool,
     progress: Arc<Mutex<String>>,
 }
 
@@ -124,7 +126,15 @@ impl History {
         Self { accepts_changed_replies: true, ..self }
     }
 
-    /// Accepts changed replies, as [`History::accept_changed_replies`] does;
+    /// Lets a restore of all groups go on although the history of some existing groups lacks the
+    /// point, as it does for about a second after their creation. **Those groups keep their present
+    /// states**, and are listed in [`Restored::left_out`]. It waives no other check.
+    #[must_use]
+    pub fn skip_missing(self) -> Self {
+        Self { skips_missing: true, ..self }
+    }
+
+    /// Accepts what [`History::accept_changed_replies`] and [`History::skip_missing`] do;
     /// a base from a replica that has differed since; and a restore that cannot be undone, because the
     /// archive is behind. A restore of all groups leaves out those with a damaged object, or with a
     /// replica that cannot take a backup, and accepts a time at which another cluster had restored only
@@ -171,7 +181,8 @@ impl History {
     /// run.
     ///
     /// With many groups it restores the selected one, or else all that existed then. It creates
-    /// those that have been deleted, and leaves newer groups as they are. From the first to the last
+    /// those that have been deleted, and leaves newer groups as they are. It is refused if the history
+    /// of an existing group lacks the point: see [`History::skip_missing`]. From the first to the last
     /// of all groups, [`Mailbox::ready`] fails on every node.
     ///
     /// # Errors

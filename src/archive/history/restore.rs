@@ -36,6 +36,7 @@ use crate::archive::point::{Point, time_at};
 use crate::archive::reader::Current;
 use crate::base::internal::BackupLabel;
 use crate::base::lock::lock;
+use crate::base::plural::counted;
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::runtime::driver::applier::capture::write_snapshot;
@@ -116,6 +117,10 @@ impl Reading {
         let done = job.skipped();
         lineages.retain(|lineage| !done.contains(lineage.group.name.as_str()));
         left_out.retain(|name| !done.contains(name));
+        // A resume continues a restore that has passed this check.
+        if !job.resumes {
+            self.check_none_missing(&left_out)?;
+        }
 
         // From here on, `journal` is set only for a restore of all groups. One state is replaced by
         // one log entry, and needs no record.
@@ -162,6 +167,24 @@ impl Reading {
         let mut restored = self.replace(job, replacing, &before).boxed().await?;
         restored.left_out.extend(left_out.into_iter().map(str::to_owned));
         Ok(restored)
+    }
+
+    /// Refuses to leave a live group in its present state, unless the caller has allowed that. A
+    /// missing group that does not exist here must not block the restore of a lost cluster (R87).
+    fn check_none_missing(&self, missing: &BTreeSet<&str>) -> Result<()> {
+        if missing.is_empty() || self.options.skips_missing || self.options.is_forced {
+            return Ok(());
+        }
+        let mut live = self.member.program.groups()?;
+        live.retain(|_, name| missing.contains(name.as_str()));
+        let Some(name) = live.values().min() else { return Ok(()) };
+
+        Err(Error::Invalid(format!(
+            "the history lacks that point for {}, such as {name:?}. Nothing was replaced. Choose \
+             another point from `raftctl history`. To leave such groups as they are, and restore \
+             the others, add --skip-missing, or use History::skip_missing",
+            counted(live.len(), "existing group", "existing groups")
+        )))
     }
 
     fn plan(&self, job: Job<'_>, own: &Ledger) -> Plan {

@@ -66,6 +66,14 @@ pub(crate) struct Scope<'a> {
     pub(crate) group: Option<&'a str>,
     pub(crate) force: bool,
     pub(crate) accept_changed_replies: bool,
+    pub(crate) skip_missing: bool,
+}
+
+impl<'a> Scope<'a> {
+    /// A scope with all checks.
+    pub(crate) fn new(source: Source, group: Option<&'a str>) -> Self {
+        Self { source, group, force: false, accept_changed_replies: false, skip_missing: false }
+    }
 }
 
 /// Carries out `history`.
@@ -78,7 +86,7 @@ pub(crate) async fn show(
         Some(around) => (ArchiveTask::Commands(around.to_string(), args.count), "commands"),
         None => (ArchiveTask::Ranges, "ranges"),
     };
-    let scope = Scope { source: args.source, group, force: false, accept_changed_replies: false };
+    let scope = Scope::new(args.source, group);
     let node = target.connect().await?;
 
     // Without --around, ask for an outline, which has the restorable ranges and the gaps. If the
@@ -234,7 +242,8 @@ async fn run(node: &Connection, scope: Scope<'_>, task: ArchiveTask) -> Result<O
 
 /// Creates a task on the node, and returns its id.
 async fn begin(node: &Connection, scope: Scope<'_>, task: ArchiveTask) -> Result<u64, BoxError> {
-    let Scope { source: Source { foreign, cluster }, group, force, accept_changed_replies } = scope;
+    let Scope { source, group, force, accept_changed_replies, skip_missing } = scope;
+    let Source { foreign, cluster } = source;
     let is_malformed = |id: &str| id.is_empty() || !id.chars().all(|c| c.is_ascii_hexdigit());
     if group == Some("") || cluster.as_deref().is_some_and(is_malformed) {
         return Err(
@@ -245,7 +254,7 @@ async fn begin(node: &Connection, scope: Scope<'_>, task: ArchiveTask) -> Result
     let source = cluster.unwrap_or_else(|| if foreign { "other" } else { "own" }.to_owned());
     // An empty name stands for no `--group`.
     let group = group.unwrap_or_default().into();
-    let begin = OnArchive::Begin(source, force, accept_changed_replies, task, group);
+    let begin = OnArchive::Begin(source, force, accept_changed_replies, skip_missing, task, group);
     node.ask(&Command::Archive(begin)).await
 }
 

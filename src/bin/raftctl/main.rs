@@ -140,9 +140,14 @@ struct Restore {
     /// changed, acknowledged writes may lose their effect.
     #[arg(long, conflicts_with_all = ["backup", "abandon"])]
     accept_changed_replies: bool,
+    /// With --to or --undo, for all groups: continue even if the history of some existing groups
+    /// lacks that point, for example because they had just been created. Those groups keep their
+    /// present states.
+    #[arg(long, conflicts_with_all = ["backup", "resume", "abandon"])]
+    skip_missing: bool,
     /// With --to: continue even if replies change in the replay, the base backup came from a
     /// replica that has since diverged, or the restore cannot be undone; skip groups with a corrupt
-    /// object. With a backup of all groups: skip the groups that fail their checks.
+    /// object or without that point. With a backup of all groups: skip the groups that fail their checks.
     #[arg(long, conflicts_with = "dir")]
     force: bool,
     /// Continue an interrupted restore of many groups. Groups that are already restored are
@@ -237,7 +242,8 @@ async fn run(cli: Cli, out: &mut impl Write) -> Result<u8, BoxError> {
             cluster,
         }) if group.is_none() || rehearse.is_some() => {
             let source = history::Source { foreign, cluster };
-            let scope = history::Scope { source, group, force: false, accept_changed_replies };
+            let scope =
+                history::Scope { accept_changed_replies, ..history::Scope::new(source, group) };
             report(history::verify(&target, scope, rehearse).await, json, out)
         }
         Command::AtRest(_) | Command::Restore(Restore { dir: Some(_), .. }) if group.is_some() => {
@@ -296,8 +302,8 @@ async fn restore(
             None => ArchiveTask::Undo,
         };
         let source = history::Source { foreign, cluster: args.cluster };
-        let accept_changed_replies = args.accept_changed_replies;
-        let scope = history::Scope { source, group, force, accept_changed_replies };
+        let Restore { accept_changed_replies, skip_missing, .. } = args;
+        let scope = history::Scope { source, group, force, accept_changed_replies, skip_missing };
         return report(history::restore(target, scope, task, yes).await, json, out);
     };
 
