@@ -128,7 +128,7 @@ impl Mailbox {
                 return Err(Error::Invalid(MANY_GROUPS.to_owned()));
             }
 
-            self.read_index().await?;
+            self.catch_up().await?;
             self.await_cleared().await?;
 
             // This future must be Sync, and an open file is not.

@@ -316,6 +316,7 @@ bugs! {
     IdleTimeClaimed "idle-time-claimed" "R59" Archive(300), "health calls a time restorable that the destination does not record";
     OriginUnchecked "origin-unchecked" "R52" Tenants(200), "a group is restored from the backup of another name";
     HalfRestoreSilent "half-restore-silent" "R60" Archive(500), "a restore of all groups stops halfway, and no node reports that";
+    HalfRestoreServes "half-restore-serves" "R86" Archive(500), "groups take writes while a restore of all groups is unfinished";
     FullNodeChosen "full-node-chosen" "R45" Tenants(1000), "a new group gets a replica on a full disk";
 }
 

@@ -98,6 +98,11 @@ impl Directory<'_> {
                 (read, _) => read?,
             };
 
+            // A restore creates its groups as drafts.
+            if draft.is_none() {
+                self.shared.check_restored()?;
+            }
+
             let mut refusal = None;
             let mut objection = None;
             let is_free = holder().is_none();

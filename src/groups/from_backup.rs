@@ -61,6 +61,7 @@ impl<T> Kind<T> {
     #[doc(alias = "import")]
     pub async fn create_from(&self, name: &str, backup: impl AsRef<Path>) -> Result<Group<T>> {
         names::check_new(name)?;
+        self.kind.await_service().await?;
         let path = backup.as_ref().to_owned();
         let open = Box::new(move || BackupReader::open(&path).map(Backup::of));
         Box::pin(self.kind.create_from(name, open)).await.map(Group::new)
@@ -198,7 +199,8 @@ impl Untyped {
         loop {
             if let Some(hosted) = self.shared.hub.hosted(id) {
                 let mailbox = Mailbox::new(hosted.replica.clone()).with_timeout(LONGEST_TIMEOUT);
-                if mailbox.read(None, Freshness::AtLeast(index.saturating_add(1))).await.is_ok() {
+                if mailbox.read_now(None, Freshness::AtLeast(index.saturating_add(1))).await.is_ok()
+                {
                     return mailbox;
                 }
             }

@@ -156,6 +156,7 @@ impl<M: StateMachine> Kind<M> {
     #[doc(alias = "split")]
     pub async fn create_with(&self, name: &str, state: M, origin: &Origin) -> Result<Group<M>> {
         names::check_restored(name)?;
+        self.kind.await_service().await?;
 
         let (keys, numbers) = (origin.keys.clone(), origin.keys_of(name));
         let encode = move || encode(&state, &keys, &numbers);

@@ -96,7 +96,7 @@ impl<T> Kind<T> {
     /// Those of [`Mailbox::read_index`].
     pub async fn list(&self) -> Result<Vec<String>> {
         let Untyped { shared, name, .. } = &self.kind;
-        self.kind.root().read_index().await?;
+        self.kind.await_service().await?;
         let catalogue = shared.catalogue.read();
         Ok(catalogue.of_kind(name).filter(|e| e.draft.is_none()).map(|e| e.name.clone()).collect())
     }
@@ -109,6 +109,7 @@ impl<T> Kind<T> {
     /// `NoSuchGroup`; `Invalid` for a shard; `Unknown` if a majority of its replicas has not stopped
     /// in time: the deletion goes on by itself. Otherwise those of [`Mailbox::propose`].
     pub async fn delete(&self, name: &str) -> Result<()> {
+        self.kind.await_service().await?;
         self.kind.delete(name, None).await
     }
 
@@ -190,8 +191,16 @@ impl Untyped {
         catalogue.find(&self.name, name).filter(|entry| entry.is_visible()).map(|entry| entry.id)
     }
 
+    /// Reads the catalogue linearizably, and fails if a restore is due or unfinished (R86).
+    pub(super) async fn await_service(&self) -> Result<()> {
+        self.shared.await_service(self.timeout).await?;
+        self.root().read_index().await?;
+        self.shared.check_restored()
+    }
+
     /// As [`Untyped::find`], but after a start it waits until the own log has been applied.
     async fn find_locally(&self, name: &str) -> Result<Option<GroupId>> {
+        self.shared.await_restored(self.timeout).await?;
         if let Some(id) = self.find(name) {
             return Ok(Some(id));
         }
@@ -219,6 +228,7 @@ impl Untyped {
         if let Some(known) = self.known(name, true).await? {
             return Ok(known);
         }
+        Box::pin(self.shared.await_service(self.timeout)).await?;
         let id = Box::pin(self.directory().create(name, shards, None)).await?;
         Ok(self.target(id, name).await)
     }
@@ -228,7 +238,10 @@ impl Untyped {
         if let Some(known) = self.known(name, false).await? {
             return Ok(Some(known));
         }
-        let Some(id) = Box::pin(self.directory().find(name)).await? else { return Ok(None) };
+        Box::pin(self.shared.await_service(self.timeout)).await?;
+        let found = Box::pin(self.directory().find(name)).await?;
+        self.shared.check_restored()?;
+        let Some(id) = found else { return Ok(None) };
         Ok(Some(self.target(id, name).await))
     }
 

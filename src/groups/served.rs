@@ -127,11 +127,13 @@ impl ServedKind {
 
     /// Looks a name up linearizably. Its group may be being deleted already.
     pub(crate) async fn find_to_delete(&self, name: &str) -> Result<Option<GroupId>> {
+        self.kind.kind.await_service().await?;
         self.kind.kind.find_to_delete(name).await
     }
 
     /// Deletes this group unless it is gone. A later one with the same name stays.
     pub(crate) async fn delete(&self, name: &str, id: GroupId) -> Result<()> {
+        self.kind.kind.await_service().await?;
         self.kind.kind.delete(name, Some(id)).await
     }
 
@@ -140,8 +142,10 @@ impl ServedKind {
     pub(crate) async fn group(&self, name: &str, id: GroupId) -> Result<ServedGroup> {
         let kind = &self.kind.kind;
         let began = Time::now();
+        kind.shared.await_restored(kind.timeout).await?;
         if kind.find(name) != Some(id) {
             names::check(name)?;
+            kind.await_service().await?;
 
             // The client may have the id from a node whose catalogue is further ahead.
             let found = kind.directory().find(name).await?;

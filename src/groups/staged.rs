@@ -42,6 +42,8 @@ pub(super) struct Consent {
 /// The part that this node has in restores of many groups, by their ids.
 #[derive(Default)]
 pub(super) struct Restores {
+    /// Whether the catalogue has applied the log that this node had at its start.
+    pub(super) has_replayed: std::sync::atomic::AtomicBool,
     /// The restores on which this node is working.
     pub(super) running: Mutex<BTreeSet<u64>>,
     /// The uploaded backups of the restores that have not begun on this node.

@@ -28,7 +28,7 @@ impl Mailbox {
     /// As [`Mailbox::read_index`].
     pub fn members(&self) -> Members<'_> {
         let list = Box::pin(async {
-            self.read_index().await?;
+            self.catch_up().await?;
             let view = self.replica.view();
             let mut members = view.membership.as_ref().map_or_else(Vec::new, |m| m.members.clone());
             for member in &mut members {

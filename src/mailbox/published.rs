@@ -115,7 +115,7 @@ impl Mailbox {
 
         // The change replaces the whole metadata, including the lines that were not published here.
         // So read the current membership first.
-        self.read_index().await?;
+        self.catch_up().await?;
         let own = self.own_member()?;
         // The leader weight is a line of the metadata too, and an operator may be changing it.
         // An empty value drops that line from this change, so the leader keeps the current

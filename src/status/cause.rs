@@ -45,7 +45,8 @@ causes! {
     /// The kind of a [`Finding`](super::Finding). It serializes as its code, such as `clock-skew`.
     ///
     /// The level is *unavailable* for a missing quorum or leader, `calls-fail`, `store-disk-full`,
-    /// `out-of-files`, `restored-alone`, `member-elsewhere`, `copy-runs`, `isolated` and `no-schema`.
+    /// `out-of-files`, `restored-alone`, `member-elsewhere`, `copy-runs`, `isolated`, `no-schema` and
+    /// `awaits-restore`.
     /// It is *at risk* while replicas or a replay differ, and stays *healthy* with `peers-silent`,
     /// `contents-kept`, `former-history`, `older-sqlite` and `keys-evicted`. For a problem of a member
     /// or a Store, it depends on how many voters are left. Most others are *degraded*.
@@ -152,6 +153,9 @@ causes! {
         ArchiveFails,
         /// A restore of many groups is running, or has stopped before its last group.
         RestoreUnfinished,
+        /// The cluster has begun empty, and serves no calls until an operator restores the history
+        /// in its archive, or declines to.
+        AwaitsRestore,
         /// The cluster has begun empty, and its archive has the history of a former one.
         FormerHistory,
         /// The state of the cluster has replaced the contents of the Store, which are kept as a backup.

@@ -105,6 +105,8 @@ commands! {
         Next(task: u64) = "next",
         /// Cancels the task, unless it is a restore that has begun. Answers whether it goes on.
         Leave(task: u64) = "leave",
+        /// Lets a single Raft serve calls without the restore that it awaits.
+        Abandon = "abandon",
     }
 
     /// A call of a history. Its result is a JSON array of a text and the value.

@@ -152,6 +152,11 @@ impl Sessions {
         self.last_command.is_none_or(|last| last <= self.restored_at)
     }
 
+    /// Whether no command and no restore is known, and the agreed time has not begun.
+    pub(crate) fn is_unused(&self) -> bool {
+        self.time == 0 && self.restored_at == 0 && self.last_command.is_none_or(|last| last == 0)
+    }
+
     pub(crate) fn is_keyed(&self) -> bool {
         self.keyed
     }

@@ -2,6 +2,7 @@
 
 mod checked;
 mod damage;
+mod empty_start;
 mod missing;
 mod places;
 mod rehearsal;
@@ -322,6 +323,7 @@ async fn a_panic_in_a_replay_ends_only_the_call_and_a_skip_is_replayed() {
     node.stop().await;
     let (node, words) = start::<true>(site.config("2"), site.archive(DAY)).await;
     assert_fails(node.history().foreign().restore(Point::Latest).await, "as asked");
+    node.history().abandon().await.unwrap();
     let (_, index) = words.propose_indexed("a".into()).await.unwrap();
     words.propose("poison".into()).await.unwrap_err();
     node.error().await;

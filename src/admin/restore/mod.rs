@@ -247,7 +247,7 @@ impl Mailbox {
             // 3. Send the file, and commit the entry. For a backup of another cluster, the leader
             // jumps first. The linearizable read makes sure that this node knows the current
             // members.
-            self.read_index().await?;
+            self.catch_up().await?;
             let membership = self.replica.view().membership.clone().ok_or(Error::NoLeader)?;
             let jumps_to_clock = membership.cluster_id != backup.meta.membership.cluster_id;
             let restore = Restore::new(self.replica.clone(), membership, None)?;
@@ -266,7 +266,7 @@ impl Mailbox {
             // The deadline limits the wait for the commit index, but not the Store's restore.
             let restored = async {
                 self.wait_for(|status| status.commit >= index).await?;
-                self.with_timeout(LONGEST_TIMEOUT).read(None, Freshness::AtLeast(index)).await
+                self.with_timeout(LONGEST_TIMEOUT).read_now(None, Freshness::AtLeast(index)).await
             };
             match restored.await {
                 Ok(_) => Ok(index),

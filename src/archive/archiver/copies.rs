@@ -74,7 +74,7 @@ impl Archiver {
         if let Some(later) = ledgers.pop_last().filter(|last| *last > self.ledger.id) {
             // The later ledger may be that of this cluster's next leader. In that case one of these
             // two calls fails, and no copy is reported.
-            self.root.read_index().await?;
+            self.root.catch_up().await?;
             self.check_leading().await?;
             return Err(taken_over(later.term));
         }

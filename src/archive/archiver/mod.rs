@@ -179,7 +179,7 @@ impl Archiver {
         if begun.load(SeqCst) != term {
             // `claim_ledger` needs the index of the first entry of this term. A linearizable read
             // waits for that entry.
-            member.root()?.read_index().await?;
+            member.root()?.catch_up().await?;
         }
 
         let objects = member.objects()?;
@@ -260,7 +260,7 @@ impl Archiver {
             let time = self.member.clock();
             let skew = self.member.skew.load(SeqCst);
 
-            if let Err(error) = self.root.read_index().await {
+            if let Err(error) = self.root.catch_up().await {
                 pause_after(&self.member, error).await;
                 continue;
             }

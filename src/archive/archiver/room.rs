@@ -57,7 +57,7 @@ impl Archiver {
         self.answers.clear();
         let Some(cutoff) = cutoff else { return Ok(None) };
 
-        self.root.read_index().await?;
+        self.root.catch_up().await?;
         self.check_leading().await?;
         self.ledger.expire(cutoff);
         // If this sweep finds damage, it deletes nothing. The next sweep finds the damage again,

@@ -88,7 +88,7 @@ pub(super) async fn watch(
     member: &Member,
     root: &Mailbox,
 ) -> Result<Infallible> {
-    while root.read_index().await.is_err() {
+    while root.catch_up().await.is_err() {
         sleep(MAX_PAUSE).await;
     }
     loop {

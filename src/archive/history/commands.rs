@@ -37,6 +37,7 @@ pub(in crate::archive) async fn execute(member: &Member, command: OnArchive) -> 
     let (history, task) = match command {
         OnArchive::Next(id) => return member.commands.exchange(id, Bytes::new()).await,
         OnArchive::Leave(id) => return member.commands.exchange(id, LEAVE.into()).await,
+        OnArchive::Abandon => return root.history().abandon().await.map(|()| json(&true).into()),
         OnArchive::Begin(
             source,
             is_forced,

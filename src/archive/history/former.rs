@@ -2,10 +2,11 @@
 //! of all disks (R60).
 //!
 //! The operator then probably wants to restore the *former* cluster's history, and not the empty
-//! one of this cluster. But unrelated clusters may share a destination, so the finding is only a
-//! note in the health, and does not degrade it. `watch` runs on every node, and only lists the
-//! ledgers of the other clusters. The methods of `Reading` add the note to `raftctl history`, and
-//! refuse a restore that probably lacks `--foreign`.
+//! one of this cluster. `empty_start` refuses calls for that reason, until the first command. The
+//! note in the health lasts longer, because a destination may be mounted after that command. It does
+//! not degrade the health, because unrelated clusters may share a destination. `watch` runs on every
+//! node. The methods of `Reading` add the note to `raftctl history`, and refuse a restore that
+//! probably lacks `--foreign`.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -13,6 +14,7 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 use super::{History, Reading, Source};
+use crate::archive::destination::Objects;
 use crate::archive::format::{Group, Ledger, Span, reason};
 use crate::archive::member::Member;
 use crate::archive::point::{Point, millis};
@@ -43,7 +45,7 @@ pub(in crate::archive) async fn watch(member: &Member, root: &Mailbox) -> Infall
         let chapter = Some(member.notice.borrow().chapter);
         // An error is ignored, because a destination that fails has an alarm of its own.
         if listed_in != chapter
-            && let Ok(listed) = others(member).await
+            && let Ok(listed) = others(member, &member.archive.objects).await
         {
             listed_in = chapter;
             clusters = listed;
@@ -91,9 +93,9 @@ async fn check(member: &Member, own: &mut Current, clusters: &[String]) -> Resul
 }
 
 /// The ids of the other clusters in the destination.
-async fn others(member: &Member) -> Result<Vec<String>> {
+pub(super) async fn others(member: &Member, destination: &Objects) -> Result<Vec<String>> {
     let own = member.cluster()?;
-    let mut clusters = member.archive.objects.clusters().await?;
+    let mut clusters = destination.clusters().await?;
     clusters.retain(|cluster| *cluster != own);
     Ok(clusters)
 }
@@ -116,23 +118,44 @@ fn began_empty(member: &Member, own: &Ledger) -> Option<u64> {
     (is_new && own.undo == 0 && own.groups.values().all(was_empty)).then_some(began)
 }
 
-struct Former {
-    cluster: String,
-    note: String,
+pub(super) struct Former {
+    pub(super) cluster: String,
+    pub(super) note: String,
 }
 
-/// Of the clusters whose last ledger precedes the empty start of this one, the most recent.
+/// The former cluster, if this one has begun empty and is still new.
 async fn find(member: &Member, own: &Ledger, clusters: &[String]) -> Result<Option<Former>> {
     let Some(began) = began_empty(member, own) else { return Ok(None) };
+    latest(&member.archive.objects, clusters, began).await
+}
+
+/// Of the clusters whose last ledger is no later than `began`, the most recent one that has had a
+/// command or a restore, or else the most recent. One that has itself awaited a restore is empty.
+pub(super) async fn latest(
+    destination: &Objects,
+    clusters: &[String],
+    began: u64,
+) -> Result<Option<Former>> {
     let mut former = Vec::new();
-    let are_several = clusters.len() > 1;
     for cluster in clusters {
-        let last = member.archive.objects.of(cluster).ledgers().await?.pop_last();
+        let last = destination.of(cluster).ledgers().await?.pop_last();
         former.extend(last.filter(|id| id.time <= began).map(|id| (id.time, cluster)));
     }
+    former.sort_unstable();
 
-    Ok(former.into_iter().max().map(|(_, cluster)| {
-        let choice = if are_several { format!(" --cluster {cluster}") } else { String::new() };
+    let mut chosen = former.last();
+    for candidate @ (_, cluster) in former.iter().rev().filter(|_| former.len() > 1) {
+        // A history that cannot be read may have the data, and its restore names the damage.
+        let loaded = destination.of(cluster).load().await;
+        if !loaded.is_ok_and(|history| !has_commands(&history.ledger) && history.ledger.undo == 0) {
+            chosen = Some(candidate);
+            break;
+        }
+    }
+
+    Ok(chosen.map(|&(_, cluster)| {
+        let choice =
+            if clusters.len() > 1 { format!(" --cluster {cluster}") } else { String::new() };
         let note = format!(
             "this cluster has begun empty, and its archive has the earlier history of cluster \
              {cluster}. If that has your data, run `raftctl restore --foreign{choice} --to latest`"
@@ -148,7 +171,7 @@ impl Reading {
             return None;
         }
 
-        let clusters = others(&self.member).await.ok()?;
+        let clusters = others(&self.member, &self.member.archive.objects).await.ok()?;
         let Former { cluster, note } =
             find(&self.member, &self.current.ledger, &clusters).await.ok()??;
         let options = History { source: Source::Cluster(cluster.clone()), ..self.options.clone() };
@@ -167,7 +190,7 @@ impl Reading {
             return Ok(());
         }
 
-        let clusters = others(&self.member).await?;
+        let clusters = others(&self.member, &self.member.archive.objects).await?;
         let Some(Former { note, .. }) = find(&self.member, own, &clusters).await? else {
             return Ok(());
         };

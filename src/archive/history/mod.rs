@@ -9,6 +9,7 @@
 //! damage. `archive/mod.rs` lists the other terms.
 
 pub(super) mod commands;
+pub(super) mod empty_start;
 mod fetch;
 pub(super) mod former;
 pub(super) mod gaps;
@@ -183,7 +184,7 @@ impl History {
     /// With many groups it restores the selected one, or else all that existed then. It creates
     /// those that have been deleted, and leaves newer groups as they are. It is refused if the history
     /// of an existing group lacks the point: see [`History::skip_missing`]. From the first to the last
-    /// of all groups, [`Mailbox::ready`] fails on every node.
+    /// of all groups, [`Mailbox::ready`] and the calls of all groups fail on every node.
     ///
     /// # Errors
     /// As every call of a [`History`], and as [`Mailbox::restore`]. Only after `Unknown` may a state

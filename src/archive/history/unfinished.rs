@@ -118,15 +118,22 @@ impl History {
         self.attend(RestoreAction::Undo, Handover::default()).await
     }
 
-    /// Halts an unfinished restore of many groups, and clears its alarm. The groups stay as they are.
+    /// Lets the cluster serve calls with the states that it has. That halts an unfinished restore of
+    /// many groups, or ends the wait of an empty cluster beside the history of a former one.
     ///
     /// # Errors
-    /// `Invalid` if there is no such restore; otherwise as a write.
+    /// `Invalid` if the cluster is in neither state; otherwise as a write.
     pub async fn abandon(&self) -> Result<()> {
         let member = self.member().await?;
-        let journal = member.program.journal(self.mailbox.timeout())?;
-        let journal = journal.ok_or_else(none_is_unfinished)?;
-        member.spawn(async move { journal.abandon().await }.boxed())?.await
+        let root = member.root()?.with_timeout(self.mailbox.timeout());
+        let abandon = match member.program.journal(root.timeout())? {
+            Some(journal) => async move { journal.abandon().await }.boxed(),
+            None if root.replica.may_await_restore() => {
+                async move { root.begin_service().await }.boxed()
+            }
+            None => return Err(Error::Invalid("this cluster awaits no restore".to_owned())),
+        };
+        member.spawn(abandon)?.await
     }
 
     /// The undo time of the last restore (`Ledger::undo`), so that later restores can be told from
@@ -182,6 +189,7 @@ impl History {
         order: RestoreAction,
         handover: Handover,
     ) -> Result<Restored> {
+        let _running = member.restores.clone();
         let follows = if self.group.is_none() { self.record(&member).await? } else { None };
         let skips_unfit = self.is_forced;
         let point = match (order, &follows) {

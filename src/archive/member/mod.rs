@@ -76,6 +76,8 @@ pub(super) struct Member {
     /// Each running call that reads the archive holds a clone, so the reference count shows whether
     /// there is one.
     pub(super) readers: Arc<()>,
+    /// The same for each running restore.
+    pub(super) restores: Arc<()>,
     /// Whether a past state occupies each slot.
     pub(super) slots: watch::Sender<[bool; MAX_PAST_STATES]>,
     /// The running commands of raftctl.
@@ -102,6 +104,7 @@ impl Member {
             skew: AtomicI64::new(0),
             writer: OnceLock::new(),
             readers: Arc::default(),
+            restores: Arc::default(),
             slots: watch::Sender::default(),
             commands: Transfers::new(MAX_COMMANDS),
             orders: Mutex::default(),

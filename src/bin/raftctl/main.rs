@@ -158,7 +158,8 @@ struct Restore {
     /// archive.
     #[arg(long, group = "unfinished", conflicts_with_all = ["to", "backup", "cluster"])]
     undo: bool,
-    /// Stop an unfinished restore of many groups, and leave the groups as they are.
+    /// Serve calls with the data as it is: stop an unfinished restore of many groups, or let an
+    /// empty cluster start without the history in its archive.
     #[arg(long, group = "unfinished", conflicts_with_all = ["to", "backup", "cluster"])]
     abandon: bool,
     /// The data directory of the first node of a new cluster; it must be empty or missing.

@@ -83,6 +83,9 @@ impl Node {
                 self.changes.replace_state(core, leadership, proposals, backup, reply);
             }
             E::RaiseTerm { term } => core.raise_term(term),
+            #[cfg(feature = "archive")]
+            E::NoFormerHistory => self.set_awaits_archive(false),
+            E::BeginService { reply } => self.begin_service(reply),
         }
     }
 

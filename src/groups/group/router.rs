@@ -121,6 +121,7 @@ impl Route {
         if size > limit {
             return Err(Error::TooLarge { size, limit });
         }
+        target.shared.hub.host.unfinished_restore.check()?;
         Ok(reply(Some(self.admission.admit(size)?)))
     }
 
@@ -383,6 +384,10 @@ pub(super) async fn query(
         return Err(Error::TooLarge { size, limit });
     }
 
+    // A restore itself reads without a query.
+    if query.is_some() {
+        target.shared.hub.host.unfinished_restore.check()?;
+    }
     let route = Route::of(target)?;
     let _permit = route.admission.admit_read(size)?;
 

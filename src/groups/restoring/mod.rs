@@ -8,9 +8,11 @@
 //! Invariants (R60):
 //! - The record is committed before the first group is replaced.
 //! - A node begins a group only while the record names its restore, and has no cause to stop.
-//! - A restore that has stopped never continues by itself, because clients have written since.
+//! - A restore that has stopped never continues by itself.
+//! - No group serves a call while the record is unfinished (`hold`, R86).
 
 mod claims;
+mod hold;
 pub(super) mod replicas;
 pub(super) mod uploads;
 
@@ -59,37 +61,6 @@ impl Record {
         self.root.read_index().await?;
         let catalogue = self.shared.catalogue.read();
         Ok(catalogue.unfinished_restore().map(|record| read(&catalogue, record)))
-    }
-
-    /// Whether a node that the record lists for the restore is heard.
-    pub(super) fn is_running(&self, record: &Restoring) -> bool {
-        record.nodes.iter().any(|node| self.shared.hub.hears(*node))
-    }
-
-    /// How far an unfinished restore has got, and what the operator can do.
-    pub(super) fn describe(&self, record: &Restoring) -> String {
-        let Restoring { point, arguments, total, left, cause, .. } = record;
-        let (source, resume) = match arguments.is_empty() {
-            true => (format!("to {point}"), "--resume".to_owned()),
-            false => ("from a backup".to_owned(), format!("{arguments} --resume")),
-        };
-
-        let done = format!("{} of {total} groups", total.saturating_sub(*left));
-        let undo = match record.undo_after {
-            Some(_) => "`raftctl restore --undo` gives the replaced groups their former states",
-            None => {
-                "Without an archive, only `raftctl restore --replace` of a newer backup undoes it"
-            }
-        };
-
-        if self.is_running(record) {
-            return format!("the restore {source} is running, and has done {done}. {undo}");
-        }
-        let cause = if cause.is_empty() { "the node that ran it does not answer" } else { cause };
-        format!(
-            "the restore {source} has stopped after at least {done}: {cause}. `raftctl restore \
-             {resume}` restores the others. {undo}"
-        )
     }
 
     /// Proposes a change of the record. The catalogue ignores it if another restore is recorded.
@@ -141,15 +112,54 @@ impl Record {
         Ok(())
     }
 
-    /// Halts the unfinished restore, and deletes its record.
+    /// Halts the unfinished restore and deletes its record, or ends the wait of an empty cluster.
     pub(super) async fn abandon(&self) -> Result<()> {
-        let id = self.read(|_, record| record.id).await?;
-        let id = id.ok_or_else(|| Error::Invalid("no restore is unfinished".to_owned()))?;
-        self.halt(id).await?;
-        // Abandoning is the operator's last resort, so a group that does not answer must not block
-        // it.
-        self.try_fence(id).await;
-        self.step(id, Step::Abandon(true)).await
+        match self.read(|_, record| record.id).await? {
+            Some(id) => {
+                self.halt(id).await?;
+                // Abandoning is the operator's last resort, so a group that does not answer must
+                // not block it.
+                self.try_fence(id).await;
+                self.step(id, Step::Abandon(true)).await?;
+                self.spread().await?;
+            }
+            None if self.root.replica.may_await_restore() => {}
+            None => return Err(Error::Invalid("no restore is unfinished".to_owned())),
+        }
+        self.mark_start(None).await
+    }
+}
+
+impl GroupsState {
+    /// Whether a node that the record lists for the restore is heard.
+    pub(super) fn is_restoring(&self, record: &Restoring) -> bool {
+        record.nodes.iter().any(|node| self.hub.hears(*node))
+    }
+
+    /// How far an unfinished restore has got, and what the operator can do.
+    pub(super) fn describe_restore(&self, record: &Restoring) -> String {
+        let Restoring { point, arguments, total, left, cause, .. } = record;
+        let (source, resume) = match arguments.is_empty() {
+            true => (format!("to {point}"), "--resume".to_owned()),
+            false => ("from a backup".to_owned(), format!("{arguments} --resume")),
+        };
+
+        let done = format!("{} of {total} groups", total.saturating_sub(*left));
+        let undo = match record.undo_after {
+            Some(_) => "`raftctl restore --undo` gives the replaced groups their former states",
+            None => {
+                "Without an archive, only `raftctl restore --replace` of a newer backup undoes it"
+            }
+        };
+
+        if self.is_restoring(record) {
+            return format!("the restore {source} is running, and has done {done}. {undo}");
+        }
+        let cause = if cause.is_empty() { "the node that ran it does not answer" } else { cause };
+        format!(
+            "the restore {source} has stopped after at least {done}: {cause}. `raftctl restore \
+             {resume}` restores the others. {undo}"
+        )
     }
 }
 
@@ -184,7 +194,11 @@ impl Run {
 
     /// Records that this group is restored.
     pub(super) async fn done(&self, group: &str) -> Result<()> {
-        self.record.step(self.id, Step::Done(group.to_owned())).await.map_err(|error| {
+        let recorded = async {
+            self.record.step(self.id, Step::Done(group.to_owned())).await?;
+            self.record.spread().await
+        };
+        recorded.await.map_err(|error| {
             Error::unknown(format!("it is restored, but the catalogue may lack that ({error})"))
         })
     }
@@ -224,6 +238,7 @@ pub(super) async fn watch(shared: &Arc<GroupsState>) -> Infallible {
     };
     tokio::select! {
         biased;
+        never = hold::follow(shared, pause) => never,
         never = report(&record, pause) => never,
         never = work => never,
     }
@@ -237,7 +252,8 @@ pub(super) async fn watch(shared: &Arc<GroupsState>) -> Infallible {
 async fn report(record: &Record, pause: Duration) -> Infallible {
     let Record { shared, root } = record;
     let update = || {
-        let detail = shared.catalogue.read().unfinished_restore().map(|r| record.describe(r));
+        let detail =
+            shared.catalogue.read().unfinished_restore().map(|r| shared.describe_restore(r));
         root.replica.set_alarm(Kind::RestoreUnfinished, detail);
     };
 

@@ -102,8 +102,8 @@ async fn last(record: &Record) -> Result<LastRestore> {
         id: last.id,
         source: last.point.clone(),
         left: last.left,
-        is_running: record.is_running(last),
-        text: if last.left > 0 { record.describe(last) } else { String::new() },
+        is_running: record.shared.is_restoring(last),
+        text: if last.left > 0 { record.shared.describe_restore(last) } else { String::new() },
     }))
 }
 

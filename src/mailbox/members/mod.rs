@@ -248,7 +248,7 @@ impl Mailbox {
     /// if the change removes the leader.
     async fn poll_until_in_effect(&self, call: &ChangeCall, mut retry: Retry) -> bool {
         while self.replica.phase() < Phase::Stopping {
-            let is_current = self.with_timeout(retry.remaining()).read_index().await.is_ok();
+            let is_current = self.with_timeout(retry.remaining()).catch_up().await.is_ok();
             let view = self.replica.view();
             if is_current && view.membership.as_ref().is_some_and(|m| call.is_in_effect(m)) {
                 return true;

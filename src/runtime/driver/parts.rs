@@ -69,6 +69,7 @@ pub(super) fn node(
     // The archive then refuses a clone of this Store (R55). An earlier start may have claimed it.
     #[cfg(feature = "archive")]
     store.claim();
+    node.set_awaits_archive(replica.holds_calls());
     #[cfg(feature = "groups")]
     if replica.is_catalogue() {
         node.set_catalogue();

@@ -13,6 +13,7 @@ pub(crate) mod introduction;
 pub(crate) mod peer_reports;
 pub(crate) mod peer_request;
 pub(crate) mod rates;
+mod refusal;
 mod scope;
 pub(crate) mod standing;
 mod view;
@@ -41,6 +42,7 @@ use boot_counters::BootCounters;
 use bootstrap_inbox::BootstrapInbox;
 use caller::Caller;
 use peer_reports::PeerReports;
+use refusal::Refusal;
 pub(crate) use scope::{Phase, Scope};
 pub(crate) use view::View;
 
@@ -73,9 +75,14 @@ pub(crate) struct Host {
     /// Weak, because handles outlive the node, and must not keep its port.
     pub(crate) transport: OnceLock<Weak<dyn Transport>>,
     /// Why no replica of this node may serve calls (R56).
-    refusal: Mutex<Option<String>>,
-    /// Whether there is such a reason. Every call checks it, so it takes no lock.
-    refuses_calls: AtomicBool,
+    refusal: Refusal,
+    /// Whether this node has an archive, and its cluster may be an empty one that awaits a restore
+    /// (R86). Calls wait meanwhile.
+    pub(crate) may_await_restore: AtomicBool,
+    /// Why those calls fail instead: the archive has the history of a former cluster.
+    pub(crate) former_history: Refusal,
+    /// Why no hosted group may serve calls: a restore of all groups is unfinished (R86).
+    pub(crate) unfinished_restore: Refusal,
     caller: RwLock<Option<Caller>>,
     reports: Mutex<PeerReports>,
     boot_counters: Mutex<BootCounters>,
@@ -104,8 +111,10 @@ impl Host {
             has_peer_header: AtomicBool::new(false),
             published: watch::Sender::new(metadata::Values::new()),
             transport: OnceLock::new(),
-            refusal: Mutex::default(),
-            refuses_calls: AtomicBool::new(false),
+            refusal: Refusal::default(),
+            may_await_restore: AtomicBool::new(false),
+            former_history: Refusal::default(),
+            unfinished_restore: Refusal::default(),
             caller: RwLock::default(),
             reports: Mutex::default(),
             boot_counters: Mutex::default(),
@@ -173,9 +182,7 @@ impl Host {
 
     /// Makes all replicas refuse calls for this reason, or serve them again.
     pub(crate) fn set_refusal(&self, reason: Option<String>) {
-        let mut refusal = lock(&self.refusal);
-        self.refuses_calls.store(reason.is_some(), Ordering::Release);
-        *refusal = reason;
+        self.refusal.set(reason);
     }
 
     /// Checks that this node may serve calls.
@@ -183,10 +190,7 @@ impl Host {
     /// # Errors
     /// `NotReady` while it must serve neither writes nor reads.
     pub(crate) fn check_serving(&self) -> Result<()> {
-        if !self.refuses_calls.load(Ordering::Acquire) {
-            return Ok(());
-        }
-        lock(&self.refusal).clone().map_or(Ok(()), |reason| Err(Error::NotReady { reason }))
+        self.refusal.check()
     }
 
     /// Whether this node asked to be removed, so that its removal is no failure.

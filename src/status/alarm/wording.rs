@@ -303,22 +303,29 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "restore-unfinished",
         level: Level::Degraded,
         summary: "a restore has not finished all its groups",
-        remedy: "keep clients away: a group that is not restored yet may be missing, and the \
-            restore overwrites anything that is written to that group meanwhile. If the restore \
+        remedy: "no group serves calls until then. If the restore \
             is still in progress, wait; otherwise fix the cause, and resume or undo it. `raftctl \
             restore --abandon` stops the restore, and leaves the groups as they are. See \
             docs/backups.md#an-unfinished-restore",
         command: None,
     },
     Wording {
+        kind: Kind::AwaitsRestore,
+        code: "awaits-restore",
+        level: Level::Unavailable,
+        summary: "this cluster started empty, and serves no calls that a restore would undo",
+        remedy: "restore the history of the former cluster, or run `raftctl restore --abandon` if \
+            this cluster is meant to be new. See docs/archive.md#after-all-disks-are-lost",
+        command: None,
+    },
+    Wording {
         kind: Kind::FormerHistory,
         code: "former-history",
-        // This may be no fault, because clusters may share an archive. Scripts also wait for a
-        // healthy cluster before they restore, so a worse level would block them.
+        // This may be no fault, because clusters may share an archive.
         level: Level::Healthy,
         summary: "this cluster started empty, but its archive has the history of a former cluster",
-        remedy: "restore that history before clients write; if this cluster is meant to be new, \
-            do nothing. See docs/archive.md#after-all-disks-are-lost",
+        remedy: "restore that history if it has your data, which undoes every write to this \
+            cluster. See docs/archive.md#after-all-disks-are-lost",
         command: None,
     },
     Wording {

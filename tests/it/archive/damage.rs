@@ -26,7 +26,7 @@ async fn r55_a_missing_or_damaged_object_is_named_before_any_group_is_replaced()
                 .unwrap();
             assert_fails(history.restore(Point::Latest).await, name);
             assert_contains(raftctl(site.0.path(), "", "verify archive", 1).await, &[name]);
-            assert_eq!(kind.list().await.unwrap(), [""; 0]);
+            assert_fails(kind.list().await, "begun empty");
         }
         fs::write(&file, bytes).unwrap();
     }

@@ -70,12 +70,14 @@ impl Shop {
             let addr = node.listen_addr().unwrap().to_owned();
             let mailbox = node.mailbox();
             let node = Running { id: 1, addr, mailbox, task: tokio::spawn(node.start(1, [""; 0])) };
+            begin_empty(&node, disk).await;
             let group = kind.open("only").await.unwrap();
             group.query("").await.unwrap();
             (node, group.mailbox().unwrap())
         } else {
             let raft = Raft::new(ANY_PORT, store.clone(), logger(), config).unwrap();
             let node = raft.with_archive(archive, move |_| Ok(store.clone())).spawn_lead(1);
+            begin_empty(&node, disk).await;
             let till = node.mailbox.clone();
             (node, till)
         };
@@ -107,6 +109,13 @@ async fn r55_times_before_and_after_a_gated_rule_are_restored_without_consent() 
         till.propose("sale").await.unwrap();
         node.history().restore(after).await.unwrap();
         assert_eq!(till.query(Vec::new()).await.unwrap(), [11]);
+    }
+}
+
+/// Lets the cluster on the second disk serve beside the history of the first.
+async fn begin_empty(node: &Mailbox, disk: &str) {
+    if disk == "2" {
+        node.history().abandon().await.unwrap();
     }
 }
 

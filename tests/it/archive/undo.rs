@@ -37,6 +37,7 @@ async fn r60_a_replay_that_fails_is_found_before_any_group_is_replaced() {
     let (history, kind) =
         (node.mailbox().history(), node.typed("words", |_| Words::<true>::default()));
     tokio::spawn(node.start(1, [""; 0]));
+    history.abandon().await.unwrap();
     let group = kind.open("fine").await.unwrap();
     group.propose("live".into()).await.unwrap();
     history.flush().await.unwrap();

@@ -8,6 +8,7 @@ use raftline::transport::grpc::{GrpcOptions, GrpcTransport};
 use raftline::{Error, Level, Store, async_trait, pb};
 use tokio::sync::watch;
 
+use super::empty_start::advised;
 use super::*;
 
 /// What happens when a live Store restores a snapshot, except that of the group `early`.
@@ -121,7 +122,7 @@ impl Scene {
         scene.gate.set(Gate::Fails);
         let stopped = scene.ctl(&format!("restore {source} --yes"), 4).await;
         assert_contains(stopped, &["1 of 2 groups", "the gate fails", "--resume", "--undo"]);
-        assert_eq!(scene.read("early").await, "old");
+        assert!(scene.restored_at("early").await > 0);
         scene.node.reports("has stopped").await;
         until(|| scene.node.ready().unwrap_err().to_string().contains("--resume")).await;
         scene
@@ -134,6 +135,11 @@ impl Scene {
     async fn read(&self, name: &str) -> String {
         let group = self.kind.get(name).await.unwrap().unwrap();
         String::from_utf8(group.query("").await.unwrap()).unwrap()
+    }
+
+    /// The index of the last restore of a group, or 0.
+    async fn restored_at(&self, name: &str) -> u64 {
+        self.ctl(&format!("status --group note/{name}"), 0).await["restored_at"].as_u64().unwrap()
     }
 
     async fn ctl(&self, line: &str, code: i32) -> serde_json::Value {
@@ -176,16 +182,57 @@ async fn r60_a_restore_that_a_crash_has_stopped_is_reported_and_resumed() {
         let status = scene.node.reports("node 1 has restarted").await;
         assert_contains(&status.health, &["at least 1 of 2 groups", "--resume", "--undo"]);
         assert!(status.health().level >= Level::Degraded);
-        scene.write("early", "since").await;
-        let late = if from_files { "since" } else { "old" };
-        if from_files {
-            assert_eq!(scene.read("late").await, "old");
-            scene.write("late", late).await;
+        let mut replaced = Vec::new();
+        for name in if from_files { &["early", "late"][..] } else { &["early"] } {
+            within_limit(async { while scene.restored_at(name).await == 0 {} }).await;
+            replaced.push((name, scene.restored_at(name).await));
         }
-        scene.ctl(&format!("restore {resume} --yes"), 0).await;
-        assert_eq!([scene.read("early").await, scene.read("late").await], ["since", late]);
+        scene.ctl(&advised(scene.kind.open("early").await.unwrap_err(), resume), 0).await;
+        assert_eq!([scene.read("early").await, scene.read("late").await], ["old", "old"]);
+        for (name, index) in replaced {
+            assert_eq!(scene.restored_at(name).await, index, "{name} is replaced twice");
+        }
         scene.until_finished().await;
     }
+}
+
+#[simulated(multi_thread)]
+async fn r86_no_call_is_served_while_a_restore_is_unfinished() {
+    let scene = Scene::start(Site::new());
+    scene.write("early", "old").await;
+    scene.write("late", "old").await;
+    let point = flush(&scene.node).await;
+    let early = scene.kind.open("early").await.unwrap();
+    let replica = early.mailbox().unwrap();
+    scene.gate.set(Gate::Closed);
+
+    let history = scene.node.history();
+    let calls = async {
+        scene.gate.until(Gate::Reached).await;
+        let refusals = [
+            early.propose("new").await.map(drop),
+            early.query("").await.map(drop),
+            replica.propose("new").await.map(drop),
+            replica.read_index().await.map(drop),
+            scene.kind.open("early").await.map(drop),
+            scene.kind.open("unknown").await.map(drop),
+            scene.kind.get("unknown").await.map(drop),
+            scene.kind.list().await.map(drop),
+            scene.kind.delete("early").await,
+        ];
+        for refusal in refusals {
+            let refusal = assert_err!(refusal, Error::NotReady { .. });
+            assert_contains(refusal, &["is running", "--undo", "--abandon"]);
+        }
+        scene.gate.set(Gate::Open);
+    };
+    let (restored, ()) = tokio::join!(history.restore(point), calls);
+    restored.unwrap();
+    early.propose("new").await.unwrap();
+
+    // The replay of the catalogue passes through the restore.
+    scene.node.stop().await;
+    assert_eq!(Scene::start(scene.site).read("early").await, "new");
 }
 
 #[real(processes, multi_thread)]
@@ -193,17 +240,15 @@ async fn r60_half_a_restore_is_undone_or_abandoned() {
     for (from_files, flag, text) in [
         (false, "--undo", "new"),
         (true, "--undo", "new"),
-        (true, "--undo", "alone"),
+        (true, "--undo", "old"),
         (false, "--abandon", "old"),
     ] {
         let scene = Scene::halfway(from_files).await;
-        if text == "alone" {
+        // An undo leaves a group that was restored alone since.
+        if (flag, text) == ("--undo", "old") {
             scene.ctl("restore all --replace --group note/early --yes", 0).await;
-            scene.write("early", text).await;
-            let status = scene.ctl("status --group note/early", 0).await;
-            assert!(status["restored_at"].as_u64() > Some(0), "{status}");
         }
-        scene.ctl(&format!("restore {flag} --yes"), 0).await;
+        scene.ctl(&advised(scene.kind.open("early").await.unwrap_err(), flag), 0).await;
         assert_eq!(scene.read("early").await, text);
         scene.until_finished().await;
         for line in ["restore --resume", "restore --resume --yes"] {
@@ -223,7 +268,7 @@ async fn r60_a_new_cluster_shows_the_unfinished_restore_of_a_lost_one_and_names_
     let refusal =
         scene.node.history().foreign().restore(Point::Latest).await.unwrap_err().to_string();
     let command = refusal.split('`').find_map(|part| part.strip_prefix("raftctl ")).unwrap();
-    scene.ctl(&format!("{command} --yes"), 0).await;
+    scene.ctl(&format!("{command} --skip-missing --yes"), 0).await;
     assert_eq!([scene.read("early").await, scene.read("late").await], ["old", "old"]);
 }
 
@@ -284,6 +329,7 @@ async fn r60_an_empty_cluster_names_the_former_history_even_after_a_write() {
     let (node, words) = site.words("2").await;
     node.reports("former-history").await;
     assert_fails(node.history().restore(flush(&node).await).await, &former);
+    node.history().abandon().await.unwrap();
     add(&words, "too soon").await;
     for (line, code) in [("status", 0), ("history", 0), ("restore --to latest --yes", 1)] {
         assert_contains(site.ctl(&node, line, code).await, &[&former, "--foreign"]);

@@ -26,7 +26,7 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use futures::{StreamExt, stream};
 use raftline::admin_wire::quoted;
-use raftline::admin_wire::{Command, GroupStatus, LastRestore, OnGroups, OnRestore};
+use raftline::admin_wire::{Command, GroupStatus, LastRestore, OnArchive, OnGroups, OnRestore};
 use raftline::{BoxError, NodeId};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -118,15 +118,19 @@ pub(super) async fn restore_one(
     Ok(Output { code: 0, text, facts })
 }
 
-/// Carries out `restore --abandon`: ends the unfinished restore, and leaves the groups as they are.
+/// Carries out `restore --abandon`: ends the unfinished restore, or the wait of an empty cluster.
 pub(crate) async fn abandon(target: &Target, yes: bool) -> Result<Output, BoxError> {
     let node = target.connect().await?;
-    let loss = "give the unfinished restore up, and leave only some groups restored";
+    let loss = "give the restore up, and serve calls without the data that it has not restored";
     if !yes && let Some(refusal) = unconfirmed(loss)? {
         return Ok(refusal);
     }
-    ask::<Value>(&node, OnRestore::Abandon).await?;
-    Ok(done("The restore is given up. The groups stay as they are."))
+    if node.has_groups() {
+        ask::<Value>(&node, OnRestore::Abandon).await?;
+    } else {
+        node.ask::<Value>(&Command::Archive(OnArchive::Abandon)).await?;
+    }
+    Ok(done("The restore is given up. The cluster serves calls with the data that it has."))
 }
 
 /// The nodes to upload the files to: those that can take a replica, and that answer raftctl. If

@@ -24,6 +24,18 @@ impl Catalogue {
         self.last_restore().filter(|record| record.left > 0)
     }
 
+    /// Whether the cluster has had a group or a restore of many, and so awaits no restore (R86).
+    ///
+    /// A record of no groups restores nothing. It marks a cluster as in service, or, if it names a
+    /// former cluster and precedes all groups, as one that awaits the history of that cluster even
+    /// after single groups were restored.
+    pub(crate) fn is_in_service(&self) -> bool {
+        match self.last_restore() {
+            Some(record) => record.total > 0 || record.cluster.is_empty() || record.last_group > 0,
+            None => self.last_group > 0,
+        }
+    }
+
     /// Whether the restore with this id may begin a further group.
     pub(crate) fn may_restore(&self, id: u64) -> bool {
         self.unfinished_restore().is_some_and(|record| record.id == id && record.cause.is_empty())

@@ -107,6 +107,7 @@ impl Event {
                 | Self::Comparison(ComparisonEvent::Compare { .. })
                 | Self::Time(TimeEvent::Reset { .. })
                 | Self::Restore(RestoreEvent::ReplaceState { .. })
+                | Self::Restore(RestoreEvent::BeginService { .. })
                 | Self::Store(StoreEvent::Decide(_))
         )
     }
@@ -226,6 +227,11 @@ pub(crate) enum RestoreEvent {
     /// Sent before a backup is restored. A leader whose term is lower steps down and adopts this
     /// term, so that later terms exceed those of the cluster that the backup came from.
     RaiseTerm { term: Term },
+    /// The archive has no former history, so this node need not hold its commands (R86).
+    #[cfg(feature = "archive")]
+    NoFormerHistory,
+    /// Record that this cluster awaits no restore. Only a leader does this.
+    BeginService { reply: Reply<Applied> },
 }
 
 /// Why a caller asks for a snapshot.

@@ -19,13 +19,15 @@ use crate::types::{BackupId, Index};
 
 /// Makes sure that a hosted group will remember the index of the restore that the leader is about
 /// to append. An interrupted restore of many groups reads that index when it is resumed, to learn
-/// whether the group is done (R60). A single `Raft` has no such resume.
+/// whether the group is done (R60). A single `Raft` has no such resume, but one that has awaited a
+/// restore must not wait again after a restart (R86).
 ///
 /// The index is kept in the group's `Sessions`, which are not stored while they are *blank*, that
 /// is, have recorded nothing else. An agreed time is enough to end that. So this appends an entry
 /// without commands whose time is 1, the lowest agreed time.
 pub(super) fn prepare(core: &mut Core) -> Result<(), Error> {
-    if !core.hosting.is_hosted() || !core.sessions.current.is_blank() {
+    let must_remember = core.hosting.is_hosted() || core.awaits_archive;
+    if !must_remember || !core.sessions.current.is_blank() {
         return Ok(());
     }
     let notes = pb::Notes { time: 1, ..pb::Notes::default() };

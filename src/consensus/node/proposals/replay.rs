@@ -4,7 +4,8 @@
 //! append or forward a command before that, because the right program would then fail on that one.
 //!
 //! If a cluster begins with learners, proposals are also held until a majority of its members votes,
-//! so that no write is acknowledged from a single disk (R48).
+//! so that no write is acknowledged from a single disk (R48). They also wait while a new cluster may
+//! await a restore (R86).
 
 use crate::consensus::node::core::Core;
 use crate::consensus::node::event::Proposal;
@@ -31,6 +32,12 @@ impl Replay {
         self.done
     }
 
+    /// Whether a new proposal must wait. It passes none that is about to be released.
+    #[inline]
+    pub(in crate::consensus::node) fn holds(&self, core: &Core) -> bool {
+        !self.done || !self.held.is_empty() || core.may_await_restore()
+    }
+
     /// A member has started, and its replay waits for the commit index. Among many groups the next
     /// tick may be seconds away. So a leader sends its heartbeats now, and a node that becomes leader
     /// broadcasts its first commit.
@@ -51,12 +58,16 @@ impl Replay {
         }
     }
 
-    /// Returns the held proposals when the replay finishes, and nothing before or after.
+    /// Returns the held proposals once they need not wait any longer.
     pub(in crate::consensus::node) fn poll(&mut self, core: &Core) -> Vec<Proposal> {
-        if self.done {
-            return Vec::new();
+        if !self.done {
+            self.track(core);
         }
+        let is_over = self.done && !core.may_await_restore();
+        if is_over { std::mem::take(&mut self.held) } else { Vec::new() }
+    }
 
+    fn track(&mut self, core: &Core) {
         let raft = &core.raw.raft;
         // With a full disk, this node may never receive an entry of the current term.
         if raft.leader_id != 0 && (raft.commit_to_current_term() || core.disk.space.is_low()) {
@@ -72,6 +83,5 @@ impl Replay {
 
         let has_replayed = self.target.is_some_and(|target| core.store.applied >= target);
         self.done = has_replayed && !self.awaits_voters;
-        if self.done { std::mem::take(&mut self.held) } else { Vec::new() }
     }
 }

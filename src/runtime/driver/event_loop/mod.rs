@@ -236,6 +236,11 @@ impl EventLoop {
             self.carry_out(effect)?;
         }
         self.effects = effects;
+
+        // This precedes the Store's jobs, so a caller that has seen a restore is not refused (R86).
+        if self.handle.holds_calls() && !self.replica.node().may_await_restore() {
+            self.handle.end_wait_for_restore();
+        }
         Ok(())
     }
 

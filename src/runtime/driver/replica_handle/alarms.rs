@@ -90,8 +90,11 @@ impl ReplicaHandle {
         self.alarms.knows_restores.store(true, Ordering::Release);
     }
 
-    /// Fails if a restore of many groups may be unfinished. It would replace what clients write (R60).
+    /// Fails if a restore may be due or unfinished. It would replace what clients write (R86).
     fn check_no_restore(&self) -> Result<()> {
+        if self.may_await_restore() && !self.is_hosted() {
+            return Err(self.awaited_restore());
+        }
         if self.is_catalogue() && !self.alarms.knows_restores.load(Ordering::Acquire) {
             let reason = "the catalogue of this node has not caught up since its start".to_owned();
             return Err(Error::NotReady { reason });
@@ -151,6 +154,7 @@ impl ReplicaHandle {
         let reason = match health.level {
             _ if drops_entries => "the disk of this node is full: free some space".to_owned(),
             _ if hold == Some(ReplayHold::Opposed) => ReplayHold::Opposed.reason().to_owned(),
+            _ if self.alarm(Kind::AwaitsRestore).is_some() => return Err(self.awaited_restore()),
             Level::Unavailable => health.summary,
             _ if is_loading => "the replicas of this node are starting".to_owned(),
             _ if is_behind => "this node has not caught up since its start".to_owned(),

@@ -35,6 +35,8 @@ const ARCHIVE: &[u8] = b"archiver\n";
 const CLIENT_ADDR: &[u8] = b"member-client-addr";
 /// The whole `order`.
 const RESET_TIME: &[u8] = b"reset-time";
+/// The whole `order`.
+const BEGIN_SERVICE: &[u8] = b"member-begin-service";
 /// Followed by the timeout in milliseconds, in decimal digits.
 const COMPARE: &[u8] = b"member-compare ";
 /// Followed by the index and the receiver as u64 LE, and optionally by a [`Decision`].
@@ -75,6 +77,8 @@ pub(crate) enum Question {
     ClientAddr,
     /// Asks the leader to reset the agreed time to the system clocks. The answer is `Done`.
     ResetTime,
+    /// Asks the leader to record that the cluster awaits no restore (R86). The answer is `Done`.
+    BeginService,
     /// Asks the leader to compare the replicas within this time. The answer is a [`reply`].
     Compare(Duration),
     /// Asks about an entry that may be skipped or refused (R35, R58). The answer is a [`reply`].
@@ -140,6 +144,7 @@ impl Question {
         match self {
             Self::ClientAddr => with_order(&[CLIENT_ADDR]),
             Self::ResetTime => with_order(&[RESET_TIME]),
+            Self::BeginService => with_order(&[BEGIN_SERVICE]),
             Self::Compare(timeout) => {
                 with_order(&[COMPARE, timeout.as_millis().to_string().as_bytes()])
             }
@@ -158,6 +163,9 @@ impl Question {
         }
         if order == RESET_TIME {
             return Some(Self::ResetTime);
+        }
+        if order == BEGIN_SERVICE {
+            return Some(Self::BeginService);
         }
         if let Some(digits) = order.strip_prefix(COMPARE) {
             let millis = str::from_utf8(digits).ok().and_then(|digits| digits.parse().ok());

@@ -48,6 +48,7 @@ fn questions_have_the_released_bytes() {
     for (question, released) in [
         (Question::ClientAddr, bare(b"member-client-addr")),
         (Question::ResetTime, bare(b"reset-time")),
+        (Question::BeginService, bare(b"member-begin-service")),
         (Question::Compare(Duration::from_millis(1500)), bare(b"member-compare 1500")),
         (skip(None), bare(b"standing \x02\x01\0\0\0\0\0\0\x03\0\0\0\0\0\0\0")),
         (skip(Some(decision)), bare(with_decision)),

@@ -11,8 +11,9 @@ use std::time::Duration;
 use super::{Admin, PeerHandler};
 use crate::base::pb;
 use crate::base::pb::response::Kind as Answer;
+use crate::call::reply::Reply;
 use crate::config::LONGEST_TIMEOUT;
-use crate::consensus::node::event::{Applied, ComparisonEvent, Event, TimeEvent};
+use crate::consensus::node::event::{Applied, ComparisonEvent, Event, RestoreEvent, TimeEvent};
 use crate::consensus::node::integrity::comparison::wire;
 use crate::error::{Error, Result};
 use crate::runtime::driver::applier::failures::skipping;
@@ -52,7 +53,12 @@ impl PeerHandler {
 
             (_, Some(ClientAddr), _) => Ok(self.client_addr()),
             (Stranger, Some(_), request) => self.or_serve(None, sender, request).await,
-            (Member, Some(ResetTime), _) => self.reset_time().await,
+            (Member, Some(ResetTime), _) => {
+                self.commit(|reply| Event::Time(TimeEvent::Reset { reply })).await
+            }
+            (Member, Some(BeginService), _) => {
+                self.commit(|reply| Event::Restore(RestoreEvent::BeginService { reply })).await
+            }
             (Member, Some(Compare(timeout)), _) => self.compare(timeout).await,
             (Member, Some(Skip { index, to, proposed }), request) => {
                 let answer = skipping::answer(&self.replica, index, to, proposed);
@@ -136,10 +142,10 @@ impl PeerHandler {
         Answer::Info(info::client_addr_answer(node_id, self.replica.client_addr()))
     }
 
-    async fn reset_time(&self) -> Result<Answer> {
+    /// Has this leader append the entry of an event, and answers once that is committed.
+    async fn commit(&self, event: fn(Reply<Applied>) -> Event) -> Result<Answer> {
         // The sender ends the request at its caller's deadline.
-        let reset = |reply| Event::Time(TimeEvent::Reset { reply });
-        let Applied { index, .. } = self.replica.ask(LONGEST_TIMEOUT, reset).await?;
+        let Applied { index, .. } = self.replica.ask(LONGEST_TIMEOUT, event).await?;
         Ok(Answer::Done(pb::Done { index, waits: None }))
     }
 

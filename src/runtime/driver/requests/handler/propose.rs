@@ -105,6 +105,7 @@ impl PeerHandler {
             return Err(Error::TooLarge { size, limit });
         }
         self.replica.host.check_serving()?;
+        self.replica.check_restored()?;
         permit.extend(size)
     }
 }

@@ -1,14 +1,15 @@
-//! Interrupts a restore of all groups at one of its steps: A11 and A12.
+//! Interrupts a restore of all groups at one of its steps: A11 to A13.
 
 use std::time::{Duration, SystemTime};
 
 use tokio::time::sleep;
 
-use super::super::account::OLD_NAMES;
+use super::super::account::{OLD_NAMES, kind_of};
 use super::{Run, now};
 use crate::archive::{History, Point, RangeEnd};
 use crate::status::alarm::Kind;
 use crate::transport::memory::Faults;
+use crate::types::Index;
 
 /// About how many different reports of progress precede the first replacement.
 const STEPS: u64 = 4;
@@ -29,14 +30,16 @@ impl Run {
         sleep(Duration::from_secs(1)).await;
         let marks = Marks { before, after: self.write_to_all("A11").await };
         let began = now();
+        let earlier = self.last_restores().await;
         let has_killed = self.interrupt(point).await;
         let mut expected = None;
         if self.stays_unfinished(has_killed).await {
             self.tenants.world.note("unfinished restores", 0);
-            let written = self.write_to_all("A12").await;
+            self.check_calls_are_refused().await;
+            let halfway = self.last_restores().await;
             expected = self.resume_or_undo(began).await;
             if expected == Some(OLD_NAMES.len()) {
-                self.check_replaced_once(&marks, &written).await;
+                self.check_replaced_once(&earlier, &halfway).await;
             }
         }
         let count = self.count_set_back(&marks).await;
@@ -133,13 +136,43 @@ impl Run {
         }
     }
 
-    /// A group that was set back before it had the `written` rows keeps them in a resume.
-    async fn check_replaced_once(&mut self, marks: &Marks, written: &[String]) {
+    /// A13. Call it once every node has reported the restore.
+    async fn check_calls_are_refused(&mut self) {
+        for name in OLD_NAMES {
+            let written = self.write(name).expect("invariant: all nodes run").await;
+            // The restore may still be running, and end before the write.
+            let ask = |history: History| async move { history.unfinished().await };
+            let unfinished = self.insist("A13", |run| Some(ask(run.whole_history()))).await;
+            assert!(
+                written.is_err() || unfinished.is_none(),
+                "A13: {written:?}, but {unfinished:?}"
+            );
+        }
+    }
+
+    /// The index of the last restore of each group, on its most advanced replica.
+    async fn last_restores(&mut self) -> Vec<Index> {
+        let mut indices = Vec::new();
+        for name in OLD_NAMES {
+            let status = self.insist("A12", |run| {
+                let id = run.tenants.world.any();
+                let cluster = run.tenants.world.at(id).process.as_ref()?.cluster.clone();
+                Some(async move { cluster.group(&format!("{}/{name}", kind_of(name))).await })
+            });
+            indices.push(status.await.restored_at);
+        }
+        indices
+    }
+
+    /// A resume leaves the groups that were set back between `earlier` and `halfway`.
+    async fn check_replaced_once(&mut self, earlier: &[Index], halfway: &[Index]) {
+        let last = self.last_restores().await;
         for (number, name) in OLD_NAMES.iter().enumerate() {
-            if !written[number].starts_with(&marks.after[number]) {
-                let rows = self.read("A12", name).await;
-                assert!(rows.starts_with(&written[number]), "A12: {name} was replaced twice");
-            }
+            let was_replaced = halfway[number] > earlier[number];
+            assert!(
+                !was_replaced || last[number] <= halfway[number],
+                "A12: {name} was replaced twice"
+            );
         }
     }
 

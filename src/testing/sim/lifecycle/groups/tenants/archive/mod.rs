@@ -14,6 +14,7 @@
 //! | A10 | the requests for an object do not grow with its groups |
 //! | A11 | a restore sets back all groups or none; only a kill leaves it unfinished, and every node reports that |
 //! | A12 | an unfinished restore can be resumed or undone through any node, which ends the alarm |
+//! | A13 | no group takes a write while a restore is unfinished |
 
 mod answers;
 mod flaky;
