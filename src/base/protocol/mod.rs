@@ -173,6 +173,7 @@ impl std::fmt::Display for Release {
 
 /// A reply cannot be written in the protocol version of its entry. The text is stored as the reply
 /// to a key, so it must not change.
+#[cfg(feature = "typed")]
 #[derive(Debug)]
 pub(crate) struct NeedsProtocol {
     /// The subject of the message.
@@ -181,6 +182,7 @@ pub(crate) struct NeedsProtocol {
     pub(crate) used: u32,
 }
 
+#[cfg(feature = "typed")]
 impl std::fmt::Display for NeedsProtocol {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(
@@ -191,8 +193,6 @@ impl std::fmt::Display for NeedsProtocol {
         )
     }
 }
-
-impl std::error::Error for NeedsProtocol {}
 
 const fn number(digits: &str) -> u32 {
     match u32::from_str_radix(digits, 10) {

@@ -9,8 +9,8 @@ use std::time::SystemTime;
 use async_trait::async_trait;
 
 use super::codec::{Subject, decode_as, decode_stored, strict};
-use super::fields::unwritten;
 use super::snapshot::{check_state, encode_state, split_writer, undecodable, write_state};
+use super::unwritten;
 use super::{Codec, Machine, StateMachine, digest, extent, retries, schema};
 use crate::base::large_buffer::LargeBuffer;
 use crate::error::{Error, Result};

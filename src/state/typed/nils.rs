@@ -15,7 +15,9 @@ use std::marker::PhantomData;
 
 use serde::de::{self, Deserializer, Visitor};
 
-const PREFIX: [u8; 2] = [0xc1, 4];
+use super::prefix::LATER_FORMAT;
+
+const PREFIX: [u8; 2] = [LATER_FORMAT, 4];
 /// A nil in more `Some`s is refused. They take stack, but do not count as levels of nesting.
 pub(super) const MAX_SOMES: u8 = 32;
 pub(super) const TOO_MANY_SOMES: &str = "more than 32 `Some`s are nested directly in each other";

@@ -28,21 +28,16 @@ use serde::de::DeserializeOwned;
 use super::Codec;
 use super::depth::{self, MAX_DEPTH, MAX_STATE_DEPTH, MAX_STORED_DEPTH, with_stack};
 use super::dropped::{self, Notes};
-use super::fields::unwritten;
 use super::narrow::{Narrow, Style};
 use super::nils;
+use super::prefix::{LATER_FORMAT, READABLE, READABLE_PREFIX};
 use super::shape::{Shape, is_too_deep, reply_digest, written_names};
+use super::unwritten;
 use crate::base::protocol::{NIL_IN_SOME, NeedsProtocol};
 pub(super) use packed::{SUFFIX as PACKED_SUFFIX, unpack};
 
-/// Data in any format after format 1 begins with this byte, followed by the format number. No
-/// MessagePack value begins with this byte.
-const LATER_FORMAT: u8 = 0xc1;
-const READABLE: u8 = 2;
 /// `()` in MessagePack.
 const NIL: u8 = 0xc0;
-/// What precedes the MessagePack value in format 2.
-pub(super) const READABLE_PREFIX: [u8; 2] = [LATER_FORMAT, READABLE];
 
 /// A thread keeps a buffer of up to this many bytes, so that a value takes one exact allocation.
 const MAX_SCRATCH: usize = 64 << 10;

@@ -25,10 +25,10 @@ use std::fmt;
 
 use serde::de::{self, Deserialize, DeserializeSeed, Deserializer, Visitor};
 
-use super::fields::unwritten;
 use super::narrow::Style;
 use super::nils::Nil;
 use super::scalar::MIN_PACKED;
+use super::unwritten;
 
 /// Further fields are not noted.
 const MAX_NOTED: usize = 64;
@@ -231,7 +231,7 @@ impl<'a, 'de> Place<'a, 'de> {
         }
     }
 
-    /// The bytes that `fields::unwritten` offers this struct in place of its own, if any.
+    /// The bytes that `unwritten` offers this struct in place of its own, if any.
     #[inline]
     fn offer(self, owner: &Owner<'_>) -> Option<&'static [u8]> {
         if self.decoding.notes == Notes::Structs {

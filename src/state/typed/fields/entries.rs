@@ -4,9 +4,9 @@ use std::ops::Range;
 
 use smallvec::SmallVec;
 
-use crate::state::typed::codec::READABLE_PREFIX;
 use crate::state::typed::depth::{self, MAX_STORED_DEPTH, SHALLOW};
 use crate::state::typed::nils;
+use crate::state::typed::prefix::READABLE_PREFIX;
 
 /// The bytes of the default codec, with any prefixes and suffixes.
 #[derive(Clone, Copy)]

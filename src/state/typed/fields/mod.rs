@@ -4,7 +4,6 @@
 //! of the default codec, so they also see under `tag`, `flatten` and `untagged`:
 //! - `unknown` finds the fields of a stored or received value that this program would drop.
 //! - `defaults` lets the writer say which of those have their default, so that dropping them is safe.
-//! - `unwritten` finds a field of a state that is read but never written.
 //! - `entries` walks and edits the entries of MessagePack's maps.
 //!
 //! A struct and a map look alike in those bytes. To tell what a key is, the modules change it and
@@ -14,7 +13,6 @@
 pub(super) mod defaults;
 mod entries;
 pub(super) mod unknown;
-pub(super) mod unwritten;
 
 use super::shape::Shape;
 

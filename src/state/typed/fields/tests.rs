@@ -205,7 +205,10 @@ fn r77_a_state_with_a_field_that_is_never_written_gets_no_snapshot() {
         refusal(WithTag::default()),
         refusal(Variant::User { hash: String::new() }),
     ] {
-        assert!(super::unwritten::is_cause_of(&reason) && reason.contains("hash"), "{reason}");
+        assert!(
+            crate::state::typed::unwritten::is_cause_of(&reason) && reason.contains("hash"),
+            "{reason}"
+        );
     }
 }
 

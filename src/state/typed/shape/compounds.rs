@@ -11,9 +11,9 @@ use rmp_serde::encode::Error;
 use serde::ser::{self, Serialize};
 
 use super::{Entries, Name, Parts};
-use crate::state::typed::fields::unwritten::Written;
 use crate::state::typed::scalar::{KINDS, named};
 use crate::state::typed::stored::Origin;
+use crate::state::typed::unwritten::Written;
 use crate::types::digest::mix;
 
 /// Implements the compound serializers whose fields have positions.

@@ -26,11 +26,11 @@ use rmp_serde::encode::Error;
 use serde::ser::{Error as _, Serialize, Serializer};
 
 use super::depth::{MAX_STORED_DEPTH, SHALLOW, too_deep};
-use super::fields::unwritten::Written;
 use super::scalar::{
     BYTE, BYTE_ITEMS, MIN_PACKED, float, named, number, packed_length, unordered_bytes, wide_number,
 };
 use super::stored::{Origin, StateWalk, is_list, is_reference, is_unordered};
+use super::unwritten::Written;
 use crate::types::digest::{StateDigest, mix, mix_bytes};
 
 /// How many nested serializer calls are allowed for each level of the depth limit. Options and

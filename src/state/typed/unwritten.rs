@@ -52,7 +52,7 @@ struct Survey {
 
 /// Step 1: the decoder enters a struct. Returns the bytes that it must read in its place, if any.
 #[cold]
-pub(in crate::state::typed) fn enter(name: &str, fields: Names) -> Option<&'static [u8]> {
+pub(super) fn enter(name: &str, fields: Names) -> Option<&'static [u8]> {
     let is_same = |(known, names): &Struct| std::ptr::eq(*names, fields) && known == name;
     SURVEY.with_borrow_mut(|survey| {
         if !survey.structs.iter().any(is_same) {
@@ -64,19 +64,19 @@ pub(in crate::state::typed) fn enter(name: &str, fields: Names) -> Option<&'stat
 }
 
 /// Step 3: the struct has asked for the value of the offered field, in order to keep it.
-pub(in crate::state::typed) fn note_read() {
+pub(super) fn note_read() {
     SURVEY.with_borrow_mut(|survey| survey.is_read = true);
 }
 
 /// Runs a decoding that calls [`enter`], and returns its structs.
-pub(in crate::state::typed) fn collect<R>(decode: impl FnOnce() -> R) -> (R, Vec<Struct>) {
+pub(super) fn collect<R>(decode: impl FnOnce() -> R) -> (R, Vec<Struct>) {
     SURVEY.take();
     (decode(), SURVEY.take().structs)
 }
 
 /// The names that the structs of a value write.
 #[derive(Default)]
-pub(in crate::state::typed) struct Written {
+pub(super) struct Written {
     /// Structs of the same name share an entry, which can only hide a field.
     by_struct: BTreeMap<Name, BTreeSet<Name>>,
     open: Vec<Name>,
@@ -84,20 +84,20 @@ pub(in crate::state::typed) struct Written {
 
 impl Written {
     #[cold]
-    pub(in crate::state::typed) fn begin(&mut self, name: Name) {
+    pub(super) fn begin(&mut self, name: Name) {
         self.by_struct.entry(name).or_default();
         self.open.push(name);
     }
 
     #[cold]
-    pub(in crate::state::typed) fn field(&mut self, field: Name) {
+    pub(super) fn field(&mut self, field: Name) {
         if let Some(name) = self.open.last() {
             self.by_struct.entry(name).or_default().insert(field);
         }
     }
 
     #[cold]
-    pub(in crate::state::typed) fn end(&mut self) {
+    pub(super) fn end(&mut self) {
         self.open.pop();
     }
 }
@@ -107,7 +107,7 @@ impl Written {
 ///
 /// # Errors
 /// The field that would be lost.
-pub(in crate::state::typed) fn check(
+pub(super) fn check(
     state: Name,
     structs: Vec<Struct>,
     written: &dyn Fn() -> Written,
@@ -146,6 +146,6 @@ pub(in crate::state::typed) fn check(
 }
 
 /// Whether an error of [`check`] has caused this text.
-pub(in crate::state::typed) fn is_cause_of(reason: &str) -> bool {
+pub(super) fn is_cause_of(reason: &str) -> bool {
     reason.contains("reads a field that it never writes")
 }
