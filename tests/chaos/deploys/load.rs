@@ -1,7 +1,7 @@
 //! Callers behind a load balancer, and the checks of what they were answered.
 //!
 //! The balancer uses the nodes that are ready, and drains one before it is stopped. A call is sent
-//! once. Only while all nodes are replaced together is it repeated, with its key.
+//! once. Only while nodes may refuse it is it repeated, with its key.
 
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, SystemTime};
@@ -24,11 +24,6 @@ const HOLD: Duration = Duration::from_secs(3);
 /// An audit repeats one in this many calls with its key.
 const REPEAT_EVERY: usize = 37;
 
-/// The cluster contradicts a receipt.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub(super) struct Contradiction(String);
-
 #[derive(Clone, Debug)]
 struct Acknowledged {
     key: String,
@@ -48,7 +43,7 @@ pub(super) struct Load {
     turn: Cell<usize>,
     /// Each call holds it for reading, so a writer pauses the load.
     pub(super) running: RwLock<()>,
-    pub(super) is_outage: Cell<bool>,
+    pub(super) may_refuse: Cell<bool>,
     calls: RefCell<Vec<Acknowledged>>,
 }
 
@@ -94,7 +89,7 @@ impl Load {
                 };
                 if !is_right || receipt.version < version {
                     let text = format!("after version {version}, {command:?} got {receipt:?}");
-                    return Err(Contradiction(text).into());
+                    return Err(text.into());
                 }
                 version = receipt.version;
                 self.calls.borrow_mut().push(Acknowledged { key, command, receipt });
@@ -106,9 +101,9 @@ impl Load {
     async fn call(&self, call: &Call) -> Result<Receipt, Failure> {
         let deadline = Deadline::new(TIMEOUT);
         loop {
-            let was_outage = self.is_outage.get();
+            let could_refuse = self.may_refuse.get();
             match self.balance(call).await {
-                Err(e) if was_outage || self.is_outage.get() => deadline.check(e)?,
+                Err(e) if could_refuse || self.may_refuse.get() => deadline.check(e)?,
                 result => return result.map_err(|e| format!("a call has failed: {e}").into()),
             }
             sleep(PAUSE).await;
@@ -142,7 +137,7 @@ impl Load {
             let result = |r: &Receipt| (r.outcome, r.version, r.time);
             if result(&again) != result(&receipt) {
                 let text = format!("{command:?} got {receipt:?}, and its retry {again:?}");
-                return Err(Contradiction(text).into());
+                return Err(text.into());
             }
             Ok(())
         };
@@ -151,23 +146,40 @@ impl Load {
 
     /// Checks that each replica has exactly the sales of the receipts, up to this agreed time.
     pub(super) async fn check_sales(&self, until: Option<SystemTime>) -> Result<(), Failure> {
+        for id in (1..).take(self.backends.len()) {
+            self.check_node(id, until).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn check_node(
+        &self,
+        id: u64,
+        until: Option<SystemTime>,
+    ) -> Result<(), Failure> {
+        self.check_found(id, &Call::List.send(&self.backend(id).http).await?, until)
+    }
+
+    pub(super) fn check_found(
+        &self,
+        id: u64,
+        found: &Sales,
+        until: Option<SystemTime>,
+    ) -> Result<(), Failure> {
         let mut expected = Sales::new();
         for Acknowledged { command, receipt, .. } in self.calls.borrow().iter() {
             if until.is_none_or(|until| receipt.time <= until) {
                 receipt.outcome.apply(command.seat(), &mut expected);
             }
         }
-        for (id, backend) in (1..).zip(&self.backends) {
-            let found: Sales = Call::List.send(&backend.http).await?;
-            let mut seats = expected.keys().chain(found.keys());
-            if let Some(seat) = seats.find(|seat| expected.get(seat) != found.get(seat)) {
-                let text = format!(
-                    "callers saw seat {seat} as {:?}, and node {id} has {:?}",
-                    expected.get(seat),
-                    found.get(seat)
-                );
-                return Err(Contradiction(text).into());
-            }
+        let mut seats = expected.keys().chain(found.keys());
+        if let Some(seat) = seats.find(|seat| expected.get(seat) != found.get(seat)) {
+            let text = format!(
+                "callers saw seat {seat} as {:?}, and node {id} has {:?}",
+                expected.get(seat),
+                found.get(seat)
+            );
+            return Err(text.into());
         }
         Ok(())
     }

@@ -9,6 +9,7 @@
 //! - Times from before and after the changed rule restore to what callers saw.
 
 pub(crate) mod calls;
+mod forgotten;
 mod load;
 pub(crate) mod seats;
 
@@ -23,7 +24,7 @@ use support::deadline::Deadline;
 use tokio::time::sleep;
 
 use self::calls::{Admin, Call};
-use self::load::{Contradiction, Load, PAUSE};
+use self::load::{Load, PAUSE};
 use self::seats::{Command, Outcome, Receipt, Release};
 use crate::cluster::{Cluster, TIMEOUT};
 use crate::machine::Database;
@@ -37,8 +38,6 @@ const SETTINGS: &str = r#"{ "request_timeout": "10s", "snapshot_entries": 120 }"
 /// A deploy begins when its first node has this many entries above its snapshot. The digests of
 /// some of their replies are then on disk, and the next snapshot is not yet due.
 const REPLAYED: Range<u64> = 58..86;
-/// A node that has forgotten the `if` must stay unready for this many calls.
-const STOPPED_CALLS: usize = 200;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Order {
@@ -54,8 +53,8 @@ pub(crate) struct Cells {
     /// Runs one cell, in memory unless `--state` is given.
     #[arg(long)]
     pub(crate) order: Option<Order>,
-    /// Changes the rule without a test of the version. A rollout in memory then passes only if it
-    /// stops at its first node, and any other cell only if its checks find a wrong result.
+    /// Changes the rule without a test of the version. A cell then passes only if that ends in a
+    /// refusal.
     #[arg(long)]
     forget_if: bool,
 }
@@ -115,12 +114,7 @@ pub(crate) async fn run(
         result = cell.run() => result,
         Err(e) = load.run() => Err(e),
     };
-    let must_fail = cell.forgets_if && !cell.must_stop() && cell.release >= Release::ChangedRule;
-    match result {
-        Ok(_) if must_fail => Err("no check has noticed the forgotten `if`".into()),
-        Err(e) if must_fail && e.is::<Contradiction>() => Ok(format!("noticed, as expected: {e}")),
-        result => result.map_err(|e| format!("{:?}: {e}", cell.release).into()),
-    }
+    result.map_err(|e| format!("{:?}: {e}", cell.release).into())
 }
 
 fn number(status: &Value, field: &str) -> u64 {
@@ -141,11 +135,6 @@ fn is_well(status: &Value) -> bool {
 }
 
 impl Cell<'_> {
-    /// A database that was shut down replays nothing, so its node cannot notice a changed rule.
-    fn must_stop(&self) -> bool {
-        self.forgets_if && self.is_rolling && self.cluster.program.database.is_none()
-    }
-
     fn http(&self, id: u64) -> &str {
         &self.load.backend(id).http
     }
@@ -169,10 +158,13 @@ impl Cell<'_> {
             let mut ids = self.cluster.ids();
             ids.rotate_left(variation as usize);
             self.await_entries_to_replay(ids[0]).await?;
+            if let Some((_, before)) = times.last()
+                && self.forgets_if
+                && release == Release::ChangedRule
+            {
+                return self.forget_if(&ids, variation > 0, *before).await;
+            }
             match self.is_rolling {
-                true if self.must_stop() && release == Release::ChangedRule => {
-                    return self.stop_and_go_back(ids[0], previous).await;
-                }
                 true => self.roll(&ids).await?,
                 false => self.replace_all(variation > 0).await?,
             }
@@ -287,36 +279,22 @@ impl Cell<'_> {
         Ok(())
     }
 
-    async fn replace_all(&mut self, kills: bool) -> Result<(), Failure> {
-        self.load.is_outage.set(true);
+    async fn stop_all(&mut self, kills: bool) -> Result<(), Failure> {
         for id in 1..=NODES {
             match kills {
                 true => self.cluster.kill(id)?,
                 false => self.cluster.stop(id).await?,
             }
         }
-        self.start_all().await?;
-        self.load.is_outage.set(false);
         Ok(())
     }
 
-    /// The first node with the wrong rule is never ready, and the previous release repairs it.
-    async fn stop_and_go_back(&mut self, id: u64, previous: Release) -> Result<String, Failure> {
-        self.replace(id, self.release).await?;
-        let reports = |s: &Value| s["health"].to_string().contains("replay-differs");
-        let end = self.load.count(|_| true) + STOPPED_CALLS;
-        while self.load.count(|_| true) < end {
-            if Admin::Ready.send::<()>(self.http(id)).await.is_ok() {
-                return Err(format!("node {id} is ready with the wrong rule").into());
-            }
-            sleep(PAUSE).await;
-        }
-        self.await_status(id, "reporting its replay", reports).await?;
-        self.release = previous;
-        self.roll(&[id]).await?;
-        self.check_deploy().await?;
-        self.compare().await?;
-        Ok(format!("the rollout has stopped at its first node, {id}, which has gone back"))
+    async fn replace_all(&mut self, kills: bool) -> Result<(), Failure> {
+        self.load.may_refuse.set(true);
+        self.stop_all(kills).await?;
+        self.start_all().await?;
+        self.load.may_refuse.set(false);
+        Ok(())
     }
 
     async fn check_deploy(&mut self) -> Result<(), Failure> {
