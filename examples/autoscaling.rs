@@ -9,6 +9,10 @@
 //!
 //! Every machine runs this line with its own address. Add `--first` once, to create the cluster.
 
+#[path = "common/access.rs"]
+#[expect(dead_code, reason = "this example has no administrative routes")]
+mod access;
+
 use std::fs::{self, File};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Write};
@@ -122,7 +126,8 @@ async fn run(flags: Flags) -> Result<(), BoxError> {
     let mailbox = raft.mailbox();
 
     let api = Router::new().route("/add/{step}", post(add)).route("/total", get(total));
-    let api = api.with_state(counter).merge(service::routes(mailbox.clone()));
+    let api = access::refusing_other_sites(api.with_state(counter))
+        .merge(service::routes(mailbox.clone()));
     tokio::spawn(axum::serve(TcpListener::bind(flags.http_addr).await?, api).into_future());
 
     let mut node = match flags.first {

@@ -352,9 +352,11 @@ pub struct Origin {
     #[prost(uint32, tag = "7")]
     pub program_version: u32,
     /// The index after which the member has applied entries with this version, and not an earlier one.
-    /// It is 0 if the digest of its state does not depend on how the program encodes values.
     #[prost(uint64, tag = "8")]
     pub upgraded_at: u64,
+    /// The digest of its state does not depend on how the program encodes values.
+    #[prost(bool, tag = "9")]
+    pub hashes_values: bool,
 }
 /// The entries after the index `after`, up to and including `through`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -455,6 +457,9 @@ pub struct RecordExtension {
     /// The operator has accepted that entries and snapshots up to this index lose fields.
     #[prost(uint64, tag = "108")]
     pub accepted_through: u64,
+    /// The build for which that holds.
+    #[prost(fixed32, tag = "109")]
+    pub accepted_build: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Class {

@@ -1,7 +1,9 @@
 //! The replicated counter of `docs/production.md`. Its image and its Kubernetes manifest are beside
 //! this file.
 
-use axum::extract::{Path, State};
+use axum::extract::{Path, Request, State};
+use axum::http::StatusCode;
+use axum::middleware::map_request;
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use raftline::service::{self, Flags, IdempotencyKey, Service};
@@ -39,13 +41,20 @@ async fn total(State(counter): State<Handle<Counter>>) -> Result<Json<u64>> {
     Ok(Json(counter.read(|state| state.0).await?))
 }
 
+/// The routes have no login, so a page of another site must not reach them through a browser.
+async fn same_site(request: Request) -> Result<Request, StatusCode> {
+    let site = request.headers().get("sec-fetch-site");
+    let is_foreign = site.is_some_and(|site| site != "same-origin" && site != "none");
+    if is_foreign { Err(StatusCode::FORBIDDEN) } else { Ok(request) }
+}
+
 async fn run() -> Result<(), BoxError> {
     let mut settings = Flags::from_args().settings()?;
     settings.config.program_version = PROGRAM_VERSION;
     let service = Service::new(settings)?;
     let (node, counter) = service.typed(Counter::default)?;
     let api = Router::new().route("/add/{step}", post(add)).route("/total", get(total));
-    service.run(node, api.with_state(counter)).await
+    service.run(node, api.layer(map_request(same_site)).with_state(counter)).await
 }
 
 #[tokio::main]

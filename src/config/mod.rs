@@ -71,7 +71,7 @@ pub enum Durability {
 /// assert_eq!(config.election_timeout().as_secs(), 2);
 /// ```
 ///
-/// You can also read the settings with serde. Durations and sizes may have units:
+/// You can also read the settings with serde. Durations need a unit, and sizes may have one:
 ///
 /// ```
 /// let file = r#"{ "request_timeout": "10s", "max_entry_size": "16 MiB" }"#;
@@ -83,7 +83,7 @@ pub enum Durability {
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
     /// Where this node keeps its log, snapshots and identity. Default: `raftline-<id>` in the
-    /// working directory.
+    /// working directory. A node on a network must set it, best to an absolute path.
     pub data_dir: Option<PathBuf>,
     /// The address that peers reach this node at, `host:port`. Default: the listening address;
     /// required when that is a wildcard such as `0.0.0.0`, except with `join`, which takes it as an
@@ -99,7 +99,7 @@ pub struct Config {
     /// set, the addresses are seeds, and some may be down: any group of this size that includes
     /// most of the seeds can bootstrap. If the only seed is a name that resolves to all nodes, the
     /// initial members are the nodes with the ids from 1 to this number. Must be the same on every
-    /// node.
+    /// node. With 1, `lead` does not wait for a silent peer, and a node on a network needs no peers.
     pub bootstrap_expect: Option<usize>,
     /// The first election needs at least this many members, so that a program that only needs a
     /// leader does not get one too early. Default 0: no minimum.

@@ -27,7 +27,7 @@ pub(crate) enum Uncompared {
 impl Uncompared {
     pub(crate) fn text(self) -> &'static str {
         match self {
-            Self::SoFar => "the replicas are not compared so far, and never without Store::digest",
+            Self::SoFar => "the states are not compared so far, and never without Store::digest",
             Self::NoDigest => "the states are never compared, because Store::digest gives none",
             Self::TurnedOff => "the states are compared only on request (Checks::compare_every)",
         }

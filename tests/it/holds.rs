@@ -151,6 +151,10 @@ async fn r77_an_entry_pauses_at_an_unknown_field_and_goes_on_once_that_is_accept
     let (node, sum) = start::<Sum<99>>(version(3, dir.path()), Checks::default());
     assert_eq!(sum.query(SOME).await.unwrap(), 3, "the consent is durable");
     node.stop().await;
+
+    let (node, sum) = start::<Sum<99>>(version(4, dir.path()), Checks::default());
+    assert_fails(sum.query(SOME).await, "Draw.fee");
+    node.stop().await;
 }
 
 #[simulated]
@@ -206,7 +210,7 @@ async fn r77_a_database_commits_no_command_without_its_field() {
     ) -> (Running, Handle<sqlite::Sqlite<M>>) {
         let store = sqlite::open(dir.join(file), state).unwrap();
         let reader = store.reader();
-        let raft = isolated(store, on_disk(dir.join("log")));
+        let raft = isolated(store, Config { program_version: 1, ..on_disk(dir.join("log")) });
         let handle = reader.handle(raft.mailbox());
         (raft.spawn_lead(1), handle)
     }

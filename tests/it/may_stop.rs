@@ -73,7 +73,8 @@ async fn r62_both_remedies_for_a_withheld_snapshot_work() {
         three.reports("not heard from node 2").await;
         for _ in 0..3 {
             three.put("b").await;
-            one.count().await;
+            let index = three.read_index().await.unwrap();
+            one.until(|status| status.applied >= index).await;
             one.snapshot_now().await.unwrap();
         }
         crash_all([three]).await;

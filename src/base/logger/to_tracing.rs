@@ -24,7 +24,8 @@ macro_rules! event {
         event!($level, $record, $fields;
             "node" "addr" "advice" "applied" "backup" "before" "below" "boot" "bound" "bytes" "call"
             "cancelled" "cluster" "command" "commit" "complete" "conf_state" "count" "damage"
-            "difference" "elapsed" "error" "first" "free" "from" "group" "held" "index" "kept"
+            "difference" "elapsed" "error" "fields"
+            "first" "free" "from" "group" "held" "index" "kept"
             "last" "last_index" "leader" "leaders" "learners" "left_out" "left_out_before" "limit"
             "max_connections" "members" "members_that_know" "method" "moves" "of" "offset"
             "old_addr" "other" "others" "own" "panic" "path" "peer" "percent" "places" "problem"

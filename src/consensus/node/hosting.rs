@@ -38,7 +38,7 @@ pub(super) struct Hosting {
     /// node was heard.
     pub(super) slept_until: u64,
     #[cfg(feature = "groups")]
-    pub(super) initial: super::hosted::initial::Initial,
+    pub(super) initial: Initial,
     /// Whether this run has applied an entry with the initial state (R85).
     pub(super) has_initial_entry: bool,
     /// This is the group 0 of a node with many groups.
@@ -98,4 +98,14 @@ impl Placement {
         };
         (!m.is_joint() && (is_undone || (has_come && has_left))).then_some(!is_undone)
     }
+}
+
+/// What a replica knows about the state with which its Store has begun.
+#[cfg(feature = "groups")]
+#[derive(Debug, Default)]
+pub(crate) struct Initial {
+    /// The snapshot of the new Store, while this replica may append the first entry.
+    pub(crate) state: Option<bytes::Bytes>,
+    /// Whether the data directory keeps no copy of that state, apart from the log and the snapshots.
+    pub(crate) is_rebuilt: bool,
 }

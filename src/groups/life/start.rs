@@ -14,7 +14,7 @@ use crate::admin::remote::Remote;
 use crate::base::lock::lock;
 use crate::base::logger;
 use crate::consensus::node::Boot;
-use crate::consensus::node::hosted::initial::Initial;
+use crate::consensus::node::hosting::Initial;
 use crate::consensus::replica::batch::panicked;
 use crate::error::{Error, Result, StorageError};
 use crate::groups::factory::Opened as OpenedStore;

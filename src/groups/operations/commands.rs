@@ -100,7 +100,7 @@ pub(super) async fn execute(cluster: &Cluster, command: OnGroups) -> Result<Byte
             let index = shared.hub.commit_log(id).await.ok_or_else(|| {
                 not_ready("a quorum of its nodes is heard: try again once it has a leader")
             })?;
-            mailbox.read(None, Freshness::AtLeast(index)).await.map(drop).map(done)?
+            mailbox.read_now(None, Freshness::AtLeast(index)).await.map(drop).map(done)?
         }
         C::Restore(group) => json(&begin_restore(cluster, &group, None)?),
         C::Replace(foreign, drop_failed, group) => {

@@ -47,11 +47,11 @@ fn the_checks_of_the_operator_and_of_the_program_are_combined() {
 
 #[test]
 fn a_written_check_replaces_that_of_the_program_even_if_it_is_the_default() {
-    let variables = "CHECKS__ISOLATE_MINORITY=true CHECKS__REPLY_FORMAT=3";
+    let variables = "CHECKS__ISOLATE_MINORITY=true CHECKS__REPLY_FORMAT=0";
     let settings = load(BASE.as_bytes(), variables, "").unwrap();
     let of_program = Checks::default().isolate_minority(false).reply_format(2);
     let replaced = vec!["isolate_minority", "reply_format"];
-    let written = Checks::default().reply_format(3);
+    let written = Checks::default().isolate_minority(true);
     assert_eq!(settings.checks_over(of_program), (written, replaced));
 }
 

@@ -15,7 +15,7 @@ use std::marker::PhantomData;
 
 use serde::de::{self, Deserializer, Visitor};
 
-use super::prefix::LATER_FORMAT;
+use super::marks::LATER_FORMAT;
 
 const PREFIX: [u8; 2] = [LATER_FORMAT, 4];
 /// A nil in more `Some`s is refused. They take stack, but do not count as levels of nesting.

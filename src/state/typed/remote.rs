@@ -149,7 +149,7 @@ fn decode_with<T, C: Codec>(
 
     // A client in another language sends readable forms without the prefix.
     if TypeId::of::<C>() == TypeId::of::<super::MessagePack>()
-        && let Ok(value) = decode(&[&super::prefix::READABLE_PREFIX[..], bytes].concat())
+        && let Ok(value) = decode(&[&super::marks::READABLE_PREFIX[..], bytes].concat())
     {
         return Ok(value);
     }
@@ -166,7 +166,7 @@ pub(crate) fn plain(mut value: Bytes) -> Bytes {
         value = value.slice(header_len..);
     }
 
-    let prefix = super::prefix::READABLE_PREFIX;
+    let prefix = super::marks::READABLE_PREFIX;
     if value.starts_with(&prefix) {
         return value.slice(prefix.len()..);
     }

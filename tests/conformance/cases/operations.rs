@@ -50,10 +50,9 @@ pub(super) async fn restore(site: &mut Site) {
 async fn differing(site: &Site) -> NodeId {
     loop {
         for id in &site.replicas {
-            // Once a replica knows that it differs, its node routes the query to another one.
-            let is_wrong = site.items_of(*id).await.contains(&WRONG);
-            if is_wrong
-                || site.replica(*id).await.difference().is_some_and(|d| d.is_in_minority(*id))
+            // Once a replica knows that it differs, it answers nothing.
+            if site.replica(*id).await.difference().is_some_and(|d| d.is_in_minority(*id))
+                || site.items_of(*id).await.contains(&WRONG)
             {
                 return *id;
             }

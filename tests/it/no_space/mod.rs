@@ -45,13 +45,21 @@ struct Site<T> {
     dir: TempDir,
     count: u64,
     config: Config,
+    checks: raftline::Checks,
     nodes: BTreeMap<u64, (Handle<T>, Task)>,
 }
 
 impl<T: Table> Site<T> {
     fn stopped(dir: TempDir, count: u64, program_version: u32) -> Self {
         let config = Config { disk_reserve: RESERVE, program_version, ..steady(on_disk(&dir)) };
-        Self { network: MemoryNetwork::new(1), dir, count, config, nodes: BTreeMap::new() }
+        Self {
+            network: MemoryNetwork::new(1),
+            dir,
+            count,
+            config,
+            checks: raftline::Checks::default(),
+            nodes: BTreeMap::new(),
+        }
     }
 
     /// Starts nodes with tight disks, which all hold the row `a`.
@@ -77,8 +85,10 @@ impl<T: Table> Site<T> {
     fn start(&mut self, id: u64) {
         let data_dir = Some(self.dir.path().join(id.to_string()));
         let config = Config { data_dir, ..self.config.clone() };
-        self.nodes
-            .insert(id, T::start((&self.network, id, self.count), &self.database(id), config));
+        self.nodes.insert(
+            id,
+            T::start((&self.network, id, self.count), &self.database(id), (config, self.checks)),
+        );
     }
 
     async fn stop(&mut self, id: u64) {
@@ -279,6 +289,8 @@ async fn r35_a_skipped_migration_has_failed_and_runs_again_when_the_operator_ask
     let health = site.node(1).mailbox().reports("is not refused").await.health;
     let (_, entry) = health.split_once("Entry ").unwrap();
     site.config.skip_apply = vec![entry.split(' ').next().unwrap().parse().unwrap()];
+    // The program that wrote this log has applied the migration, so the skip changes its reply.
+    site.checks = site.checks.accept_changed_replay(2);
     site.stop(1).await;
     site.set_free(AMPLE);
     site.start(1);

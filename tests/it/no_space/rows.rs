@@ -7,7 +7,7 @@ use raftline::redb::{AnyTable, ReadTransaction, ReadableTable, Redb, TableDefini
 use raftline::sqlite::Sqlite;
 use raftline::transport::memory::MemoryNetwork;
 use raftline::typed::{Handle, Queryable};
-use raftline::{Config, Context, Raft, Result, redb, sqlite};
+use raftline::{Checks, Config, Context, Raft, Result, redb, sqlite};
 use tokio::task::JoinHandle;
 
 use super::{HUGE, LARGE};
@@ -45,7 +45,7 @@ pub(super) trait Table:
     fn start(
         place: (&MemoryNetwork, u64, u64),
         database: &Path,
-        config: Config,
+        settings: (Config, Checks),
     ) -> (Handle<Self>, Task);
 }
 
@@ -54,13 +54,14 @@ macro_rules! start {
         fn start(
             (network, id, count): (&MemoryNetwork, u64, u64),
             database: &Path,
-            config: Config,
+            (config, checks): (Config, Checks),
         ) -> (Handle<Self>, Task) {
             let store = $open(database, Rows).unwrap();
             let reader = store.reader();
             let addr = raftline::testing::cluster::addr(id);
             let transport = std::sync::Arc::new(network.endpoint(addr.clone()));
             let raft = Raft::with_transport(transport, addr, store, logger(), config).unwrap();
+            let raft = raft.with_checks(checks);
             (reader.handle(raft.mailbox()), tokio::spawn(raft.start(id, addrs(count))))
         }
     };

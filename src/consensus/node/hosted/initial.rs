@@ -8,24 +8,14 @@
 //! If the first entry is empty, each replica takes a snapshot instead. That happens if the group is
 //! older than protocol version 8, or if its initial state does not fit into an entry.
 
-use bytes::Bytes;
-
 use crate::base::protocol::INITIAL_STATES;
 use crate::consensus::node::core::Core;
+use crate::consensus::node::hosting::Initial;
 use crate::consensus::node::{Boot, Node, envelope};
 use crate::types::Index;
 
 /// The index of the first entry after the bootstrap.
 const FIRST: Index = 2;
-
-/// What a replica knows about the state with which its Store has begun.
-#[derive(Debug, Default)]
-pub(crate) struct Initial {
-    /// The snapshot of the new Store, while this replica may append the first entry.
-    pub(crate) state: Option<Bytes>,
-    /// Whether the data directory keeps no copy of that state, apart from the log and the snapshots.
-    pub(crate) is_rebuilt: bool,
-}
 
 impl Boot {
     /// Whether this replica may append the first entry, with an initial state.

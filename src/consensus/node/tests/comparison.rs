@@ -194,6 +194,39 @@ fn isolated_after(c: &mut Cluster, spoilt: &[NodeId]) -> [bool; 3] {
 }
 
 #[test]
+fn r33_a_voter_that_was_outvoted_before_a_rollout_disputes_no_upgrade() {
+    let mut c = with_defaults();
+    c.at(3).store.refused = "delete";
+    delete(&mut c);
+    assert_eq!(isolated_after(&mut c, &[]), [false, false, true]);
+    c.config.program_version = 1;
+    c.restart(2);
+    c.restart(1);
+    c.crash(3);
+    c.config.program_version = 0;
+    c.start(3).expect("a start");
+    c.elect(1);
+    c.tick_all(100);
+    delete(&mut c);
+    assert_eq!(isolated_after(&mut c, &[]), [false, false, true]);
+}
+
+#[test]
+fn r33_the_consent_of_an_earlier_version_does_not_cover_the_next_rollout() {
+    let mut c = with_upgraded_node(true, 0);
+    c.config.program_version = 0;
+    for id in [2, 1] {
+        c.at(id).store.checks = Some(Checks::default().accept_changed_replay(0));
+        c.restart(id);
+    }
+    c.elect(1);
+    c.tick_all(100);
+    c.at(3).store.refused = "delete";
+    delete(&mut c);
+    assert_eq!(faulty_upgrade(&mut c, 1), Some((3, vec![1, 2])));
+}
+
+#[test]
 fn r49_a_minority_is_isolated_unless_a_rollout_explains_its_state() {
     assert_eq!(isolated_after(&mut with_defaults(), &[3]), [false, false, true]);
 

@@ -44,7 +44,7 @@ impl ReplicaHandle {
     }
 
     /// On group 0, the restore for which an operator must be able to reach this node, if any.
-    pub(super) fn restore_for_operator(&self) -> Option<String> {
+    pub(crate) fn restore_for_operator(&self) -> Option<String> {
         // The calls are served again a moment before the restore has its result.
         #[cfg(feature = "archive")]
         if self.archive.get().is_some_and(|archive| archive.is_restoring()) {

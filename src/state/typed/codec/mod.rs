@@ -28,13 +28,13 @@ use serde::de::DeserializeOwned;
 use super::Codec;
 use super::depth::{self, MAX_DEPTH, MAX_STATE_DEPTH, MAX_STORED_DEPTH, with_stack};
 use super::dropped::{self, Notes};
+use super::marks::{LATER_FORMAT, PACKED_SUFFIX, READABLE, READABLE_PREFIX};
 use super::narrow::{Narrow, Style};
 use super::nils;
-use super::prefix::{LATER_FORMAT, READABLE, READABLE_PREFIX};
 use super::shape::{Shape, is_too_deep, reply_digest, written_names};
 use super::unwritten;
 use crate::base::protocol::{NIL_IN_SOME, NeedsProtocol};
-pub(super) use packed::{SUFFIX as PACKED_SUFFIX, unpack};
+pub(super) use packed::unpack;
 
 /// `()` in MessagePack.
 const NIL: u8 = 0xc0;
@@ -236,7 +236,7 @@ fn encode_with(call: Call, shape: Shape, write: Writer<'_>) -> Result<Vec<u8>, S
         match call.formats {
             Formats::Packed if shape.can_pack => {
                 write(&mut bytes, Style::PACKED)?;
-                bytes.extend(packed::SUFFIX);
+                bytes.extend(PACKED_SUFFIX);
                 return Ok(());
             }
             Formats::Both if shape.has_two_forms => write(&mut bytes, Style::COMPACT)?,
@@ -305,7 +305,7 @@ fn locate(bytes: &[u8], subject: Subject) -> Result<Located<'_>, String> {
         [LATER_FORMAT, READABLE, readable @ ..] if reads_readable => {
             (readable, depth::of_bytes(readable, limit)?.0, Style::READABLE)
         }
-        _ if rest.starts_with(&packed::SUFFIX) => (body, depth, Style::PACKED),
+        _ if rest.starts_with(&PACKED_SUFFIX) => (body, depth, Style::PACKED),
         _ => (body, depth, Style::COMPACT),
     };
     Ok(Located { value, depth, style, counts })

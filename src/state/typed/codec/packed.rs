@@ -1,27 +1,26 @@
 //! Long lists of bytes, such as a `Vec<u8>`, as MessagePack's `bin` and not as arrays of numbers.
 //!
 //! serde does not distinguish such a list from any other, and an array takes ten times as long. A
-//! *packed* value has format 1, followed by [`SUFFIX`].
+//! *packed* value has format 1, followed by [`PACKED_SUFFIX`].
 //!
 //! Invariant: every `bin` of at least [`MIN_PACKED`] bytes in a packed value stands for an array. So
 //! [`unpack`] needs no type, and returns exactly the bytes that the value has without packing.
 
 use crate::state::typed::depth::{self, MAX_STORED_DEPTH};
 use crate::state::typed::fields::defaults;
+use crate::state::typed::marks::PACKED_SUFFIX;
 use crate::state::typed::nils;
 use crate::state::typed::scalar::MIN_PACKED;
-
-pub(in crate::state::typed) const SUFFIX: [u8; 2] = [super::LATER_FORMAT, 3];
 
 /// Returns the bytes of a packed value with arrays in place of its `bin`s, and without its suffix.
 /// None if `bytes` is not a packed value.
 pub(in crate::state::typed) fn unpack(bytes: &[u8]) -> Option<Vec<u8>> {
     let (bytes, defaults) = bytes.split_at(defaults::strip(bytes).len());
     let (_, value) = nils::split(bytes);
-    let mut rest = value.strip_suffix(&SUFFIX)?;
+    let mut rest = value.strip_suffix(&PACKED_SUFFIX)?;
     // The suffix must follow the value. A value that is not packed may end with the same bytes.
     let (_, after_value) = depth::of_bytes(value, MAX_STORED_DEPTH).ok()?;
-    if after_value != SUFFIX {
+    if after_value != PACKED_SUFFIX {
         return None;
     }
 

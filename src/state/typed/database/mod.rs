@@ -385,7 +385,7 @@ impl<T: Backend, C: Codec> Internals for Database<T, C> {
         };
         let strict = batch.iter().filter(|command| command.context.protocol >= STRICT_FIELDS);
         // A command that does not decode fails in its turn.
-        strict.filter(is_decoded).find_map(|c| decode_command::<T::Command, C>(c).ok()?.1)
+        strict.filter(is_decoded).rev().find_map(|c| decode_command::<T::Command, C>(c).ok()?.1)
     }
 
     fn dropped_fields(&self) -> Option<String> {

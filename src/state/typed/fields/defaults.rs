@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use super::Repeat;
 use super::entries::{Child, Entry, Value, is_blank};
 use crate::state::typed::depth::{self, MAX_STORED_DEPTH};
+use crate::state::typed::marks::PACKED_SUFFIX;
 use crate::types::digest::{mix, mix_bytes};
 
 const MARK: [u8; 2] = [0xc1, 5];
@@ -90,7 +91,7 @@ pub(super) struct Listed<'a>(&'a [u8]);
 impl<'a> Listed<'a> {
     pub(super) fn of(value: Value<'a>) -> Self {
         let rest = value.rest();
-        let rest = rest.strip_prefix(&crate::state::typed::codec::PACKED_SUFFIX).unwrap_or(rest);
+        let rest = rest.strip_prefix(&PACKED_SUFFIX).unwrap_or(rest);
         Self(rest.strip_prefix(&MARK).and_then(|rest| rest.strip_suffix(&MARK)).unwrap_or_default())
     }
 

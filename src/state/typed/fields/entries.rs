@@ -5,8 +5,9 @@ use std::ops::Range;
 use smallvec::SmallVec;
 
 use crate::state::typed::depth::{self, MAX_STORED_DEPTH, SHALLOW};
+use crate::state::typed::marks::READABLE_PREFIX;
 use crate::state::typed::nils;
-use crate::state::typed::prefix::READABLE_PREFIX;
+use crate::types::digest::mix_bytes;
 
 /// The bytes of the default codec, with any prefixes and suffixes.
 #[derive(Clone, Copy)]
@@ -77,6 +78,34 @@ impl<'a> Value<'a> {
 
     pub(super) fn value(self, entry: &Entry) -> &'a [u8] {
         self.at(entry.key.end)
+    }
+
+    /// A hash of all keys in the map of this entry, which tells the types of most structs apart.
+    fn siblings(self, entry: &Entry) -> u64 {
+        let mut offset = entry.head.end;
+        (0..depth::values_after(&self.bytes[entry.head.clone()]) / 2).fold(0, |hash, _| {
+            let key = self.at(offset);
+            offset += key.len();
+            offset += self.at(offset).len();
+            mix_bytes(hash, key)
+        })
+    }
+
+    /// Returns a function that gives [`Self::siblings`], and reads a map once for adjacent entries.
+    pub(super) fn siblings_of(self) -> impl FnMut(&Entry) -> u64 {
+        let mut maps: Vec<(usize, u64)> = Vec::new();
+        move |entry| {
+            // Entries come in the order of the bytes, so the maps that begin later have ended.
+            maps.truncate(maps.partition_point(|(start, _)| *start <= entry.head.start));
+            match maps.last() {
+                Some((start, hash)) if *start == entry.head.start => *hash,
+                _ => {
+                    let hash = self.siblings(entry);
+                    maps.push((entry.head.start, hash));
+                    hash
+                }
+            }
+        }
     }
 
     /// Visits the children at all levels, in the order of the bytes. `state` is that of the value.

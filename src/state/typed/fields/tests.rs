@@ -140,6 +140,23 @@ fn r77_a_field_that_a_type_knows_in_any_way_is_not_lost() {
 }
 
 #[test]
+fn r77_a_retired_field_hides_no_lost_one_of_the_same_name() {
+    types! {
+        struct OldLock { id: u8, owner: u8 }
+        struct OldAccount { id: u8, owner: Option<u8>, sum: u8 }
+        struct Lock {
+            id: u8,
+            #[serde(default, skip_serializing)]
+            #[expect(dead_code, reason = "it only names the field")]
+            owner: IgnoredAny,
+        }
+        struct Account { id: u8, holder: Option<u8>, sum: u8 }
+    }
+    let stored = (OldLock { id: 1, owner: 2 }, OldAccount { id: 1, owner: Some(3), sum: 4 });
+    assert_eq!(lost::<(Lock, Account)>(stored), "Account.owner");
+}
+
+#[test]
 fn r77_a_field_that_has_moved_is_lost() {
     types! {
         struct Before { coupon: Option<u8>, extra: Old }

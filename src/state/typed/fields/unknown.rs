@@ -12,6 +12,9 @@ use crate::types::digest::{mix, mix_bytes};
 
 /// Further names are not tested. Each test decodes the value twice.
 const MAX_NAMES: usize = 64;
+/// A name is tested in this many structs with different fields. It then counts as unknown in further
+/// ones if it was unknown in any.
+const MAX_STRUCTS: usize = 8;
 
 /// The name of each unknown field, and whether it holds anything but its default.
 pub(in crate::state::typed) type Unknown<'a> = BTreeMap<&'a [u8], bool>;
@@ -38,14 +41,24 @@ pub(in crate::state::typed) fn find<'a>(
         repeat(&stored.doubled(entry)).is_some()
             && repeat(&stored.garbled([entry])).is_some_and(|lost| lost.shape.matches(again.shape))
     };
-    let mut tested = BTreeMap::new();
+    let mut tested = BTreeMap::<&[u8], BTreeMap<u64, bool>>::new();
+    let mut siblings = stored.siblings_of();
+    let mut test = |name, entry: &Entry| {
+        if tested.len() == MAX_NAMES && !tested.contains_key(name) {
+            return false;
+        }
+        let (structs, owner) = (tested.entry(name).or_default(), siblings(entry));
+        if structs.len() == MAX_STRUCTS && !structs.contains_key(&owner) {
+            return structs.values().any(|is_unknown| *is_unknown);
+        }
+        *structs.entry(owner).or_insert_with(|| is_unknown(entry))
+    };
     let defaults = defaults::Listed::of(stored);
     let mut is_some_nil = stored.some_nils();
     each_path(stored, &mut |path, entry| {
         let is_kept = paths.contains(&path);
         if let Some(name) = stored.name(entry).filter(|_| !is_kept)
-            && (tested.len() < MAX_NAMES || tested.contains_key(name))
-            && *tested.entry(name).or_insert_with(|| is_unknown(entry))
+            && test(name, entry)
         {
             let is_default = defaults.has(name, stored.value(entry)) && !is_some_nil(entry);
             *unknown.entry(name).or_default() |= !is_default;

@@ -144,16 +144,14 @@ impl Core {
 
         let last = self.last_index();
         let known = &mut self.soundness;
+        known.has_consented = true;
         if let Some(reply) = known.dropping.take() {
             known.replies.dropping = None;
             known.replies.accepted_through = last;
             reply.send(Ok(last));
-        } else {
-            known.has_consented = true;
+        } else if !known.replies.is_checking() {
             // A check that is still running accepts its report when it ends.
-            if !known.replies.is_checking() {
-                known.replies.accept();
-            }
+            known.replies.accept();
         }
         self.record_soon();
         true

@@ -56,6 +56,8 @@ pub(super) struct Replies {
     pub(super) dropping: Option<Box<ChangedReplay>>,
     /// Up to this index, the operator has accepted that fields are dropped.
     pub(super) accepted_through: Index,
+    /// The build in the record. Another one may drop other fields, and so must ask again.
+    accepted_build: u32,
     /// The last entry whose replies a caller may have got.
     shown_through: Index,
     /// Up to this index, the replies are recorded already, or will not be replayed.
@@ -109,6 +111,7 @@ impl Replies {
             program_version: record.program_version,
             inherited_through: record.inherited_through,
             accepted_through: record.accepted_through,
+            accepted_build: record.accepted_build,
             ..Self::default()
         }
     }
@@ -137,6 +140,10 @@ impl Replies {
         self.shown_through = end;
         if std::mem::replace(&mut self.program_version, blank.version) != blank.version {
             self.inherited_through = end;
+            self.accepted_through = 0;
+        }
+        if std::mem::replace(&mut self.accepted_build, self.build) != self.build {
+            self.accepted_through = 0;
         }
 
         // An old report is dropped if this replay covers its entry, because the check then decides.
@@ -281,6 +288,7 @@ impl Replies {
             program_version: self.program_version,
             inherited_through: self.inherited_through,
             accepted_through: self.accepted_through,
+            accepted_build: if self.accepted_through > 0 { self.accepted_build } else { 0 },
             ..RecordExtension::default()
         }
     }

@@ -7,6 +7,7 @@
 //!
 //! Invariants:
 //! - Only an old *voter* causes a dispute. Of an old learner, the leader only reports the difference.
+//! - An old voter that was outvoted before the upgrade causes no dispute.
 //! - A member that equals any old voter is not disputed.
 //! - Only the leader knows the evidence. Its successor compares the remembered replies again.
 
@@ -121,6 +122,7 @@ impl Leader {
         };
 
         let voters = core.members().iter().map(|m| m.raft_id).filter(|id| !core.is_learner(*id));
+        let voters = voters.filter(|id| !verdict.outvotes(*id) || verdict.since > new.upgraded_at);
         let is_older =
             |old: &Origin| old.release == new.release && old.program_version < new.program_version;
         let older =
@@ -153,7 +155,8 @@ impl Leader {
     pub(super) fn follows_rollout(&self, core: &Core, verdict: &Verdict) -> bool {
         let release = self.origin(core.raft_id()).map(|own| own.release);
         let mut origins = self.members.values().filter_map(|member| member.origin);
-        origins.any(|o| o.upgraded_at > verdict.agreed_at || Some(o.release) != release)
+        let may_reencode = |o: &Origin| !o.hashes_values && o.upgraded_at > verdict.agreed_at;
+        origins.any(|o| may_reencode(&o) || Some(o.release) != release)
     }
 
     /// Whether all voters run the program of this leader. One that is down has at least its version.

@@ -171,7 +171,8 @@ impl Flawed {
 
     /// F3.
     fn check_overwrite(&mut self, group: GroupId, node: NodeId, before: &Truth, taint: Taint) {
-        let watch = self.groups.get_mut(&group).expect("invariant: it is listed");
+        // A new group restores its initial state before it is watched.
+        let Some(watch) = self.groups.get_mut(&group) else { return };
         if self.is_repairing || watch.voters.values().all(|(voter, _)| *voter != node) {
             return;
         }
