@@ -125,7 +125,7 @@ async fn a_replica_that_differs_is_named_and_repaired() {
     assert_eq!(status.matches(&versions).count(), 3, "{status}");
 
     raftctl(dir, at, "resync 3", 3).await;
-    assert_eq!(nodes[2].count().await, 77, "it was not confirmed");
+    assert_eq!(stores[2].0.load(Relaxed), 77, "it was not confirmed");
     let done = raftctl(dir, at, "resync 3 --from 2 --yes", 0).await;
     assert_eq!((&done["source"], nodes[2].count().await), (&json!(2), 1));
     offline::inspect_backup(done["backup"].as_str().unwrap()).unwrap();
@@ -208,7 +208,7 @@ async fn only_a_quorum_of_the_voters_counts_as_right() {
 async fn a_comparison_without_every_member_is_no_success() {
     let old = json!([{ "id": 3, "reason": "older-release", "why": "it is\nold" }]);
     let text = compared(&["voter"; 3], json!([[1, 2]]), old.clone(), 4).await;
-    assert_contains(text, &["INCOMPLETE", r"3 left out: it is\nold", "node 3: upgrade it"]);
+    assert_contains(text, &["INCOMPLETE", r"3 left out: it is\nold", "node 3: check its log"]);
     compared(&["voter"; 3], json!([[1], [2]]), old, 3).await;
 }
 
