@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Serialize, Deserialize, clap::Subcommand)]
 pub(crate) enum Command {
-    /// Take a lock, or renew it. Its fencing token is greater than that of every earlier holder.
+    /// Take a lock, or renew it. The new fencing token is greater than that of every earlier holder.
     Acquire { name: String, owner: String, seconds: u32 },
     /// Release a lock.
     Release { name: String, token: Token },
@@ -24,6 +24,10 @@ pub(crate) enum Reply {
     Done,
     Expired(Vec<String>),
 }
+
+/// From this program version on, a renewal replaces the token. A restore brings back an old holder
+/// with its old token, although a later holder has already used a greater one.
+pub(crate) const RENEWS_TOKENS: u32 = 2;
 
 pub(crate) struct Locks;
 
@@ -42,8 +46,10 @@ impl StateMachine for Locks {
             Command::Acquire { name, owner, seconds } => {
                 let sql =
                     "INSERT INTO locks VALUES(?1, ?2, ?3, unixepoch() + ?4 + 1) ON CONFLICT DO
-                    UPDATE SET expires = excluded.expires WHERE owner = ?2 RETURNING token";
-                let values = (name, owner, context.token().to_string(), seconds);
+                    UPDATE SET expires = excluded.expires, token = iif(?5, ?3, token)
+                    WHERE owner = ?2 RETURNING token";
+                let renews_token = context.program_version() >= RENEWS_TOKENS;
+                let values = (name, owner, context.token().to_string(), seconds, renews_token);
                 let token = tx.query_row(sql, values, |row| row.get(0)).optional()?;
                 schedule_probe(tx, context)?;
                 return Ok(Reply::Acquired(token.ok_or("the lock has another owner")?));

@@ -35,6 +35,10 @@ async fn run() -> Result<(), BoxError> {
     settings.peers = file.nodes;
     let options = permissions(&file.raft);
     settings.config = file.raft;
+    // An operator may name an earlier version, to keep the way back to its binary open.
+    if settings.config.program_version == 0 {
+        settings.config.program_version = machine::RENEWS_TOKENS;
+    }
     settings.archive = file.archive;
 
     let service = Service::new(settings)?;

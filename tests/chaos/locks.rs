@@ -58,6 +58,8 @@ pub(crate) async fn run(old: &Path, new: &Path, dir: &Path, seed: u64) -> Result
     let flags = |place: &Place, version: Option<u64>| {
         let mut raft: Value = serde_json::from_str(SETTINGS)?;
         (raft["data_dir"], raft["max_protocol"]) = (json!(place.data), json!(version));
+        // The version of the old program, without which it could not start again.
+        raft["program_version"] = json!(1);
         let listen = [&place.listen, &nodes[place.id as usize - 1], &place.http];
         let all = json!({ "id": place.id, "listen": listen, "nodes": place.peers, "raft": raft });
         let file = place.data.with_extension("json");
