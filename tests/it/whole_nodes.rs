@@ -36,6 +36,8 @@ const REGRESSIONS: &[(Check, u64, &[&str])] = &[
     (lifecycle::check, 7_027_230_300_003_000, &["disk faults"]),
     // A node that only joins sees a claim. The claimant bootstraps, and is killed at once (R47).
     (lifecycle::check, 7_027_230_300_001_953, &["bootstraps"]),
+    // The apply task of a killed node still applies entries while the next run opens the database.
+    (failures::check, 1026, &["kills"]),
 ];
 
 /// Runs each seed twice, and asserts that both runs are equal and keep all promises.

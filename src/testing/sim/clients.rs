@@ -292,7 +292,10 @@ impl World {
     /// A write during the second phase.
     pub(super) fn fresh_write(&mut self, node: NodeId) {
         let command = (self.subject.command)(&mut self.chance.client, self.clients.count);
-        self.ask(0, node, ClientRequest::Write(command.into()), true);
+        // A leader with a slow disk serves, although it may miss the deadline of the plan.
+        let timeout = self.deadline().max(5 * SECOND);
+        let event = self.begin_call(0, node, ClientRequest::Write(command.into()), true, timeout);
+        self.request(node, event);
     }
 
     /// Makes a write and a linearizable read in a converged cluster. Returns the number of calls.

@@ -6,7 +6,7 @@ use axum::Router;
 use axum::routing::post;
 use raftline::archive::Point;
 use raftline::typed::{Machine, Queryable};
-use raftline::{Archive, Config, Handle, Mailbox, Raft, Result, Store, redb, sqlite};
+use raftline::{Archive, Checks, Config, Handle, Mailbox, Raft, Result, Store, redb, sqlite};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -84,7 +84,7 @@ impl Admin {
     }
 }
 
-/// Runs a node until SIGTERM. It has the default `Checks`, so no periodic comparison helps it.
+/// Runs a node until SIGTERM. Its `Checks` only declare the reworded reply.
 ///
 /// # Errors
 /// If it cannot start, or fails.
@@ -144,5 +144,7 @@ where
         Ok::<_, raftline::Error>(answer.to_string())
     };
     let routes = Router::new().route("/seats", post(handler));
+    let is_reworded = BUILD.get().is_some_and(|build| build.release >= Release::RewordedReply);
+    let raft = raft.with_checks(Checks::default().reply_format(is_reworded.into()));
     node::serve(flags, routes, raft.mailbox(), raft.start(flags.id, flags.peer.clone())).await
 }

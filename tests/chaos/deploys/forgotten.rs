@@ -64,10 +64,14 @@ impl Cell<'_> {
     }
 
     /// A database that was shut down replays nothing, so only new commands show the changed rule.
+    /// Their first replies come before any comparison, so the node gets no calls until it is held.
     async fn hold_first_database(&mut self, id: u64) -> Result<String, Failure> {
-        self.load.may_refuse.set(true);
-        self.replace(id, self.release).await?;
+        let load = self.load;
+        let drained = load.backend(id).in_use.write().await;
+        self.cluster.stop(id).await?;
+        self.start(id, self.release)?;
         self.await_hold(id).await?;
+        drop(drained);
         self.stays_unready(id).await?;
         let _paused = self.load.running.write().await;
         for other in (1..=NODES).filter(|other| *other != id) {

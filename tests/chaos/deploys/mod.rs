@@ -2,8 +2,9 @@
 //! rule, the release that undoes that rule, and a new command.
 //!
 //! A cell is one sort of state, and one order in which the nodes are replaced. In each of them:
-//! - A rolling deploy waits for `ready`, fails no call, and ends [well](is_well). The new field and
+//! - A rolling deploy waits for `ready`, fails no call, and ends healthy. The new field and
 //!   the undone rule also wait for `may_restart`, which must not refuse them.
+//! - No node is ever held or isolated.
 //! - After each deploy the cluster reaches the version of the release, and snapshots go on.
 //! - Every replica has the sales that callers were told of, and a retry gets the first result.
 //! - Times from before and after the changed rule restore to what callers saw.
@@ -121,17 +122,8 @@ fn number(status: &Value, field: &str) -> u64 {
     status[field].as_u64().unwrap_or(0)
 }
 
-/// Whether a node is healthy, or only reports a changed replay that stops nothing. The last node of a
-/// rollout has no witness if the others have answered its entries with the new program.
-fn is_well(status: &Value) -> bool {
-    let health = status["health"].as_str().unwrap_or_default();
-    match health.split("; ").collect::<Vec<_>>()[..] {
-        _ if health.starts_with("healthy") => true,
-        [_, only] => {
-            only.starts_with("[replay-differs") && only.contains(". All nodes keep serving")
-        }
-        _ => false,
-    }
+fn is_healthy(status: &Value) -> bool {
+    status["health"].as_str().is_some_and(|health| health.starts_with("healthy"))
 }
 
 impl Cell<'_> {
@@ -307,7 +299,7 @@ impl Cell<'_> {
         for id in 1..=NODES {
             self.await_status(id, "taking snapshots", has_snapshot).await?;
             if self.is_rolling {
-                self.await_status(id, "well", is_well).await?;
+                self.await_status(id, "healthy", is_healthy).await?;
             }
         }
         while self.load.count(|_| true) < end {
@@ -354,23 +346,22 @@ impl Cell<'_> {
 
     /// Also checks that each change has had an effect, so that the run proves something.
     fn summary(&self) -> Result<String, Failure> {
-        let mut replays = 0;
         for node in &self.cluster.nodes {
             replicas::check_log(node.log())?;
-            replays += std::fs::read_to_string(node.log())?
-                .matches("the replay has changed replies")
-                .count();
+            let log = std::fs::read_to_string(node.log())?;
+            if let Some(line) = log.lines().find(|line| line.contains("this node refuses calls")) {
+                return Err(format!("a correct release was refused: {line}").into());
+            }
         }
         let calls = self.load.count(|_| true);
         let priced = self.load.count(|o| matches!(o, Outcome::Sold(sale) if sale.price.is_some()));
         let limited = self.load.count(|o| o == Outcome::TooMany);
         let refunds = self.load.count(|o| o == Outcome::Refunded);
         let summary = format!(
-            "{calls} calls, {replays} changed replays, {priced} sales with the new field, {limited} \
+            "{calls} calls, {priced} sales with the new field, {limited} \
              refusals by the new rule, {refunds} new commands"
         );
-        let lacks_replay = replays == 0 && self.cluster.program.database.is_none();
-        if lacks_replay || [priced, limited, refunds].contains(&0) {
+        if [priced, limited, refunds].contains(&0) {
             return Err(format!("a change has had no effect: {summary}").into());
         }
         Ok(summary)

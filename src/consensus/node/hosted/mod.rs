@@ -324,7 +324,7 @@ impl Node {
         let catches_up = |m: &Member| core.is_learner(m.raft_id) && core.is_active(m.raft_id);
         let own = core.raft_id();
         let may_succeed = |id: &RaftId| *id != own && unfit(core, *id).is_none();
-        let must_go = || core.is_avoided(own) || core.disk.refuses_commands();
+        let must_go = || !core.may_lead(own) || core.disk.refuses_commands();
         let will_hand_over = || must_go() && core.incoming_voters().iter().any(may_succeed);
         core.is_established_leader()
             && !will_hand_over()

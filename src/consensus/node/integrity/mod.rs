@@ -13,7 +13,7 @@
 //! | --- | --- |
 //! | answers a caller from the local state | `Core::refuses_calls`, `Core::delays_reads` |
 //! | appends or forwards a command | `Core::has_held_leader` |
-//! | transfers leadership to a member | `Core::is_avoided` |
+//! | transfers leadership to a member | `Core::may_lead` |
 //! | sends a snapshot | `Core::is_source`, `Comparer::has_informed` |
 //! | installs a snapshot | `Core::admit_snapshot` |
 //! | takes a snapshot | `Soundness::is_checking_replay`, `Core::keeps_history` |

@@ -168,7 +168,7 @@ fn may_campaign(core: &Core) -> bool {
     let is_unfit = core.stopping
         || core.store.slow_snapshot
         || core.disk.refuses_commands()
-        || core.is_avoided(core.raft_id());
+        || !core.may_lead(core.raft_id());
     is_idle && raft.promotable() && core.may_tick() && is_durable && !is_unfit
 }
 

@@ -89,6 +89,16 @@ fn r57_a_changed_replay_differs_until_the_old_program_is_back() {
 }
 
 #[test]
+fn r57_a_held_node_does_not_count_as_wrong_before_the_leader_knows_of_its_replay() {
+    let (mut c, _) = with_history(3, false);
+    c.crash(1);
+    c.crash(2);
+    run(&mut c, 3, 1, "delete");
+    let replicas = c.node(3).replicas();
+    assert!(replicas.is_avoided && replicas.is_only_in_replay, "the archive would doubt its bases");
+}
+
+#[test]
 fn r57_a_node_is_not_ready_during_its_check() {
     let (mut c, _) = with_history(1, false);
     c.crash(1);

@@ -3,7 +3,7 @@
 use super::cluster::{Cluster, Load};
 use crate::call::reply::reply;
 use crate::config::Checks;
-use crate::consensus::node::event::{ComparisonEvent, Event};
+use crate::consensus::node::event::{ComparisonEvent, Event, ResyncStep};
 use crate::status::comparison::{Comparison, LeftOut};
 use crate::types::NodeId;
 
@@ -257,6 +257,10 @@ fn r49_without_a_quorum_all_serve_until_replies_differ_and_then_only_the_side_of
     assert_eq!(isolated_after(&mut c, &[]), [false, true, true]);
     assert!(minority(&mut c, 1).is_empty() && !c.core(1).may_give_up(3), "it is no majority");
     assert!(c.core(3).refusal().contains("raftctl resync 3 --from 1"));
+
+    assert!(!c.core(1).may_lead(2));
+    c.event(1, Event::Resync(ResyncStep::Name { source: 2, target: 1 }));
+    assert!(c.core(1).may_lead(2) && !c.core(1).may_lead(3), "the leader can be resynced from 2");
 
     c.crash(1);
     c.tick_all(100);

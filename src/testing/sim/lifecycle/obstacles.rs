@@ -15,7 +15,7 @@ pub(super) enum Cause {
 }
 
 /// What a scenario shares with the Stores of one machine, across their restarts.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Obstacle {
     /// The number of the write that cannot be applied.
     pub(super) write: Option<(u64, Cause)>,

@@ -50,11 +50,6 @@ impl Verdict {
         self.changed_replays.iter().filter(|report| !report.is_cleared)
     }
 
-    /// Whether a replay is reported, and no comparison of states has confirmed a difference.
-    pub(super) fn is_only_in_replay(&self) -> bool {
-        !self.changed_replays.is_empty() && (self.is_unconfirmed || !self.has_difference())
-    }
-
     /// Records what a member reports now. Returns whether that is a new report.
     pub(super) fn set_replay(&mut self, id: RaftId, report: Option<&ChangedReplay>) -> bool {
         let run = report.map(|report| report.run);

@@ -78,7 +78,9 @@ impl Scenario for Deploys {
         use Release::{Gated, Naive, Renamed, Reworded, Skewed, Ungated};
         let mut rng = Rng::new(seed);
         let release = rng.pick(&[Gated, Reworded, Naive, Naive, Renamed, Ungated, Skewed]);
-        let has_database = !matches!(release, Renamed | Ungated) && rng.one_in(2);
+        // In memory, each release has types of its own, and so counts as another program.
+        let has_database =
+            release == Skewed || (!matches!(release, Renamed | Ungated) && rng.one_in(2));
         let needs_peers = matches!(release, Reworded | Ungated | Skewed) || has_database;
         let count = rng.pick(if needs_peers { &[2, 3, 3, 5] } else { &[1, 2, 3, 5] });
 

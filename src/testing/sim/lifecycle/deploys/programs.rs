@@ -88,6 +88,8 @@ trait Orders: StateMachine<Reply = String> + Default {
 macro_rules! orders {
     ($($state:ident($release:ident, $name:literal))*) => {$(
         #[derive(Default, Serialize, Deserialize)]
+        // A digest includes this name, which a real program keeps from one release to the next.
+        #[serde(rename = "Orders")]
         struct $state {
             #[serde(rename = $name)]
             ids: Option<Vec<u32>>,
@@ -116,7 +118,6 @@ macro_rules! orders {
 
 orders! {
     First(First, "ids") Reworded(Reworded, "ids") Naive(Naive, "ids") Renamed(Renamed, "all")
-    Skewed(Skewed, "ids")
 }
 
 /// The state of `Gated` and `Ungated`, which differ in the orders that they get.
@@ -248,12 +249,11 @@ pub(super) fn start(release: Release, disk: Option<Disk>) -> (Binary, Arc<dyn Ca
     }
     match (disk, release) {
         (Some(disk), _) => of(Database(release, disk)),
-        (None, Release::First) => typed::<First>(),
+        (None, Release::First | Release::Skewed) => typed::<First>(),
         (None, Release::Gated | Release::Ungated) => typed::<Wider>(),
         (None, Release::Reworded) => typed::<Reworded>(),
         (None, Release::Naive) => typed::<Naive>(),
         (None, Release::Renamed) => typed::<Renamed>(),
-        (None, Release::Skewed) => typed::<Skewed>(),
     }
 }
 
