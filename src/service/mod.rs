@@ -109,6 +109,16 @@ impl Service {
         &self.settings
     }
 
+    /// The address for `serve_clients` of a handle or of `Groups`: [`Settings::client_addr`].
+    ///
+    /// # Errors
+    /// If it is not set.
+    pub fn client_addr(&self) -> Result<&str, SettingsError> {
+        let reason = "client_addr is not set: set RAFTLINE_NODE_CLIENT_ADDR, or add it to the file \
+            of --config";
+        self.settings.client_addr.as_deref().ok_or_else(|| SettingsError::new(reason))
+    }
+
     /// Warns of settings that probably do not have the intended effect.
     fn warn_of_settings(&self) {
         if let Some(reason) = self.settings.data_dir_warning() {
@@ -144,6 +154,15 @@ mod tests {
 
         assert_eq!(text().matches("WARN log_level is not applied").count(), 1, "{}", text());
         assert!(text().contains("INFO below the level"), "{}", text());
+    }
+
+    #[test]
+    fn a_program_that_serves_clients_needs_their_address() {
+        let mut service = service(Level::Info, crate::tracing_logger());
+        let missing = service.client_addr().map_err(|error| error.to_string());
+        assert!(missing.is_err_and(|text| text.contains("RAFTLINE_NODE_CLIENT_ADDR")));
+        service.settings.client_addr = Some("a:1".to_owned());
+        assert_eq!(service.client_addr().ok(), Some("a:1"));
     }
 
     #[test]

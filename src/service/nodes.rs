@@ -67,7 +67,7 @@ impl From<Groups> for Node {
 }
 
 impl Node {
-    /// Refuses a node that ignores a setting on which security or data depend.
+    /// Refuses a node that ignores a setting on which security, data or clients depend.
     pub(super) fn check(&self, settings: &Settings) -> Result<(), SettingsError> {
         let wanted = &settings.config;
         let used = &self.mailbox.replica.config;
@@ -78,6 +78,10 @@ impl Node {
         } else if settings.archive.is_some() && !self.has_archive() {
             "archive is set, but the node has none: build with --features archive, or s3, and \
              call with_archive if Service did not build the node"
+        } else if settings.client_addr.is_some() && self.mailbox.replica.client_port.get().is_none()
+        {
+            "client_addr is set, but the node serves no clients: remove it, or pass \
+             Service::client_addr to serve_clients before the node runs"
         } else {
             return Ok(());
         };
@@ -290,6 +294,10 @@ mod tests {
         let node = Node::from(raft.unwrap());
         let refusal = |settings: &Settings| node.check(settings).unwrap_err().to_string();
         let mut settings = Settings::new(1, "127.0.0.1:0");
+        node.check(&settings).unwrap();
+        settings.client_addr = Some("127.0.0.1:0".to_owned());
+        assert!(refusal(&settings).starts_with("client_addr"));
+        node.mailbox.replica.client_port.set(":1".to_owned()).unwrap();
         node.check(&settings).unwrap();
         settings.archive = Some("archive".to_owned());
         assert!(refusal(&settings).starts_with("archive"));

@@ -24,10 +24,13 @@ fn load(file: &[u8], variables: &str, flags: &str) -> Result<Settings, SettingsE
 
 #[test]
 fn flags_override_variables_which_override_the_file() {
-    let file = format!("{BASE}data_dir = 'a'\nseed = 1\nchecks.scrub_every = 'never'");
+    let file = format!(
+        "{BASE}client_addr = 'kv:600{{id}}'\ndata_dir = 'a'\nseed = 1\nchecks.scrub_every = 'never'"
+    );
     let variables = "ID=4 DATA_DIR={id} PEERS=a:1,b:2 REJOIN=true\r CHECKS__REPLY_FORMAT=2";
     let settings = load(file.as_bytes(), variables, "--id 5 --compare-every never").unwrap();
     assert_eq!(settings.raft_addr, "kv-4:5005");
+    assert_eq!(settings.client_addr.as_deref(), Some("kv:6005"));
     assert_eq!(settings.peers, ["a:1", "b:2"]);
     assert_eq!(settings.config.data_dir, Some("5".into()));
     assert_eq!((settings.config.seed, settings.config.rejoin), (Some(1), true));
@@ -81,6 +84,8 @@ fn a_wrong_setting_is_named_with_its_source() {
         ("archive_keep = 'never'", "", "", "conf: archive_keep: invalid duration"),
         ("id_from_host_name = true", "", "", "conf: id: id_from_host_name is set too"),
         ("http_addr = 'a:1'", "", "--ops-addr a:1", "--ops-addr: ops_addr: raft_addr, http_addr"),
+        ("client_addr = '6000'", "", "", "conf: client_addr: \"6000\" is not"),
+        ("", "CLIENT_ADDR=kv-2:5003", "", "RAFTLINE_NODE_CLIENT_ADDR: client_addr: raft_addr,"),
         ("http_max_connections = 0", "", "", "conf: http_max_connections: invalid value"),
         ("http_header_timeout = '30ms'", "", "", "conf: http_header_timeout: must be at least"),
         ("seed: 1", "", "", "at line 3"),
