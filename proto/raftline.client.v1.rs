@@ -207,17 +207,29 @@ pub mod watch_request {
     pub enum After {
         #[prost(uint64, tag = "1")]
         Index(u64),
-        /// of a Change or a WatchResponse
+        /// of a Change, an Event or a WatchResponse
         #[prost(string, tag = "2")]
         Position(::prost::alloc::string::String),
     }
 }
+/// After an interval with nothing for this watcher, a response has only a position.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WatchResponse {
-    /// empty if nothing was applied for an interval
+    /// only from Watch
     #[prost(message, repeated, tag = "1")]
     pub changes: ::prost::alloc::vec::Vec<Change>,
-    /// resume here once all these changes are handled
+    /// resume here once all these changes or events are handled
+    #[prost(string, tag = "2")]
+    pub position: ::prost::alloc::string::String,
+    /// only from WatchEvents
+    #[prost(message, repeated, tag = "3")]
+    pub events: ::prost::alloc::vec::Vec<Event>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Event {
+    /// MessagePack, whichever codec the state has
+    #[prost(bytes = "bytes", tag = "1")]
+    pub value: ::prost::bytes::Bytes,
     #[prost(string, tag = "2")]
     pub position: ::prost::alloc::string::String,
 }
@@ -732,6 +744,32 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("raftline.client.v1.Cluster", "Watch"));
             self.inner.server_streaming(req, path, codec).await
         }
+        /// As Watch, with the events that the program makes of the changes for this caller. INVALID if the
+        /// program makes none.
+        pub async fn watch_events(
+            &mut self,
+            request: impl tonic::IntoRequest<super::WatchRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::WatchResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftline.client.v1.Cluster/WatchEvents",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftline.client.v1.Cluster", "WatchEvents"));
+            self.inner.server_streaming(req, path, codec).await
+        }
         /// Returns the group with a name, for the other calls. It wakes no group.
         pub async fn find_group(
             &mut self,
@@ -917,6 +955,21 @@ pub mod cluster_server {
             &self,
             request: tonic::Request<super::WatchRequest>,
         ) -> std::result::Result<tonic::Response<Self::WatchStream>, tonic::Status>;
+        /// Server streaming response type for the WatchEvents method.
+        type WatchEventsStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::WatchResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// As Watch, with the events that the program makes of the changes for this caller. INVALID if the
+        /// program makes none.
+        async fn watch_events(
+            &self,
+            request: tonic::Request<super::WatchRequest>,
+        ) -> std::result::Result<
+            tonic::Response<Self::WatchEventsStream>,
+            tonic::Status,
+        >;
         /// Returns the group with a name, for the other calls. It wakes no group.
         async fn find_group(
             &self,
@@ -1323,6 +1376,52 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = WatchSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftline.client.v1.Cluster/WatchEvents" => {
+                    #[allow(non_camel_case_types)]
+                    struct WatchEventsSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::ServerStreamingService<super::WatchRequest>
+                    for WatchEventsSvc<T> {
+                        type Response = super::WatchResponse;
+                        type ResponseStream = T::WatchEventsStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::WatchRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::watch_events(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = WatchEventsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

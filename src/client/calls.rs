@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout};
 
 use super::Calls;
 use super::batcher::{Answered, Request};
-use super::changes::Follower;
+use super::changes::{Follower, Items};
 use super::failure::Failure;
 use super::key::Key;
 use super::nodes::{Node, Nodes};
@@ -81,7 +81,11 @@ impl Calls {
 
     /// Streams the changes after this position, from one node after the other.
     pub(super) fn records(&self, after: Cursor) -> batch::Records {
-        batch::follow(Follower::new(self.current().into_owned()), after)
+        batch::follow(self.follower(Items::Changes), after)
+    }
+
+    pub(super) fn follower(&self, items: Items) -> Follower {
+        Follower::new(self.current().into_owned(), items)
     }
 
     /// Proposes a command with retries. If its group is gone, `look_again` either returns the group

@@ -1,6 +1,6 @@
 //! Follows the changes of a cluster from one node after the other.
 //!
-//! `Client::changes` polls a `Follower` for one response at a time. While the stream of a node
+//! `changes` and `events` poll a `Follower` for one response at a time. While the stream of a node
 //! works, each response comes from there. Otherwise a *search* asks the other nodes. A node reports
 //! a *gap* (`Missed`) if it no longer has the changes after the client's position. Another node may
 //! still have them, so the search goes on until every member has reported the gap.
@@ -16,7 +16,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout, timeout_at};
-use tonic::{Request, Streaming};
+use tonic::{Code, Request, Status, Streaming};
 
 use super::Calls;
 use super::failure::Failure;
@@ -41,17 +41,25 @@ const ASKS_PER_MEMBER: usize = 8;
 /// A wait that ends this much too late shows that the process or the consumer was suspended.
 const SUSPENSION: Duration = Duration::from_secs(1);
 
+/// What a subscription receives.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Items {
+    Changes,
+    Events,
+}
+
 /// A subscription. It has a connection of its own, so that a slow consumer delays no call.
 #[derive(Debug)]
 pub(super) struct Follower {
     calls: Calls,
+    items: Items,
     /// The stream that has delivered the last response, and its connection.
     open: Option<(Node, Streaming<wire::WatchResponse>)>,
 }
 
 impl Follower {
-    pub(super) fn new(calls: Calls) -> Self {
-        Self { calls, open: None }
+    pub(super) fn new(calls: Calls, items: Items) -> Self {
+        Self { calls, items, open: None }
     }
 
     /// Receives a response from this node, on `stream` or else on a new one. Returns None if the
@@ -65,9 +73,7 @@ impl Follower {
         let silence = node.interval * SILENT_INTERVALS;
         let patience = MIN_SILENCE.max(silence).saturating_mul(search.failures + 1);
         let received = {
-            let group = self.calls.group.as_deref();
-            let mut receiving =
-                pin!(receive(&node, stream, search.after, group, self.calls.nodes.id));
+            let mut receiving = pin!(receive(&node, stream, search.after, &self.calls, self.items));
             loop {
                 let before = node.received();
                 search.due = Instant::now() + patience;
@@ -232,22 +238,38 @@ async fn receive(
     node: &Node,
     stream: Option<Streaming<wire::WatchResponse>>,
     after: Cursor,
-    group: Option<&wire::Group>,
-    client: u64,
+    calls: &Calls,
+    items: Items,
 ) -> Result<(wire::WatchResponse, Streaming<wire::WatchResponse>), Failure> {
     let mut stream = match stream {
         Some(stream) => stream,
         None => {
             let after = Some(After::Position(after.to_string()));
             let cluster_id = node.cluster_id.clone();
-            let group = group.cloned();
+            let group = calls.group.as_deref().cloned();
             let mut request =
                 Request::new(wire::WatchRequest { after, cluster_id, group, date: 0 });
-            request.metadata_mut().insert(WATCHER, client.into());
-            node.service().watch(request).await.map_err(|s| node.failure(&s))?.into_inner()
+            request.metadata_mut().insert(WATCHER, calls.nodes.id.into());
+            let opened = match items {
+                Items::Changes => node.service().watch(request).await,
+                Items::Events => node.service().watch_events(request).await,
+            };
+            opened.map_err(|status| refusal(node, items, &status))?.into_inner()
         }
     };
 
     let response = stream.message().await.map_err(|status| node.failure(&status))?;
     Ok((response.ok_or(Error::ShuttingDown)?, stream))
+}
+
+/// Why a node has not opened a stream.
+fn refusal(node: &Node, items: Items, status: &Status) -> Failure {
+    if items == Items::Events && status.code() == Code::Unimplemented {
+        let reason = format!(
+            "{} does not serve events: upgrade its node to 0.9.0, or let its proxy pass WatchEvents",
+            node.addr()
+        );
+        return Error::NotReady { reason }.into();
+    }
+    node.failure(status)
 }

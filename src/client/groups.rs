@@ -14,7 +14,9 @@ use std::marker::PhantomData;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures::stream::BoxStream;
 use futures::{Stream, TryStreamExt};
+use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use super::key::Key;
@@ -206,6 +208,14 @@ impl<T> ClientGroup<T> {
     /// As [`Group::cursor`](crate::groups::Group::cursor).
     pub fn cursor(&self, index: Index) -> Cursor {
         self.client.calls.cursor(index)
+    }
+
+    /// As [`Client::events`].
+    pub fn events<E: DeserializeOwned + 'static>(
+        &self,
+        after: impl Into<Cursor>,
+    ) -> BoxStream<'static, Result<(E, Cursor), ChangesError>> {
+        self.client.calls.events(after.into())
     }
 
     /// The same handle with another timeout than that of the client.

@@ -38,6 +38,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::Stream;
+use futures::stream::BoxStream;
+use serde::de::DeserializeOwned;
 
 use crate::base::client_wire as wire;
 use crate::config::Tls;
@@ -50,10 +52,11 @@ use crate::state::typed::{
     Change, Codec, Locator, MessagePack, Queryable, Replicated, TypedHandle,
 };
 use crate::store::cursor::Cursor;
-use crate::store::feed::ChangesError;
+use crate::store::feed::{ChangesError, batch};
 use crate::store::idempotency::generated::new_key;
 use crate::transport::grpc::require_sockets;
 use crate::types::{Index, NodeId};
+use changes::Items;
 use indices::KnownIndex;
 use key::Key;
 use lookup::Lookup;
@@ -216,6 +219,16 @@ impl<M: Replicated, C: Codec> Client<M, C> {
     ) -> impl Stream<Item = Result<Change<M>, ChangesError>> + Send + Unpin + use<M, C, P> {
         decoded::<M, C, _, _>(self.calls.records(after.into()), foreign)
     }
+
+    /// As [`Client::changes`], but returns the events that [`ServeOptions::map_changes`] makes for
+    /// this client, each with the position after it. `E` must decode what that callback returns.
+    /// See [`manual::watching`](crate::manual::watching#events-for-each-watcher).
+    pub fn events<E: DeserializeOwned + 'static>(
+        &self,
+        after: impl Into<Cursor>,
+    ) -> BoxStream<'static, Result<(E, Cursor), ChangesError>> {
+        self.calls.events(after.into())
+    }
 }
 
 impl<M: Queryable, C: Codec> Client<M, C> {
@@ -275,6 +288,19 @@ struct Calls {
     /// The highest known log index of `group`. Without a group, it is the highest index of a reply
     /// or an answer, and `Nodes::index` supplies the `since` of commands.
     index: Arc<KnownIndex>,
+}
+
+impl Calls {
+    /// Streams the events after this position, from one node after the other.
+    fn events<E: DeserializeOwned + 'static>(
+        &self,
+        after: Cursor,
+    ) -> BoxStream<'static, Result<(E, Cursor), ChangesError>> {
+        let decode =
+            |event: wire::Event| Ok((remote::decode_event(&event.value)?, event.position.parse()?));
+        let follower = self.follower(Items::Events);
+        Box::pin(batch::follow_items(follower, after, |batch| batch.events, decode))
+    }
 }
 
 #[cfg(test)]

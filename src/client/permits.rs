@@ -26,9 +26,8 @@ use super::deadline::ready_by;
 use crate::base::lock::lock;
 use crate::error::{Error, Result};
 
-/// The most attempts in flight. A connection may hold about 768 of the 1024 calls that a node
-/// admits by default. This is less, so that the node refuses no attempt, and still answers
-/// `Describe`.
+/// The most attempts in flight. A node allows a connection 768 concurrent streams. This is less, so
+/// that the node still answers `Describe`.
 const MAX_ATTEMPTS: usize = 720;
 /// A command of more bytes needs room. Smaller ones are bounded by their number.
 pub(super) const LARGE_COMMAND: usize = 16 << 10;

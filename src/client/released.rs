@@ -97,7 +97,11 @@ fn watches_have_the_released_bytes() {
         position: "p".into(),
     };
     let results = [change::Result::Reply("r".into()), change::Result::Rejected("no".into())];
-    let response = WatchResponse { changes: results.map(change).into(), position: "end".into() };
+    let response = WatchResponse {
+        changes: results.map(change).into(),
+        position: "end".into(),
+        events: Vec::new(),
+    };
     let released = "\
         340a150a0012017222016b2a0174308080808080203a01700a160a001a026e6f22016b2a0174308080808080\
         203a01701203656e64";

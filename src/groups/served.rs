@@ -11,7 +11,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::factory::Opener;
-use super::group::{Poller, Target};
+pub(crate) use super::group::Poller;
+use super::group::Target;
 pub(crate) use super::names::of_shard as shard_name;
 use super::{Group, Groups, Kind, Raw, invalid, names};
 use crate::base::lock::lock;

@@ -171,8 +171,7 @@ impl Mailbox {
             if !self.replica.status.borrow().has_leader() {
                 return Err(Error::NoLeader.into());
             }
-            let position = self.skip_idle_entries(after).await.to_string();
-            return Ok(batch::Batch { changes: Vec::new(), position });
+            return Ok(batch::Batch::of(Vec::new(), self.skip_idle_entries(after).await));
         };
 
         // The first `?` is for the end of the stream, and the second one for `Missed`.
@@ -190,7 +189,7 @@ impl Mailbox {
             position = record.position;
             changes.push(record.into());
         }
-        Ok(batch::Batch { changes, position: position.to_string() })
+        Ok(batch::Batch::of(changes, position))
     }
 
     /// Advances the position of an idle subscriber to the applied index, if no change lies between

@@ -2,6 +2,7 @@
 
 mod batches;
 mod deadlines;
+mod events;
 mod grpc;
 mod keys;
 pub(crate) mod limits;

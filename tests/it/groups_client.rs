@@ -497,6 +497,47 @@ async fn r66_each_kind_has_the_callbacks_for_its_types() {
 }
 
 #[real(sockets)]
+async fn the_watchers_of_a_group_get_its_events_on_any_node_until_it_is_deleted() {
+    let mut setup = Setup::of(2, 1);
+    setup.options = trusting()
+        .map_changes(|call, change: &raftline::typed::Change<List>| {
+            Some((call.group.clone()?, change.command.filter(|number| number % 2 == 1)?))
+        })
+        .map_changes(|_, change: &raftline::Change| Some(change.command.len()));
+    let nodes = setup.start().await;
+    let mut watchers = Vec::new();
+    for name in ["a", "b"] {
+        for node in [0, 0, 1, 1] {
+            let list = lists_at(&nodes[node].addr).open(name).await.unwrap();
+            let (_, start) =
+                list.query_with((), raftline::Consistency::Linearizable).await.unwrap();
+            watchers.push((name, list.events::<(String, u64)>(start)));
+        }
+    }
+
+    let lists = lists_at(&nodes[0].addr);
+    for odd in [1, 3, 5] {
+        for (name, number) in [("a", odd - 1), ("a", odd), ("b", odd)] {
+            lists.open(name).await.unwrap().propose(number).await.unwrap();
+        }
+        for (name, events) in &mut watchers {
+            let (event, _) = within_limit(events.next()).await.unwrap().unwrap();
+            assert_eq!(event, ((*name).to_owned(), odd));
+        }
+    }
+    lists.delete("a").await.unwrap();
+    for (_, events) in &mut watchers[..4] {
+        let end = within_limit(events.next()).await.unwrap();
+        assert_err!(end, raftline::ChangesError::Failed(Error::NoSuchGroup { .. }));
+    }
+
+    let journal = client_of(&nodes[0].addr).kind::<Raw>("journal").open("c").await.unwrap();
+    let start = journal.propose_indexed("first").await.unwrap().index;
+    journal.propose("second").await.unwrap();
+    assert_eq!(within_limit(journal.events::<usize>(start).next()).await.unwrap().unwrap().0, 6);
+}
+
+#[real(sockets)]
 async fn a_lookup_without_a_quorum_ends_at_its_deadline_with_the_cause() {
     let mut nodes = Setup::of(2, 2).start().await;
     nodes[0].lists.open("a").await.unwrap();

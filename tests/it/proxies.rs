@@ -190,7 +190,8 @@ impl Balancer {
                     position: position.clone(),
                     ..Default::default()
                 };
-                wire::WatchResponse { changes: vec![change], position }.encode_to_vec()
+                wire::WatchResponse { changes: vec![change], position, events: Vec::new() }
+                    .encode_to_vec()
             }
             _ => wire::QueryResponse { answer: SEVEN.into(), index, date: 0 }.encode_to_vec(),
         }

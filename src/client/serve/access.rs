@@ -56,6 +56,8 @@ pub enum ClientOperation {
     Health,
     /// Read the definition of the service by gRPC reflection.
     Reflect,
+    /// Follow the events of [`ServeOptions::map_changes`].
+    WatchEvents,
 }
 
 /// A call and its caller, for [`ServeOptions::authorize`] and the other callbacks.

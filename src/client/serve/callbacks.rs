@@ -1,8 +1,9 @@
 //! Shows the program the commands, queries and changes of each client, in its own types (R66).
 //!
-//! The program registers callbacks with `authorize_commands`, `authorize_queries` and
-//! `filter_changes`. The service passes the bytes of each call to `command`, `query` or `filtered`.
-//! Those decode the value with the `ValueTypes` of the served state, and run the callbacks on it.
+//! The program registers callbacks with `authorize_commands`, `authorize_queries`, `filter_changes`
+//! and `map_changes`. The service passes the bytes of each call to `command` or `query`. Those
+//! decode the value with the `ValueTypes` of the served state, and run the callbacks on it. A change
+//! is decoded once for many watchers, and passed to `change` for each.
 //!
 //! Invariants:
 //! - The state gets the value that the callbacks have left, never the bytes of the client.
@@ -14,19 +15,15 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::StreamExt;
-use tonic::Status;
-use tonic::codegen::BoxStream;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use super::ServeOptions;
 use super::access::{Callback, ClientCall, ClientOperation, verdict};
 use super::limits::{Call, Limits};
-use crate::client::failure::Failure;
-use crate::client::wire;
 use crate::error::{Error, Result};
-use crate::state::typed::remote::Encoded;
+use crate::state::typed::remote::{Encoded, encode_event};
 use crate::state::typed::served::ValueTypes;
-use crate::store::feed::Record;
 use crate::store::panic_text;
 
 /// What a callback gets.
@@ -35,6 +32,8 @@ enum Subject {
     Command,
     Query,
     Change,
+    /// A change, of which it makes an event.
+    Event,
 }
 
 impl Subject {
@@ -42,7 +41,7 @@ impl Subject {
         match self {
             Self::Command => types.command,
             Self::Query => types.query,
-            Self::Change => types.change,
+            Self::Change | Self::Event => types.change,
         }
     }
 
@@ -51,13 +50,25 @@ impl Subject {
             Self::Command => "authorize_commands",
             Self::Query => "authorize_queries",
             Self::Change => "filter_changes",
+            Self::Event => "map_changes",
         }
     }
 }
 
-/// A callback without its type. It returns an error to refuse the call, and false to hide a change.
-/// For a value of another type than its own, it returns true.
-type Check = dyn Fn(&ClientCall, &mut dyn Any) -> Result<bool, String> + Send + Sync;
+/// What a callback makes of a value that it does not refuse.
+pub(super) enum Verdict {
+    Pass,
+    /// The watcher gets nothing of this change.
+    Hide,
+    /// The watcher gets this encoded event in place of the change.
+    Event(Vec<u8>),
+}
+
+/// The outer error is the program's refusal, and the inner one a failure of the library.
+type Checked = Result<Result<Verdict>, String>;
+
+/// A callback without its type. It passes a value of another type than its own.
+type Check = dyn Fn(&ClientCall, &mut dyn Any) -> Checked + Send + Sync;
 
 /// A callback for the values of one type.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,7 +111,7 @@ impl ServeOptions {
         check: impl Fn(&ClientCall, &mut T) -> Result<(), String> + Send + Sync + 'static,
     ) -> Self {
         self.with_callback::<T>(Subject::Command, move |call, command| {
-            check(call, command).map(|()| true)
+            check(call, command).map(|()| Ok(Verdict::Pass))
         })
     }
 
@@ -114,7 +125,7 @@ impl ServeOptions {
         check: impl Fn(&ClientCall, &mut T) -> Result<(), String> + Send + Sync + 'static,
     ) -> Self {
         self.with_callback::<T>(Subject::Query, move |call, query| {
-            check(call, query).map(|()| true)
+            check(call, query).map(|()| Ok(Verdict::Pass))
         })
     }
 
@@ -124,23 +135,61 @@ impl ServeOptions {
     ///
     /// `T` is [`typed::Change<M>`](crate::typed::Change), or [`Change`](crate::Change) for Stores of
     /// bytes. It selects the states as in [`authorize_commands`](Self::authorize_commands). `keep`
-    /// runs on the thread for clients, for each watcher and change, and must not block. Positions
-    /// still advance over hidden changes, so a watcher can tell that something was applied.
+    /// runs on the thread for clients, for each watcher and change, so it must be short. A hidden
+    /// change causes no message. Positions still advance over it, so a watcher can tell that
+    /// something was applied.
     #[must_use]
     pub fn filter_changes<T: 'static>(
         self,
         keep: impl Fn(&ClientCall, &T) -> bool + Send + Sync + 'static,
     ) -> Self {
-        self.with_callback::<T>(Subject::Change, move |call, change| Ok(keep(call, change)))
+        self.with_callback::<T>(Subject::Change, move |call, change| {
+            Ok(Ok(if keep(call, change) { Verdict::Pass } else { Verdict::Hide }))
+        })
+    }
+
+    /// Turns each change into the event that a caller of [`Client::events`](crate::Client::events)
+    /// gets, or into none. The watcher then sees only its own data, and need not know the commands.
+    ///
+    /// `T`, the thread and panics are as in [`filter_changes`](Self::filter_changes). Each `T` can
+    /// have one such callback. It may run again for the same change, also on another node, so its
+    /// result should depend only on its arguments.
+    ///
+    /// With this callback, clients may watch events even without [`authorize`](Self::authorize).
+    /// The changes would show what it hides, so they are refused unless `filter_changes` is set
+    /// too. A change that such a filter hides makes no event.
+    ///
+    /// ```
+    /// # use raftline::{Context, ServeOptions, StateMachine, typed::Change};
+    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Plan;
+    /// # impl StateMachine for Plan {
+    /// #     type Command = (String, u32);
+    /// #     type Reply = ();
+    /// #     fn apply(&mut self, _: (String, u32), _: &Context) {}
+    /// # }
+    /// let options = ServeOptions::default().map_changes(|call, change: &Change<Plan>| {
+    ///     let (owner, shard) = change.command.as_ref()?;
+    ///     (call.name()? == owner).then_some(*shard)
+    /// });
+    /// ```
+    #[must_use]
+    pub fn map_changes<T: 'static, E: Serialize + DeserializeOwned>(
+        self,
+        event: impl Fn(&ClientCall, &T) -> Option<E> + Send + Sync + 'static,
+    ) -> Self {
+        self.with_callback::<T>(Subject::Event, move |call, change| match event(call, change) {
+            Some(event) => Ok(encode_event(event).map(Verdict::Event)),
+            None => Ok(Ok(Verdict::Hide)),
+        })
     }
 
     fn with_callback<T: 'static>(
         mut self,
         subject: Subject,
-        check: impl Fn(&ClientCall, &mut T) -> Result<bool, String> + Send + Sync + 'static,
+        check: impl Fn(&ClientCall, &mut T) -> Checked + Send + Sync + 'static,
     ) -> Self {
         let check: Arc<Check> = Arc::new(move |call: &ClientCall, value: &mut dyn Any| {
-            value.downcast_mut::<T>().map_or(Ok(true), |value| check(call, value))
+            value.downcast_mut::<T>().map_or(Ok(Ok(Verdict::Pass)), |value| check(call, value))
         });
         self.callbacks.push(TypedCallback {
             subject,
@@ -163,6 +212,15 @@ impl ServeOptions {
                 );
                 return Err(Error::Config { field: callback.subject.method(), reason });
             }
+            if callback.subject == Subject::Event
+                && self.count(Subject::Event, callback.value_type) > 1
+            {
+                let reason = format!(
+                    "it is set twice for {}, and the second callback would never run: combine them",
+                    callback.type_name
+                );
+                return Err(Error::Config { field: callback.subject.method(), reason });
+            }
             if !served.iter().all(|types| self.covers(callback.subject, types)) {
                 let reason = "a served kind has no such callback, and would be unchecked: add one \
                     for the type of each kind, even if it admits everything";
@@ -176,8 +234,21 @@ impl ServeOptions {
     }
 
     fn covers(&self, subject: Subject, types: &ValueTypes) -> bool {
-        let wanted = (subject, subject.type_in(types));
-        self.callbacks.iter().any(|callback| (callback.subject, callback.value_type) == wanted)
+        self.count(subject, subject.type_in(types)) > 0
+    }
+
+    fn count(&self, subject: Subject, value_type: TypeId) -> usize {
+        let wanted = (subject, value_type);
+        self.callbacks.iter().filter(|other| (other.subject, other.value_type) == wanted).count()
+    }
+
+    /// Whether the changes of a watch must pass callbacks.
+    pub(super) fn filters_watches(&self) -> bool {
+        self.has_callback(Subject::Change) || self.makes_events()
+    }
+
+    pub(super) fn makes_events(&self) -> bool {
+        self.has_callback(Subject::Event)
     }
 
     fn has_callback(&self, subject: Subject) -> bool {
@@ -192,6 +263,10 @@ impl ServeOptions {
             Watch if self.has_callback(Subject::Change) => return Ok(()),
             Watch if self.has_callback(Subject::Query) => {
                 "the node checks queries, so a watch needs ServeOptions::filter_changes"
+            }
+            Watch if self.makes_events() => {
+                "the node turns changes into events, so call `events`, or allow the changes \
+                 themselves with ServeOptions::filter_changes"
             }
             Watch if is_unchecked => {
                 "a watch shows the commands of all callers, so the program of the node must allow \
@@ -211,7 +286,10 @@ impl ServeOptions {
 /// grown, the added bytes count against the limits of the call.
 pub(super) fn command(call: &Call, types: &ValueTypes, sent: &[u8]) -> Result<Encoded> {
     let inspect = |value: &mut dyn Any| {
-        run(&call.limits, call.caller.get(), Subject::Command, value).map(drop)
+        if !call.limits.options.has_callback(Subject::Command) {
+            return Ok(());
+        }
+        run(&call.limits, call.authorized()?, Subject::Command, value).map(drop)
     };
     let command = contained("command", || (types.transcode_command)(sent, &inspect))?;
     call.charge(command.bytes.len().saturating_sub(sent.len()))?;
@@ -223,58 +301,45 @@ pub(super) fn query(call: &Call, types: &ValueTypes, sent: Bytes) -> Result<Byte
     if !call.limits.options.has_callback(Subject::Query) {
         return Ok(sent);
     }
-    let inspect =
-        |value: &mut dyn Any| run(&call.limits, call.caller.get(), Subject::Query, value).map(drop);
+    let inspect = |value: &mut dyn Any| {
+        run(&call.limits, call.authorized()?, Subject::Query, value).map(drop)
+    };
     let query = contained("query", || (types.transcode_query)(&sent, &inspect))?;
     call.charge(query.len().saturating_sub(sent.len()))?;
     Ok(query.into())
 }
 
-/// Removes from a watch what its caller must not see.
-pub(super) fn filtered(
-    call: &Call,
-    types: ValueTypes,
-    responses: BoxStream<wire::WatchResponse>,
-) -> BoxStream<wire::WatchResponse> {
-    if !call.limits.options.has_callback(Subject::Change) {
-        return responses;
+/// Returns what a watcher gets of a decoded change.
+pub(super) fn change(limits: &Limits, caller: &ClientCall, value: &mut dyn Any) -> Result<Verdict> {
+    let filtered = run(limits, caller, Subject::Change, value)?;
+    if caller.operation != ClientOperation::WatchEvents || !matches!(filtered, Verdict::Pass) {
+        return Ok(filtered);
     }
-
-    let limits = call.limits.clone();
-    let caller = call.caller.get().cloned();
-    Box::pin(responses.map(move |response| -> Result<wire::WatchResponse, Status> {
-        let mut response = response?;
-        let filter = |value: &mut dyn Any| run(&limits, caller.as_ref(), Subject::Change, value);
-        for change in std::mem::take(&mut response.changes) {
-            let is_kept = || (types.filter_change)(Record::try_from(change.clone())?, &filter);
-            if contained("change", is_kept).map_err(Failure::from)? {
-                // With the key of another caller, a client could get that caller's reply.
-                response.changes.push(wire::Change { key: None, ..change });
-            }
-        }
-        Ok(response)
-    }))
+    match run(limits, caller, Subject::Event, value)? {
+        Verdict::Pass => Err(super::internal("invariant: every served state makes events")),
+        made @ (Verdict::Hide | Verdict::Event(_)) => Ok(made),
+    }
 }
 
-/// Runs the callbacks on a value. Returns false if one of them hides it.
+/// Runs the callbacks on a value, until one does not pass it.
 fn run(
     limits: &Limits,
-    caller: Option<&Arc<ClientCall>>,
+    caller: &ClientCall,
     subject: Subject,
     value: &mut dyn Any,
-) -> Result<bool> {
+) -> Result<Verdict> {
     for callback in limits.options.callbacks.iter().filter(|callback| callback.subject == subject) {
-        let caller = caller.ok_or_else(|| super::internal("invariant: the call is authorized"))?;
         let returned = catch_unwind(AssertUnwindSafe(|| (callback.check.0)(caller, &mut *value)));
-        if !verdict(limits, returned)? {
-            return Ok(false);
+        match verdict(limits, returned)?? {
+            Verdict::Pass => {}
+            decided @ (Verdict::Hide | Verdict::Event(_)) => return Ok(decided),
         }
     }
-    Ok(true)
+    Ok(Verdict::Pass)
 }
 
 /// Runs the program's codec, and turns its panic into an error.
-fn contained<T>(what: &str, work: impl FnOnce() -> Result<T>) -> Result<T> {
+pub(super) fn contained<T>(what: &str, work: impl FnOnce() -> Result<T>) -> Result<T> {
     catch_unwind(AssertUnwindSafe(work)).map_err(|panic| panicked(what, &*panic))?
 }
 

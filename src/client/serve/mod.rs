@@ -28,7 +28,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use slog::info;
+use slog::{info, warn};
 
 use crate::base::tasks;
 use crate::error::{Error, Result};
@@ -60,16 +60,16 @@ pub struct ServeOptions {
     /// The `host:port` at which clients reach this node. Default: the address that it listens on.
     /// If that is every interface, the host is that of the node's address for members.
     pub advertise_addr: Option<String>,
-    /// Further connections are closed at once. At most half of the process's limit of open files.
-    /// Default 1024.
+    /// Further connections are closed at once. At most half of the process's limit of open files,
+    /// whose soft limit `serve_clients` raises to twice this value if it can. Default 4096.
     pub max_connections: usize,
     /// Further calls fail with `Overloaded`. The clients of all members together also get at most
     /// half of `Config::max_pending_requests`. Commands leave one call in 32 to the other requests.
-    /// Default 1024.
+    /// Default 4096.
     pub max_calls: usize,
     /// Has no effect: the node serves connections with few calls first, and slows none down.
     pub max_paced_calls: usize,
-    /// Further streams of changes fail with `Overloaded`. Default 256.
+    /// Further streams of changes or events fail with `Overloaded`. Default 2048.
     pub max_watchers: usize,
     /// A larger request is refused, in bytes. Default 1 MiB.
     pub max_message_size: usize,
@@ -95,10 +95,11 @@ impl Default for ServeOptions {
     fn default() -> Self {
         Self {
             advertise_addr: None,
-            max_connections: 1024,
-            max_calls: 1024,
+            // One node admits a fleet of 1,000 clients, each with two watchers (R91).
+            max_connections: 4096,
+            max_calls: 4096,
             max_paced_calls: 16,
-            max_watchers: 256,
+            max_watchers: 2048,
             max_message_size: 1 << 20,
             max_request_bytes: 16 << 20,
             max_response_bytes: 64 << 20,
@@ -188,6 +189,9 @@ fn start(
         return Err(Error::Config { field: "serve_clients", reason });
     }
 
+    // Many systems start a process with a soft limit of 1,024 (R91).
+    #[cfg(unix)]
+    crate::storage::vfs::raise_open_files(options.max_connections as u64 * 2);
     // A watcher that fails over to this node needs the changes from before it arrived.
     mailbox.keep_changes();
     let work = async move {
@@ -254,7 +258,13 @@ async fn run(
     // While this receiver exists, the node's shutdown knows that calls of clients may still be
     // open.
     let _serving = replica.serving.subscribe();
+    let wanted = options.max_connections;
     let limits = Arc::new(Limits::new(options, mailbox.clone(), id));
+    if limits.options.max_connections < wanted {
+        warn!(replica.logger, "max_connections of the port for clients is lowered to leave file \
+            descriptors for the node; raise the hard limit of open files";
+            "limit" => limits.options.max_connections);
+    }
     info!(replica.logger, "serving clients"; "addr" => replica.client_addr(),
         "max_connections" => limits.options.max_connections);
     let service = Service::new(mailbox, state, limits.clone());

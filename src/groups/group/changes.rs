@@ -31,12 +31,13 @@ use crate::types::RaftId;
 /// A replica responds within one election timeout. The poll times out after this many.
 const PATIENCE: u32 = 3;
 
+#[derive(Clone)]
 pub(crate) struct Poller {
     target: Target,
     /// The node to ask first. If it has no replica, the node with the next higher id is asked.
     node: RaftId,
     /// The nodes whose changes the stream has delivered.
-    sources: Vec<RaftId>,
+    pub(crate) sources: Vec<RaftId>,
     /// When all replicas were last asked to keep their changes.
     reminded: Time,
 }

@@ -49,29 +49,11 @@ impl Limits {
 }
 
 /// Raises the soft limit of open files if `http_max_connections` is set, because a container may
-/// offer no way to set that limit. Without the setting it is never raised: more connections need
-/// more memory, and child processes inherit the limit.
+/// offer no way to set that limit. The API then takes half, as it does by default. Without the
+/// setting it is not raised: more connections need more memory, and child processes inherit it.
 #[cfg(unix)]
 pub(in crate::service) fn raise_open_files(settings: &Settings) {
-    use rustix::process::{Resource, getrlimit, setrlimit};
-
-    let mut limit = getrlimit(Resource::Nofile);
-    if let Some(raised) = raised_soft_limit(settings, limit) {
-        limit.current = Some(raised);
-        // After a failure, the API gets fewer connections, and the log says so.
-        let _ = setrlimit(Resource::Nofile, limit);
+    if let Some(wanted) = settings.http_max_connections {
+        crate::storage::vfs::raise_open_files(wanted.get().min(MAX_CONNECTIONS) as u64 * 2);
     }
-}
-
-/// The new soft limit: twice `http_max_connections`, so that the API takes half as it does by
-/// default, but at most the hard limit. None if the setting is absent, or if the soft limit is
-/// already that high. In an `Rlimit`, None means unlimited.
-#[cfg(unix)]
-pub(super) fn raised_soft_limit(
-    settings: &Settings,
-    limit: rustix::process::Rlimit,
-) -> Option<u64> {
-    let wanted = settings.http_max_connections?.get().min(MAX_CONNECTIONS) as u64 * 2;
-    let allowed = wanted.min(limit.maximum.unwrap_or(u64::MAX));
-    (allowed > limit.current?).then_some(allowed)
 }

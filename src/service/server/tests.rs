@@ -208,21 +208,3 @@ fn the_limits_leave_descriptors_for_the_node() {
     }
     assert!(Limits::api(&settings, usize::MAX).connections <= tokio::sync::Semaphore::MAX_PERMITS);
 }
-
-#[cfg(unix)]
-#[test]
-fn only_an_explicit_limit_raises_that_of_open_files_and_none_lowers_it() {
-    let mut settings = Settings::new(1, "a:1");
-    for (wanted, current, maximum, expected) in [
-        (0, Some(1024), Some(524_288), None),
-        (10, Some(1024), Some(524_288), None),
-        (2000, Some(1024), Some(524_288), Some(4000)),
-        (2000, Some(1024), None, Some(4000)),
-        (usize::MAX, Some(1024), Some(4096), Some(4096)),
-        (2000, None, None, None),
-    ] {
-        settings.http_max_connections = NonZeroUsize::new(wanted);
-        let limit = rustix::process::Rlimit { current, maximum };
-        assert_eq!(limits::raised_soft_limit(&settings, limit), expected, "{wanted} {limit:?}");
-    }
-}

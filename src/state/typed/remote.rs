@@ -106,6 +106,19 @@ pub(crate) fn encode_answer<T: Serialize + DeserializeOwned, C: Codec>(
     Ok(encode::<T, C>(Subject::Message, "answer", answer)?.bytes)
 }
 
+/// An event is not stored, so it has the default codec whichever codec its state has.
+#[cfg(feature = "client")]
+pub(crate) fn encode_event<T: Serialize + DeserializeOwned>(event: T) -> Result<Vec<u8>> {
+    Ok(encode::<T, super::MessagePack>(Subject::Message, "event", event)?.bytes)
+}
+
+/// Decodes an event, of which a watcher may know only some fields.
+#[cfg(feature = "client")]
+pub(crate) fn decode_event<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
+    codec::decode_as::<T, super::MessagePack>(Subject::Message, bytes)
+        .map_err(|reason| Error::Invalid(format!("the event cannot be decoded: {reason}")))
+}
+
 fn encode<T: Serialize + DeserializeOwned, C: Codec>(
     subject: Subject,
     what: &str,

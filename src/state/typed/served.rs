@@ -13,8 +13,8 @@ use crate::store::feed::Record;
 
 /// Gets a decoded command or query, and may change or refuse it.
 type Inspect<'a> = &'a dyn Fn(&mut dyn Any) -> Result<()>;
-/// Gets a decoded change, and returns whether to keep it.
-type Filter<'a> = &'a dyn Fn(&mut dyn Any) -> Result<bool>;
+/// Gets a decoded change.
+type Observe<'a> = &'a mut dyn FnMut(&mut dyn Any);
 
 /// How to decode the values of one state. The functions run the program's code, so they may panic.
 #[derive(Clone, Copy)]
@@ -27,7 +27,8 @@ pub(crate) struct ValueTypes {
     pub(crate) transcode_command: fn(&[u8], Inspect<'_>) -> Result<Encoded>,
     /// The same for a query.
     pub(crate) transcode_query: fn(&[u8], Inspect<'_>) -> Result<Vec<u8>>,
-    pub(crate) filter_change: fn(Record, Filter<'_>) -> Result<bool>,
+    /// Decodes a change, and shows it to the function.
+    pub(crate) inspect_change: fn(Record, Observe<'_>) -> Result<()>,
 }
 
 impl ValueTypes {
@@ -47,9 +48,9 @@ impl ValueTypes {
                 inspect(&mut query)?;
                 encode_query::<M::Query, C>(query)
             },
-            filter_change: |record, filter| {
-                let mut change = Change::<M>::decode::<C>(record).map_err(undecodable)?;
-                filter(&mut change)
+            inspect_change: |record, observe| {
+                observe(&mut Change::<M>::decode::<C>(record).map_err(undecodable)?);
+                Ok(())
             },
         }
     }
@@ -69,7 +70,10 @@ impl ValueTypes {
             change: TypeId::of::<crate::store::feed::Change>(),
             transcode_command: |bytes, inspect| inspected(bytes, inspect).map(Encoded::plain),
             transcode_query: inspected,
-            filter_change: |mut record, filter| filter(&mut record.change),
+            inspect_change: |mut record, observe| {
+                observe(&mut record.change);
+                Ok(())
+            },
         }
     }
 }
@@ -78,6 +82,6 @@ impl ValueTypes {
 /// replica may run an older program than the group, so that another node may succeed.
 fn undecodable(reason: String) -> Error {
     // The reason may quote a value that the filter would hide from the client.
-    tracing::warn!(target: "raftline", %reason, "a change cannot be decoded for filter_changes");
+    tracing::warn!(target: "raftline", %reason, "a change cannot be decoded for the watchers");
     Error::NotReady { reason: "the program of this node cannot decode a change".to_owned() }
 }

@@ -34,6 +34,8 @@ pub(crate) use real::check_free_descriptors;
 pub(crate) use real::max_open_files;
 #[cfg(any(test, feature = "testing"))]
 pub(crate) use real::out_of_files;
+#[cfg(all(unix, any(feature = "client", feature = "service")))]
+pub(crate) use real::raise_open_files;
 #[cfg(feature = "redb")]
 pub(crate) use real::shared::SharedFile;
 pub(crate) use real::{check_descriptors, is_media_error, is_out_of_files};

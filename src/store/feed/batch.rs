@@ -17,6 +17,12 @@ use crate::store::cursor::Cursor;
 /// The changes in one response, and the position after them.
 pub(crate) type Batch = wire::WatchResponse;
 
+impl Batch {
+    pub(crate) fn of(changes: Vec<wire::Change>, position: Cursor) -> Self {
+        Self { changes, position: position.to_string(), events: Vec::new() }
+    }
+}
+
 /// A response takes no further change once it has this many bytes.
 pub(crate) const BATCH_BYTES: usize = 64 << 10;
 
@@ -28,17 +34,27 @@ pub(crate) trait Source: Send + 'static {
 
 /// The changes of a source, each once and in order. The stream ends only after an error.
 pub(crate) fn follow<S: Source>(source: S, after: Cursor) -> Records {
+    Box::pin(follow_items(source, after, |batch| batch.changes, Record::try_from))
+}
+
+/// As [`follow`], for any `items` of the batches. An error of `convert` ends the stream.
+pub(crate) fn follow_items<S: Source, I: Send, T>(
+    source: S,
+    after: Cursor,
+    items: fn(Batch) -> Vec<I>,
+    convert: fn(I) -> Result<T>,
+) -> impl Stream<Item = Result<T, ChangesError>> + Send {
     let state = (source, after, VecDeque::new());
-    Box::pin(stream::try_unfold(state, |(mut source, mut after, mut received)| async move {
+    stream::try_unfold(state, move |(mut source, mut after, mut received)| async move {
         loop {
-            if let Some(change) = received.pop_front() {
-                return Ok(Some((Record::try_from(change)?, (source, after, received))));
+            if let Some(item) = received.pop_front() {
+                return Ok(Some((convert(item)?, (source, after, received))));
             }
             let batch = source.poll(after).await?;
             after = batch.position.parse()?;
-            received = batch.changes.into();
+            received = items(batch).into();
         }
-    }))
+    })
 }
 
 pub(crate) type Records =

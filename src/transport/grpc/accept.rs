@@ -42,8 +42,9 @@ use crate::base::logger::Throttle;
 use crate::config::LONGEST_TIMEOUT;
 use crate::error::Error;
 
-/// Connections that the kernel keeps waiting for `accept`.
-const BACKLOG: i32 = 1024;
+/// Connections that the kernel keeps waiting for `accept`. The clients of a failed node all come
+/// at once, and the kernel delays each further one by a second (R91).
+const BACKLOG: i32 = 4096;
 /// The delay after an error of `accept`, such as a lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 

@@ -48,8 +48,7 @@ use crate::types::srv_name;
 const WINDOW: u32 = 8 << 20;
 /// A connection yields after it has read this many bytes, so that the service counts them first.
 const MAX_UNCOUNTED: usize = 256 << 10;
-/// The most concurrent calls on one connection: its share of the default of `max_calls`. The client
-/// queues further ones.
+/// The most concurrent calls on one connection. The client queues further ones.
 const MAX_STREAMS: u32 = 768;
 /// A connection is closed if it is silent for this long, and then ignores a ping for as long.
 const KEEPALIVE: Duration = Duration::from_secs(10);

@@ -329,3 +329,28 @@ async fn a_watcher_that_does_not_read_is_disconnected() {
         stall(&node.addr, "Watch", framed(watch.len(), &watch), true).await;
     within_limit(connection).await.unwrap();
 }
+
+#[real(sockets)]
+async fn r91_one_node_admits_a_fleet_of_a_thousand_by_default() {
+    let node = limited(|_| {}).await;
+    // As with a `Client`, the watcher has a connection of its own. The call stays open, as a
+    // heartbeat does during an election, and so does a probe of every tenth client.
+    let join = async |number: u32| {
+        let watcher = connect(&node.addr).await.watch(watch(0)).await.unwrap();
+        let mut calls = vec![stall(&node.addr, "Propose", Vec::new(), false).await];
+        if number.is_multiple_of(10) {
+            calls.push(stall(&node.addr, "Describe", Vec::new(), false).await);
+        }
+        (watcher, calls)
+    };
+    let mut fleet: Vec<_> = futures::stream::iter(0..1000).map(join).buffered(250).collect().await;
+
+    connect(&node.addr).await.propose(append(7)).await.unwrap();
+    for (watcher, calls) in &mut fleet {
+        while within_limit(watcher.get_mut().message()).await.unwrap().unwrap().changes.is_empty() {
+        }
+        for (connection, (response, _)) in calls {
+            assert!(!connection.is_finished() && response.now_or_never().is_none());
+        }
+    }
+}

@@ -284,6 +284,11 @@ impl Call {
         part.charge(bytes).map(|()| part)
     }
 
+    /// The caller, for a callback of the program.
+    pub(super) fn authorized(&self) -> Result<&Arc<ClientCall>> {
+        self.caller.get().ok_or_else(|| super::internal("invariant: the call is authorized"))
+    }
+
     /// Stops counting this request and its bytes.
     pub(super) fn release(&self) {
         let count = self.count.swap(0, Relaxed);

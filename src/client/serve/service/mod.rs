@@ -30,7 +30,8 @@ use super::callbacks;
 use super::limits::{Call, Limits};
 use super::metrics::Method;
 use super::state::{Kinds, State};
-use super::watch;
+use super::watch::source::Local;
+use super::watch::{self, Audiences, Watched};
 use crate::client::deadline::ready_by;
 use crate::client::failure::Failure;
 use crate::client::wire::find_group_request::Find;
@@ -40,6 +41,7 @@ use crate::mailbox::{Answer, Consistency, Mailbox};
 use crate::runtime::driver::reachability::failure_period;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::driver::replica_handle::outcomes::Path;
+use crate::state::typed::remote;
 use crate::status::StoreState;
 use crate::store::cursor::{Cursor, Date};
 use crate::store::idempotency::horizon::KEY_FORGOTTEN;
@@ -55,6 +57,7 @@ struct Served {
     limits: Arc<Limits>,
     addresses: Arc<Addresses>,
     barrier: Arc<Barrier>,
+    audiences: Audiences,
     /// Hashes the kind and the name of a group to the key under which its calls are counted.
     names: RandomState,
 }
@@ -67,12 +70,26 @@ impl Service {
             limits,
             addresses: Arc::default(),
             barrier: Arc::default(),
+            audiences: Audiences::default(),
             names: RandomState::new(),
         }))
     }
 
     pub(super) fn addresses(&self) -> Arc<Addresses> {
         self.0.addresses.clone()
+    }
+
+    /// Opens a stream of changes or of events.
+    async fn open_watch(
+        &self,
+        request: Request<wire::WatchRequest>,
+        operation: Operation,
+    ) -> Result<Response<BoxStream<wire::WatchResponse>>, Status> {
+        let admitted = admit(request, operation, |r| named(r.group.as_ref())).await;
+        let (request, call) = admitted.map_err(Failure::from)?;
+        let stream = self.0.watch(request, operation, &call).await;
+        self.0.limits.metrics.ended(Method::Watch, stream.is_err());
+        Ok(Response::new(stream.map_err(Failure::from)?))
     }
 
     /// Runs a call in a task, so that it keeps its share of the limits if the client cancels it.
@@ -235,9 +252,14 @@ impl Served {
     async fn watch(
         &self,
         request: wire::WatchRequest,
+        operation: Operation,
         call: &Call,
     ) -> Result<BoxStream<wire::WatchResponse>> {
         self.check_cluster(&request.cluster_id)?;
+        if operation == Operation::WatchEvents && !self.limits.options.makes_events() {
+            let reason = "this node makes no events: set ServeOptions::map_changes on every node";
+            return Err(Error::Invalid(reason.to_owned()));
+        }
         let types = self.state.types(request.group.as_ref())?;
         let after = match request.after {
             Some(After::Index(index)) => Cursor::in_group(0, index, Date(request.date)),
@@ -245,23 +267,30 @@ impl Served {
             None => return Err(Error::Invalid("a watch needs an index or a position".to_owned())),
         };
 
-        let responses = match &request.group {
+        let source = match &request.group {
             Some(group) => {
                 // This deadline only sets the timeout for each poll of the group. The stream itself
                 // lasts until the gRPC deadline.
                 let deadline = call.deadline(self.mailbox.timeout().as_millis() as u64);
-                self.state.many()?.watch(group, after, call, deadline).await?
+                self.state.many()?.changes(group, after, deadline).await?
             }
-            None => watch::start(self.mailbox.clone(), call, self.barrier.clone(), after)?,
+            None => Box::new(Local::new(self.mailbox.clone(), self.barrier.clone())),
         };
+        let state = request.group.as_ref().map(|group| group.id);
+        let watched = Watched { state, types, source };
+        let responses = while_admitted(call, watch::start(call, watched, after, &self.audiences)?);
+
         let format = self.state.format(call, request.group.as_ref());
-        let responses = while_admitted(call, callbacks::filtered(call, types, responses));
+        let wants_plain = call.terms.wants_plain;
         Ok(call.bound(Box::pin(responses.map_ok(move |mut response| {
             for change in &mut response.changes {
                 change.command = change.command.take().map(format);
                 if let Some(wire::change::Result::Reply(reply)) = &mut change.result {
                     *reply = format(std::mem::take(reply));
                 }
+            }
+            for event in response.events.iter_mut().filter(|_| wants_plain) {
+                event.value = remote::plain(std::mem::take(&mut event.value));
             }
             response
         }))))
@@ -313,6 +342,7 @@ impl Cluster for Service {
     type ProposeChainStream = BoxStream<wire::ProposeBatchResponse>;
     type QueryBatchStream = BoxStream<wire::QueryBatchResponse>;
     type WatchStream = BoxStream<wire::WatchResponse>;
+    type WatchEventsStream = BoxStream<wire::WatchResponse>;
 
     async fn describe(
         &self,
@@ -397,11 +427,14 @@ impl Cluster for Service {
         &self,
         request: Request<wire::WatchRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        let admitted = admit(request, Operation::Watch, |r| named(r.group.as_ref())).await;
-        let (request, call) = admitted.map_err(Failure::from)?;
-        let stream = self.0.watch(request, &call).await;
-        self.0.limits.metrics.ended(Method::Watch, stream.is_err());
-        Ok(Response::new(stream.map_err(Failure::from)?))
+        self.open_watch(request, Operation::Watch).await
+    }
+
+    async fn watch_events(
+        &self,
+        request: Request<wire::WatchRequest>,
+    ) -> Result<Response<Self::WatchEventsStream>, Status> {
+        self.open_watch(request, Operation::WatchEvents).await
     }
 
     async fn find_group(

@@ -127,6 +127,41 @@ pub(crate) fn max_open_files() -> usize {
     usize::MAX
 }
 
+/// Raises the soft limit of open files to `wanted`, as far as the hard limit allows.
+#[cfg(all(unix, any(feature = "client", feature = "service")))]
+pub(crate) fn raise_open_files(wanted: u64) {
+    use rustix::process::{Resource, getrlimit, setrlimit};
+
+    let mut limit = getrlimit(Resource::Nofile);
+    if let Some(raised) = raised_soft_limit(wanted, limit) {
+        limit.current = Some(raised);
+        // After a failure, a port gets fewer connections, and the log says so.
+        let _ = setrlimit(Resource::Nofile, limit);
+    }
+}
+
+/// The new soft limit, or None if it is already that high. In an `Rlimit`, None means unlimited.
+#[cfg(all(unix, any(feature = "client", feature = "service")))]
+fn raised_soft_limit(wanted: u64, limit: rustix::process::Rlimit) -> Option<u64> {
+    let allowed = wanted.min(limit.maximum.unwrap_or(u64::MAX));
+    (allowed > limit.current?).then_some(allowed)
+}
+
+#[cfg(all(unix, any(feature = "client", feature = "service")))]
+#[test]
+fn the_limit_of_open_files_is_raised_up_to_the_hard_limit_and_never_lowered() {
+    for (wanted, current, maximum, expected) in [
+        (20, Some(1024), Some(524_288), None),
+        (4000, Some(1024), Some(524_288), Some(4000)),
+        (4000, Some(1024), None, Some(4000)),
+        (u64::MAX, Some(1024), Some(4096), Some(4096)),
+        (4000, None, None, None),
+    ] {
+        let limit = rustix::process::Rlimit { current, maximum };
+        assert_eq!(raised_soft_limit(wanted, limit), expected, "{wanted} {limit:?}");
+    }
+}
+
 /// Adds a remedy to the error if the file system does not support locks.
 fn explain_lock(error: io::Error) -> io::Error {
     if !is_unsupported(&error) && !has_code(&error, &os::NO_LOCKS) {
