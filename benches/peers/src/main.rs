@@ -9,6 +9,7 @@
 //! cargo run --release -- mixed                # reads and writes at all nodes, beside etcd
 //! cargo run --release -- ratios               # each path against its goal
 //! cargo run --release -- failover             # kills leaders, and times the first write
+//! cargo run --release -- fleet                # 100 and 1,000 watchers with heartbeats, beside etcd
 //! cargo run --release -- ceilings             # only the upper bounds of the machine
 //! ```
 //!
@@ -20,6 +21,7 @@ mod crowd;
 #[path = "../../distance/mod.rs"]
 mod distance;
 mod failover;
+mod fleet;
 mod histogram;
 mod kv;
 mod load;
@@ -66,11 +68,16 @@ enum What {
     Failover(failover::FailoverArgs),
     /// Measures how much stalled watchers and a flooding client delay another `Client`.
     Crowd(crowd::CrowdArgs),
+    /// Measures the packets and CPU time for a fleet that beats and watches, beside etcd.
+    Fleet(fleet::FleetArgs),
     /// Measures only the upper bounds of the machine.
     Ceilings(run::Amount),
     /// A node, started by `run`.
     #[command(hide = true)]
     Node(node::Setup),
+    /// A node, started by `fleet`.
+    #[command(hide = true)]
+    FleetNode(fleet::raftline::NodeArgs),
     /// The echo server, started by `ceilings`.
     #[command(hide = true)]
     Echo { addr: String },
@@ -84,6 +91,8 @@ fn main() -> Result<()> {
         What::Ratios(args) => ratios::run(&args),
         What::Failover(args) => failover::run(&args),
         What::Crowd(args) => crowd::run(&args),
+        What::Fleet(args) => fleet::run(&args),
+        What::FleetNode(args) => fleet::raftline::serve(args),
         What::Ceilings(amount) => run::ceilings(&amount),
         What::Node(setup) => node::run(setup),
         What::Echo { addr } => ceilings::echo::serve(&addr),

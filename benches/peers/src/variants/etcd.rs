@@ -43,9 +43,9 @@ struct RangeRequest {
 }
 
 #[derive(Clone, PartialEq, Message)]
-struct KeyValue {
+pub struct KeyValue {
     #[prost(bytes = "vec", tag = "5")]
-    value: Vec<u8>,
+    pub value: Vec<u8>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -119,7 +119,7 @@ pub struct Node {
     turn: Arc<AtomicUsize>,
 }
 
-async fn connect(addr: &str) -> Result<Channel> {
+pub async fn connect(addr: &str) -> Result<Channel> {
     let endpoint = Endpoint::from_shared(format!("http://{addr}"))?.tcp_nodelay(true);
     for _ in 0..TRIES {
         if let Ok(channel) = endpoint.connect().await {
@@ -154,6 +154,11 @@ where
     Ok(client.unary(Request::new(request), path, codec).await?.into_inner())
 }
 
+pub async fn put(channel: &Channel, key: Vec<u8>, value: Vec<u8>) -> Result<()> {
+    let _: PutResponse = ask(channel, "/etcdserverpb.KV/Put", PutRequest { key, value }).await?;
+    Ok(())
+}
+
 impl Node {
     fn next_channel(&self) -> Result<&Channel> {
         let server = self.servers.get(self.called).ok_or("no such server")?;
@@ -165,9 +170,7 @@ impl Node {
 impl Peer for Node {
     async fn put(&self, command: Vec<u8>) -> Result<()> {
         let (key, value) = kv::parts(&command);
-        let put = PutRequest { key: key.to_le_bytes().to_vec(), value: value.to_vec() };
-        let _: PutResponse = ask(self.next_channel()?, "/etcdserverpb.KV/Put", put).await?;
-        Ok(())
+        put(self.next_channel()?, key.to_le_bytes().to_vec(), value.to_vec()).await
     }
 
     async fn get(&self, key: u64) -> Result<Vec<u8>> {
