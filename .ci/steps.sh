@@ -197,6 +197,7 @@ step_simulations() {
   "${prove[@]}" failures --first "$first" --seeds 200 --twice
   "${prove[@]}" groups --first "$first" --seeds 100 --twice
   "${prove[@]}" deploys --first "$first" --seeds 300 --twice
+  "${prove[@]}" leaders --first "$first" --seeds 100 --twice
   "${prove[@]}" flawed --first "$first" --seeds 100 --twice
   "${prove[@]}" group-skips --first "$first" --seeds 50 --twice
   "${prove[@]}" tenants --first "$first" --seeds 150 --twice

@@ -33,8 +33,8 @@ macro_rules! bugs {
 
 #[cfg(any(test, feature = "internal"))]
 use Layer::{
-    Archive, CrashStates, Deploys, Failures, Flawed, Flips, Groups, IoFaults, Lean, Lifecycle,
-    NoSpace, Plain, Planner, SharedLog, Sim, Skips, Tenants,
+    Archive, CrashStates, Deploys, Failures, Flawed, Flips, Groups, IoFaults, Leaders, Lean,
+    Lifecycle, NoSpace, Plain, Planner, SharedLog, Sim, Skips, Tenants,
 };
 
 /// The knobs with which a run begins by killing its leader.
@@ -213,6 +213,7 @@ bugs! {
     UpgradesOutvote "upgrades-outvote" "R77" Deploys(100), "upgraded members that follow another rule outvote the old one";
     FieldsIgnored "fields-ignored" "R77" Deploys(100), "a Store drops a field that holds a value, without consent";
     MinorityServes "minority-serves" "R49" Deploys(100), "a replica that differs from a quorum keeps answering";
+    BoundForwarded "bound-forwarded" "R78" Leaders(100), "a deposed leader sends the command of its task to its successor";
     AnyDirectory "any-directory" "R21" Sim(500), "a Store is used beside the log of another data directory";
     RestoreForgotten "restore-forgotten" "R11" Lean(500, "snapshot_entries=4 trailing=0 power=4000"), "a start forgets that a restore was interrupted";
     TransferUnreported "transfer-unreported" "H7" Sim(500), "the engine never hears how a snapshot's transfer ended";
@@ -336,6 +337,8 @@ pub enum Layer {
     Failures(u64),
     /// Likewise, with the deploy of a correct or a faulty release.
     Deploys(u64),
+    /// Likewise, with tasks that run on the leader.
+    Leaders(u64),
     /// The simulation of nodes with many groups, within so many seeds.
     Groups(u64),
     /// Likewise, with Stores that differ, fail and hang.

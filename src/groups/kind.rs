@@ -252,7 +252,16 @@ impl Untyped {
             clock::timeout(self.timeout / 2, arrival).await;
         }
         let Self { shared, name: kind, check, timeout } = self.clone();
-        Target { shared, id, kind, name: name.into(), check, timeout, lookup: None }
+        Target {
+            shared,
+            id,
+            kind,
+            name: name.into(),
+            check,
+            timeout,
+            lookup: None,
+            binding: <_>::default(),
+        }
     }
 
     pub(super) fn no_such_group(&self, name: &str) -> Error {

@@ -6,26 +6,19 @@
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::fmt;
-use std::future::pending;
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
+use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use futures::{FutureExt, StreamExt};
 use slog::error;
 
 use super::group::{Group, Target};
 use super::kind::{Kind, Untyped};
-use crate::call::reply::clock;
+use crate::mailbox::leading::{PANICKED, run_task};
 use crate::runtime::driver::tenures::Tenure;
 use crate::runtime::host::Phase;
 use crate::storage::log::shared::GroupId;
-use crate::store::panic_text;
 use crate::types::{Index, Term};
-
-/// A task that has panicked starts again after this many election timeouts. A quiet group may keep
-/// its leader for months, so the next term would be too late.
-const RESTART_TIMEOUTS: u32 = 10;
 
 /// A group that this node leads, as a task of [`Kind::while_leading`] gets it.
 pub struct Leadership<T> {
@@ -73,6 +66,10 @@ impl<T> Kind<T> {
     /// moves away or is deleted. One that finishes is not started again in the same leadership. One
     /// that panics is logged, and starts again after ten election timeouts. A task that waits keeps
     /// no group awake, and none needs a quorum of the catalogue to start.
+    ///
+    /// A command that a task proposes to its own group is applied before any command of a later
+    /// leader, or not at all. A task that it spawns gets the same from [`Group::in_term`]. Commands
+    /// to other groups are not bound.
     ///
     /// **For a moment, two nodes may run the task of one group**, as with
     /// [`Mailbox::while_leading`](crate::Mailbox::while_leading). All tasks run inside this future,
@@ -136,17 +133,14 @@ impl Untyped {
         tenure: Arc<Tenure>,
         task: &impl Fn(Target, Arc<Tenure>) -> F,
     ) -> GroupId {
-        // Each step is boxed, so that its memory is freed when it ends.
         let work = async {
             let target = Box::pin(self.published(group)).await;
-            let run = async { Box::pin(task(target, tenure.clone())).await };
-            let Err(panic) = AssertUnwindSafe(run).catch_unwind().await else {
-                return pending().await;
+            let report = |panic| {
+                error!(self.shared.hub.host.logger, "{}", PANICKED;
+                    "group" => self.shared.name_of(group), "panic" => panic);
             };
-
-            error!(self.shared.hub.host.logger, "a task of while_leading has panicked, and will \
-                start again"; "group" => self.shared.name_of(group), "panic" => panic_text(&*panic));
-            Box::pin(clock::sleep(self.shared.config.election_timeout() * RESTART_TIMEOUTS)).await;
+            let (place, timeout) = (target.place(), self.shared.config.election_timeout());
+            run_task(place, tenure.term, || task(target, tenure.clone()), report, timeout).await;
         };
         tokio::select! {
             biased;

@@ -8,6 +8,7 @@ mod archive;
 mod backup;
 mod basics;
 mod bootstrap;
+mod bound;
 mod calls;
 mod changing;
 mod client;

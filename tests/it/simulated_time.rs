@@ -21,7 +21,7 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 
 /// The ends of leases, by holder.
 #[derive(Default, Serialize, Deserialize)]
-struct Leases(BTreeMap<u64, SystemTime>);
+pub(crate) struct Leases(BTreeMap<u64, SystemTime>);
 
 impl StateMachine for Leases {
     type Command = (u64, Duration);

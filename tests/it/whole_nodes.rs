@@ -9,7 +9,7 @@ use ::support::seed_count;
 use raftline::testing::crash_states::Report;
 use raftline::testing::sim::lifecycle::groups::tenants::{archive, verdict};
 use raftline::testing::sim::lifecycle::groups::{flawed, tenants};
-use raftline::testing::sim::lifecycle::{self, failures, groups, plain};
+use raftline::testing::sim::lifecycle::{self, failures, groups, leaders, plain};
 
 type Check = fn(Range<u64>, usize, bool) -> Report;
 
@@ -122,4 +122,9 @@ fn forged_histories_are_refused() {
     ] {
         assert!(verdict(script).contains(expected), "{script}: {}", verdict(script));
     }
+}
+
+#[test]
+fn r78_no_plan_of_a_deposed_leader_is_applied_late_and_a_seed_repeats_its_run() {
+    assert_holds(leaders::check, 4..4 + seed_count(2), &["plans"]);
 }

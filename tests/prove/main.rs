@@ -27,9 +27,9 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use raftline::testing::crash_states::{flips, io_faults};
-use raftline::testing::sim::lifecycle::deploys;
 use raftline::testing::sim::lifecycle::groups::{flawed, flawed::skips, tenants, tenants::archive};
 use raftline::testing::sim::lifecycle::{self as nodes, failures, groups, plain};
+use raftline::testing::sim::lifecycle::{deploys, leaders};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -46,8 +46,11 @@ Examples:
     cargo test --release --test prove -- failures --seeds 1000
   whole nodes with many groups that sleep, wake, move and are deleted:
     cargo test --release --test prove -- groups --seeds 1000
-  the same with Stores that differ, fail, hang and restore slowly:
+  the deploys of correct and faulty releases:
     cargo test --release --test prove -- deploys --seeds 1000
+  the tasks that run on the leader:
+    cargo test --release --test prove -- leaders --seeds 1000
+  many groups with Stores that differ, fail, hang and restore slowly:
     cargo test --release --test prove -- flawed --seeds 1000
   the same by name, with rollouts, restores, timers and full disks:
     cargo test --release --test prove -- tenants --seeds 1000
@@ -89,6 +92,8 @@ enum Check {
     Failures(lifecycle::Args),
     /// Simulates the deploy of correct and faulty releases of a program.
     Deploys(lifecycle::Args),
+    /// Simulates tasks that run on the leader, while leaders change.
+    Leaders(lifecycle::Args),
     /// Simulates whole nodes with many groups, with many seeds.
     Groups(lifecycle::Args),
     /// Likewise, with Stores that differ, fail, hang and restore slowly.
@@ -123,6 +128,7 @@ fn main() -> ExitCode {
             lifecycle::run(&args, "failures", failures::check, failures::trace)
         }
         Check::Deploys(args) => lifecycle::run(&args, "deploys", deploys::check, deploys::trace),
+        Check::Leaders(args) => lifecycle::run(&args, "leaders", leaders::check, leaders::trace),
         Check::Groups(args) => lifecycle::run(&args, "groups", groups::check, groups::trace),
         Check::Flawed(args) => lifecycle::run(&args, "flawed", flawed::check, flawed::trace),
         Check::GroupSkips(args) => lifecycle::run(&args, "group-skips", skips::check, skips::trace),

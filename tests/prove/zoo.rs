@@ -102,6 +102,7 @@ fn budget(layer: Layer) -> String {
         Layer::Tenants(seeds) => format!("tenants, {seeds} seeds"),
         Layer::Archive(seeds) => format!("archive, {seeds} seeds"),
         Layer::Deploys(seeds) => format!("deploys, {seeds} seeds"),
+        Layer::Leaders(seeds) => format!("leaders, {seeds} seeds"),
         Layer::Flawed(seeds) => format!("flawed, {seeds} seeds"),
         Layer::Planner(seeds) => format!("planner, {seeds} seeds"),
         Layer::NoSpace(seeds) => format!("no space, {seeds} seeds"),
@@ -141,6 +142,7 @@ fn weight(layer: Layer) -> u64 {
         Layer::SharedLog(cases) | Layer::Groups(cases) | Layer::Plain(cases) => cases * 100,
         Layer::Failures(seeds)
         | Layer::Deploys(seeds)
+        | Layer::Leaders(seeds)
         | Layer::Flawed(seeds)
         | Layer::Tenants(seeds)
         | Layer::Archive(seeds) => seeds * 100,
@@ -259,6 +261,7 @@ fn child(name: &str, first: u64) -> ExitCode {
         Layer::Failures(seeds) => whole_nodes(sim::lifecycle::failures::check, seeds),
         Layer::Groups(seeds) => whole_nodes(sim::lifecycle::groups::check, seeds),
         Layer::Deploys(seeds) => whole_nodes(sim::lifecycle::deploys::check, seeds),
+        Layer::Leaders(seeds) => whole_nodes(sim::lifecycle::leaders::check, seeds),
         Layer::Flawed(seeds) => whole_nodes(sim::lifecycle::groups::flawed::check, seeds),
         Layer::Archive(seeds) => {
             whole_nodes(sim::lifecycle::groups::tenants::archive::check, seeds)

@@ -19,6 +19,7 @@ use futures::{Stream, TryStreamExt};
 use super::factory::InTypes;
 use crate::config::LONGEST_TIMEOUT;
 use crate::error::{Error, Result};
+use crate::mailbox::leading::Binding;
 use crate::mailbox::{Answer, Consistency, Mailbox};
 use crate::runtime::driver::multi_raft_io::hosted::Hosted;
 use crate::state::typed::calls::own_methods;
@@ -29,7 +30,7 @@ use crate::state::typed::remote::{
 use crate::state::typed::{Change, Handle, MessagePack, Queryable, TypedHandle};
 use crate::store::cursor::Cursor;
 use crate::store::feed::{self, ChangesError, batch};
-use crate::types::Index;
+use crate::types::{Index, Term};
 pub(crate) use changes::Poller;
 pub(super) use target::Target;
 
@@ -88,6 +89,14 @@ impl<T> Group<T> {
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         Self::new(Target { timeout: timeout.min(LONGEST_TIMEOUT), ..self.target.clone() })
+    }
+
+    /// The same handle, whose commands are bound to a term in which this node leads the group: see
+    /// [`Mailbox::in_term`](crate::Mailbox::in_term).
+    #[must_use]
+    pub fn in_term(&self, term: impl Into<Option<Term>>) -> Self {
+        let binding = Binding::To(term.into());
+        Self::new(Target { binding, ..self.target.clone() })
     }
 
     fn records(&self, after: Cursor) -> batch::Records {
@@ -216,11 +225,16 @@ impl<M: Queryable> Group<M> {
         Self::typed(&target, target.hosted()).ok_or_else(|| target.not_here())
     }
 
-    /// The typed handle of this replica, if there is one, with the timeout of `target`.
+    /// The typed handle of this replica, if there is one, with the timeout and the binding of
+    /// `target`.
     fn typed(target: &Target, hosted: Option<Arc<Hosted>>) -> Option<Handle<M>> {
         let hosted = hosted?;
         let service: &dyn Any = &*hosted.service;
-        Some(service.downcast_ref::<InTypes<M>>()?.handle.with_timeout(target.timeout))
+        let handle = service.downcast_ref::<InTypes<M>>()?.handle.with_timeout(target.timeout);
+        Some(match target.binding {
+            Binding::OfTask => handle,
+            Binding::To(term) => handle.in_term(term),
+        })
     }
 }
 

@@ -27,6 +27,7 @@ use crate::error::{Error, Outcome, Result};
 use crate::groups::lookup::Lookup;
 use crate::groups::names;
 use crate::groups::shared::GroupsState;
+use crate::mailbox::leading::{Binding, Place};
 use crate::mailbox::{Answer, Consistency, Mailbox};
 use crate::runtime::driver::multi_raft_io::hosted::Hosted;
 use crate::runtime::driver::replica_handle::Check;
@@ -47,6 +48,8 @@ pub(in crate::groups) struct Target {
     /// Set if `id` was read from this node's catalogue, which may be stale. A later lookup may then
     /// replace the id, so use [`Target::current`]. None if `id` is final.
     pub(in crate::groups) lookup: Option<Arc<Lookup>>,
+    /// The term in which the commands of this handle must be appended, if any (R78).
+    pub(in crate::groups) binding: Binding,
 }
 
 impl Target {
@@ -74,11 +77,29 @@ impl Target {
         self.serving().filter(|hosted| !hosted.lags_for(consistency.into()))
     }
 
-    /// The Mailbox of this replica, if there is one, with the timeout of this target.
+    /// The Mailbox of this replica, if there is one, with the timeout and the binding of this target.
     pub(super) fn mailbox(&self, hosted: Option<Arc<Hosted>>) -> Option<Mailbox> {
         let mut mailbox = Mailbox::new(hosted?.replica.clone());
-        mailbox.timeout = self.timeout;
+        (mailbox.timeout, mailbox.binding) = (self.timeout, self.binding);
         Some(mailbox)
+    }
+
+    pub(in crate::groups) fn place(&self) -> Place {
+        Place::new(&self.shared.hub.host, self.id)
+    }
+
+    /// The local replica that takes a command, and whether the command is bound to a term. It must
+    /// then go to no other node, even if that replica is moving away (R78).
+    fn proposing(&self) -> (Option<Mailbox>, bool) {
+        let is_bound = self.binding.term(self.place()).is_some();
+        (self.mailbox(if is_bound { self.hosted() } else { self.serving() }), is_bound)
+    }
+
+    /// The outcome of a bound command that no local replica takes.
+    async fn term_is_over<T>(&self) -> Result<T> {
+        let refused = Err(Error::NotLeader { leader: None });
+        self.binding.await_drop(self.place(), &refused, self.timeout).await;
+        refused
     }
 
     pub(in crate::groups) fn no_such_group(&self) -> Error {
@@ -177,7 +198,8 @@ impl Target {
         data: &Bytes,
         program: u32,
     ) -> Result<Answer> {
-        if let Some(mailbox) = self.mailbox(self.serving()) {
+        let (local, is_bound) = self.proposing();
+        if let Some(mailbox) = local {
             let proposed = async {
                 let mailbox = self.gated(mailbox, program).await?;
                 match key {
@@ -190,6 +212,9 @@ impl Target {
             }
         }
 
+        if is_bound {
+            return self.term_is_over().await;
+        }
         Box::pin(router::propose(self, key, data.clone(), program)).await.map(Answer::from)
     }
 
@@ -236,7 +261,8 @@ impl Target {
     /// has the program version of each command. If the wait for the version fails, `none_sent` uses
     /// it to give the error to the command that needs the newest version.
     async fn try_propose_many(&self, commands: &[Bytes], needed: &[u32], program: u32) -> Replies {
-        let local = match self.mailbox(self.serving()) {
+        let (local, is_bound) = self.proposing();
+        let local = match local {
             Some(mailbox) => self.settle(self.gated(mailbox, program).await),
             None => Ok(None),
         };
@@ -260,7 +286,10 @@ impl Target {
         }
 
         let rest = commands.get(replies.len()..).unwrap_or_default();
-        if !rest.is_empty() {
+        if is_bound && !rest.is_empty() {
+            replies.push(self.term_is_over().await);
+            replies.resize_with(commands.len(), || Err(Error::Dropped));
+        } else if !rest.is_empty() {
             replies.extend(Box::pin(router::propose_many(self, rest, program)).await);
         }
         replies

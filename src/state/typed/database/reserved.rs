@@ -13,7 +13,9 @@ use crate::mailbox::Mailbox;
 pub(crate) async fn propose_reserved(mailbox: &Mailbox, payload: &[u8]) -> Result<()> {
     let data = [RESERVED, payload].concat().into();
     mailbox.check(&data)?;
-    // Other calls wait for this command, so it has no deadline at which it could be shed (R69).
+    // Other calls wait for this command. So it has no deadline at which it could be shed (R69), and
+    // is not bound to the term of the caller that happens to send it (R78).
+    let mailbox = mailbox.in_term(None);
     let waiter = mailbox.post(data, Duration::MAX)?;
     mailbox.await_proposal(waiter, mailbox.timeout()).await.map(drop)
 }

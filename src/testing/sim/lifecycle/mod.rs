@@ -34,6 +34,8 @@ mod forks;
 #[cfg(feature = "groups")]
 pub mod groups;
 mod histories;
+#[cfg(feature = "groups")]
+pub mod leaders;
 mod machine;
 mod mistakes;
 mod network;
