@@ -15,4 +15,5 @@ pub(crate) mod rng;
 pub(crate) mod sort;
 pub(crate) mod system;
 pub(crate) mod tasks;
+pub(crate) mod watch;
 pub(crate) mod zoo;

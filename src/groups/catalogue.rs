@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
 use async_trait::async_trait;
 use prost::Message as _;
-use tokio::sync::watch;
 
 use crate::base::lock::lock;
+use crate::base::watch;
 use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::consensus::multi_raft::catalogue::records::{
     Command, NodeRecord, Nodes, Proposal, Refusal, State,

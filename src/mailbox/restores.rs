@@ -14,7 +14,7 @@ impl Mailbox {
     pub(crate) fn await_service(&self) -> Call<'_, Duration> {
         Box::pin(async move {
             let began = Time::now();
-            let mut status = self.watch();
+            let mut status = self.replica.status.subscribe();
             let mut limit = pin!(clock::sleep(self.timeout));
             while self.replica.may_await_restore() {
                 self.replica.host.former_history.check()?;

@@ -5,6 +5,7 @@ use std::panic::catch_unwind;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
+use futures::StreamExt;
 use futures::future::join_all;
 use raftline::testing::cluster::{Cluster, simulate};
 use raftline::testing::wall_clock;
@@ -121,6 +122,45 @@ fn a_seed_repeats_the_history_of_a_state_machine() {
         };
         simulate(seed, history(cluster, call))
     });
+}
+
+#[test]
+fn a_seed_repeats_the_order_in_which_waiting_tasks_wake() {
+    async fn wakes(seed: u64) -> Vec<String> {
+        let mut cluster = Cluster::typed(seed, Config::default(), |_| Leases::default());
+        cluster.start(3).await.unwrap();
+        let node = cluster.handle(cluster.leader().await.unwrap()).unwrap();
+        let term = node.mailbox().status().await.unwrap().term;
+        let ((), index) = node.read_indexed(|_| ()).await.unwrap();
+
+        let (began, lines) = (Instant::now(), Arc::new(Mutex::new(Vec::new())));
+        for task in 0..32 {
+            let (node, lines) = (node.clone(), lines.clone());
+            tokio::spawn(async move {
+                let note =
+                    || lines.lock().unwrap().push(format!("{task} Ok({:?})", began.elapsed()));
+                let mailbox = node.mailbox();
+                match task % 4 {
+                    0 => node.changes(index).for_each(async |_| note()).await,
+                    1 => mailbox.leader_changes().for_each(async |_| note()).await,
+                    2 => mailbox.while_leading(async |_| note()).await,
+                    _ => drop(mailbox.wait_for(|status| status.term > term).await.unwrap()),
+                }
+                note();
+            });
+        }
+
+        sleep(SECOND).await;
+        node.propose((seed, DAY)).await.unwrap();
+        node.mailbox().resign().await.unwrap();
+        let id = node.mailbox().status().await.unwrap().id;
+        sleep(SECOND * (1 + seed as u32 % 2)).await;
+        node.mailbox().transfer_leadership(id).await.unwrap();
+        cluster.stop(id).await.unwrap();
+        sleep(SECOND).await;
+        lines.lock().unwrap().clone()
+    }
+    assert_repeats(|seed| simulate(seed, wakes(seed)));
 }
 
 #[simulated(only)]

@@ -277,16 +277,16 @@ async fn await_notice(
     let mut notices = member.notice.subscribe();
     let known_clock = notices.borrow().clock;
     let mut began = None;
-    let found = notices.wait_for(|notice| {
+    let found = notices.until(|notice| {
         // Wait for a new poll, whose clock then stands for the start of this call. 0 means that the
         // archiver has not compared the clocks yet.
         if notice.clock == 0 || notice.clock == known_clock {
-            return false;
+            return None;
         }
         let began = *began.get_or_insert(notice.clock.max(notice.written));
-        fits(notice, began)
+        fits(notice, began).then(|| Notice::clone(notice))
     });
-    let found = found.map(|notice| notice.ok().as_deref().cloned());
+    let found = found.map(Result::ok);
 
     timeout(limit + POLLS, found).await.ok().flatten().ok_or_else(|| {
         let Notice { cause, alarm, .. } = &*member.notice.borrow();

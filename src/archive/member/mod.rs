@@ -22,7 +22,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, RemoteHandle};
 use prost::Message;
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::Semaphore;
 
 use super::Archive;
 use super::destination::Objects;
@@ -33,6 +33,7 @@ use super::point::now;
 use super::program::Program;
 use crate::admin::remote::transfer::Transfers;
 use crate::base::lock::lock;
+use crate::base::watch;
 use crate::base::{system, tasks};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;

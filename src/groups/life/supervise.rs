@@ -122,7 +122,7 @@ impl Life {
             let votes =
                 |s: &Status| !matches!(s.role, Role::Starting | Role::Learner | Role::Stopped);
             // The sender lives in `replica`, so the wait cannot fail.
-            let _ = replica.status.subscribe().wait_for(votes).await.map(drop);
+            let _ = replica.status.subscribe().wait_for(votes).await;
             self.insist(Command::Voting(Voting { group, replica: raft_id }), is_due).await;
         }
     }

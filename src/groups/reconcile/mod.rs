@@ -143,7 +143,7 @@ impl Lives {
         let seen = if zoo::has(Bug::StaleCatalogue) { 0 } else { seen };
         let mut versions = shared.catalogue.watch();
         // The sender lives in `shared`, so neither wait can fail.
-        let _ = versions.wait_for(|version| *version >= seen).await.map(drop);
+        let _ = versions.wait_for(|version| *version >= seen).await;
 
         let mut changed: Vec<GroupId> = self.wanted.keys().copied().collect();
         let mut spread = pin!(rollout::spread(shared));

@@ -4,10 +4,10 @@
 use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 
 use slog::Logger;
-use tokio::sync::watch;
 
 use super::fatal::FatalSink;
 use super::view::View;
+use crate::base::watch;
 use crate::config::Config;
 use crate::types::{Identity, Membership};
 
@@ -35,7 +35,7 @@ pub(crate) struct Scope {
     /// the node's own address.
     pub(crate) client_port: OnceLock<String>,
     /// The service for clients holds a receiver until it has answered its last call.
-    pub(crate) serving: watch::Sender<()>,
+    pub(crate) serving: tokio::sync::watch::Sender<()>,
     phase: watch::Sender<Phase>,
     view: RwLock<Arc<View>>,
 }
@@ -47,7 +47,7 @@ impl Scope {
             logger,
             fatal: FatalSink::default(),
             client_port: OnceLock::new(),
-            serving: watch::Sender::new(()),
+            serving: tokio::sync::watch::Sender::new(()),
             phase: watch::Sender::new(Phase::Idle),
             view: RwLock::default(),
         })

@@ -18,7 +18,8 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 
 use futures::stream::{self, Stream};
-use tokio::sync::watch;
+use tokio::sync::Notify;
+use tokio::task::coop::cooperative;
 
 use super::cursor::Cursor;
 use super::wake::Journal;
@@ -100,6 +101,8 @@ struct Buffer {
     /// The replica is isolated, because its state differs from the others. Subscribers then get no
     /// further block. A subscriber still finishes the block that it has begun to read.
     is_held: bool,
+    /// The node has stopped, so a subscriber that has read all changes ends.
+    is_closed: bool,
     /// The buffer holds every change after this position.
     begin: Cursor,
     /// The term in which the last recovery has continued the log, or 0.
@@ -112,8 +115,9 @@ struct Buffer {
 #[derive(Debug)]
 pub(crate) struct Feed {
     buffer: Mutex<Buffer>,
-    /// Wakes the subscribers. `None` once the node has stopped.
-    notify: Mutex<Option<watch::Sender<()>>>,
+    /// Wakes the subscribers in the order in which they began to wait, so that a simulated test
+    /// repeats its history.
+    changed: Notify,
     #[cfg(feature = "groups")]
     share: budget::Share,
 }
@@ -123,6 +127,7 @@ impl Default for Feed {
         let buffer = Mutex::new(Buffer {
             is_enabled: false,
             is_held: false,
+            is_closed: false,
             begin: 0.into(),
             recovered_in: 0,
             blocks: VecDeque::new(),
@@ -130,7 +135,7 @@ impl Default for Feed {
         });
         Self {
             buffer,
-            notify: Mutex::new(Some(watch::Sender::new(()))),
+            changed: Notify::new(),
             #[cfg(feature = "groups")]
             share: budget::Share::default(),
         }
@@ -245,13 +250,12 @@ impl Feed {
 
     /// Ends all streams, because the node has stopped.
     pub(super) fn close(&self) {
-        drop(lock(&self.notify).take());
+        lock(&self.buffer).is_closed = true;
+        self.wake();
     }
 
     fn wake(&self) {
-        if let Some(notify) = &*lock(&self.notify) {
-            notify.send_replace(());
-        }
+        self.changed.notify_waiters();
     }
 
     /// Subscribes to the changes after a position.
@@ -260,8 +264,7 @@ impl Feed {
         after: Cursor,
     ) -> impl Stream<Item = Result<Record, Missed>> + Send + Unpin + use<> {
         self.enable();
-        let notify = lock(&self.notify).as_ref().map(watch::Sender::subscribe);
-        let reader = Reader { feed: self.clone(), notify, after, next: None, ended: false };
+        let reader = Reader { feed: self.clone(), after, next: None, ended: false };
         Box::pin(stream::unfold(reader, |mut reader| async move {
             let item = reader.next().await?;
             Some((item, reader))
@@ -355,7 +358,6 @@ type Place = (Arc<Block>, usize);
 /// The state of one subscriber.
 struct Reader {
     feed: Arc<Feed>,
-    notify: Option<watch::Receiver<()>>,
     after: Cursor,
     /// The next change, unless it is beyond the end of its block.
     next: Option<Place>,
@@ -373,11 +375,13 @@ impl Reader {
                 return Some(Ok(record));
             }
 
-            // Marked before the buffer is read, so that a later change ends the wait below.
-            if let Some(notify) = &mut self.notify {
-                notify.mark_unchanged();
-            }
-            match lock(&self.feed.buffer).next_after(self.after) {
+            // Created before the buffer is read, so that a later change ends the wait below.
+            let changed = self.feed.changed.notified();
+            let (next, is_closed) = {
+                let buffer = lock(&self.feed.buffer);
+                (buffer.next_after(self.after), buffer.is_closed)
+            };
+            match next {
                 Ok(next) => self.next = next,
                 Err(missed) => {
                     self.ended = true;
@@ -385,11 +389,10 @@ impl Reader {
                 }
             }
 
-            if self.next.is_none() {
-                // Wait for the next change. Either `?` ends the stream, because the node has
-                // stopped.
-                let notify = self.notify.as_mut()?;
-                notify.changed().await.ok()?;
+            match self.next {
+                Some(_) => {}
+                None if is_closed => self.ended = true,
+                None => cooperative(changed).await,
             }
         }
         None

@@ -25,7 +25,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, Weak, mpsc};
 use std::task::Waker;
 
-use tokio::sync::{Semaphore, oneshot, watch};
+use tokio::sync::{Semaphore, oneshot};
 
 use super::applier::pool::Pool;
 use super::inbox::Inbox;
@@ -35,6 +35,7 @@ use super::replica_handle::ReplicaHandle;
 use super::replica_handle::hosted_groups::Operations;
 use super::snapshot_transfer::SendPermits;
 use crate::base::lock::lock;
+use crate::base::watch;
 use crate::call::reply::admission::Admission;
 use crate::consensus::multi_raft::bundle::Rpc;
 use crate::consensus::multi_raft::measured::{StoreVolume, Volume};
