@@ -120,8 +120,9 @@ pub(super) async fn digest_of(store: &dyn Store) -> Result<Option<u64>> {
     store.digest().await?.map(DigestView::compute).transpose().map_err(Error::Fatal)
 }
 
-/// The adapter of a `StateMachine`, with canonical replies. It answers every query with the whole
-/// state, as `Handle::read` shows it, so that the simulator can check reads.
+/// The adapter of a `StateMachine`, with canonical replies. If the machine takes no queries, it
+/// answers each with the whole state, as `Handle::read` shows it, so that the simulator can check
+/// reads.
 pub(super) struct CanonicalMachine {
     machine: Box<dyn Store>,
     canonical: Arc<Canonical>,
@@ -174,7 +175,11 @@ impl Store for CanonicalMachine {
         Some(self)
     }
 
-    async fn query(&self, _query: &[u8]) -> Result<Vec<u8>> {
+    async fn query(&self, query: &[u8]) -> Result<Vec<u8>> {
+        match self.machine.query(query).await {
+            Err(Error::Rejected(_)) => {}
+            answer => return answer,
+        }
         let digest = self.canonical.digest(&*self.machine).await?.unwrap_or(0);
         Ok(self.canonical.state(digest).unwrap_or_else(|| format!("digest {digest:016x}").into()))
     }

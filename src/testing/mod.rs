@@ -73,6 +73,8 @@ pub mod fuzz;
 mod hooks;
 pub mod linearizability;
 pub mod log_suite;
+#[cfg(feature = "typed")]
+mod queries;
 mod recording;
 pub mod sim;
 #[cfg(any(test, feature = "internal"))]

@@ -32,6 +32,7 @@ mod grpc;
 mod holds;
 mod host;
 mod jobs;
+mod kit;
 mod large_state;
 mod limits;
 mod load;

@@ -29,6 +29,8 @@ struct State {
     purpose: Purpose,
     /// The time of the last turn of an event loop, and the number of turns at that time.
     turns: (Instant, u32),
+    /// When a Store has last been given a command.
+    last_command: Instant,
 }
 
 /// What a simulation runs.
@@ -66,7 +68,8 @@ impl Simulation {
         let runtime = runtime.expect("invariant: a runtime without IO needs nothing of the system");
         let began = runtime.block_on(async { Instant::now() });
 
-        CURRENT.set(Some(State { rng: Rng::new(!seed), epoch, began, purpose, turns: (began, 0) }));
+        let (rng, turns) = (Rng::new(!seed), (began, 0));
+        CURRENT.set(Some(State { rng, epoch, began, purpose, turns, last_command: began }));
         Self { runtime, _installed: Installed { ahead: AHEAD.take() } }
     }
 }
@@ -106,6 +109,16 @@ pub(crate) fn count_turn() {
         // The first poll moves the clock. The future would then only yield.
         tokio::time::advance(Duration::from_millis(1)).now_or_never();
     }
+}
+
+/// Records that a Store is given a command, so that a test skips no time while its tasks write.
+pub(crate) fn note_command() {
+    with(|state| state.last_command = Instant::now());
+}
+
+/// The time since the last [`note_command`], without the jumps of the wall clock.
+pub(crate) fn since_last_command() -> Duration {
+    with(|state| state.last_command.elapsed()).unwrap_or_default()
 }
 
 pub(super) fn is_running() -> bool {

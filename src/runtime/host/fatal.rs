@@ -39,8 +39,8 @@ impl FatalSink {
         }
     }
 
-    #[cfg(test)]
     /// Whether a fatal error was reported.
+    #[cfg(any(test, feature = "testing"))]
     pub(crate) fn is_reported(&self) -> bool {
         lock(&self.slot.state).reported
     }

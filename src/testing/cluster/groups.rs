@@ -8,7 +8,9 @@ use crate::call::retry::Retry;
 use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::groups::Groups;
-use crate::groups::cluster::{NodeStatus, ReplicaState};
+use crate::groups::cluster::{NodeStatus, ReplicaState, Selection};
+use crate::mailbox::Mailbox;
+use crate::runtime::driver::multi_raft_io::Hub;
 use crate::status::{Status, VotingRole};
 use crate::types::NodeId;
 
@@ -52,7 +54,7 @@ impl<H> Cluster<Groups, H> {
     /// cluster.crash(leader).await?;
     /// let accounts = cluster.handle(cluster.running()[0])?;
     /// assert_eq!(accounts.open("shop").await?.query(()).await?, 5);
-    /// # Ok(())
+    /// cluster.check().await
     /// # }
     /// ```
     pub fn groups(
@@ -103,6 +105,48 @@ impl<H> Cluster<Groups, H> {
 }
 
 impl<S, H> Cluster<S, H> {
+    /// The part of [`Cluster::check`] for the groups. It does nothing in a cluster without any.
+    pub(super) async fn compare_groups(&self) -> Result<()> {
+        let leader = self.node(self.leader().await?)?;
+        let Some(groups) = &leader.groups else { return Ok(()) };
+        let running = self.running();
+
+        for group in groups.groups(Selection::All, "", usize::MAX).await {
+            let what = format!("the group {}", group.name);
+            if let Some(failed) = group.replicas.iter().find(|r| r.state == ReplicaState::Failed) {
+                let (node, cause) = (failed.node, &group.cause);
+                return Err(Error::fatal(format!("{what} has failed on node {node}: {cause}")));
+            }
+            if group.is_deleting {
+                continue;
+            }
+
+            // A replica that a move adds or removes may be absent from the comparison.
+            let stays = |state| !matches!(state, ReplicaState::Joining | ReplicaState::Leaving);
+            let nodes = group.replicas.iter().filter(|r| stays(r.state)).map(|r| r.node);
+            let nodes = Vec::from_iter(nodes.filter(|node| running.contains(node)));
+            let replica = self.await_replica(group.id, &nodes).await.ok_or_else(|| {
+                Error::NotReady { reason: format!("no running node has a replica of {what}") }
+            })?;
+            self.compare(&what, &replica, &nodes).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until one of these nodes runs a replica of the group, which it may still be loading.
+    async fn await_replica(&self, group: u64, nodes: &[NodeId]) -> Option<Mailbox> {
+        let hosted = |id: &NodeId| Hub::of(&self.node(*id).ok()?.mailbox.replica)?.hosted(group);
+        let mut retry = Retry::every(self.config.heartbeat).within(self.config.request_timeout);
+        loop {
+            if let Some(hosted) = nodes.iter().find_map(hosted) {
+                return Some(Mailbox::new(hosted.replica.clone()));
+            }
+            if !retry.wait().await {
+                return None;
+            }
+        }
+    }
+
     /// Waits until the catalogue of each node lists all nodes, and that node hears them. A new group
     /// gets its replicas only on such nodes.
     pub(super) async fn await_catalogue(&self, count: u64) -> Result<()> {

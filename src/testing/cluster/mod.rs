@@ -18,7 +18,12 @@
 //! A fault lasts until it is ended: [`Cluster::partition`] until [`Cluster::heal`],
 //! [`Cluster::crash`] until [`Cluster::restart`]. Requests made before the fault are not cancelled:
 //! a proposal to a leader in the minority waits for its deadline, and its outcome is then unknown.
+//!
+//! A node that fails also fails the test: dropping the cluster panics, unless the test has taken the
+//! error with [`Cluster::ended`] or [`Cluster::stop`]. End a test with [`Cluster::check`], which also
+//! compares the replicas.
 
+mod check;
 mod disk;
 #[cfg(feature = "groups")]
 mod groups;
@@ -53,6 +58,18 @@ struct Slot<H> {
     running: Option<Running<H>>,
 }
 
+impl<H> Slot<H> {
+    /// Forgets a node that has ended by itself, unless it has failed. Returns whether the slot is
+    /// free.
+    fn vacate(&mut self) -> Result<bool> {
+        let Some(node) = &self.running else { return Ok(true) };
+        let has_ended = node.task.has_ended();
+        node.task.check()?;
+        Ok(self.running.take_if(|_| has_ended).is_some())
+    }
+}
+
+/// A node that was started. It stays in its slot after it has ended by itself, with its result.
 struct Running<H> {
     mailbox: Mailbox,
     handle: H,
@@ -66,6 +83,10 @@ type Setup<H> = dyn Fn(NodeId, &H) -> Result<()> + Send + Sync;
 
 /// Nodes in one process, by node id. `S` is their Store, or `Groups`. `H` is the handle through
 /// which a test calls a node.
+///
+/// # Panics
+/// When it is dropped, if a node has failed and the test has not taken that error with
+/// [`Cluster::ended`] or [`Cluster::stop`].
 pub struct Cluster<S, H = Mailbox> {
     network: MemoryNetwork,
     config: Config,
@@ -171,8 +192,13 @@ impl<S, H> Cluster<S, H> {
     /// `Groups`, a group that is opened next gets all its replicas at once.
     ///
     /// # Errors
-    /// If that takes longer than `Config::request_timeout`.
+    /// If that takes longer than `Config::request_timeout`, or a node fails.
     pub async fn start(&mut self, count: u64) -> Result<()> {
+        let started = self.start_voters(count).await;
+        self.check_nodes().await.and(started)
+    }
+
+    async fn start_voters(&mut self, count: u64) -> Result<()> {
         for id in 1..=count {
             self.add(id)?;
             if id == 1 {
@@ -203,11 +229,11 @@ impl<S, H> Cluster<S, H> {
     /// Starts a stopped node again, with its old disk.
     ///
     /// # Errors
-    /// If the node is unknown or running, or the configuration is invalid.
+    /// If the node is unknown, runs or has failed, or the configuration is invalid.
     pub fn restart(&mut self, id: NodeId) -> Result<Mailbox> {
         let others = self.nodes.keys().copied().filter(|n| *n != id).collect();
         let slot = self.nodes.get_mut(&id).ok_or_else(|| unknown(id))?;
-        if slot.running.is_some() {
+        if !slot.vacate()? {
             return Err(Error::Membership(format!("node {id} runs already")));
         }
         if self.is_on_disk && self.root.is_none() {
@@ -236,7 +262,7 @@ impl<S, H> Cluster<S, H> {
             let _root = root;
             run.await
         };
-        let task = NodeTask::spawn(run.boxed());
+        let task = NodeTask::spawn(id, run.boxed());
         slot.running = Some(Running {
             mailbox: node.mailbox.clone(),
             handle: node.handle,
@@ -251,10 +277,10 @@ impl<S, H> Cluster<S, H> {
     /// node rejoins under its id once the others have not heard from it for an election timeout.
     ///
     /// # Errors
-    /// If the node is unknown or running.
+    /// If the node is unknown, runs or has failed.
     pub fn wipe(&mut self, id: NodeId) -> Result<()> {
         let slot = self.nodes.get_mut(&id).ok_or_else(|| unknown(id))?;
-        if slot.running.is_some() {
+        if !slot.vacate()? {
             return Err(Error::Membership(format!("node {id} runs; crash or stop it first")));
         }
         slot.disk.wipe();
@@ -264,8 +290,10 @@ impl<S, H> Cluster<S, H> {
     /// Crashes a node and waits until it has stopped. A disk in memory loses all unsynced data.
     ///
     /// # Errors
-    /// If the node is not running.
+    /// If the node is not running, or had failed.
     pub async fn crash(&mut self, id: NodeId) -> Result<()> {
+        // The abort would discard the error of a node that is failing.
+        self.check_node(self.node(id)?).await?;
         let running = self.take(id)?;
         running.task.abort().await;
         running.mailbox.shutdown().await
@@ -294,7 +322,7 @@ impl<S, H> Cluster<S, H> {
     /// The `Mailbox` of a running node.
     ///
     /// # Errors
-    /// If the node is not running.
+    /// If the node is not running. For one that has failed, the error has the cause.
     pub fn mailbox(&self, id: NodeId) -> Result<Mailbox> {
         Ok(self.node(id)?.mailbox.clone())
     }
@@ -302,7 +330,7 @@ impl<S, H> Cluster<S, H> {
     /// The handle of a running node. After a restart, the node has a new one.
     ///
     /// # Errors
-    /// If the node is not running.
+    /// As [`Cluster::mailbox`].
     pub fn handle(&self, id: NodeId) -> Result<H>
     where
         H: Clone,
@@ -316,9 +344,10 @@ impl<S, H> Cluster<S, H> {
         Some(self.root.as_ref()?.dir(id, &self.nodes.get(&id)?.disk))
     }
 
-    /// The ids of the running nodes.
+    /// The ids of the running nodes. A node that has failed, has left or was removed is not listed.
     pub fn running(&self) -> Vec<NodeId> {
-        self.nodes.iter().filter(|(_, slot)| slot.running.is_some()).map(|(id, _)| *id).collect()
+        let runs = |slot: &Slot<H>| slot.running.as_ref().is_some_and(Running::is_running);
+        self.nodes.iter().filter(|(_, slot)| runs(slot)).map(|(id, _)| *id).collect()
     }
 
     /// Waits until one of the running nodes is the leader. Returns its id. With `Groups`, that is
@@ -373,7 +402,9 @@ impl<S, H> Cluster<S, H> {
     }
 
     fn node(&self, id: NodeId) -> Result<&Running<H>> {
-        self.nodes.get(&id).and_then(|slot| slot.running.as_ref()).ok_or_else(|| unknown(id))
+        let node = self.nodes.get(&id).and_then(|slot| slot.running.as_ref());
+        let node = node.ok_or_else(|| unknown(id))?;
+        node.task.check().map(|()| node)
     }
 
     fn take(&mut self, id: NodeId) -> Result<Running<H>> {

@@ -25,7 +25,7 @@
 //! longer than a minute, the run ends with the name of that call, and the hanging thread is left
 //! behind. `RAFTLINE_PATIENCE=5` reduces the limit to five seconds.
 //!
-//! For a `StateMachine`, use `Subject::typed`; its timers run as in a cluster. To run your own Store in the simulator:
+//! For a `StateMachine`, use `Subject::typed` or `Subject::typed_queries`; its timers run as in a cluster. To run your own Store in the simulator:
 //!
 //! ```
 //! use raftline::testing::sim::{self, Subject};

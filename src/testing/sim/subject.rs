@@ -11,10 +11,12 @@ use serde::{Deserialize, Serialize};
 use super::late::WakeReplies;
 use crate::base::rng::Rng;
 #[cfg(feature = "typed")]
-use crate::state::typed::{Machine, StateMachine};
+use crate::state::typed::{Machine, Queries, StateMachine};
 use crate::store::Store;
 use crate::store::idempotency::IdempotentStore;
 use crate::testing::canonical::{Canonical, CanonicalMachine, is_typed};
+#[cfg(feature = "typed")]
+use crate::testing::queries::{Answering, Answers, encoding};
 use crate::testing::text::{note_command, note_state_machine};
 use crate::types::NodeId;
 
@@ -58,6 +60,19 @@ impl Subject {
     ) -> Self {
         let command = move |rng: &mut Rng| crate::testing::canonical::encoded::<M>(&command(rng));
         Self::new(move || Machine::<M>::new(make()), command, |_| b"the state".to_vec())
+    }
+
+    /// As [`Subject::typed`], but a read is one of the [`Queries`] that `query` draws. Its answer is
+    /// compared like a reply.
+    #[cfg(feature = "typed")]
+    pub fn typed_queries<M: Queries>(
+        make: impl Fn() -> M + Send + 'static,
+        mut command: impl FnMut(&mut Rng) -> M::Command + Send + 'static,
+        query: impl FnMut(&mut Rng) -> M::Query + Send + 'static,
+    ) -> Self {
+        let answers = Answers::default();
+        let command = move |rng: &mut Rng| crate::testing::canonical::encoded::<M>(&command(rng));
+        Self::new(move || Answering::new(make(), &answers), command, encoding::<M>(query))
     }
 
     /// A Store in memory. `make` creates an empty one, which is then filled from snapshot and log.

@@ -8,7 +8,7 @@
 //! the violated rule (a [`Law`]), the seed and the step.
 //!
 //! For a `StateMachine`, use `check_typed_debug`, or `check_typed` if it does not implement `Debug`.
-//! For a Store in memory, pass a closure that creates an empty one to [`check`]:
+//! `check_typed_queries` also asks its queries. For a Store in memory, pass a closure that creates an empty one to [`check`]:
 //!
 //! ```
 //! use raftline::testing::store_suite;
@@ -90,10 +90,12 @@ use std::fmt;
 use std::time::Duration;
 
 use super::again;
+#[cfg(feature = "typed")]
+use super::queries::{Answering, Answers, encoding};
 use super::watch::{Calls, Hang, patience, watched};
 use crate::base::rng::Rng;
 #[cfg(feature = "typed")]
-use crate::state::typed::{Machine, StateMachine};
+use crate::state::typed::{Machine, Queries, StateMachine};
 use crate::store::Store;
 
 /// A rule that every Store must follow.
@@ -239,6 +241,23 @@ pub fn check_typed<M: StateMachine>(
 ) {
     find_typed(new, command, or_given(seeds.into_iter()))
         .unwrap_or_else(|broken| panic!("{broken}"));
+}
+
+/// As [`check_typed`], and also compares the answers to the [`Queries`] that `query` draws. That
+/// finds a query that panics, and one that reads a field which a snapshot loses.
+///
+/// # Panics
+/// As [`check_typed`], and if a query cannot be encoded.
+#[cfg(feature = "typed")]
+pub fn check_typed_queries<M: Queries>(
+    mut new: impl FnMut() -> M + Send + 'static,
+    mut command: impl FnMut(&mut Rng) -> M::Command + Send + 'static,
+    query: impl FnMut(&mut Rng) -> M::Query + Send + 'static,
+    seeds: impl IntoIterator<Item = u64, IntoIter: Send + 'static>,
+) {
+    let answers = Answers::default();
+    let command = move |rng: &mut Rng| super::canonical::encoded::<M>(&command(rng));
+    check(move || Answering::new(new(), &answers), command, encoding::<M>(query), seeds);
 }
 
 /// Like [`check_typed`], but returns the failure instead of panicking. Ignores `RAFTLINE_SEED`.

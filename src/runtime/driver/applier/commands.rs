@@ -210,6 +210,10 @@ impl<S: Store> Task<S> {
             return Ok((Vec::new(), Ended::NoSpace(first), Duration::ZERO));
         }
 
+        #[cfg(any(test, feature = "testing"))]
+        if batch.iter().any(|command| !command.is_no_op) {
+            crate::base::system::simulation::note_command();
+        }
         let store = Arc::get_mut(&mut self.store).ok_or_else(still_shared)?;
         // A panic of the Store stops the node with an error, and never reaches the application.
         let call = AssertUnwindSafe(async { store.apply_commands(batch).await }).catch_unwind();

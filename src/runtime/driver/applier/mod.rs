@@ -368,6 +368,8 @@ impl<S: Store> Task<S> {
         let deadline = wake::deadline(&*self.store, self.applied)?;
         if std::mem::replace(&mut self.deadline, deadline) != deadline {
             self.shared.replica.inbox.deadline(deadline);
+            #[cfg(any(test, feature = "testing"))]
+            self.shared.replica.next_wake.store(deadline.unwrap_or(u64::MAX), Ordering::Relaxed);
         }
         Ok(())
     }
