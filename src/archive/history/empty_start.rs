@@ -26,7 +26,8 @@ use crate::status::alarm::Kind;
 /// a cluster that may serve waits as long for a first command, which makes its own record needless.
 const PATIENCE: u32 = 5;
 
-const NEW_CLUSTER: &str = "If this cluster is meant to be new, run `raftctl restore --abandon`";
+const NEW_CLUSTER: &str =
+    "If this cluster is meant to be new, run `raftctl restore --abandon --yes`";
 
 pub(in crate::archive) async fn watch(member: &Member, root: &Mailbox) -> Infallible {
     let replica = &root.replica;

@@ -28,7 +28,7 @@ impl GroupsState {
         let record = catalogue.unfinished_restore().filter(|_| !zoo::has(Bug::HalfRestoreServes));
         root.host.unfinished_restore.set(record.map(|record| {
             format!(
-                "no group serves calls, because {}. `raftctl restore --abandon` leaves the groups \
+                "no group serves calls, because {}. `raftctl restore --abandon --yes` leaves the groups \
                  as they are{}",
                 self.describe_restore(record),
                 root.config.raftctl_hint()

@@ -9,7 +9,8 @@ use super::Codec;
 use super::codec::strict::{Dropped, decode_state};
 use super::snapshot::split_writer;
 #[cfg(feature = "groups")]
-use super::{MessagePack, StateMachine, codec::unpack, encode_state, snapshot::check_state};
+use super::snapshot::{check_state, encode_state};
+use super::{MessagePack, StateMachine, codec::unpack};
 #[cfg(feature = "groups")]
 use crate::base::protocol::{GROUPS, NIL_IN_SOME};
 #[cfg(feature = "groups")]

@@ -305,7 +305,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         summary: "a restore has not finished all its groups",
         remedy: "no group serves calls until then. If the restore \
             is still in progress, wait; otherwise fix the cause, and resume or undo it. `raftctl \
-            restore --abandon` stops the restore, and leaves the groups as they are. See \
+            restore --abandon --yes` stops the restore, and leaves the groups as they are. See \
             docs/backups.md#an-unfinished-restore",
         command: None,
     },
@@ -314,7 +314,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "awaits-restore",
         level: Level::Unavailable,
         summary: "this cluster started empty, and serves no calls that a restore would undo",
-        remedy: "restore the history of the former cluster, or run `raftctl restore --abandon` if \
+        remedy: "restore the history of the former cluster, or run `raftctl restore --abandon --yes` if \
             this cluster is meant to be new. See docs/archive.md#after-all-disks-are-lost",
         command: None,
     },
