@@ -218,6 +218,7 @@ pub mod manual {
         coming_from: "../docs/coming-from.md",
         comparing: "../docs/comparing.md",
         concepts: "../docs/concepts.md",
+        control_plane: "../docs/control-plane.md",
         databases: "../docs/databases.md",
         election: "../docs/election.md",
         embedding: "../docs/embedding.md",

@@ -134,52 +134,11 @@ impl Context {
     /// When to wake in order to notice an outage before `end`, the end of the earliest lease: after
     /// a quarter of the remaining time or a second, whichever is more, but not after `end`. Keep it
     /// in the state, include it in `next_wake`, and pass it to [`Context::outage_since`] in `wake`.
-    /// See [`manual::timers`](crate::manual::timers).
+    /// [`manual::control_plane`](crate::manual::control_plane) has an example.
     ///
     /// It is `None` for a stored entry below protocol version 4, so such a log replays to the same
     /// state.
     ///
-    /// ```rust
-    /// # use std::collections::BTreeMap;
-    /// # use std::time::{Duration, SystemTime};
-    /// # use raftline::{Context, StateMachine};
-    /// #[derive(Default, serde::Serialize, serde::Deserialize)]
-    /// struct Sessions {
-    ///     ends: BTreeMap<String, SystemTime>,
-    ///     probe: Option<SystemTime>,
-    /// }
-    ///
-    /// impl Sessions {
-    ///     fn schedule_probe(&mut self, context: &Context) {
-    ///         self.probe = self.ends.values().min().and_then(|end| context.next_probe(*end));
-    ///     }
-    /// }
-    ///
-    /// impl StateMachine for Sessions {
-    ///     type Command = String; // opens or renews a session
-    ///     type Reply = ();
-    ///
-    ///     fn apply(&mut self, name: String, context: &Context) {
-    ///         self.ends.insert(name, context.time + Duration::from_secs(30));
-    ///         self.schedule_probe(context);
-    ///     }
-    ///
-    ///     fn next_wake(&self) -> Option<SystemTime> {
-    ///         self.ends.values().copied().chain(self.probe).min()
-    ///     }
-    ///
-    ///     fn wake(&mut self, context: &Context) -> Option<()> {
-    ///         let outage = self.probe.map_or(Duration::ZERO, |probe| context.outage_since(probe));
-    ///         self.ends.values_mut().for_each(|end| *end += outage);
-    ///         self.ends.retain(|_, end| *end > context.time);
-    ///         self.schedule_probe(context);
-    ///         None
-    ///     }
-    /// }
-    /// ```
-    ///
-    /// - This example scans all sessions at each entry. With thousands of them, also keep their
-    ///   ends sorted, as [`manual::timers`](crate::manual::timers) does.
     /// - A leader that has lost its quorum goes on for up to two election timeouts, which are not
     ///   given back.
     /// - A full disk, the time between a backup and its restore, and a jump of the agreed time

@@ -15,6 +15,7 @@ mod client;
 mod common_name;
 mod compare;
 mod contents;
+mod control_plane;
 mod defaults;
 mod deployments;
 mod durable;

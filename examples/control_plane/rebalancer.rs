@@ -1,0 +1,53 @@
+//! The leader's task, which gives every shard an owner, and evens out the load.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use raftline::{Handle, Result, Token};
+
+use super::state::{Command, Plane, SHARDS};
+
+/// Call it on every node, before the node starts.
+pub(crate) fn spawn(plane: Handle<Plane>) {
+    tokio::spawn(async move { plane.mailbox().while_leading(|_| rebalance(&plane)).await });
+}
+
+async fn rebalance(plane: &Handle<Plane>) {
+    let mut newest = None;
+    loop {
+        match round(plane, newest).await {
+            Ok(token) => newest = token,
+            // The next round plans again from what was applied.
+            Err(error) => tracing::warn!(%error, "a round of the rebalancer has failed"),
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}
+
+/// Takes and returns the last token that this task knows of.
+async fn round(plane: &Handle<Plane>, newest: Option<Token>) -> Result<Option<Token>> {
+    let (shards, stored) = plane.read(|state| (plan(state), state.newest)).await?;
+    if shards.is_empty() && stored == newest {
+        return Ok(newest);
+    }
+    let moves = plane.propose(Command::Assign { shards, newest }).await?;
+    Ok(moves.iter().find_map(|moved| moved.token).or(stored))
+}
+
+fn plan(state: &Plane) -> Vec<(u32, String)> {
+    let mut loads: BTreeMap<&String, u32> = state.leases.keys().map(|node| (node, 0)).collect();
+    state.owners.values().for_each(|(node, _)| *loads.entry(node).or_default() += 1);
+
+    let mut shards = Vec::new();
+    for shard in 0..SHARDS {
+        let Some((&idlest, &least)) = loads.iter().min_by_key(|(_, load)| **load) else { break };
+        match state.owners.get(&shard).and_then(|(node, _)| loads.get_mut(node)) {
+            Some(load) if *load <= least + 1 => continue,
+            Some(load) => *load -= 1,
+            None => {}
+        }
+        loads.insert(idlest, least + 1);
+        shards.push((shard, idlest.clone()));
+    }
+    shards
+}
