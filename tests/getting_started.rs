@@ -23,7 +23,15 @@ async fn run(id: u64, addrs: &[String], dir: &std::path::Path) -> Program {
     let own = addrs[id as usize - 1].clone();
     let peer_addrs = addrs.iter().filter(|a| **a != own).cloned().collect();
     let access = hash_store::access::Access::default();
-    let options = Options { id, raft_laddr: own, peer_addrs, web_server: None, access };
+    let options = Options {
+        id,
+        raft_laddr: own,
+        peer_addrs,
+        web_server: None,
+        data_dir: None,
+        insecure: false,
+        access,
+    };
     let store = HashStore::default();
     // Only a hang reaches this deadline, even on a machine that is starved of processor time.
     let request_timeout = Duration::from_secs(120);

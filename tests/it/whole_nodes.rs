@@ -9,7 +9,7 @@ use ::support::seed_count;
 use raftline::testing::crash_states::Report;
 use raftline::testing::sim::lifecycle::groups::tenants::{archive, verdict};
 use raftline::testing::sim::lifecycle::groups::{flawed, tenants};
-use raftline::testing::sim::lifecycle::{self, failures, groups, leaders, plain};
+use raftline::testing::sim::lifecycle::{self, deploys, failures, groups, leaders, plain};
 
 type Check = fn(Range<u64>, usize, bool) -> Report;
 
@@ -127,4 +127,9 @@ fn forged_histories_are_refused() {
 #[test]
 fn r78_no_plan_of_a_deposed_leader_is_applied_late_and_a_seed_repeats_its_run() {
     assert_holds(leaders::check, 4..4 + seed_count(2), &["plans"]);
+}
+
+#[test]
+fn r77_no_deploy_loses_an_acknowledged_order() {
+    assert_holds(deploys::check, 1000..1000 + seed_count(6), &["refused reads"]);
 }

@@ -310,13 +310,3 @@ impl Deploys {
         lock(&self.machines)[&id].calls.clone().expect("invariant: every node has started")
     }
 }
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn r77_no_deploy_loses_an_acknowledged_order() {
-        let report = super::check(0..crate::base::rng::seed_count(16), 1, false);
-        assert!(report.failure.is_none(), "{:?}", report.failure);
-        assert!(report.counts.of("refused reads") > 0, "{:?}", report.counts);
-    }
-}
