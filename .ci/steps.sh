@@ -88,10 +88,11 @@ step_tests() { cargo test --locked --no-fail-fast; }
 step_real_tests() { cargo test --locked --no-fail-fast --tests -- --ignored; }
 
 step_clients() {
-  cargo build --locked --example={appends,locks,lockctl}
+  cargo build --locked --example={appends,locks,lockctl,control_plane,data_node} --bin raftctl-tested
   "$unoptimised/appends" --seconds 20
   .ci/python-client "$unoptimised/locks"
   .ci/locks "$unoptimised/locks" "$unoptimised/lockctl"
+  .ci/control-plane "$unoptimised" "$target/debug/raftctl-tested"
 }
 
 step_lints() {

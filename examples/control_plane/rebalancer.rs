@@ -15,23 +15,25 @@ pub(crate) fn spawn(plane: Handle<Plane>) {
 async fn rebalance(plane: &Handle<Plane>) {
     let mut newest = None;
     loop {
-        match round(plane, newest).await {
-            Ok(token) => newest = token,
-            // The next round plans again from what was applied.
-            Err(error) => tracing::warn!(%error, "a round of the rebalancer has failed"),
-        }
+        newest = round(plane, newest).await.unwrap_or_else(|error| {
+            // The command may have been applied, so the last token is unknown.
+            tracing::warn!(%error, "a round of the rebalancer has failed");
+            None
+        });
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
 }
 
 /// Takes and returns the last token that this task knows of.
 async fn round(plane: &Handle<Plane>, newest: Option<Token>) -> Result<Option<Token>> {
-    let (shards, stored) = plane.read(|state| (plan(state), state.newest)).await?;
-    if shards.is_empty() && stored == newest {
+    let read = |state: &Plane| (plan(state), state.newest, state.owners.is_empty());
+    let (shards, stored, is_idle) = plane.read(read).await?;
+    if shards.is_empty() && (stored == newest || is_idle) {
         return Ok(newest);
     }
     let moves = plane.propose(Command::Assign { shards, newest }).await?;
-    Ok(moves.iter().find_map(|moved| moved.token).or(stored))
+    // It never falls, or a second restore could go unnoticed.
+    Ok(moves.iter().find_map(|moved| moved.token).or(stored).max(newest))
 }
 
 fn plan(state: &Plane) -> Vec<(u32, String)> {

@@ -50,10 +50,9 @@ impl Plane {
         self.ends.insert((end, node));
     }
 
-    fn assign(&mut self, shards: Vec<(u32, String)>, token: Token) -> Vec<Move> {
+    fn assign(&mut self, shards: BTreeMap<u32, String>, token: Token) -> Vec<Move> {
         let mut moves = Vec::new();
-        // A lease may have ended since the rebalancer read the state.
-        for (shard, node) in shards.into_iter().filter(|(_, node)| self.leases.contains_key(node)) {
+        for (shard, node) in shards {
             let old = self.owners.insert(shard, (node.clone(), token));
             let loser = old.map(|(old, _)| old).filter(|old| *old != node);
             moves.extend(loser.map(|node| Move { node, shard, token: None }));
@@ -81,8 +80,11 @@ impl StateMachine for Plane {
             Command::Assign { shards, newest } => {
                 // If a restore may have brought back old tokens, every owner gets a new one.
                 let stale = self.owners.iter().filter(|_| newest != self.newest);
-                let again = stale.map(|(shard, (node, _))| (*shard, node.clone()));
-                self.assign(again.chain(shards).collect(), context.token())
+                let mut all: BTreeMap<_, _> =
+                    stale.map(|(shard, (node, _))| (*shard, node.clone())).collect();
+                // A lease may have ended since the rebalancer read the state.
+                all.extend(shards.into_iter().filter(|(_, node)| self.leases.contains_key(node)));
+                self.assign(all, context.token())
             }
         };
         self.schedule_probe(context);

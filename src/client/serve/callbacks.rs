@@ -117,7 +117,7 @@ impl ServeOptions {
 
     /// As [`authorize_commands`](Self::authorize_commands), for the `Query` of the state.
     ///
-    /// The changes would show what it hides, so watches are refused unless
+    /// The changes would show what it hides, so watches of changes are refused unless
     /// [`filter_changes`](Self::filter_changes) is set too.
     #[must_use]
     pub fn authorize_queries<T: 'static>(
