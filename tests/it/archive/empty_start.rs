@@ -14,7 +14,8 @@ pub(super) fn advised(text: impl Display, flag: &str) -> String {
     let text = text.to_string();
     let mut commands = text.split('`').filter_map(|part| part.strip_prefix("raftctl "));
     let command = commands.find(|command| command.contains(flag));
-    format!("{} --yes", command.unwrap_or_else(|| panic!("no command with {flag}: {text}")))
+    let command = command.unwrap_or_else(|| panic!("no command with {flag}: {text}"));
+    format!("{} --yes", command.trim_end_matches(" --yes"))
 }
 
 #[track_caller]
