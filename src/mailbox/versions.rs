@@ -37,6 +37,7 @@ impl Mailbox {
     }
 
     /// Whether a member may run an older version of the user's program than this node.
+    #[cfg(feature = "typed")]
     #[inline]
     pub(crate) fn is_rolling_out(&self) -> bool {
         let own = self.replica.config.program_version;
