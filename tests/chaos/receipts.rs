@@ -78,21 +78,21 @@ pub(crate) async fn run(old: &Path, new: &Path, dir: &Path, seed: u64) -> Result
             }
             roll.wait_for(&clients.writes, WRITES).await?;
         }
-        clients.read_all().await?;
+        clients.read_all(0).await?;
         roll.lift_limit().await?;
-        clients.read_all().await?;
+        clients.read_all(PROTOCOL).await?;
         roll.wait_for(&clients.writes, WRITES).await?;
         clients.is_over.set(true);
         Ok(())
     };
     tokio::try_join!(load, steps)?;
     clients.write_unique_values().await?;
-    let before = clients.read_all().await?;
+    let before = clients.read_all(PROTOCOL).await?;
     roll.cluster.kill(1)?;
     let data = &roll.cluster.node(1)?.place.data;
     remove_databases(data, before.iter().skip(BUSY + 1).step_by(2).map(|(id, ..)| *id))?;
     roll.finish().await?;
-    for (before, after) in before.iter().zip(clients.read_all().await?) {
+    for (before, after) in before.iter().zip(clients.read_all(PROTOCOL).await?) {
         if !after.2.starts_with(&before.2) {
             return Err(format!("the replay has turned {before:?} into {after:?}").into());
         }
@@ -173,13 +173,13 @@ impl Clients {
         Ok(())
     }
 
-    /// Checks every replica, once it has the newest protocol version. Returns those of node 1.
-    async fn read_all(&self) -> Result<Vec<Found>, Failure> {
+    /// Checks every replica, once it has at least this protocol version. Returns those of node 1.
+    async fn read_all(&self, version: u32) -> Result<Vec<Found>, Failure> {
         let (rows, mut all) = (self.rows.borrow().clone(), Vec::new());
         for (group, replies) in rows {
             for node @ (id, _) in &self.nodes {
-                let (path, is_newest) = (path(group), |found: &Found| found.1 == PROTOCOL);
-                let found = call([node].into_iter(), ("GET", &path), is_newest).await?;
+                let (path, has_risen) = (path(group), |found: &Found| found.1 >= version);
+                let found = call([node].into_iter(), ("GET", &path), has_risen).await?;
                 let written = found.2.iter().filter(|row| !row.starts_with("wake"));
                 if !written.take(replies.len()).eq(&replies) {
                     return Err(format!("{path} on node {id} is {found:?}, not {replies:?}").into());
