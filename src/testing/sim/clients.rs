@@ -68,6 +68,10 @@ pub(super) struct Record {
 }
 
 impl Record {
+    pub(super) fn is_answered_write(&self) -> bool {
+        matches!(self.ask, ClientRequest::Write(_)) && self.is_answered()
+    }
+
     /// Whether the client got the Store's answer, which may be a rejection.
     pub(super) fn is_answered(&self) -> bool {
         matches!(self.ending, Ending::Ok(_) | Ending::Rejected(_))

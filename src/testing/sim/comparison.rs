@@ -157,6 +157,10 @@ impl World {
                 return;
             }
             let said = self.machines[id].process().map(|r| &r.replicas.difference);
+            // If the wrong node runs an older program, it counts as right, and others are disputed (R77).
+            if said.is_some_and(|said| said.as_ref().is_some_and(|found| found.in_replay)) {
+                return;
+            }
             assert!(self.now() < end, "R33: node {node} differs since {index}; {id} says {said:?}");
             self.run_until(self.now() + 100 * MS);
         }

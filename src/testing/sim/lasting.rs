@@ -15,7 +15,7 @@
 
 use std::collections::BTreeSet;
 
-use super::clients::{ClientRequest, Record};
+use super::clients::Record;
 use super::machine::{Life, Machine};
 use super::marks::Mark;
 use super::oracle::is_quorum;
@@ -116,11 +116,7 @@ impl World {
             }
 
             let now = self.now();
-            let is_new_write = |r: &Record| {
-                r.invoked >= bursts_end
-                    && matches!(r.ask, ClientRequest::Write(_))
-                    && r.is_answered()
-            };
+            let is_new_write = |r: &Record| r.invoked >= bursts_end && r.is_answered_write();
             if self.clients.done[seen..].iter().any(is_new_write) {
                 write_due = write_due.max(now + GAP_TIMEOUTS * timeout);
             }

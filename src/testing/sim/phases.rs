@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use super::clients::{ClientRequest, Record};
+use super::clients::Record;
 use super::machine::{Life, Machine};
 use super::marks::Mark;
 use super::nemesis::is_in_cluster;
@@ -142,9 +142,7 @@ impl World {
             self.run_until(self.now() + 100 * MS);
         }
         let written = self.clients.done.len();
-        let is_new_write = |r: &Record| {
-            r.invoked >= healed && matches!(r.ask, ClientRequest::Write(_)) && r.is_answered()
-        };
+        let is_new_write = |r: &Record| r.invoked >= healed && r.is_answered_write();
         while !self.clients.done[written..].iter().any(is_new_write) {
             assert!(self.now() < healed + 20 * timeout, "I15: no write after healing: {self}");
             if let Some(id) = self.any_up() {

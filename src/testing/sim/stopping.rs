@@ -107,6 +107,14 @@ impl World {
         if matches!(cause, Cause::Node(error) if self.stops_at_newer_entry(id, error)) {
             return;
         }
+        // An unused cluster takes the program version of the members that answer (R22).
+        if matches!(cause, Cause::Node(Error::Config { field: "program_version", .. }))
+            && !self.clients.done.iter().any(|record| record.is_answered_write())
+        {
+            self.at(id).vfs = self.at(id).vfs.duplicate();
+            self.end_process(id);
+            return self.restart_later(id);
+        }
         let armed = self.nemesis.armed.get(&id).copied();
         let fault = cause.explained(armed);
         let rotten = self.nemesis.rotten.contains(&id) && cause.is_damage();
