@@ -21,7 +21,8 @@ soon says ' 2000$' raftctl history --around latest
 for id in 1 2 3; do stop_node "$id" KILL; done
 rm -r data-?
 for id in 1 2 3; do start_node "$id"; done
-healthy 1 2 3
+for id in 1 2 3; do soon says 'no call is served' curl -sS "127.0.0.1:900$id/ready"; done
 block --foreign
 prints 'Restored the state'
+healthy 1 2 3
 total_is 2005
