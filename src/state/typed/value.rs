@@ -10,6 +10,7 @@ use super::codec::strict::{Dropped, decode_state};
 use super::snapshot::split_writer;
 #[cfg(feature = "groups")]
 use super::snapshot::{check_state, encode_state};
+#[cfg(feature = "groups")]
 use super::{MessagePack, StateMachine, codec::unpack};
 #[cfg(feature = "groups")]
 use crate::base::protocol::{GROUPS, NIL_IN_SOME};
