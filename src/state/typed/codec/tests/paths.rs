@@ -4,7 +4,8 @@ use std::time::{Duration, SystemTime};
 
 use super::*;
 #[cfg(feature = "groups")]
-use crate::{state::typed::StateMachine, store::Context};
+use crate::state::typed::StateMachine;
+use crate::store::Context;
 
 #[track_caller]
 fn assert_names<T: Serialize + DeserializeOwned>(value: T, expected: &str) {
