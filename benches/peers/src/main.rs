@@ -10,11 +10,13 @@
 //! cargo run --release -- ratios               # each path against its goal
 //! cargo run --release -- failover             # kills leaders, and times the first write
 //! cargo run --release -- fleet                # 100 and 1,000 watchers with heartbeats, beside etcd
+//! cargo run --release -- breadth              # each feature beside its floor, at two sizes
 //! cargo run --release -- ceilings             # only the upper bounds of the machine
 //! ```
 //!
 //! The README describes where the setups are comparable and where they differ.
 
+mod breadth;
 mod ceilings;
 mod cluster;
 mod crowd;
@@ -70,6 +72,8 @@ enum What {
     Crowd(crowd::CrowdArgs),
     /// Measures the packets and CPU time for a fleet that beats and watches, beside etcd.
     Fleet(fleet::FleetArgs),
+    /// Measures each feature beside its floor or etcd, at a small and a ten times larger size.
+    Breadth(breadth::BreadthArgs),
     /// Measures only the upper bounds of the machine.
     Ceilings(run::Amount),
     /// A node, started by `run`.
@@ -78,6 +82,9 @@ enum What {
     /// A node, started by `fleet`.
     #[command(hide = true)]
     FleetNode(fleet::raftline::NodeArgs),
+    /// One measurement, started by `breadth`.
+    #[command(hide = true)]
+    BreadthCell(breadth::cell::CellArgs),
     /// The echo server, started by `ceilings`.
     #[command(hide = true)]
     Echo { addr: String },
@@ -93,6 +100,8 @@ fn main() -> Result<()> {
         What::Crowd(args) => crowd::run(&args),
         What::Fleet(args) => fleet::run(&args),
         What::FleetNode(args) => fleet::raftline::serve(args),
+        What::Breadth(args) => breadth::run(&args),
+        What::BreadthCell(args) => breadth::cell::run(&args),
         What::Ceilings(amount) => run::ceilings(&amount),
         What::Node(setup) => node::run(setup),
         What::Echo { addr } => ceilings::echo::serve(&addr),

@@ -5,7 +5,7 @@ pub mod echo;
 mod engine;
 #[path = "../../../cluster/echo.rs"]
 mod service;
-mod sqlite;
+pub mod sqlite;
 mod sync;
 
 use std::time::Duration;

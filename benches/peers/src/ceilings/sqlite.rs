@@ -18,9 +18,14 @@ const SETTINGS: [(&str, &str); 4] = [
     ("wal_autocheckpoint", "10240"),
 ];
 
+/// Gives a connection those settings.
+pub fn configure(db: &Connection) -> Result<()> {
+    Ok(SETTINGS.iter().try_for_each(|(name, value)| db.pragma_update(None, name, value))?)
+}
+
 fn write(path: &Path, batch: usize, value: &[u8], window: Duration) -> Result<f64> {
     let mut db = Connection::open(path)?;
-    SETTINGS.iter().try_for_each(|(name, value)| db.pragma_update(None, name, value))?;
+    configure(&db)?;
     db.execute(table::CREATE, [])?;
     let mut state = 1_u64;
     let mut commit = |count: usize| {
