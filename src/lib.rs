@@ -248,7 +248,6 @@ pub mod manual {
         troubleshooting: "../docs/troubleshooting.md",
         tutorial: "../docs/tutorial.md",
         upgrading: "../docs/upgrading.md",
-        upgrading_older: "../docs/upgrading-older.md",
         watching: "../docs/watching.md",
     }
 }
