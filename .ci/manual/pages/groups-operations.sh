@@ -44,3 +44,17 @@ soon says 'mails\W+5' curl -fsS "$shop"
 for id in 4 5; do start_node "$id"; done
 healthy 1 2 3 4 5
 block 'raftctl replicas'
+
+for id in 1 2 3 4 5; do stop_node "$id" KILL; done
+rm -r data-? secret archive
+start_cluster tenants node
+tenants=127.0.0.1:8001/tenants
+curl -fsS -X POST "$tenants"/shop-{17,18}'/mails?add=5' >/dev/null
+block 'backup monday'
+for id in 17 18; do raftctl delete --group "tenant/shop-$id" --yes >/dev/null; done
+block 'restore monday'
+soon says 'mails\W+5' curl -fsS "$tenants/shop-18"
+healthy 1 2 3
+curl -fsS -X POST "$tenants/shop-17/mails?add=1" >/dev/null
+block --replace
+soon says 'mails\W+5' curl -fsS "$tenants/shop-17"

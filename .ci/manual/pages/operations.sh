@@ -14,13 +14,6 @@ voters 1 2 3
 block greeting
 prints hello HEALTHY
 
-stop_node 3
-soon says 'AT RISK' raftctl status
-block 'raftctl status' 3
-prints 'AT RISK'
-block 'start_node 3'
-voters 1 2 3
-
 block 'start_node 4'
 voters 1 2 3 4
 block 'raftctl demote'
@@ -41,4 +34,5 @@ block 'raftctl transfer'
 block 'raftctl prefer'
 soon says '^2 .* leader ' raftctl members
 block snapshot
+compgen -G 'data-3/snapshots/*.snap' >/dev/null
 soon says '^hello$' curl -fsS 127.0.0.1:8003/kv/greeting

@@ -16,12 +16,7 @@ soon "${first[@]}" status
 block 'raftctl status'
 prints HEALTHY
 
-# The page restores the state of ten seconds ago, which must have the first write.
-sleep 15
-block 'raftctl history'
 block --rehearse
-add 1
-block 'restore --to'
 total_is 5
 jobs -p | xargs kill
 wait

@@ -63,12 +63,12 @@ fn the_manual_shows_code_that_is_tested() {
     for (start, page, code) in [
         (
             "struct Account",
-            include_str!("../../../../docs/outbox.md"),
+            include_str!("../../../../docs/election.md"),
             include_str!("../../../../examples/outbox/account.rs"),
         ),
         (
             "async fn split",
-            include_str!("../../../../docs/splitting.md"),
+            include_str!("../../../../docs/groups.md"),
             include_str!("splitting.rs"),
         ),
     ] {
