@@ -105,5 +105,8 @@ fn ensure(holds: bool, otherwise: &str) -> Result<()> {
 
 /// Fails unless a count shows that the work was done.
 fn expect_count(what: &str, found: u64, expected: u64) -> Result<()> {
-    ensure(found == expected, &format!("found {found} {what}, but expected {expected}"))
+    match found == expected {
+        true => Ok(()),
+        false => Err(format!("found {found} {what}, but expected {expected}").into()),
+    }
 }

@@ -20,13 +20,16 @@ type Migration = (u32, &'static str);
 /// Ten migrations for each number. Each creates a table that refers to the first, and an index.
 macro_rules! migrations {
     ($($tens:literal)*) => { [$(migrations!($tens: 0 1 2 3 4 5 6 7 8 9)),*] };
-    ($tens:literal: $($ones:literal)*) => { [$((10 * $tens + $ones + 1, concat!(
+    ($tens:literal: $($ones:literal)*) => { [$((version($tens, $ones), concat!(
         "CREATE TABLE t", $tens, $ones, "(id INTEGER PRIMARY KEY, parent INTEGER REFERENCES t00, ",
         "label TEXT NOT NULL); CREATE INDEX i", $tens, $ones, " ON t", $tens, $ones, "(label)"
     ))),*] };
 }
 
-#[expect(clippy::erasing_op, clippy::identity_op, reason = "the macro counts from zero")]
+const fn version(tens: u32, ones: u32) -> u32 {
+    10 * tens + ones + 1
+}
+
 const ALL: &[Migration] = migrations!(0 1 2 3 4 5 6 7 8 9 10 11).as_flattened();
 const FEW: usize = ALL.len() / 10;
 const MANY: usize = ALL.len();
