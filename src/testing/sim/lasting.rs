@@ -69,7 +69,10 @@ impl World {
             self.note(|| format!("the faults last, {lasting:?}; {majority:?} are sound"));
             self.demand_service(&majority);
         }
-        self.lasting = None;
+        // The times of arrival on a narrow lane are fixed, so no healing would speed its backlog up.
+        if let Some(Lasting { defect: Some((_, Defect::Bandwidth(_))) }) = self.lasting.take() {
+            self.run_until(self.net.end_of_backlog().max(self.now()));
+        }
     }
 
     fn draw_defect(&mut self) -> Option<(NodeId, Defect)> {

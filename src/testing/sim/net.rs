@@ -113,6 +113,11 @@ impl Net {
         last(false).max(last(true))
     }
 
+    /// When the bulk lanes have carried all bytes that were sent so far.
+    pub(super) fn end_of_backlog(&self) -> Time {
+        self.occupied.values().copied().max().unwrap_or(0)
+    }
+
     fn cuts(&self, from: NodeId, to: NodeId) -> u64 {
         self.cuts.get(&(from, to)).copied().unwrap_or(0)
     }
