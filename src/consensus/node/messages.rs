@@ -317,6 +317,17 @@ impl Node {
         }
     }
 
+    /// Sends the appends that waited for a stalled disk. If they were dropped, the followers would
+    /// reject the next ones, and a disk that stalls at every write leaves no time to repair that.
+    #[inline]
+    pub(super) fn send_withheld(&mut self) {
+        if !self.core.pipeline.withheld.is_empty() {
+            let mut appends = std::mem::take(&mut self.core.pipeline.withheld);
+            appends.retain(|m| self.core.is_leader() && m.inner.term == self.core.term());
+            self.send(appends);
+        }
+    }
+
     fn send_some(&mut self, mut messages: Vec<Message>) {
         use MessageType as T;
         let stalled = self.core.is_leader() && self.core.is_disk_stalled();
@@ -343,6 +354,10 @@ impl Node {
             }
             self.vitals.attach(&self.core, &mut self.comparer, &self.snapshots, message);
             match message.inner.get_msg_type() {
+                T::MsgAppend if silent && !self.core.hosting.is_hosted() => {
+                    self.core.pipeline.withheld.push(message.clone());
+                    false
+                }
                 T::MsgAppend | T::MsgHeartbeat | T::MsgSnapshot if silent => false,
                 T::MsgAppend if pins::withholds_entries(&self.core, message.to()) => false,
                 T::MsgAppend => {

@@ -83,6 +83,9 @@ pub(super) struct Pipeline {
     bytes: u64,
     /// The size of the entries that the log has not been given yet, in bytes.
     taken: u64,
+    /// The appends that a leader has not sent because its disk is stalled (R12). The engine's window
+    /// for each follower bounds them.
+    pub(super) withheld: Vec<Message>,
 }
 
 impl Pipeline {
