@@ -15,9 +15,9 @@ const REMEDY: &str = "Use the program that wrote it, give a renamed field its ol
     a removed one as IgnoredAny. See docs/changing.md#what-to-write";
 
 /// Fields with a value, in the entry or the snapshot at this index.
-#[derive(Debug)]
-#[expect(unnameable_types, reason = "it is a part of `Internals`")]
-pub struct Dropping {
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("this program does not know fields that hold a value ({fields})")]
+pub(crate) struct Dropping {
     pub(crate) index: Index,
     pub(crate) fields: String,
     /// For a snapshot: the `Config::program_version` that has written it.
@@ -32,9 +32,13 @@ impl Dropping {
     }
 
     pub(crate) fn refusal(self) -> Error {
-        let reason =
-            format!("this program does not know fields that hold a value ({})", self.fields);
-        Error::StoreFailed { index: self.index, reason, remedy: REMEDY }
+        Error::StoreFailed { index: self.index, reason: self.to_string(), remedy: REMEDY }
+    }
+
+    /// What a database would drop, if that is why it has refused a batch.
+    pub(crate) fn find(error: &Error) -> Option<&Self> {
+        let Error::Fatal(reason) = error else { return None };
+        reason.downcast_ref()
     }
 }
 

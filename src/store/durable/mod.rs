@@ -15,6 +15,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use async_trait::async_trait;
 
+use super::consent::{self, Dropping};
 use super::digest::{DigestView, Internals};
 use super::skipping::{is_fatal, only_reply};
 use super::space::OutOfSpace;
@@ -239,7 +240,9 @@ impl<D: DurableStore> Durable<D> {
         // The flag is set before the call, so that it stays set after a panic.
         self.has_failed = true;
         let result = call(&mut self.store).map_err(failure);
-        self.has_failed = result.as_ref().is_err_and(|error| OutOfSpace::find(error).is_none());
+        let is_clean =
+            |error: &Error| OutOfSpace::find(error).is_some() || Dropping::find(error).is_some();
+        self.has_failed = result.as_ref().is_err_and(|error| !is_clean(error));
         result
     }
 
@@ -352,22 +355,26 @@ pub(crate) fn refusal(e: BoxError) -> Error {
 #[async_trait]
 impl<D: DurableStore> Store for Durable<D> {
     async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
-        // A transaction cannot wait, so a typed database asks before it begins one.
-        if let Some(dropping) = self.store.internals().and_then(|typed| typed.would_drop(batch))
-            && let Err(error) = super::consent::ask(dropping).await
-        {
-            return vec![Err(error)];
-        }
-
         let mark = match self.marks.after(batch) {
             Ok(mark) => mark,
             Err(error) => return vec![Err(error)],
         };
         if !batch.is_empty() && self.store.commits_each_command() {
-            self.commit_each(batch, mark)
-        } else {
-            self.commit(batch, mark)
+            return self.commit_each(batch, mark);
         }
+
+        // A transaction cannot wait for consent, so a typed database refuses to begin one.
+        let replies = self.commit(batch, mark);
+        let refusal = replies.first().and_then(|reply| reply.as_ref().err());
+        let Some(dropping) = refusal.and_then(Dropping::find).cloned() else { return replies };
+        let index = dropping.index;
+        if let Err(error) = consent::ask(dropping).await {
+            return vec![Err(error)];
+        }
+        if let Some(typed) = self.store.internals() {
+            typed.on_consent(index);
+        }
+        self.commit(batch, mark)
     }
 
     async fn query(&self, query: &[u8]) -> Result<Vec<u8>> {

@@ -108,11 +108,13 @@ impl Progress {
     }
 
     /// Applies and commits a batch. Each pass of the loop is one transaction, which works on a copy
-    /// of the progress, so that a transaction that is dropped leaves no trace.
+    /// of the progress, so that a transaction that is dropped leaves no trace. `decoded` has a place
+    /// for each command, which saves decoding it for its first attempt.
     pub(super) fn apply<T: Backend, C: Codec>(
         &mut self,
         writer: &mut T::Writer,
         batch: &[Command<'_>],
+        decoded: &mut [Option<T::Command>],
         mark: Mark,
         hasher: Option<CommandHasher>,
         reached: &mut Reached,
@@ -129,7 +131,8 @@ impl Progress {
                 refused: &mut refused,
                 position: &mut reached.position,
             };
-            let can_commit = attempt.apply_batch::<T, C>(rest)?;
+            let can_commit =
+                attempt.apply_batch::<T, C>(rest, &mut decoded[batch.len() - rest.len()..])?;
             if !can_commit {
                 continue;
             }
@@ -194,7 +197,11 @@ struct Attempt<'a, X> {
 
 impl<X> Attempt<'_, X> {
     /// Applies commands until the transaction should end. Returns false if a refusal has aborted it.
-    fn apply_batch<T: Backend, C: Codec>(&mut self, batch: &[Command<'_>]) -> Result<bool>
+    fn apply_batch<T: Backend, C: Codec>(
+        &mut self,
+        batch: &[Command<'_>],
+        decoded: &mut [Option<T::Command>],
+    ) -> Result<bool>
     where
         X: Transaction<T>,
     {
@@ -229,7 +236,10 @@ impl<X> Attempt<'_, X> {
             for (count, command) in (1..).zip(entry) {
                 begin_command();
                 *self.position = Some(position_to_refuse(command));
-                let Some(outcome) = self.apply_once::<T, C>(command)? else { return Ok(false) };
+                let decoded = decoded[self.outcomes.len()].take();
+                let Some(outcome) = self.apply_once::<T, C>(command, decoded)? else {
+                    return Ok(false);
+                };
                 self.check_space::<T>(command)?;
                 self.outcomes.push(outcome);
 
@@ -308,7 +318,11 @@ impl<X> Attempt<'_, X> {
     }
 
     /// Applies a command, unless its key is known. None if the transaction is aborted.
-    fn apply_once<T: Backend, C: Codec>(&mut self, command: &Command<'_>) -> Result<Option<Outcome>>
+    fn apply_once<T: Backend, C: Codec>(
+        &mut self,
+        command: &Command<'_>,
+        mut decoded: Option<T::Command>,
+    ) -> Result<Option<Outcome>>
     where
         X: Transaction<T>,
     {
@@ -342,7 +356,11 @@ impl<X> Attempt<'_, X> {
             }
             (None, None) => {
                 let reply = call::<T, _, _>(&mut self.tx, |tx| {
-                    tx.apply(decode_command::<_, C>(command)?.0, context)
+                    let decoded = match decoded.take() {
+                        Some(decoded) => decoded,
+                        None => decode_command::<_, C>(command)?.0,
+                    };
+                    tx.apply(decoded, context)
                 });
                 reply.map(|reply| encode_reply::<_, C>(&reply, context.protocol))
             }

@@ -29,6 +29,7 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::net::ToSocketAddrs;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 
@@ -53,6 +54,7 @@ use crate::store::durable::{Durable, DurableStore, Mark};
 use crate::store::space::{OutOfSpace, Room};
 use crate::store::stream::{BoxError, Capture, Snapshot};
 use crate::store::wake::Journal;
+use crate::types::Index;
 pub(crate) use backend::{Backend, Readers, Records, Transaction, View, ViewOf, Writer};
 use batch::{Progress, Reached};
 pub(crate) use budget::Budget;
@@ -89,6 +91,8 @@ pub struct Database<T: Backend, C = MessagePack> {
     reserve: OnceLock<u64>,
     /// None until [`Durable::answering_queries`].
     answer: Option<AnswerBytes<T>>,
+    /// The commands up to this entry may drop fields (R77).
+    consented: AtomicU64,
     codec: PhantomData<C>,
 }
 
@@ -120,6 +124,7 @@ pub(crate) fn store<T: Backend, C: Codec>(
         hasher: T::REFUSES_REUSED_KEYS.then(retries::hasher::<T, C>),
         reserve: OnceLock::new(),
         answer: None,
+        consented: AtomicU64::new(0),
         codec: PhantomData,
     })
 }
@@ -229,6 +234,33 @@ fn kept_free(reserve: u64, room: Room) -> u64 {
     if room == Room::Reserve { quarter } else { 3 * quarter }
 }
 
+/// Decodes the commands whose fields are checked, before their transaction begins. A command
+/// that does not decode is left out, and fails when it is applied.
+///
+/// # Errors
+/// The last command that would drop a field, if it is after the entry `consented`. The consent for
+/// that command covers all earlier ones (R77).
+fn decode<T: Backend, C: Codec>(
+    batch: &[Command<'_>],
+    consented: Index,
+) -> Result<Vec<Option<T::Command>>, Dropping> {
+    let mut last = None;
+    let decode = |command: &Command<'_>| {
+        let is_checked = command.context.protocol >= STRICT_FIELDS
+            && !command.is_no_op
+            && !command.handling.is_withheld()
+            && !command.data.starts_with(RESERVED);
+        let (decoded, dropping) = is_checked.then(|| decode_command::<_, C>(command))?.ok()?;
+        last = dropping.or(last.take());
+        Some(decoded)
+    };
+    let decoded = batch.iter().map(decode).collect();
+    match last {
+        Some(dropping) if dropping.index > consented => Err(dropping),
+        _ => Ok(decoded),
+    }
+}
+
 impl<T: Backend, C: Codec> DurableStore for Database<T, C> {
     fn mark(&self) -> Result<Option<Mark>, BoxError> {
         Ok(*lock(&self.files.mark))
@@ -247,6 +279,7 @@ impl<T: Backend, C: Codec> DurableStore for Database<T, C> {
                 return Ok(Vec::new());
             }
         };
+        let mut decoded = decode::<T, C>(batch, self.consented.load(Relaxed))?;
         self.progress.begin(Some(entry));
 
         let _lease = self.files.pool.lease(None)?;
@@ -255,7 +288,14 @@ impl<T: Backend, C: Codec> DurableStore for Database<T, C> {
         let room = batch.first().map_or(Room::Reserve, |first| first.room);
         let mut reached = Reached::default();
         let applied = write(&self.files, &self.reserve, Some(room), |writer| {
-            Ok(self.progress.apply::<T, C>(writer, batch, mark, self.hasher, &mut reached)?)
+            Ok(self.progress.apply::<T, C>(
+                writer,
+                batch,
+                &mut decoded,
+                mark,
+                self.hasher,
+                &mut reached,
+            )?)
         });
 
         // Even a batch that has failed may have committed its first commands.
@@ -377,15 +417,8 @@ impl<T: Backend, C: Codec> Internals for Database<T, C> {
         self.progress.oldest_key_if_full
     }
 
-    fn would_drop(&self, batch: &[Command<'_>]) -> Option<Dropping> {
-        let is_decoded = |command: &&Command<'_>| {
-            !command.is_no_op
-                && !command.handling.is_withheld()
-                && !command.data.starts_with(RESERVED)
-        };
-        let strict = batch.iter().filter(|command| command.context.protocol >= STRICT_FIELDS);
-        // A command that does not decode fails in its turn.
-        strict.filter(is_decoded).rev().find_map(|c| decode_command::<T::Command, C>(c).ok()?.1)
+    fn on_consent(&self, index: Index) {
+        self.consented.store(index, Relaxed);
     }
 
     fn dropped_fields(&self) -> Option<String> {
