@@ -291,7 +291,9 @@ pub(super) fn command(call: &Call, types: &ValueTypes, sent: &[u8]) -> Result<En
         }
         run(&call.limits, call.authorized()?, Subject::Command, value).map(drop)
     };
-    let command = contained("command", || (types.transcode_command)(sent, &inspect))?;
+    let lists_defaults = call.limits.mailbox.is_rolling_out();
+    let command =
+        contained("command", || (types.transcode_command)(sent, &inspect, lists_defaults))?;
     call.charge(command.bytes.len().saturating_sub(sent.len()))?;
     Ok(command)
 }

@@ -106,17 +106,23 @@ pub(super) fn of_bytes(mut bytes: &[u8], limit: usize) -> Result<(usize, &[u8]),
 
 /// Splits a scalar, or the head of an array or a map, off the front.
 pub(super) fn split_item<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+    Some(split_counting(bytes)?.0)
+}
+
+/// As [`split_item`], together with the [`values_after`] the item.
+#[inline]
+pub(super) fn split_counting<'a>(bytes: &mut &'a [u8]) -> Option<(&'a [u8], u64)> {
     let all = *bytes;
-    next(bytes)?;
-    all.get(..all.len() - bytes.len())
+    let values = match next(bytes)? {
+        Item::Level(values) => values,
+        Item::Plain => 0,
+    };
+    Some((all.get(..all.len() - bytes.len())?, values))
 }
 
 /// How many values belong to the array or map with this head. 0 for a scalar.
 pub(super) fn values_after(mut item: &[u8]) -> u64 {
-    match next(&mut item) {
-        Some(Item::Level(values)) => values,
-        Some(Item::Plain) | None => 0,
-    }
+    split_counting(&mut item).map_or(0, |(_, values)| values)
 }
 
 enum Item {

@@ -23,8 +23,9 @@ pub(crate) struct ValueTypes {
     pub(crate) command: TypeId,
     pub(crate) query: TypeId,
     pub(crate) change: TypeId,
-    /// Decodes the command of a client, has it inspected, and encodes it for the log.
-    pub(crate) transcode_command: fn(&[u8], Inspect<'_>) -> Result<Encoded>,
+    /// Decodes the command of a client, has it inspected, and encodes it for the log. The flag is
+    /// `lists_defaults` of [`encode_command`].
+    pub(crate) transcode_command: fn(&[u8], Inspect<'_>, bool) -> Result<Encoded>,
     /// The same for a query.
     pub(crate) transcode_query: fn(&[u8], Inspect<'_>) -> Result<Vec<u8>>,
     /// Decodes a change, and shows it to the function.
@@ -38,10 +39,10 @@ impl ValueTypes {
             command: TypeId::of::<M::Command>(),
             query: TypeId::of::<M::Query>(),
             change: TypeId::of::<Change<M>>(),
-            transcode_command: |bytes, inspect| {
+            transcode_command: |bytes, inspect, lists_defaults| {
                 let mut command = decode_request::<M::Command, C>("command", bytes)?;
                 inspect(&mut command)?;
-                encode_command::<M, C>(command, true)
+                encode_command::<M, C>(command, lists_defaults)
             },
             transcode_query: |bytes, inspect| {
                 let mut query = decode_request::<M::Query, C>("query", bytes)?;
@@ -68,7 +69,7 @@ impl ValueTypes {
             command: TypeId::of::<Vec<u8>>(),
             query: TypeId::of::<Vec<u8>>(),
             change: TypeId::of::<crate::store::feed::Change>(),
-            transcode_command: |bytes, inspect| inspected(bytes, inspect).map(Encoded::plain),
+            transcode_command: |bytes, inspect, _| inspected(bytes, inspect).map(Encoded::plain),
             transcode_query: inspected,
             inspect_change: |mut record, observe| {
                 observe(&mut record.change);

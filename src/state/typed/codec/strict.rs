@@ -26,21 +26,23 @@ fn is_default<C: Codec>() -> bool {
 }
 
 /// Decodes a command or a query. Also returns the fields with a value that `T` does not know.
-#[inline]
+#[inline(always)]
 pub(in crate::state::typed) fn decode<T: Serialize + DeserializeOwned, C: Codec>(
     subject: Subject,
     bytes: &[u8],
 ) -> Result<(T, Option<String>), String> {
     let (value, is_in_doubt) = dropped::doubt(|| decode_as::<T, C>(subject, bytes));
     let value = value?;
-    if !is_in_doubt || !is_default::<C>() {
-        return Ok((value, None));
-    }
+    let lost = if is_in_doubt && is_default::<C>() { lost_in(bytes, &value) } else { None };
+    Ok((value, lost))
+}
 
+#[cold]
+fn lost_in<T: Serialize + DeserializeOwned>(bytes: &[u8], value: &T) -> Option<String> {
     let noted =
         || decode_noting::<T, MessagePack>(bytes).map(|(_, noted)| noted).unwrap_or_default();
-    let lost = unknown_in(bytes, &value, &noted).lost;
-    Ok((value, (!lost.is_empty()).then(|| lost.to_string())))
+    let lost = unknown_in(bytes, value, &noted).lost;
+    (!lost.is_empty()).then(|| lost.to_string())
 }
 
 /// Decodes a command or a query of a caller, who may run a newer program.

@@ -11,7 +11,8 @@
 //! identifies a field by a *place*: a hash of the type, and of the fields around and before it.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::HashMap;
+use std::hash::{BuildHasherDefault, Hasher};
 
 use super::Repeat;
 use super::entries::{Child, Entry, Value, is_blank};
@@ -34,10 +35,28 @@ enum Kind {
     Default(Box<[u8]>),
 }
 
-type Places = BTreeMap<u64, Kind>;
+type Places = HashMap<u64, Kind, BuildHasherDefault<AsItIs>>;
+
+/// A place is a hash already.
+#[derive(Default)]
+struct AsItIs(u64);
+
+impl Hasher for AsItIs {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0 = mix_bytes(self.0, bytes);
+    }
+
+    fn write_u64(&mut self, place: u64) {
+        self.0 = place;
+    }
+
+    fn finish(&self) -> u64 {
+        self.0
+    }
+}
 
 thread_local! {
-    static PLACES: Cell<Places> = const { Cell::new(Places::new()) };
+    static PLACES: Cell<Places> = const { Cell::new(Places::with_hasher(BuildHasherDefault::new())) };
 }
 
 /// An entry that may be a field.
@@ -119,9 +138,10 @@ impl<'a> Listed<'a> {
 fn pairs(value: Value<'_>, id: u64, places: &Places) -> Result<Vec<u8>, Field> {
     let mut misleading = Vec::new();
     let mut unlearned = None;
-    each_field(value, id, places, &mut |field| match places.get(&field.place) {
+    each_field(value, id, places, |field| match places.get(&field.place) {
         Some(Kind::Default(default)) => {
-            let (key, found) = (value.key(&field.entry), value.value(&field.entry));
+            let key = value.key(&field.entry);
+            let found = value.value(&field.entry);
             if (found == &**default) != is_blank(found) && !misleading.contains(&key) {
                 misleading.push(key);
             }
@@ -133,26 +153,28 @@ fn pairs(value: Value<'_>, id: u64, places: &Places) -> Result<Vec<u8>, Field> {
         return Err(field);
     }
 
+    if misleading.is_empty() {
+        return Ok(Vec::new());
+    }
+
     // A reader goes by the name alone, so it needs the default of each field with such a name.
     let mut pairs = Vec::new();
-    if !misleading.is_empty() {
-        each_field(value, id, places, &mut |field| {
-            let key = value.key(&field.entry);
-            if let Some(Kind::Default(default)) = places.get(&field.place)
-                && misleading.contains(&key)
-                && !pairs.contains(&[key, default])
-            {
-                pairs.push([key, default]);
-            }
-        });
-    }
+    each_field(value, id, places, |field| {
+        let key = value.key(&field.entry);
+        if let Some(Kind::Default(default)) = places.get(&field.place)
+            && misleading.contains(&key)
+            && !pairs.contains(&[key, default])
+        {
+            pairs.push([key, default]);
+        }
+    });
     Ok(pairs.as_flattened().concat())
 }
 
 fn learn(value: Value<'_>, id: u64, places: &Places, field: &Field, repeat: Repeat<'_>) -> Kind {
     let at_place = |value| {
         let mut found = Vec::new();
-        each_field(value, id, places, &mut |other| {
+        each_field(value, id, places, |other| {
             found.extend((other.place == field.place).then_some(other.entry));
         });
         found
@@ -173,8 +195,8 @@ fn learn(value: Value<'_>, id: u64, places: &Places, field: &Field, repeat: Repe
     Kind::Default(default.into())
 }
 
-fn each_field(value: Value<'_>, id: u64, places: &Places, visit: &mut dyn FnMut(Field)) {
-    value.walk(id, &mut |before, child| {
+fn each_field(value: Value<'_>, id: u64, places: &Places, mut visit: impl FnMut(Field)) {
+    value.walk(id, |before, child| {
         let slot = !*before;
         let entry = match child {
             Child::Entry(entry) if value.name(&entry).is_some() && !places.contains_key(&slot) => {

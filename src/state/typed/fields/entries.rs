@@ -32,10 +32,6 @@ pub(super) enum Child {
     Entry(Entry),
 }
 
-/// Gets a child and the state of its parent, and returns the state for the child's own children.
-/// With None, those are left out.
-pub(super) type Visit<'a> = &'a mut dyn FnMut(&mut u64, Child) -> Option<u64>;
-
 struct Level {
     head: Range<usize>,
     is_map: bool,
@@ -109,14 +105,17 @@ impl<'a> Value<'a> {
     }
 
     /// Visits the children at all levels, in the order of the bytes. `state` is that of the value.
-    pub(super) fn walk(self, state: u64, visit: Visit<'_>) {
+    ///
+    /// `visit` gets the state of a parent and its child, and returns the state for the child's own
+    /// children. With None, those are left out.
+    pub(super) fn walk(self, state: u64, mut visit: impl FnMut(&mut u64, Child) -> Option<u64>) {
         let mut levels = SmallVec::<[Level; SHALLOW]>::new();
         let mut offset = self.start;
         let mut entered = Some(state);
         loop {
             let mut rest = &self.bytes[offset..];
-            let Some(item) = depth::split_item(&mut rest) else { return };
-            match (entered, depth::values_after(item)) {
+            let Some((item, values)) = depth::split_counting(&mut rest) else { return };
+            match (entered, values) {
                 (Some(state), values @ 1..) => {
                     let is_map = matches!(item, [0x80..=0x8f | 0xde | 0xdf, ..]);
                     let (head, len) = (offset..offset + item.len(), values >> u8::from(is_map));
@@ -133,7 +132,13 @@ impl<'a> Value<'a> {
             let Some(level) = levels.last_mut() else { return };
             level.done += 1;
             entered = if level.is_map {
-                let key = offset..offset + self.at(offset).len();
+                let key = match self.bytes.get(offset) {
+                    // A short text, as every name is.
+                    Some(head @ 0xa0..=0xbf) => {
+                        offset..self.bytes.len().min(offset + 1 + usize::from(head & 0x1f))
+                    }
+                    _ => offset..offset + self.at(offset).len(),
+                };
                 offset = key.end;
                 visit(&mut level.state, Child::Entry(Entry { head: level.head.clone(), key }))
             } else if depth::values_after(&self.bytes[offset..]) > 0 {

@@ -70,7 +70,7 @@ pub(in crate::state::typed) fn find<'a>(
 
 /// Visits each entry with a hash of its path, and goes into its value if `visit` returns true.
 fn each_path(value: Value<'_>, visit: &mut dyn FnMut(u64, &Entry) -> bool) {
-    value.walk(0, &mut |parent, child| match child {
+    value.walk(0, |parent, child| match child {
         Child::Item(position) => Some(mix(*parent, position)),
         Child::Entry(entry) => {
             let path = mix_bytes(*parent, value.key(&entry));
@@ -82,7 +82,7 @@ fn each_path(value: Value<'_>, visit: &mut dyn FnMut(u64, &Entry) -> bool) {
 /// A hash of all paths that ignores every order, and takes no memory.
 fn sum_of_keys(value: Value<'_>) -> u64 {
     let mut sum = 0_u64;
-    value.walk(0, &mut |parent, child| {
+    value.walk(0, |parent, child| {
         let Child::Entry(entry) = child else { return Some(*parent) };
         let path = mix_bytes(*parent, value.key(&entry));
         sum = sum.wrapping_add(path);
