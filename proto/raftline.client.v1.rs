@@ -16,7 +16,7 @@ pub struct DescribeResponse {
     /// the largest request that this node accepts, in bytes
     #[prost(uint64, tag = "5")]
     pub max_message_size: u64,
-    /// how often to call Describe, and how often Watch responds at least
+    /// how often Watch responds at least, and the usual interval for Describe
     #[prost(uint64, tag = "6")]
     pub interval_ms: u64,
     /// the most commands in a ProposeBatch; 0: this node lacks that method
@@ -34,6 +34,9 @@ pub struct DescribeResponse {
     /// see ProposeRequest.since
     #[prost(bool, tag = "11")]
     pub takes_short_keys: bool,
+    /// how many intervals to skip before the next Describe on this connection
+    #[prost(uint32, tag = "12")]
+    pub spared_intervals: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Member {

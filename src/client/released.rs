@@ -46,6 +46,7 @@ fn proposals_and_queries_have_the_released_bytes() {
         max_chain: 0,
         takes_short_keys: false,
         max_request_bytes: 0,
+        spared_intervals: 0,
         cluster_id: "c".into(),
         leader_id: 2,
         members: vec![Member { id: BIG, addr: "a".into() }],

@@ -303,3 +303,29 @@ async fn concurrent_commands_share_a_request_unless_its_method_is_unknown() {
         assert_eq!(balancer.count("ProposeBatch").min(2), 1 + usize::from(tries_again));
     }
 }
+
+#[real(sockets, paused)]
+async fn a_client_skips_as_many_refreshes_as_a_busy_node_asks_for() {
+    async fn refreshes(script: Script) -> usize {
+        let (balancer, client) = Balancer::start(script).await;
+        client.query(()).await.unwrap();
+        sleep(Duration::from_secs(53)).await;
+        balancer.count("Describe") - 1
+    }
+    fn sparing<const INTERVALS: u32>(method: &str, _: usize, _: usize) -> Act {
+        let described = || {
+            wire::DescribeResponse {
+                leader_id: 1,
+                max_message_size: 1 << 20,
+                interval_ms: 5_000,
+                spared_intervals: INTERVALS,
+                ..Default::default()
+            }
+            .encode_to_vec()
+        };
+        if method == "Describe" { Act::Sends(described) } else { Act::After(0) }
+    }
+    assert_eq!(refreshes(sparing::<0>).await, 10);
+    assert_eq!(refreshes(sparing::<2>).await, 3);
+    assert_eq!(refreshes(sparing::<1000>).await, 2);
+}

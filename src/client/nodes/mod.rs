@@ -57,6 +57,8 @@ const UNPROVEN_DELAY: Duration = Duration::from_millis(50);
 const RESOLVE_TIMEOUTS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(15)];
 /// The range in which a node may set the interval between two refreshes of the members.
 const INTERVALS: [Duration; 2] = [Duration::from_millis(10), Duration::from_secs(10)];
+/// A busy node may ask for fewer refreshes. A client skips at most this many in a row.
+const MAX_SPARED: u32 = 4;
 /// The most addresses that are remembered as failed, and as proven. Older ones count as untried.
 const MAX_REMEMBERED: usize = 256;
 /// Fewer bytes do not show that a response is arriving, because a proxy answers pings by itself.
@@ -183,6 +185,8 @@ struct Known {
     /// The addresses at which a member has ever answered.
     proven: Vec<String>,
     current: Option<Arc<Node>>,
+    /// How many refreshes are still to be skipped, as the last description has asked.
+    spared: u32,
     leader: leader::Leader,
     /// The task that runs `follow`.
     refresher: Option<JoinHandle<()>>,
@@ -466,6 +470,7 @@ impl Nodes {
         self.index.renew(described.index, requested);
         self.takes_short_keys.fetch_or(described.takes_short_keys, Ordering::AcqRel);
         known.max_chain = described.max_chain as usize;
+        known.spared = described.spared_intervals.min(MAX_SPARED);
 
         // A node that is behind must not replace a newer list of members.
         if described.index >= known.members_index {
@@ -492,13 +497,18 @@ impl Nodes {
     }
 }
 
-/// Refreshes the members at every interval, until the client is dropped.
+/// Refreshes the members until the client is dropped. Even in an interval that a busy node is
+/// spared, it replaces a connection that has ended, and so learns the members.
 async fn follow(nodes: Weak<Nodes>, interval: Duration) {
     loop {
         sleep(interval).await;
         let Some(nodes) = nodes.upgrade() else { return };
         // No caller waits here, and the next call reports a failure that lasts.
         let Ok(node) = nodes.current().await else { continue };
+        if let spared @ 1.. = &mut lock(&nodes.known).spared {
+            *spared -= 1;
+            continue;
+        }
         // A node without a leader may be cut off, and its list out of date.
         if !matches!(nodes.refresh(&node).await, Ok(true)) {
             nodes.leave(&node);

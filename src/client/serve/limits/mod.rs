@@ -49,6 +49,8 @@ use responses::Responses;
 const GRPC_PREFIX: usize = 5;
 /// A longer timeout of a client is reduced to this, or to `Config::request_timeout` if that is more.
 const MAX_TIMEOUT: Duration = Duration::from_secs(60);
+/// For each this many connections, the clients wait one more interval between two `Describe`s.
+const CONNECTIONS_PER_INTERVAL: usize = 128;
 /// The most queries of clients that run at once; the others wait. A database has twice as many
 /// readers, so that the program's own reads find one.
 const MAX_QUERIES: usize = 8;
@@ -129,6 +131,7 @@ pub(super) struct Limits {
     /// kind and name.
     groups: Mutex<BTreeMap<u64, [usize; 2]>>,
     pub(super) mailbox: Mailbox,
+    pub(super) began: Instant,
     throttle: Mutex<Throttle>,
 }
 
@@ -147,6 +150,7 @@ impl Limits {
             groups: Mutex::default(),
             options,
             mailbox,
+            began: Instant::now(),
             throttle: Mutex::default(),
         }
     }
@@ -232,12 +236,21 @@ impl Limits {
         call.check_room(0).map(|()| call)
     }
 
+    fn open_connections(&self) -> usize {
+        self.options.max_connections - self.connections.available_permits()
+    }
+
+    /// How many refreshes of the members a client should skip. Those of a large fleet would cost
+    /// the node more than its commands.
+    pub(super) fn spared_intervals(&self) -> u32 {
+        (self.open_connections() / CONNECTIONS_PER_INTERVAL) as u32
+    }
+
     /// Keeps the gauges current, and closes the connections that do not read.
     pub(super) async fn maintain(&self) -> Infallible {
         let Self { options, metrics, .. } = self;
         loop {
-            let connections = options.max_connections - self.connections.available_permits();
-            metrics.connections.set(connections as f64);
+            metrics.connections.set(self.open_connections() as f64);
             metrics.watchers.set((options.max_watchers - self.watchers.available_permits()) as f64);
             metrics.calls.set(self.calls.load(Relaxed) as f64);
             self.sweep();

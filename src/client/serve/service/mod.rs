@@ -377,6 +377,7 @@ impl Cluster for Service {
             takes_short_keys: true,
             max_request_bytes: limits.max_request_bytes() as u64,
             interval_ms: replica.config.election_timeout().as_millis() as u64,
+            spared_intervals: limits.spared_intervals(),
         }))
     }
 

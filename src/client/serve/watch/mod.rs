@@ -21,6 +21,7 @@ pub(super) mod source;
 mod tests;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::stream;
 use tokio::task::yield_now;
@@ -102,6 +103,14 @@ impl Watch {
     }
 }
 
+/// An election timeout from now, or up to an eighth less. So many watchers are due at the same time,
+/// and the thread wakes once for all of them.
+fn next_sign_of_life(limits: &Limits, now: Instant) -> Instant {
+    let interval = limits.mailbox.replica.config.election_timeout();
+    let early = (now - limits.began).as_nanos() % (interval / 8).as_nanos().max(1);
+    now + interval - Duration::from_nanos(early as u64)
+}
+
 /// A stream of what the program's callbacks leave of the changes.
 struct Filtered {
     watch: Watch,
@@ -142,7 +151,7 @@ impl Filtered {
             // resumes, and it would never report that failure.
             let now = Instant::now();
             if !part.is_empty() || (now >= self.due && self.failure.is_none()) {
-                self.due = now + self.watch.limits.mailbox.replica.config.election_timeout();
+                self.due = next_sign_of_life(&self.watch.limits, now);
                 return Ok(part.into_response());
             }
             yield_now().await;

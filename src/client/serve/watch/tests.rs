@@ -4,7 +4,7 @@
 
 use std::cell::Cell;
 use std::sync::Mutex;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
@@ -253,4 +253,27 @@ async fn r66_a_panic_of_a_callback_ends_only_its_watch_after_the_earlier_changes
     assert_eq!((index(&last.position), indices(&[last])), (2, vec![2]));
     let end = failing.next().now_or_never().flatten().unwrap().unwrap_err();
     assert_eq!(end.code(), tonic::Code::PermissionDenied);
+}
+
+#[tokio::test(start_paused = true)]
+async fn r90_watchers_that_began_apart_show_signs_of_life_together() {
+    let node = Node::new();
+    let mut readers = Vec::new();
+    for watcher in 0..40 {
+        let times = node.watch(watcher, 1).await.map(|_| Instant::now());
+        readers.push(tokio::spawn(times.take(3).collect::<Vec<_>>()));
+    }
+    let mut times = std::collections::BTreeSet::new();
+    tokio::spawn(async move {
+        loop {
+            node.apply(NOBODY, 1);
+            sleep(STEP).await;
+        }
+    });
+    for reader in readers {
+        let own = reader.await.unwrap();
+        assert!(own[2] - own[1] <= INTERVAL);
+        times.insert(own[2]);
+    }
+    assert!(times.len() <= 5, "the thread has woken {} times", times.len());
 }
