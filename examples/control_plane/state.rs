@@ -34,7 +34,7 @@ pub(crate) enum Command {
     },
 }
 
-/// A data node gains a shard with this token, or loses it if there is none.
+/// With a token, the data node gains the shard. Without one, it loses the shard.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Move {
     pub(crate) node: String,

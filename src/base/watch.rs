@@ -135,7 +135,8 @@ mod tests {
         let sender = Sender::new(0);
         let (woke, mut order) = unbounded_channel();
         for task in 0..20 {
-            let (mut receiver, woke) = (sender.subscribe(), woke.clone());
+            let mut receiver = sender.subscribe();
+            let woke = woke.clone();
             tokio::spawn(async move {
                 while receiver.changed().await.is_ok() {
                     woke.send((task, *receiver.borrow())).expect("the test waits");

@@ -139,7 +139,8 @@ impl Untyped {
                 error!(self.shared.hub.host.logger, "{}", PANICKED;
                     "group" => self.shared.name_of(group), "panic" => panic);
             };
-            let (place, timeout) = (target.place(), self.shared.config.election_timeout());
+            let place = target.place();
+            let timeout = self.shared.config.election_timeout();
             run_task(place, tenure.term, || task(target, tenure.clone()), report, timeout).await;
         };
         tokio::select! {

@@ -68,7 +68,8 @@ impl Simulation {
         let runtime = runtime.expect("invariant: a runtime without IO needs nothing of the system");
         let began = runtime.block_on(async { Instant::now() });
 
-        let (rng, turns) = (Rng::new(!seed), (began, 0));
+        let rng = Rng::new(!seed);
+        let turns = (began, 0);
         CURRENT.set(Some(State { rng, epoch, began, purpose, turns, last_command: began }));
         Self { runtime, _installed: Installed { ahead: AHEAD.take() } }
     }

@@ -19,8 +19,8 @@ use crate::types::Index;
 pub struct Change<M: Replicated> {
     /// The command, or None for a wake.
     pub command: Option<M::Command>,
-    /// The reply, or why there is none. Only [`NoReply::Rejected`] means that the command was
-    /// refused.
+    /// The reply to the command. An error says why the change has no reply, and only
+    /// [`NoReply::Rejected`] means that the command was refused.
     pub reply: Result<M::Reply, NoReply>,
     /// The context that `apply` or `wake` was called with.
     pub context: Context,

@@ -157,7 +157,8 @@ impl Replies {
         self.report.iter_mut().for_each(|old| old.id = report.id);
 
         let is_of_other_build = self.given.iter().any(|span| !span.is_by(blank));
-        let (position, sum) = (0, ReplyDigest::default());
+        let position = 0;
+        let sum = ReplyDigest::default();
         let check =
             Check { position, replayed: blank, report, sum, is_of_other_build, served_through };
         self.check = (!self.given.is_empty()).then(|| Box::new(check));
