@@ -1,4 +1,4 @@
-//! An account, and the task that carries out its outbox. docs/outbox.md explains both.
+//! An account, and the task that carries out its outbox. docs/election.md#an-outbox explains both.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A transfer between two groups and a webhook, both through an outbox: see docs/outbox.md.
+//! A transfer between two groups and a webhook, both through an outbox: see docs/election.md#an-outbox.
 //!
 //! `cargo run --example outbox --features groups`
 #![allow(clippy::print_stdout, reason = "an example")]

@@ -139,7 +139,7 @@ impl LogEntry {
         }
     }
 
-    /// The entry as a JSON object on one line. `docs/internals/repair.md` lists its fields.
+    /// The entry as a JSON object on one line. `docs/recovery.md#print-the-log` lists its fields.
     pub fn to_json(&self) -> String {
         let Self { index, term, kind, is_committed, .. } = self;
         let time = self.millis().map_or_else(|| "null".to_owned(), |millis| millis.to_string());

@@ -153,7 +153,7 @@ impl fmt::Display for FaultyUpgrade {
             f,
             "the replies and the state of node {node} with program version {version} differ from \
              those of version {old_version} on {}. Stop the rollout, and before any resync see \
-             docs/changing.md#a-node-is-held",
+             docs/troubleshooting.md#a-node-is-held",
             nodes(old_nodes)
         )
     }
@@ -180,7 +180,7 @@ impl ReplayHold {
             Self::Checking => "this node is checking the replay of its log",
             Self::Opposed => {
                 "this program changes results that callers got (replay-differs). If this \
-                 persists, stop the rollout. See docs/changing.md#a-node-is-held"
+                 persists, stop the rollout. See docs/troubleshooting.md#a-node-is-held"
             }
         }
     }

@@ -192,7 +192,7 @@ tests:
               remedy: >-
                 Find the cause first, because the quorum can be wrong. `raftctl status` prints the `raftctl resync`
                 command that repairs the diverged replicas.
-              runbook: docs/troubleshooting.md#replicas-have-diverged
+              runbook: docs/comparing.md#when-replicas-differ
       - {alertname: RaftlineReplicasDiffer, eval_time: 20m, exp_alerts: []}
 
   - name: only a cluster of several nodes, none of which knows a recent comparison, raises an alert

@@ -54,7 +54,7 @@ groups:
           remedy: >-
             Free some space or enlarge the disk, but delete nothing in the data directory. The node then continues
             automatically, which `raftctl status` confirms.
-          runbook: docs/troubleshooting.md#a-disk-is-full
+          runbook: docs/operations.md#a-disk-is-nearly-full
       - alert: RaftlineKeysEvicted
         # Unless it is evicted, the oldest key is more than ten minutes old before this fires.
         expr: min by (job, kind) (raftline_oldest_key_age_seconds > 0) < 600
@@ -98,7 +98,7 @@ groups:
           remedy: >-
             Find the cause first, because the quorum can be wrong. `raftctl status` prints the `raftctl resync` command
             that repairs the diverged replicas.
-          runbook: docs/troubleshooting.md#replicas-have-diverged
+          runbook: docs/comparing.md#when-replicas-differ
       - alert: RaftlineNotCompared
         # Six times the default of Checks::compare_every. A single node has nothing to compare with.
         expr: >-
@@ -131,7 +131,7 @@ groups:
         annotations:
           summary: "{{ $value }} groups of the kind {{ $labels.kind }} have no leader, and take no writes"
           remedy: Run `raftctl groups --unhealthy` to list the groups. Start their nodes, or repair their replicas.
-          runbook: docs/troubleshooting.md#many-groups
+          runbook: docs/groups-operations.md#failures
       - alert: RaftlineGroupsFailed
         expr: raftline_replicas_failed > 0
         for: 1m
@@ -139,7 +139,7 @@ groups:
         annotations:
           summary: "{{ $value }} replicas of the kind {{ $labels.kind }} have failed on node {{ $labels.node }}"
           remedy: Run `raftctl groups --unhealthy` to see the cause. Fix it, then run `raftctl retry`.
-          runbook: docs/troubleshooting.md#many-groups
+          runbook: docs/groups-operations.md#failures
       - alert: RaftlineGroupsHang
         expr: raftline_longest_hang_seconds > 60
         labels: {severity: critical}
@@ -156,7 +156,7 @@ groups:
           remedy: >-
             Find the cause first, because the quorum can be wrong. `raftctl compare` names the groups, and prints the
             `raftctl resync` commands that repair them.
-          runbook: docs/troubleshooting.md#replicas-have-diverged
+          runbook: docs/comparing.md#when-replicas-differ
       - alert: RaftlineGroupsNotCompared
         expr: max by (job, kind) (raftline_compared_age_seconds{kind!=""}) > 6 * 3600
         for: 5m

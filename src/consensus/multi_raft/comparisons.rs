@@ -13,7 +13,7 @@ use crate::base::zoo::{self, Bug};
 use crate::storage::log::shared::GroupId;
 
 /// The most comparisons that begin on one tick, and that run at a time. Documented in
-/// docs/internals/repair.md.
+/// R33.
 const PER_TICK: usize = 2;
 const MAX_RUNNING: usize = 16;
 

@@ -174,7 +174,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "held",
         level: Level::Unavailable,
         summary: "this program changes what callers were told, so this node refuses calls",
-        remedy: "stop the rollout. See docs/changing.md#a-node-is-held",
+        remedy: "stop the rollout. See docs/troubleshooting.md#a-node-is-held",
         command: None,
     },
     Wording {
@@ -193,7 +193,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         remedy: "after a rollback, or if the field was removed on purpose, take a snapshot on \
             this node and restart the node. If the field was renamed, give it its old name, and \
             restart before the next snapshot. See \
-            docs/changing.md#the-health-problem-fields-dropped",
+            docs/troubleshooting.md#fields-are-dropped",
         command: None,
     },
     Wording {
@@ -306,7 +306,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         remedy: "no group serves calls until then. If the restore \
             is still in progress, wait; otherwise fix the cause, and resume or undo it. `raftctl \
             restore --abandon --yes` stops the restore, and leaves the groups as they are. See \
-            docs/backups.md#an-unfinished-restore",
+            docs/groups-operations.md#an-unfinished-restore",
         command: None,
     },
     Wording {
@@ -408,7 +408,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         remedy: "stop the rollout: start the old program on that node, resync the node if it has \
             a database, and make the change depend on Context::program_version. To keep the new \
             results instead, check the data, and run raftctl accept-replay or restart with \
-            Checks::accept_changed_replay. See docs/changing.md#a-node-is-held",
+            Checks::accept_changed_replay. See docs/troubleshooting.md#a-node-is-held",
         command: None,
     },
     Wording {
@@ -417,7 +417,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         level: Level::Degraded,
         summary: "the Store is overloaded, so some calls are refused",
         remedy: "send fewer calls, or make Store::apply and Store::query faster. See \
-            docs/planning.md#overload",
+            docs/overload.md#capacity",
         command: None,
     },
     Wording {
@@ -426,7 +426,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         level: Level::Degraded,
         summary: "the network or the disks are overloaded, so some writes are refused",
         remedy: "write less, or check the bandwidth between the voters and of their disks. See \
-            docs/planning.md#overload",
+            docs/overload.md#capacity",
         command: None,
     },
     Wording {

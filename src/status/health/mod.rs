@@ -246,10 +246,10 @@ pub(super) fn defer_resync(health: &mut HealthReport) {
     let differs = |p: &&mut Finding| p.cause == Cause::ReplicaDiffers;
     for problem in health.problems.iter_mut().filter(differs) {
         if is_withheld {
-            "solve snapshot-withheld first. See docs/troubleshooting.md#replicas-have-diverged"
+            "solve snapshot-withheld first. See docs/comparing.md#when-replicas-differ"
                 .clone_into(&mut problem.remedy);
         } else if replayed_on == Some(problem.node) {
-            "solve replay-differs first. See docs/changing.md#a-node-is-held"
+            "solve replay-differs first. See docs/troubleshooting.md#a-node-is-held"
                 .clone_into(&mut problem.remedy);
         }
     }

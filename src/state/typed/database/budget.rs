@@ -83,7 +83,7 @@ pub(super) trait Closable: Send + Sync {
     fn admit_reads(&self) -> Result<()>;
 }
 
-/// The budget of one node. Documented in docs/internals/databases.md.
+/// The budget of one node. Documented in docs/internals/rules/groups.md#budgets-of-a-node.
 pub(crate) struct Budget {
     /// How many file descriptors the databases may hold together.
     descriptors: usize,

@@ -13,7 +13,7 @@ use crate::base::internal::Range;
 use crate::types::Index;
 use crate::types::digest::ReplyDigest;
 
-/// The most entries with commands that are kept, in 1 MiB. Documented in docs/internals/repair.md.
+/// The most entries with commands that are kept, in 1 MiB. Documented in R33.
 const CAPACITY: usize = 1 << 16;
 /// A range is split into at most this many parts. The leader asks again about the first part that
 /// differs, so three questions narrow 65,536 entries down to one: 1,024, 16, 1.
