@@ -186,6 +186,7 @@ bugs! {
     ExpectedRefused "expected-refused" "I15" Lean(1000, "nodes=3 spares=3 add=3000 replace=4000 latency_us=20000"), "a node turns away a member whose joining it has not heard of";
     PromoteUncaught "promote-uncaught" "R17" Sim(500), "a learner is promoted before it has caught up";
     QuorumIgnored "quorum-ignored" "R17" Sim(1000), "a removal is proposed that leaves voters of whom no majority is reachable";
+    RollCallSkipped "roll-call-skipped" "R17" Lean(1000, "nodes=3 kill=1500 demote=1000 remove=2000 join=1500 promote=1000 spares=3 pause=0 remove_dead=0"), "a vote is taken away although a voter that is needed has crashed just before the request";
 
     // Releases beside each other.
     RaisedTooEarly "raised-too-early" "R22" Sim(500), "the protocol version rises although a member cannot read it";

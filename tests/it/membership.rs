@@ -37,6 +37,14 @@ async fn a_leader_hands_over_before_it_leaves() {
 }
 
 #[simulated(multi_thread)]
+async fn a_follower_cannot_leave_just_after_another_has_crashed() {
+    let (mut cluster, [leader, leaver, crashed]) = trio(steady(config())).await;
+    cluster.crash(crashed).await.unwrap();
+    assert_fails(cluster.mailbox(leaver).unwrap().leave().await, "this would lose the quorum");
+    cluster.mailbox(leader).unwrap().put("x").await;
+}
+
+#[simulated(multi_thread)]
 async fn the_last_voter_cannot_leave() {
     let cluster = journals(1, config()).await;
     let error = cluster.mailbox(1).unwrap().leave().await.unwrap_err();

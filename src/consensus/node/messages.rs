@@ -10,6 +10,7 @@ use super::flow::lag::is_backlogged;
 use super::flow::{backpressure, probe_throttle};
 use super::health::vitals;
 use super::leadership::bridge;
+use super::membership::roll_call;
 use super::snapshots::{pins, stragglers};
 use super::validate::{self, GateView, Reject, Severity};
 use super::{Node, read_requests};
@@ -247,6 +248,9 @@ impl Node {
                 return reads.refuse_beyond_log(core);
             }
             MessageType::MsgHeartbeat => inbound.limit_commit(core, &mut message),
+            MessageType::MsgHeartbeatResponse => {
+                roll_call::on_response(core, reads, from, &m.context);
+            }
             MessageType::MsgAppendResponse => {
                 probe_throttle::on_append_response(core.peers.entry(from), m);
                 self.notices.on_acknowledgement(from, &message);

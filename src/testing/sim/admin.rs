@@ -26,6 +26,7 @@ impl World {
         self.send_hellos();
         if self.no_change_is_pending() && self.oracle.possible().next().is_none() {
             self.oracle.ledger.removed.clear();
+            self.oracle.ledger.unseated.clear();
         }
         self.schedule.after(300 * MS, What::Churn);
         if self.faults_stopped && !self.whole {

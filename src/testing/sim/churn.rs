@@ -157,6 +157,7 @@ impl World {
     /// Sends a request for a change to this node.
     pub(super) fn ask_change(&mut self, node: NodeId, request: Request, change: Change) {
         self.record_request(&change);
+        self.record_unseated(&change);
         let (reply, waiter) = reply(None);
         self.open(node, request, Answer::Changed(waiter), Event::Change { change, reply });
     }

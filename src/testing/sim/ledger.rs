@@ -8,11 +8,13 @@ use super::machine::Machine;
 use super::marks::{Mark, Marks};
 use super::oracle::Oracle;
 use super::plan::Knob;
+use super::schedule::Time;
 use super::world::World;
 use crate::base::pb;
 use crate::base::protocol::{self, FLOOR, NEWEST};
 use crate::consensus::node::Node;
 use crate::consensus::node::envelope::{self, Envelope};
+use crate::consensus::node::event::Change;
 use crate::types::{
     ConfState, Entry, EntryKind, Incarnation, Index, Member, MemberRole, Membership, NodeId,
     RaftId, Term,
@@ -46,6 +48,8 @@ pub(super) struct Ledger {
     pub(super) promoted: BTreeSet<NodeId>,
     /// Machines whose removal was requested and may still happen.
     pub(super) removed: BTreeSet<NodeId>,
+    /// Machines whose vote a request may still take away, with the time of the first such request.
+    pub(super) unseated: BTreeMap<NodeId, Time>,
 }
 
 impl Ledger {
@@ -218,8 +222,39 @@ impl Oracle {
 }
 
 impl World {
+    /// Remembers when a machine was first asked to give up its vote.
+    pub(super) fn record_unseated(&mut self, change: &Change) {
+        let now = self.now();
+        let is_unseated = |id: &&NodeId| {
+            if let Change::SetMembers { voters, .. } = change {
+                return !voters.contains(id);
+            }
+            matches!(change, Change::Remove { node_id } | Change::Demote { node_id }
+                | Change::Leave { node_id, .. } | Change::Replace { old: node_id, .. }
+                if node_id == *id)
+        };
+        for id in self.machines.keys().filter(is_unseated) {
+            self.oracle.ledger.unseated.entry(*id).or_insert(now);
+        }
+    }
+
+    /// The earliest time at which this change may have been requested. None if it takes no vote
+    /// away, or if a leader or a joining directory may have caused it.
+    fn requested_at(&self, base: &ConfState, next: &ConfState) -> Option<Time> {
+        let admits = next.learners.iter().any(|id| !base.contains(*id));
+        if admits || self.plan.get(Knob::RemoveDead) > 0 {
+            return None;
+        }
+        let requested = |voter: &RaftId| {
+            let (node, _) = self.oracle.names.get(voter)?;
+            self.oracle.ledger.unseated.get(node).copied()
+        };
+        base.voters.iter().filter(|voter| !next.voters.contains(voter)).map(requested).min()?
+    }
+
     /// R17: a leader appends a change only if a majority of the new voters was reachable a moment
-    /// ago, and promotes no learner that cannot have caught up.
+    /// ago, and still ran at the request if that takes a vote away. It promotes no learner that
+    /// cannot have caught up.
     pub(super) fn change_is_appended(&self, id: NodeId, [base, next]: &[ConfState; 2]) {
         let promoted = |v: &&RaftId| base.learners.contains(v);
         for learner in next.voters.iter().filter(promoted) {
@@ -233,10 +268,11 @@ impl World {
             return;
         }
         let timeout = 4 * self.election_timeout();
+        let requested = self.requested_at(base, next).unwrap_or(0);
         let there = |v: &&RaftId| {
             let home = self.net.homes.get(*v).and_then(|home| self.machines.get(home));
             let up = |m: &Machine| m.is_up() && m.raft_id == Some(**v);
-            home.is_some_and(|m| up(m) || m.ended + timeout > self.now())
+            home.is_some_and(|m| up(m) || (m.ended + timeout > self.now() && m.ended >= requested))
         };
         let count = next.voters.iter().filter(there).count();
         assert!(

@@ -8,11 +8,13 @@
 
 use raft_rs::ProgressState;
 
-use super::plan::{Plan, Planner, Verdict, may_promote};
+use super::plan::{Planner, Verdict, may_promote};
 use super::propose;
+use super::roll_call::RollCall;
 use super::target::Target;
 use crate::consensus::node::core::Core;
 use crate::consensus::node::peers::{ApplyRound, Round};
+use crate::consensus::node::reads::Reads;
 use crate::types::Member;
 
 /// Starts a new catch-up round for every member that has reached the target index of its last one.
@@ -64,7 +66,8 @@ pub(super) fn promote_learner(core: &mut Core) -> bool {
     });
     let Some(id) = ready.map(|m| m.raft_id) else { return false };
 
-    let Some(plan) = plan_now(core, |target| target.make_voter(id)) else { return false };
+    let verdict = plan_now(core, &RollCall::default(), |target| target.make_voter(id));
+    let Some(Verdict::Append(plan)) = verdict else { return false };
     core.peers.entry(id).round = None;
     let proposed = propose(core, plan);
     if let Err(error) = &proposed {
@@ -75,7 +78,11 @@ pub(super) fn promote_learner(core: &mut Core) -> bool {
 
 /// Removes one voter that has been silent for longer than `Config::remove_dead_after`. Returns
 /// whether a change was proposed.
-pub(super) fn remove_dead_voter(core: &mut Core) -> bool {
+pub(super) fn remove_dead_voter(
+    core: &mut Core,
+    roll_call: &mut RollCall,
+    reads: &mut Reads,
+) -> bool {
     let Some(limit) = core.limits.remove_dead_after else { return false };
     let is_dead = |m: &&Member| {
         m.raft_id != core.raft_id()
@@ -85,7 +92,11 @@ pub(super) fn remove_dead_voter(core: &mut Core) -> bool {
     };
     let Some(dead) = core.members().iter().find(is_dead).cloned() else { return false };
 
-    let Some(plan) = plan_now(core, |target| target.remove(dead.raft_id)) else { return false };
+    let verdict = plan_now(core, roll_call, |target| target.remove(dead.raft_id));
+    if matches!(verdict, Some(Verdict::RollCall)) {
+        roll_call.send(core, reads);
+    }
+    let Some(Verdict::Append(plan)) = verdict else { return false };
     let proposed = propose(core, plan);
     match &proposed {
         Ok(()) => slog::warn!(core.logger, "removing a voter that has been silent for too long";
@@ -96,9 +107,12 @@ pub(super) fn remove_dead_voter(core: &mut Core) -> bool {
     proposed.is_ok()
 }
 
-/// The entry for this change of the members. None if it cannot be appended now, as when the new
-/// voters would have no live quorum.
-fn plan_now(core: &Core, change: impl FnOnce(&mut Target)) -> Option<Plan> {
-    let verdict = Planner::new(core).and_then(|planner| planner.plan_with(change));
-    if let Ok(Verdict::Append(plan)) = verdict { Some(plan) } else { None }
+/// Plans this change of the members. None if it is refused, as when the new voters would have no
+/// live quorum.
+fn plan_now(
+    core: &Core,
+    roll_call: &RollCall,
+    change: impl FnOnce(&mut Target),
+) -> Option<Verdict> {
+    Planner::new(core, roll_call).and_then(|planner| planner.plan_with(change)).ok()
 }

@@ -6,6 +6,7 @@
 //! - The leader proposes no change that the engine would replace by an empty entry, or that would
 //!   fail when it is applied (H5, R17).
 //! - The replicated address book changes only through committed entries, identically on every node.
+//! - A change takes a vote away only after a quorum of the new voters has answered a `roll_call`.
 //! - A raft id is never reused, so an empty disk is never mistaken for the one that it replaces.
 //! - A leader leaves a joint configuration before any other change, even if an earlier leader
 //!   entered it.
@@ -20,6 +21,7 @@ pub(super) mod placement;
 mod plan;
 mod program;
 pub(super) mod replacement;
+pub(super) mod roll_call;
 mod target;
 pub(crate) mod versions;
 
@@ -31,7 +33,7 @@ use super::core::Core;
 use super::event::{Applied, Change, Changed};
 use super::leadership::Leadership;
 use super::proposals::Proposals;
-use super::reads::RoundTimeout;
+use super::reads::{Reads, RoundTimeout};
 use super::{conf_change, envelope};
 use crate::base::pb;
 use crate::base::zoo::{self, Bug};
@@ -39,6 +41,7 @@ use crate::call::reply::Reply;
 use crate::error::Error;
 use crate::types::{BackupId, Index, Member, Membership, NodeId, Position, RaftId, Term, eraftpb};
 use plan::{Plan, Planner, Verdict};
+use roll_call::RollCall;
 
 /// The maximum number of queued changes. Further ones are refused as overloaded.
 const MAX_QUEUED: usize = 1024;
@@ -58,6 +61,8 @@ pub(super) struct Changes {
     pub(super) answers: answers::Answers,
     /// The leadership transfers that were tried before leaving a joint configuration.
     transfers: u32,
+    /// The roll call for a change that the leader makes without a request.
+    roll_call: RollCall,
     program: program::Raise,
 }
 
@@ -71,11 +76,12 @@ struct Queued {
     waits: bool,
     /// The leadership transfers that were tried for this change.
     transfers: u32,
+    roll_call: RollCall,
 }
 
 impl Queued {
     fn new(change: Change, reply: Reply<Changed>, since: u64) -> Self {
-        Self { change, reply, since, waits: false, transfers: 0 }
+        Self { change, reply, since, waits: false, transfers: 0, roll_call: RollCall::default() }
     }
 }
 
@@ -209,7 +215,12 @@ impl Changes {
     }
 
     /// Proposes the next change, if the leader may make one.
-    pub(super) fn start_next(&mut self, core: &mut Core, leadership: &mut Leadership) {
+    pub(super) fn start_next(
+        &mut self,
+        core: &mut Core,
+        leadership: &mut Leadership,
+        reads: &mut Reads,
+    ) {
         if (self.queue.is_empty() && !core.is_joint()) || !self.may_change(core, leadership) {
             return;
         }
@@ -220,9 +231,15 @@ impl Changes {
         // How long a leader needs to find out which members are silent.
         let max_wait = 2 * core.limits.election_tick + 4 * core.limits.heartbeat_tick;
         let mut queue = std::mem::take(&mut self.queue);
-        while let Some(q) = queue.pop_front() {
+        while let Some(mut q) = queue.pop_front() {
             let late = core.tick > q.since.max(core.election.led_since) + max_wait;
-            match Planner::new(core).and_then(|planner| planner.plan(&q.change, q.since)) {
+            let planner = Planner::new(core, &q.roll_call);
+            match planner.and_then(|planner| planner.plan(&q.change, q.since)) {
+                Ok(Verdict::RollCall) => {
+                    q.roll_call.send(core, reads);
+                    self.queue.push_back(q);
+                    break;
+                }
                 Ok(Verdict::Wait(_)) if !late => self.queue.push_back(Queued { waits: true, ..q }),
                 Ok(Verdict::Blocked(reason)) => {
                     if !q.waits {
@@ -309,7 +326,13 @@ impl Changes {
 
     /// On a leader, makes the changes that need no request: promotes a learner, removes a dead
     /// voter, or raises the protocol. `replayed`: the Store has replayed the log (R31).
-    pub(super) fn tick(&mut self, core: &mut Core, leadership: &mut Leadership, replayed: bool) {
+    pub(super) fn tick(
+        &mut self,
+        core: &mut Core,
+        leadership: &mut Leadership,
+        reads: &mut Reads,
+        replayed: bool,
+    ) {
         if !core.is_leader() {
             return;
         }
@@ -320,10 +343,12 @@ impl Changes {
         }
 
         let is_idle = self.queue.iter().all(|q| q.waits);
+        let roll_call = &mut self.roll_call;
         // Each of these calls may propose a change. The first one that does so skips the rest.
         let proposed = (core.is_outdated() && replayed && versions::raise_protocol(core))
-            || (is_idle && (catch_up::promote_learner(core) || catch_up::remove_dead_voter(core)))
-            || placement::follow(core, leadership)
+            || (is_idle && catch_up::promote_learner(core))
+            || (is_idle && catch_up::remove_dead_voter(core, roll_call, reads))
+            || placement::follow(core, leadership, roll_call, reads)
             || (replayed && versions::raise_protocol(core));
         if proposed {
             self.current = Some(Current::last(core));

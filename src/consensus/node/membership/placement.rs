@@ -16,6 +16,7 @@
 
 use super::plan::{Plan, Planner, Verdict, may_promote};
 use super::propose;
+use super::roll_call::RollCall;
 use super::target::Target;
 use crate::base::pb;
 use crate::base::sort::Sort;
@@ -23,10 +24,16 @@ use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::hosting::Placement;
 use crate::consensus::node::leadership::Leadership;
+use crate::consensus::node::reads::Reads;
 use crate::types::{Member, Membership, RaftId};
 
 /// Proposes the next change towards the placement, and returns whether it has.
-pub(super) fn follow(core: &mut Core, leadership: &mut Leadership) -> bool {
+pub(super) fn follow(
+    core: &mut Core,
+    leadership: &mut Leadership,
+    roll_call: &mut RollCall,
+    reads: &mut Reads,
+) -> bool {
     if is_reached(core) {
         return false;
     }
@@ -62,7 +69,12 @@ pub(super) fn follow(core: &mut Core, leadership: &mut Leadership) -> bool {
             target.admit(Member { learner_only, ..new.clone() });
         }
     };
-    let proposed = match Planner::new(core).and_then(|planner| planner.plan_with(change)) {
+    let verdict = Planner::new(core, roll_call).and_then(|planner| planner.plan_with(change));
+    let proposed = match verdict {
+        Ok(Verdict::RollCall) => {
+            roll_call.send(core, reads);
+            Ok(false)
+        }
         Ok(Verdict::Append(plan)) => propose(core, plan).map(|()| true),
         Ok(Verdict::TransferFirst(mut to)) => {
             to.retain(|id| !core.is_avoided(*id));

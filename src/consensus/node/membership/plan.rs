@@ -16,6 +16,7 @@ use bytes::Bytes;
 use raft_rs::Changer;
 
 use super::describe;
+use super::roll_call::RollCall;
 use super::target::Target;
 use crate::base::pb;
 use crate::base::sort::Sort;
@@ -41,6 +42,8 @@ pub(super) enum Verdict {
     Append(Plan),
     /// The change removes this leader's vote, so one of these voters must lead first.
     TransferFirst(Vec<RaftId>),
+    /// The change takes a vote away, so a quorum of the new voters must answer a roll call first.
+    RollCall,
     /// The change cannot be decided yet. If that takes too long, it is refused with this error.
     Wait(Error),
     /// The change waits until its caller times out. The error is only logged.
@@ -60,11 +63,12 @@ pub(super) enum Plan {
 pub(super) struct Planner<'a> {
     core: &'a Core,
     membership: &'a Membership,
+    roll_call: &'a RollCall,
 }
 
 impl<'a> Planner<'a> {
-    pub(super) fn new(core: &'a Core) -> Result<Self, Error> {
-        Ok(Self { core, membership: core.membership.as_ref().ok_or(Error::NoLeader)? })
+    pub(super) fn new(core: &'a Core, roll_call: &'a RollCall) -> Result<Self, Error> {
+        Ok(Self { core, membership: core.membership.as_ref().ok_or(Error::NoLeader)?, roll_call })
     }
 
     /// Plans a change that was requested at the tick `since`. An error refuses it.
@@ -338,6 +342,10 @@ impl<'a> Planner<'a> {
             return self.refuse_or_wait(error);
         }
 
+        if !before.is_subset(&target.voters) && !self.has_fresh_quorum(&target.voters) {
+            return Ok(Verdict::RollCall);
+        }
+
         let stay: Vec<RaftId> = target.voters.intersection(&before).copied().collect();
         let loses_vote = before.contains(&core.raft_id()) && !stay.contains(&core.raft_id());
         if loses_vote && !stay.is_empty() {
@@ -377,7 +385,7 @@ impl<'a> Planner<'a> {
 
     /// The error if no quorum of these voters would acknowledge entries.
     fn lost_quorum(&self, voters: &BTreeSet<RaftId>) -> Option<Error> {
-        let alive = voters.iter().filter(|id| self.core.answers(**id)).count();
+        let alive = voters.iter().filter(|id| self.is_alive(**id)).count();
         let quorum = voters.len() / 2 + 1;
         if alive >= quorum || zoo::has(Bug::QuorumIgnored) {
             return None;
@@ -388,6 +396,19 @@ impl<'a> Planner<'a> {
              leader's health lists them",
             voters.len()
         )))
+    }
+
+    /// Whether a quorum of these voters has answered the roll call, and would acknowledge entries.
+    fn has_fresh_quorum(&self, voters: &BTreeSet<RaftId>) -> bool {
+        let is_present =
+            |id: &&RaftId| self.is_alive(**id) && self.roll_call.is_answered_by(self.core, **id);
+        voters.iter().filter(is_present).count() > voters.len() / 2
+            || zoo::has(Bug::RollCallSkipped)
+            || zoo::has(Bug::QuorumIgnored)
+    }
+
+    fn is_alive(&self, id: RaftId) -> bool {
+        self.core.answers(id) && !self.roll_call.is_missed_by(self.core, id)
     }
 
     /// Refuses a change. A new leader waits first, because it has not heard from all members yet.
