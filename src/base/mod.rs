@@ -12,6 +12,7 @@ pub(crate) mod pb;
 pub(crate) mod plural;
 pub(crate) mod protocol;
 pub(crate) mod rng;
+pub(crate) mod shape;
 pub(crate) mod sort;
 pub(crate) mod system;
 pub(crate) mod tasks;

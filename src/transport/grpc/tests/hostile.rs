@@ -8,7 +8,8 @@ use tonic::{Code, Status, Streaming};
 use super::super::codec::Codec;
 use super::*;
 use crate::base::pb::raft_client::RaftClient;
-use crate::transport::shape::{Shape, Shaped};
+use crate::base::shape::Shape;
+use crate::transport::shape::Shaped;
 
 /// The start of a connection: preface, empty settings.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
