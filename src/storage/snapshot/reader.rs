@@ -20,6 +20,7 @@ use super::{CHUNK, CRC, MAGIC, MAX_HEAD, PREFIX};
 use crate::base::internal::BackupLabel;
 use crate::base::pb;
 use crate::base::protocol::{self, NEWEST, OLDEST, Release};
+use crate::base::shape;
 use crate::error::StorageError;
 use crate::types::SnapshotMeta;
 
@@ -100,7 +101,8 @@ impl<S: Source> Input<S> {
         // The label and the header are different fields of the same protobuf bytes. Their errors
         // wait until the version is checked, so that a newer format is not reported as damage.
         let label = BackupLabel::decode(header);
-        let header = pb::SnapshotHeader::decode(header);
+        let header = shape::check(header, &shape::HEADER)
+            .and_then(|()| pb::SnapshotHeader::decode(header).map_err(|e| e.to_string()));
         if !(OLDEST..=NEWEST).contains(&version) {
             let release = Release(header.map_or(0, |h| h.release));
             let reason = protocol::too_new(version, NEWEST, release);
@@ -108,7 +110,7 @@ impl<S: Source> Input<S> {
         }
 
         let malformed = |reason: String| self.corrupt(PREFIX as u64, format!("header: {reason}"));
-        let header = header.map_err(|e| malformed(e.to_string()))?;
+        let header = header.map_err(malformed)?;
         let meta = SnapshotMeta::from_pb(header).map_err(malformed)?;
         let label = label.map_err(|e| malformed(e.to_string()))?;
         Ok((meta, label))

@@ -173,6 +173,22 @@ fn every_flipped_bit_every_cut_and_every_added_byte_is_detected() {
 }
 
 #[test]
+fn a_header_of_countless_empty_members_is_refused_before_it_is_decoded() {
+    let members = [0x22, 0].repeat(1 << 20);
+    let mut header = vec![0x1a];
+    prost::encoding::encode_varint(members.len() as u64, &mut header);
+    header.extend(members);
+
+    let lengths = [super::PREFIX + header.len() + super::CRC, header.len()].map(|len| len as u32);
+    let numbers = [1, lengths[0], lengths[1]].map(u32::to_le_bytes);
+    let mut head = [&super::MAGIC[..], numbers.as_flattened(), &header[..]].concat();
+    head.extend(crc32fast::hash(&head).to_le_bytes());
+
+    let error = super::sequential::BackupReader::new(&head[..], Path::new("b")).unwrap_err();
+    assert!(error.to_string().contains("bytes in memory"), "{error}");
+}
+
+#[test]
 fn a_newer_format_is_refused_in_words() {
     let (disk, dir) = FakeDisk::with_snapshots();
     write(&dir, 9, b"some state");
