@@ -19,11 +19,13 @@
 mod gate;
 #[cfg(feature = "client")]
 pub(crate) mod relay;
+mod scarce;
 
 use std::any::Any;
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::future::poll_fn;
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
@@ -43,6 +45,9 @@ use tokio::task::coop::{has_budget_remaining, unconstrained};
 use crate::base::lock::lock;
 use crate::base::system;
 pub(crate) use gate::{Gate, seldom};
+pub(crate) use scarce::patient_thread;
+#[cfg(feature = "groups")]
+pub(crate) use scarce::patiently;
 
 /// Maximum number of polling rounds before a [`TaskSet`] yields to the runtime.
 const ROUNDS: usize = 16;
@@ -125,16 +130,17 @@ pub(crate) fn service_thread<T: Send + 'static>(
     std::thread::Builder::new().name(name.to_owned()).spawn(boxed(work))
 }
 
-/// Starts work on a blocking thread, as a task of this set.
+/// Starts work on a blocking thread, as a task of this set. It waits if no thread can be started.
 pub(crate) fn spawn_blocking(set: &mut JoinSet<()>, work: impl FnOnce() + Send + 'static) {
     if system::is_simulated() {
         work();
-    } else {
-        drop(set.spawn_blocking(boxed(work)));
+    } else if let Err(later) = scarce::in_pool(boxed(work), |work| set.spawn_blocking(work)) {
+        set.spawn(later);
     }
 }
 
-/// Starts work on a blocking thread. It continues if the returned future is dropped.
+/// Starts work on a blocking thread, or waits until one can be started. The work continues if the
+/// returned future is dropped.
 ///
 /// # Errors
 /// A message, if the work panicked or the runtime is shutting down.
@@ -161,13 +167,21 @@ fn erased_blocking(
     let ended = if system::is_simulated() {
         tokio::spawn(tokio::time::sleep(SIMULATED_DISK).map(|()| work()).boxed())
     } else {
-        tokio::task::spawn_blocking(work)
+        scarce::in_pool(work, tokio::task::spawn_blocking).unwrap_or_else(tokio::spawn)
     };
 
     async move {
         ended.await.map_err(|error| error.to_string())?;
         lock(&result).take().ok_or_else(|| "the blocking task returned no result".to_owned())
     }
+}
+
+/// Resolves `host:port`. Unlike tokio's `lookup_host`, it waits if no thread can be started.
+pub(crate) async fn resolve(addr: String) -> io::Result<Vec<SocketAddr>> {
+    if let Ok(literal) = addr.parse() {
+        return Ok(vec![literal]);
+    }
+    blocking(move || addr.to_socket_addrs().map(Vec::from_iter)).await.map_err(io::Error::other)?
 }
 
 /// Runs a few futures concurrently, and returns their results in the same order.

@@ -103,31 +103,29 @@ impl Access {
             drop(reply.send((lent, called)));
         };
 
-        tasks::thread("raftline-rows", work).map_err(internal)?;
+        tasks::patient_thread("raftline-rows", tasks::boxed(work)).await.map_err(internal)?;
         done.await.map_err(internal)
     }
 
     /// Commits a write together with those of other groups, and then waits for a sync if asked to.
     pub(super) async fn write(&self, write: Option<Write>, needs_sync: bool) -> Result<Replies> {
         let (reply, done) = oneshot::channel();
-        self.send(Job { write, needs_sync, reply })?;
+        self.send(Job { write, needs_sync, reply }).await?;
         done.await.map_err(internal)?.raise()
     }
 
     /// Queues a job for the writer. The first job starts the writer's thread.
-    fn send(&self, job: Job) -> Result<()> {
+    async fn send(&self, job: Job) -> Result<()> {
         if system::is_simulated() {
             writer::run_here(&Arc::downgrade(&self.guard), job);
             return Ok(());
         }
 
-        let mut jobs = lock(&self.jobs);
-        let jobs = match &mut *jobs {
-            Some(jobs) => jobs,
-            none @ None => {
-                none.insert(writer::start(Arc::downgrade(&self.guard)).map_err(internal)?)
-            }
+        let start = || match &mut *lock(&self.jobs) {
+            Some(jobs) => Ok(jobs.clone()),
+            none @ None => Ok(none.insert(writer::start(Arc::downgrade(&self.guard))?).clone()),
         };
+        let jobs = tasks::patiently(start).await.map_err(internal)?;
         jobs.send(job).map_err(internal)
     }
 }

@@ -117,8 +117,8 @@ impl Resolver {
                 continue;
             };
             // The system converts the interface name to its index, without DNS.
-            match tokio::net::lookup_host((format!("{ip}%{interface}"), PORT)).await {
-                Ok(found) => servers.extend(found.take(1)),
+            match crate::base::tasks::resolve(format!("{ip}%{interface}:{PORT}")).await {
+                Ok(found) => servers.extend(found.first()),
                 Err(e) => {
                     failure = format!("DNS server {server}: unknown interface ({})", explain(&e))
                 }

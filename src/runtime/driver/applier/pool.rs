@@ -53,13 +53,20 @@ impl Applier {
         if !blocks {
             return tokio::spawn(work.boxed());
         }
-        match pool.task() {
-            Ok(task) => tokio::spawn(task.run(work.boxed()).boxed()),
-            Err(error) => {
-                self.replica.fatal.report(internal(error));
-                tokio::spawn(async move { drop(work) }.boxed())
-            }
+        let work = work.boxed();
+        if let Ok(task) = pool.task() {
+            return tokio::spawn(task.run(work).boxed());
         }
+
+        let pool = pool.clone();
+        let replica = self.replica.clone();
+        let later = async move {
+            match tasks::patiently(|| pool.task()).await {
+                Ok(task) => task.run(work).await,
+                Err(error) => replica.fatal.report(internal(error)),
+            }
+        };
+        tokio::spawn(later.boxed())
     }
 }
 

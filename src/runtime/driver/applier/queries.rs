@@ -11,6 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::{Applier, Task, reentry, yield_if_busy};
+use crate::base::tasks;
 use crate::call::reply::{Reply, clock};
 use crate::consensus::node::event::{Applied, Read};
 use crate::consensus::replica::batch::{Panic, panicked};
@@ -102,7 +103,7 @@ impl<S: Store> Reader<'_, S> {
         // A query that blocks must not occupy the thread of the apply task.
         if self.blocks {
             let runtime = Handle::current();
-            self.queries.spawn_blocking(move || runtime.block_on(query));
+            tasks::spawn_blocking(self.queries, move || runtime.block_on(query));
         } else {
             self.queries.spawn(query);
         }

@@ -19,6 +19,7 @@ use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, block_in_place};
 
 use crate::base::{system, tasks};
+use crate::call::reply::clock;
 use crate::error::{Error, Result};
 use crate::runtime::host::fatal::FatalSink;
 use crate::store::Store;
@@ -66,7 +67,7 @@ fn wait_for<F: Future>(runtime: &Handle, future: F) -> F::Output {
 /// Runs `calls` on the Store, on a dedicated thread if it blocks. Returns the Store and the result.
 ///
 /// # Errors
-/// `Internal` if the thread cannot be started, or if `calls` panics on it.
+/// `Internal` if no thread can be started for a minute, or if `calls` panics on it.
 ///
 /// # Cancel safety
 /// Dropping the future drops the Store: immediately, or for a blocking Store once its calls have
@@ -94,7 +95,8 @@ pub(crate) async fn lend<S: Store, T: Send + 'static>(
         let (give, done) = oneshot::channel();
         // If the caller has gone away, the Store is dropped on that thread.
         let call = move || drop(give.send(wait_for(&runtime, lent)));
-        tasks::thread("raftline-store", call).map_err(internal)?;
+        let started = tasks::patient_thread("raftline-store", tasks::boxed(call));
+        clock::with_timers(started).await.map_err(internal)?;
         done.await.map_err(|_| internal("it panicked"))?
     } else {
         lent.await

@@ -172,8 +172,8 @@ impl Drop for Slot {
 
         // This may be the thread of the event loop, and the removal of a large file takes seconds.
         let large = self.transfer.file.take_if(|file| file.held().bytes > LARGE);
-        if let (Some(file), Ok(runtime)) = (large, Handle::try_current()) {
-            runtime.spawn_blocking(tasks::boxed(move || drop(file)));
+        if large.is_some() && Handle::try_current().is_ok() {
+            drop(tasks::blocking(move || drop(large)));
         }
     }
 }

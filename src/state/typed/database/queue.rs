@@ -222,7 +222,7 @@ impl<S: Source> Queue<S> {
         };
         match Handle::try_current() {
             _ if system::is_simulated() => work(),
-            Ok(runtime) => drop(runtime.spawn_blocking(work)),
+            Ok(_) => drop(tasks::blocking(work)),
             Err(_) => drop(tasks::service_thread("raftline-read", work)?),
         }
         Ok(())
