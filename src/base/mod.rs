@@ -16,5 +16,6 @@ pub(crate) mod shape;
 pub(crate) mod sort;
 pub(crate) mod system;
 pub(crate) mod tasks;
+pub(crate) mod text;
 pub(crate) mod watch;
 pub(crate) mod zoo;

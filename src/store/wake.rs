@@ -12,6 +12,7 @@ use std::time::SystemTime;
 
 use super::token::Token;
 use super::{Context, Store, panic_text};
+use crate::base::text::one_line;
 use crate::error::{Error, Result};
 use crate::types::Index;
 use crate::types::digest::mix;
@@ -47,7 +48,7 @@ pub(crate) fn deadline(store: &dyn Store, index: Index) -> Result<Option<u64>> {
     };
     Err(Error::StoreFailed {
         index,
-        reason,
+        reason: one_line(&reason),
         remedy: "Fix `next_wake` or its database, and restart",
     })
 }

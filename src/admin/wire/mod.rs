@@ -10,11 +10,26 @@ mod answers;
 mod tests;
 
 pub use super::facts::{GroupStatus, NodeStatus, ReplicaState, ReplicaStatus, Selection};
+pub use crate::base::text::escaped;
 pub use crate::types::commands::{
     Action, ArchiveTask, Command, FORGOTTEN, NOT_UNDERSTOOD, Name, OnArchive, OnGroups, OnRestore,
     OnState, PROGRESS, RESULT,
 };
 pub use answers::{Absent, Compared, LastRestore, Overview, Page, Replicas, Summary, View};
+
+/// What the head of a backup says, without a look at its body. None if the input is no backup that
+/// this release can read.
+///
+/// # Errors
+/// If the input cannot be read.
+#[cfg(feature = "cli")]
+pub fn inspect_head(input: impl std::io::Read) -> std::io::Result<Option<crate::offline::Backup>> {
+    match crate::storage::snapshot::sequential::BackupReader::new(input, std::path::Path::new("")) {
+        Ok(reader) => Ok(Some(crate::offline::Backup::of(&reader))),
+        Err(crate::error::StorageError::Io { source, .. }) => Err(source),
+        Err(_) => Ok(None),
+    }
+}
 
 /// Quotes a name for a POSIX shell. Operators paste remedies, and a name may come from any client.
 pub fn quoted(name: &str) -> String {

@@ -2,14 +2,8 @@
 //! lines or terminal commands.
 
 use raftline::NodeId;
+pub(crate) use raftline::admin_wire::escaped as plain;
 use serde_json::{Value, json};
-
-/// Escapes control characters.
-pub(crate) fn plain(text: &str) -> String {
-    text.chars()
-        .map(|c| if c.is_control() { c.escape_default().to_string() } else { c.into() })
-        .collect()
-}
 
 /// A value as in JSON, without quotes. A dash if it is absent or empty.
 pub(crate) fn text(value: impl serde::Serialize) -> String {

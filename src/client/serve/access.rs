@@ -21,6 +21,7 @@ use tonic::{Request, Status};
 
 use super::ServeOptions;
 use super::limits::{Call, Limits};
+use crate::base::text::one_line;
 use crate::client::failure::Failure;
 use crate::error::{Error, Result};
 use crate::store::panic_text;
@@ -215,7 +216,7 @@ pub(super) fn verdict<T>(
 ) -> Result<T> {
     let verdict = returned.unwrap_or_else(|panic| {
         warn!(limits.mailbox.replica.logger, "a callback of ServeOptions panicked";
-            "panic" => panic_text(&*panic));
+            "panic" => one_line(&panic_text(&*panic)));
         Err("the check of permissions has failed: see the log of the node".to_owned())
     });
     if verdict.is_err() {

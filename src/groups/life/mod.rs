@@ -32,6 +32,7 @@ use super::names;
 use super::shared::{GroupsState, Settings};
 use crate::admin::wire::quoted;
 use crate::base::internal::groups::About;
+use crate::base::text::one_line;
 use crate::base::zoo::{self, Bug};
 use crate::call::retry::Retry;
 use crate::consensus::multi_raft::catalogue::Catalogue;
@@ -491,7 +492,7 @@ fn cause_of(error: &Error, group: &str) -> String {
             "{stopped}: {reason}. With many groups there is no such setting: `raftctl retry` without \
              --skip, or `raftctl resync`"
         ),
-        other => format!("{stopped}: {other}"),
+        other => format!("{stopped}: {}", one_line(&other.to_string())),
     }
 }
 
