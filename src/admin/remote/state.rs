@@ -46,7 +46,7 @@ pub(crate) async fn execute(
                     timed.open_backup().await
                 }
             };
-            json(&downloads.begin(node, |requests| download(open, requests))?)
+            json(&downloads.begin_if_free(node, |requests| download(open, requests))?)
         }
     })
 }

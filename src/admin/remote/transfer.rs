@@ -5,13 +5,14 @@
 //! of the archive use `Transfers` in the same way.
 //!
 //! Invariants:
-//! - The number of uploads and downloads is limited. A further one cancels the oldest.
+//! - The number of uploads and downloads is limited. A further upload cancels the oldest transfer.
+//!   A further download is refused, or no backup that outlasts its schedule would ever complete.
 //! - A transfer without a request for [`IDLE_TIMEOUT`] is cancelled, so that it holds no file.
 //! - An upload replaces the state only after `raftctl` has sent the empty last chunk.
 
 use std::io::Read;
 use std::pin::pin;
-use std::sync::Mutex;
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -51,11 +52,41 @@ impl Transfers {
         node: &Mailbox,
         serve: impl FnOnce(mpsc::Receiver<Request>) -> F,
     ) -> Result<u64> {
+        self.add(lock(&self.running), node, serve)
+    }
+
+    /// As [`Transfers::begin`], but cancels no other transfer.
+    ///
+    /// # Errors
+    /// `NotReady` if there is no room for another one.
+    pub(crate) fn begin_if_free<F: Future<Output = ()> + Send + 'static>(
+        &self,
+        node: &Mailbox,
+        serve: impl FnOnce(mpsc::Receiver<Request>) -> F,
+    ) -> Result<u64> {
+        let running = lock(&self.running);
+        let count = running.iter().filter(|(_, task)| !task.is_closed()).count();
+        if count >= self.capacity {
+            let reason = format!(
+                "this node is already moving {count} backups: wait for one of them, or ask another \
+                 node. One whose raftctl was stopped ends after {} s",
+                IDLE_TIMEOUT.as_secs()
+            );
+            return Err(Error::NotReady { reason });
+        }
+        self.add(running, node, serve)
+    }
+
+    fn add<F: Future<Output = ()> + Send + 'static>(
+        &self,
+        mut running: MutexGuard<'_, Vec<(u64, mpsc::Sender<Request>)>>,
+        node: &Mailbox,
+        serve: impl FnOnce(mpsc::Receiver<Request>) -> F,
+    ) -> Result<u64> {
         let id = random_number()?;
         let (sender, requests) = mpsc::channel(1);
 
         // The newest transfer comes first. Dropping the channel of the oldest ends its task.
-        let mut running = lock(&self.running);
         running.retain(|(_, task)| !task.is_closed());
         running.insert(0, (id, sender));
         running.truncate(self.capacity);

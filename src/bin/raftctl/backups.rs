@@ -10,7 +10,6 @@
 use std::fs::{self, File};
 use std::io::{self, IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
 
 use bytes::{Buf, Bytes};
 use raftline::BoxError;
@@ -20,15 +19,39 @@ use raftline::vfs::{RealVfs, Vfs};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 
-use super::at_rest::is_standard;
+use super::at_rest::{Output, is_standard};
 use super::connection::{Connection, Unknown, Usage};
 use super::progress::{GOES_ON, how_to_check, progress, unless_interrupted};
-use super::system;
+use super::text::plain;
+use super::{replacement, system};
 
 /// The maximum size of a chunk of an upload, in bytes.
 const CHUNK_SIZE: u64 = 256 << 10;
 /// A longer chain of symbolic links is treated as a loop.
 const MAX_LINKS: usize = 40;
+
+/// A backup that has reached its destination.
+pub(crate) struct Written {
+    pub(crate) backup: Backup,
+    /// The new name of the backup of another cluster that was there before.
+    kept: Option<PathBuf>,
+}
+
+impl Written {
+    /// Adds to the output of the command which backup was kept, if any.
+    pub(crate) fn report_kept(&self, mut output: Output) -> Output {
+        if let Some(kept) = &self.kept {
+            let kept = kept.display().to_string();
+            output.text += &format!(
+                "\nWARNING: the file held a backup of ANOTHER CLUSTER, which is kept as {}. If this \
+                 cluster has lost its data, restore that one.",
+                plain(&kept)
+            );
+            output.facts["kept"] = kept.into();
+        }
+        output
+    }
+}
 
 /// Where a backup goes.
 #[derive(Debug)]
@@ -93,8 +116,15 @@ impl Destination {
         }
     }
 
+    /// Deletes what stopped backups have left beside this destination.
+    pub(crate) fn remove_leftovers(&self) {
+        if let Self::File { path, .. } = self {
+            replacement::remove_leftovers(path);
+        }
+    }
+
     /// Writes a download to this destination.
-    pub(crate) async fn write(&self, download: Download) -> Result<Backup, BoxError> {
+    pub(crate) async fn write(&self, download: Download) -> Result<Written, BoxError> {
         let stream = match self {
             Self::File { path, .. } => return replace(download, path).await,
             Self::Stdout => system::stdout()?,
@@ -103,8 +133,9 @@ impl Destination {
                 opened.map_err(|e| format!("cannot write {}: {e}", path.display()))?
             }
         };
-        let copied = download.copy(stream).await;
-        Ok(copied.map_err(|error| format!("the output is not a complete backup: {error}"))?)
+        let copied = download.copy(&stream).await;
+        let backup = copied.map_err(|e| format!("the output is not a complete backup: {e}"))?;
+        Ok(Written { backup, kept: None })
     }
 }
 
@@ -130,20 +161,14 @@ fn follow_links(path: &Path) -> Result<PathBuf, BoxError> {
 
 /// Downloads a backup into a regular file. An older backup at this path stays until the new one is
 /// durable and verified.
-async fn replace(download: Download, path: &Path) -> Result<Backup, BoxError> {
-    let mut partial = path.as_os_str().to_owned();
-    partial.push(format!(".{}.partial", SystemTime::UNIX_EPOCH.elapsed()?.as_micros()));
-    let partial = PathBuf::from(partial);
-    let created = system::create_private(&partial);
-    let file = created
-        .map_err(|e| format!("cannot create a temporary file next to {}: {e}", path.display()))?;
-
+async fn replace(download: Download, path: &Path) -> Result<Written, BoxError> {
+    let (partial, file) = replacement::create_partial(path)?;
     let fetch = async {
-        let backup = download.copy(file).await?;
-        RealVfs.rename(&partial, path)?;
-        Ok::<_, BoxError>(backup)
+        let backup = download.copy(&file).await?;
+        let kept = replacement::finish(&partial, path, &backup)?;
+        Ok::<_, BoxError>(Written { backup, kept })
     };
-    let backup = fetch.await.map_err(|error| match fs::remove_file(&partial) {
+    let written = fetch.await.map_err(|error| match fs::remove_file(&partial) {
         Ok(()) => format!("no backup was written: {error}"),
         Err(e) => {
             format!("no backup was written: {error}; cannot delete {} ({e})", partial.display())
@@ -153,7 +178,7 @@ async fn replace(download: Download, path: &Path) -> Result<Backup, BoxError> {
     if let Some(dir) = path.parent() {
         RealVfs.sync_dir(dir)?;
     }
-    Ok(backup)
+    Ok(written)
 }
 
 /// A download whose first chunk has arrived. Nothing is written before that, so it can be retried
@@ -180,7 +205,7 @@ impl Download {
     }
 
     /// Writes the backup to `out`, verifies it on the way, and syncs `out` if it is on a disk.
-    async fn copy(self, mut out: File) -> Result<Backup, BoxError> {
+    async fn copy(self, mut out: &File) -> Result<Backup, BoxError> {
         let (chunks, received) = mpsc::channel(1);
         let verified = spawn_blocking(|| {
             offline::inspect_backup_from(Chunks { received, chunk: Bytes::new() })
@@ -198,8 +223,8 @@ impl Download {
 
         drop(chunks);
         let backup = verified.await??;
-        if system::is_disk(&out)? {
-            system::sync(&out)?;
+        if system::is_disk(out)? {
+            system::sync(out)?;
         }
         Ok(backup)
     }

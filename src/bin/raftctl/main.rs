@@ -21,6 +21,7 @@ mod history;
 mod listing;
 mod output;
 mod progress;
+mod replacement;
 mod running;
 mod secret;
 mod state;

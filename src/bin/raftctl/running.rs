@@ -52,14 +52,18 @@ pub(crate) async fn run(
         Command::State(command) => state::run(command, target, node, None).await?,
         Command::Backup { file, .. } => {
             let destination = Destination::of(&file)?;
+            destination.remove_leftovers();
             let begun = target.insist(node, Repeat::Always, Download::begin).await;
             let download = begun.map_err(|e| format!("no backup was written: {e}"))?;
-            let backup = destination.write(download).await?;
+            let written = destination.write(download).await?;
+            let backup = &written.backup;
 
             // The state is disputed if the replicas differ, and no quorum of them agrees.
             let known = node.overview.node.replicas.as_ref().and_then(|r| r.difference.as_ref());
             let is_disputed = known.is_some_and(|difference| difference.majority.is_empty());
-            differences::of_backup(backup.to_string(), of_backup(&backup), is_disputed.into())
+            let output =
+                differences::of_backup(backup.to_string(), of_backup(backup), is_disputed.into());
+            written.report_kept(output)
         }
         Command::Restore { backup, foreign, .. } => {
             let index = backups::restore(node, backups::open(&backup)?, foreign).await?;

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io;
 use std::path::{Component, Path, Prefix};
 
-pub(crate) use imp::{is_disk, is_stdout, stdout};
+pub(crate) use imp::{is_abandoned, is_disk, is_stdout, mark_in_use, stdout};
 
 /// Whether this is a named pipe or the null device of Windows. It is recognised by its name,
 /// because asking for the metadata of a pipe would use up the connection of its reader.
@@ -42,7 +42,21 @@ mod imp {
     use std::os::fd::AsFd;
     use std::os::unix::fs::{FileTypeExt, MetadataExt};
 
+    use rustix::fs::{FlockOperation, flock};
+
     use super::{File, Path, io};
+
+    /// Locks a file until it is closed. Where locks fail, no file counts as abandoned either.
+    pub(crate) fn mark_in_use(file: &File) {
+        let _ = flock(file, FlockOperation::LockExclusive);
+    }
+
+    /// Whether no process has marked this file as in use.
+    pub(crate) fn is_abandoned(path: &Path) -> bool {
+        // NFS grants this lock only for a file that is open for writing.
+        let opened = File::options().write(true).open(path);
+        opened.is_ok_and(|file| flock(&file, FlockOperation::NonBlockingLockExclusive).is_ok())
+    }
 
     /// An unbuffered handle of the standard output.
     pub(crate) fn stdout() -> io::Result<File> {
@@ -69,6 +83,7 @@ mod imp {
 
 #[cfg(windows)]
 mod imp {
+    use std::os::windows::fs::OpenOptionsExt;
     use std::os::windows::io::AsHandle;
 
     use super::{File, Path, io};
@@ -76,6 +91,14 @@ mod imp {
     /// An unbuffered handle of the standard output.
     pub(crate) fn stdout() -> io::Result<File> {
         Ok(io::stdout().as_handle().try_clone_to_owned()?.into())
+    }
+
+    /// Windows knows which files are open.
+    pub(crate) fn mark_in_use(_: &File) {}
+
+    /// Whether no process has this file open.
+    pub(crate) fn is_abandoned(path: &Path) -> bool {
+        File::options().write(true).share_mode(0).open(path).is_ok()
     }
 
     /// Windows has no path for the standard output.

@@ -5,10 +5,10 @@ use std::path::Path;
 use std::process::{Output, Stdio};
 
 use raftline::offline;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::{program, raftctl, start};
-use crate::support::{Calls, Running, crash_all};
+use crate::support::{Calls, Running, assert_contains, crash_all};
 
 /// A single node whose state is larger than the buffer of a pipe, and its address.
 async fn large(dir: &Path) -> (Running, String) {
@@ -85,6 +85,69 @@ async fn a_backup_goes_through_named_pipes_and_links_and_replaces_neither() {
         assert!(dir.join("link").is_symlink());
         offline::inspect_backup(dir.join("target")).unwrap();
     }
+    node.stop().await;
+}
+
+#[real(processes, multi_thread)]
+async fn the_backup_of_another_cluster_is_kept_and_an_older_one_of_the_same_is_replaced() {
+    let root = tempfile::tempdir().unwrap();
+    let dir = root.path();
+    let (lost, at) = large(dir).await;
+    raftctl(dir, &at, "backup b", 0).await;
+    assert!(raftctl(dir, &at, "backup b --yes", 0).await["kept"].is_null());
+    let only_copy = fs::read(dir.join("b")).unwrap();
+
+    let empty = start(2, dir, true, None);
+    let at = empty.voters(1).await.leader_addr;
+    let written = raftctl(dir, &at, "backup b --yes", 0).await;
+    assert_contains(&written["text"], &["ANOTHER CLUSTER"]);
+    assert!(raftctl(dir, &at, "backup b --yes", 0).await["kept"].is_null());
+    assert!(fs::read(written["kept"].as_str().unwrap()).unwrap() == only_copy);
+    assert_eq!(written["size"], offline::inspect_backup(dir.join("b")).unwrap().size);
+    crash_all([lost, empty]).await;
+}
+
+#[real(processes, multi_thread)]
+async fn further_backups_run_beside_a_slow_one_or_are_refused_and_cancel_none() {
+    let root = tempfile::tempdir().unwrap();
+    let dir = root.path();
+    let (node, at) = large(dir).await;
+    // The state takes several chunks, so a backup whose pipe is not read stays open on the node.
+    for _ in 0..3 {
+        node.put(vec![7; 900_000]).await;
+    }
+
+    let mut slow = Vec::new();
+    for _ in 0..4 {
+        let mut program = program(dir, &at, "backup -");
+        let mut child = program.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+        let first = child.stdout.as_mut().unwrap().read_u8().await.unwrap();
+        slow.push((first, child));
+    }
+    assert_contains(&raftctl(dir, &at, "backup b", 1).await["error"], &["already moving 4"]);
+
+    for (first, child) in slow {
+        let rest = child.wait_with_output().await.unwrap().stdout;
+        offline::inspect_backup_from(&[vec![first], rest].concat()[..]).unwrap();
+    }
+    raftctl(dir, &at, "backup b", 0).await;
+    node.stop().await;
+}
+
+#[real(processes, multi_thread)]
+async fn a_backup_removes_the_partial_files_of_stopped_ones_and_no_others() {
+    let root = tempfile::tempdir().unwrap();
+    let dir = root.path();
+    let (node, at) = large(dir).await;
+    let names = ["monday.raftctl-1.partial", "b.raftctl-2.partial", "b.3.partial"];
+    let [stopped, running, foreign] = names.map(|name| fs::File::create(dir.join(name)).unwrap());
+    drop((stopped, foreign));
+    #[cfg(unix)]
+    rustix::fs::flock(&running, rustix::fs::FlockOperation::LockExclusive).unwrap();
+
+    raftctl(dir, &at, "backup b", 0).await;
+    assert_eq!(names.map(|name| dir.join(name).exists()), [false, true, true]);
+    drop(running);
     node.stop().await;
 }
 

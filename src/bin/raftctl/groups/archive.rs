@@ -29,7 +29,7 @@ use serde_json::{Value, json};
 
 use super::super::answers::Problem;
 use super::super::at_rest::{NEEDS_ATTENTION, Output, is_standard, of_backup};
-use super::super::backups::{Destination, Download};
+use super::super::backups::{Destination, Download, Written};
 use super::super::connection::{Connection, SLOW_TIMEOUT};
 use super::super::listing::{each, holder, holders, listed};
 use super::super::tables::view;
@@ -93,7 +93,7 @@ async fn back_up(
     group: &GroupStatus,
     destination: &Destination,
     source: Source,
-) -> Result<Backup, BoxError> {
+) -> Result<Written, BoxError> {
     let (best, others) = match (group.leader, source) {
         (None, Source::Quorum) => {
             return Err("it has no leader. --survivors takes the state of its best replica".into());
@@ -135,20 +135,22 @@ pub(super) async fn back_up_one(
     source: Source,
 ) -> Result<Output, BoxError> {
     let destination = Destination::of(file)?;
+    destination.remove_leftovers();
     let group: GroupStatus = node.on_groups(OnGroups::Group(name.into())).await?;
-    let backup = back_up(node, &group, &destination, source).await?;
+    let written = back_up(node, &group, &destination, source).await?;
+    let backup = &written.backup;
 
     let doubt = match group.leader {
         Some(_) => "",
         None => " It had no leader, so the last writes may be missing.",
     };
-    let (code, rest) = match unapplied(&group, &backup, source) {
+    let (code, rest) = match unapplied(&group, backup, source) {
         0 => (0, String::new()),
         _ => (NEEDS_ATTENTION, format!("\n{UNAPPLIED}")),
     };
     let text = format!("{backup}{doubt}{rest}");
-    let output = differences::of_backup(text, of_backup(&backup), is_doubtful(&group).into());
-    Ok(Output { code: code.max(output.code), ..output })
+    let output = differences::of_backup(text, of_backup(backup), is_doubtful(&group).into());
+    Ok(written.report_kept(Output { code: code.max(output.code), ..output }))
 }
 
 /// Backs up every group into `dir`, and then writes the index. A group that fails gets a row with
@@ -172,7 +174,7 @@ pub(super) async fn back_up_all(
     let copy = async |group: &GroupStatus| {
         let file = format!("{}.backup", group.id);
         let destination = Destination::File { path: dir.join(&file), exists: false };
-        let backup = back_up(node, group, &destination, source).await?;
+        let backup = back_up(node, group, &destination, source).await?.backup;
         Ok(json!({ "group": group.name, "file": file, "index": backup.position.index,
             "size": backup.size, "confirmed": group.leader.is_some(), "disputed": is_doubtful(group),
             "unapplied": unapplied(group, &backup, source) }))
