@@ -25,6 +25,8 @@ impl Refusal {
         let kind = match (status.as_u16(), code) {
             // A missing bucket is no damage of an object.
             (_, "NoSuchBucket") | (501, _) => ErrorKind::InvalidInput,
+            // S3 names its errors. A bare 404 comes from a proxy whose service is away.
+            (404, "") => ErrorKind::Other,
             (404, _) => ErrorKind::NotFound,
             (507, _) | (_, "QuotaExceeded") => ErrorKind::StorageFull,
             (408 | 409 | 429 | 500.., _)
@@ -42,7 +44,11 @@ impl Refusal {
             message = message.replace(credential, "***");
         }
 
-        let advice = if status.is_redirection() { "check AWS_REGION" } else { "" };
+        let advice = match (status.as_u16(), code) {
+            (300..400, _) => "check AWS_REGION",
+            (404, "") => "that is no answer of S3, so check AWS_ENDPOINT_URL and any proxy",
+            _ => "",
+        };
         let parts = [code, message.trim().trim_end_matches('.'), advice];
         let parts = parts.into_iter().filter(|part| !part.is_empty()).flat_map(|part| [": ", part]);
         let explanation: String = parts.flat_map(str::chars).take(MAX_EXPLANATION).collect();
@@ -82,4 +88,14 @@ fn retain(xml: &str, name: &str, passes: fn(&str) -> bool) -> String {
         _ => part,
     });
     kept.collect()
+}
+
+#[test]
+fn only_a_404_of_the_service_itself_is_a_missing_object() {
+    let kind = |body| Refusal::new(StatusCode::NOT_FOUND, body, &[]).kind;
+    assert_eq!(kind("<Error><Code>NoSuchKey</Code></Error>"), ErrorKind::NotFound);
+    assert_eq!(kind("<Error><Code>NoSuchBucket</Code></Error>"), ErrorKind::InvalidInput);
+    for of_a_proxy in ["404 page not found\n", "<html><h1>404 Not Found</h1></html>", ""] {
+        assert_eq!(kind(of_a_proxy), ErrorKind::Other);
+    }
 }

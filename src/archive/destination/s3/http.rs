@@ -8,6 +8,8 @@ use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
 use object_store::{ClientConfigKey, ClientOptions};
+use reqwest::StatusCode;
+use reqwest::header::{CONTENT_LENGTH, CONTENT_RANGE, HeaderValue, RANGE};
 use rustls_platform_verifier::BuilderVerifierExt;
 use tokio_rustls::rustls::pki_types::{CertificateDer, pem::PemObject};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto::ring};
@@ -73,7 +75,7 @@ impl HttpConnector for Connector {
 
 /// Wraps the HTTP client, and reads the answers of the bucket before object_store does. It turns a
 /// refusal into a `Refusal`, because the errors of object_store keep the status private. It also
-/// removes foreign keys from lists.
+/// removes foreign keys from lists, and accepts a whole object for a range that covers it.
 #[derive(Debug)]
 struct Filter(HttpClient);
 
@@ -82,9 +84,16 @@ impl HttpService for Filter {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let is_list = request.uri().query().is_some_and(|query| query.contains("list-type="));
         let credentials = credentials_in(&request);
+        let range = request.headers().get(RANGE).cloned();
         let sent = request.body().content_length();
         let answer = silence::limit(sent, self.0.execute(request)).await;
-        let response = answer.map_err(|error| HttpError::new(HttpErrorKind::Timeout, error))??;
+        let mut response =
+            answer.map_err(|error| HttpError::new(HttpErrorKind::Timeout, error))??;
+
+        if let Some(whole) = range.and_then(|range| covered_object(&range, &response)) {
+            *response.status_mut() = StatusCode::PARTIAL_CONTENT;
+            response.headers_mut().insert(CONTENT_RANGE, whole);
+        }
 
         let status = response.status();
         // object_store also uses this client to obtain credentials. Such a request is not signed,
@@ -104,10 +113,76 @@ impl HttpService for Filter {
     }
 }
 
+/// The `Content-Range` of the response, if the service has answered a range over a whole object
+/// with 200. HTTP allows that, but object_store requires 206.
+///
+/// The id of the request shows that the service has answered. The page of a proxy must not be taken
+/// for the object, which would then count as damaged.
+fn covered_object(range: &HeaderValue, response: &HttpResponse) -> Option<HeaderValue> {
+    let headers = response.headers();
+    if response.status() != StatusCode::OK || !headers.contains_key("x-amz-request-id") {
+        return None;
+    }
+
+    let end: u64 = range.to_str().ok()?.strip_prefix("bytes=0-")?.parse().ok()?;
+    let size: u64 = headers.get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok()?;
+    let last = size.checked_sub(1).filter(|last| *last <= end)?;
+    format!("bytes 0-{last}/{size}").parse().ok()
+}
+
 /// The session token and the id of the key, if the request is signed.
 fn credentials_in(request: &HttpRequest) -> Vec<String> {
     let header = |name: &str| request.headers().get(name)?.to_str().ok();
     let scope = header("authorization").and_then(|value| value.split_once("Credential="));
     let key = scope.and_then(|(_, scope)| scope.split('/').next());
     header("x-amz-security-token").into_iter().chain(key).map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use object_store::ObjectStoreExt;
+    use object_store::aws::AmazonS3Builder;
+
+    use super::*;
+
+    /// Answers every request with 200 and five bytes.
+    #[derive(Clone, Copy, Debug)]
+    struct IgnoresRanges {
+        is_s3: bool,
+    }
+
+    #[async_trait]
+    impl HttpService for IgnoresRanges {
+        async fn call(&self, _: HttpRequest) -> Result<HttpResponse, HttpError> {
+            let mut response = HttpResponse::new("whole".to_owned().into());
+            response.headers_mut().insert(CONTENT_LENGTH, HeaderValue::from_static("5"));
+            if self.is_s3 {
+                response.headers_mut().insert("x-amz-request-id", HeaderValue::from_static("1"));
+            }
+            Ok(response)
+        }
+    }
+
+    impl HttpConnector for IgnoresRanges {
+        fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
+            Ok(HttpClient::new(Filter(HttpClient::new(*self))))
+        }
+    }
+
+    #[tokio::test]
+    async fn a_200_of_the_service_answers_a_range_over_the_whole_object() {
+        for (is_s3, range, is_read) in [
+            (true, 0..1 << 40, true),
+            (true, 0..5, true),
+            (true, 0..4, false),
+            (true, 1..5, false),
+            (false, 0..5, false),
+        ] {
+            let builder = AmazonS3Builder::new().with_bucket_name("b").with_skip_signature(true);
+            let bucket = builder.with_http_connector(IgnoresRanges { is_s3 }).build().unwrap();
+            let read = bucket.get_range(&"o".into(), range.clone()).await.ok();
+            assert_eq!(read.as_deref(), is_read.then_some(&b"whole"[..]), "{range:?}");
+        }
+    }
 }

@@ -182,7 +182,9 @@ fn failure(error: object_store::Error) -> io::Error {
     if let Some(refusal) = cause::<Refusal>(&error) {
         return io::Error::new(refusal.kind, refusal.to_string());
     }
-    let is_missing = matches!(error, object_store::Error::NotFound { .. });
+    // Only an unsigned request gets here with a 404. As in a `Refusal`, a bare one does not count.
+    let is_missing = matches!(error, object_store::Error::NotFound { .. })
+        && error.to_string().contains("<Code>");
     let kind = if is_missing { io::ErrorKind::NotFound } else { io::ErrorKind::Other };
     io::Error::new(kind, describe(&error))
 }
