@@ -4,7 +4,8 @@ use super::Kind;
 use crate::status::Level;
 
 const GROUPS_REMEDY: &str = "if this persists, list the groups with `raftctl groups --unhealthy`; \
-    `raftctl status --group KIND/NAME` shows how to fix a group";
+    `raftctl status --group KIND/NAME` shows how to fix a group. If all nodes run and replicas do \
+    not catch up, check whether the network loses large packets (MTU)";
 
 /// How the health report shows one kind of alarm.
 pub(super) struct Wording {
@@ -29,7 +30,8 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         level: Level::Unavailable,
         summary: "calls through this node fail",
         remedy: "send calls to another node; if no other problem explains the failures, check \
-            firewalls, certificates and DNS between this node and the leader",
+            firewalls, certificates and DNS between this node and the leader, and whether the network \
+            loses large packets (MTU)",
         command: None,
     },
     Wording {

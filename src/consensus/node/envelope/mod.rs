@@ -61,6 +61,8 @@ const LENGTH: usize = 4;
 const KEYED: u32 = 1 << 31;
 /// A flag in the length of a key: `Command::since` follows the key.
 const SINCE: u16 = 1 << 15;
+/// The field number that `pb::Notes` leaves free for [`padded`].
+const PADDING: u32 = 15;
 /// The maximum size of an idempotency key, in bytes.
 pub(crate) const MAX_KEY: usize = 1024;
 
@@ -251,6 +253,14 @@ pub(crate) fn set_time(millis: u64) -> Bytes {
 /// The payload of a no-op with this timestamp.
 pub(crate) fn wake(protocol: u32, millis: u64) -> Bytes {
     payload(protocol, WAKE, &millis.to_le_bytes())
+}
+
+/// The payload of an entry without commands that is larger than `size` bytes. The padding is a field
+/// of its notes that every release skips.
+pub(crate) fn padded(protocol: u32, size: usize) -> Bytes {
+    let mut data = Packer::new(protocol, size).into_buffer(&pb::Notes::default());
+    prost::encoding::bytes::encode(PADDING, &vec![0; size], &mut data);
+    data.into()
 }
 
 /// Adds bytes from `generator` to a payload with commands or a wake, if its version allows that.

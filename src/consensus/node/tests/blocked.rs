@@ -1,7 +1,7 @@
 //! R72: a leader whose entries keep getting lost steps down, if the others can do without it.
 
 use super::cluster::{Cluster, Load, Packet};
-use crate::consensus::node::event::Event;
+use crate::consensus::node::event::{Event, Links};
 
 /// The ticks after which the transport gives up a connection that hangs.
 const HANG: usize = 70;
@@ -68,4 +68,44 @@ fn r72_losses_between_which_the_voters_catch_up_depose_no_leader() {
         c.append("next");
     }
     assert_eq!(c.leader(), Some(1));
+}
+
+/// A cluster in which node 2 is about to report that its calls do not reach node 1.
+fn with_failing_calls(prepare: fn(&mut Cluster)) -> Cluster {
+    let mut c = Cluster::new(1).led(3);
+    c.tick_all(4);
+    prepare(&mut c);
+    c.event(2, Event::Links(Links { calls_fail: true, ..Links::default() }));
+    c
+}
+
+#[test]
+fn r72_a_leader_that_gets_no_large_command_finds_out_that_its_entries_get_lost() {
+    let mut c = with_failing_calls(|_| {});
+    lose_entries(&mut c, 3, true);
+    assert!(c.leader().is_some_and(|leader| leader != 1));
+}
+
+#[test]
+fn r72_a_leader_with_sound_links_stays_and_its_tests_change_no_state() {
+    let mut c = with_failing_calls(|_| {});
+    let (term, last) = (c.core(1).term(), c.core(1).last_index());
+    c.tick_all(150);
+    assert_eq!((c.leader(), c.core(1).term()), (Some(1), term));
+    assert_eq!(c.core(1).commit(), last + 2, "one test in ten election timeouts");
+    assert!(c.node(1).entry_at(last + 1).is_some_and(|(_, data)| data.len() > 9000));
+    for id in 1..=3 {
+        assert_eq!((c.at(id).store.applied, c.at(id).store.state.len()), (last + 2, 0));
+    }
+}
+
+#[test]
+fn r72_a_leader_tests_no_link_that_its_quorum_needs() {
+    let mut c = with_failing_calls(|c| {
+        c.crash(3);
+        c.tick_all(15);
+    });
+    let last = c.core(1).last_index();
+    c.tick_all(20);
+    assert_eq!(c.core(1).last_index(), last);
 }
