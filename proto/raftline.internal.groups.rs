@@ -708,6 +708,9 @@ pub struct Row {
     /// A comparison has found that its Store gives no digest.
     #[prost(bool, tag = "64")]
     pub lacks_digest: bool,
+    /// If it follows, and has lacked entries for an election timeout: the replica that leads.
+    #[prost(uint64, tag = "65")]
+    pub waits_for: u64,
 }
 /// Why a command was refused. The reply to a command is this number in one byte, or is empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]

@@ -45,6 +45,8 @@ pub(super) struct Lapses {
     pub(super) hanging: BTreeSet<(GroupId, RaftId)>,
     /// The replicas that have failed, hang or do not open.
     pub(super) stuck: BTreeSet<(GroupId, RaftId)>,
+    /// The groups that take no writes because the entries of their leader get lost, with its node.
+    pub(super) blocked: BTreeSet<(GroupId, RaftId)>,
     /// The nodes that any node hears.
     pub(super) running: BTreeSet<RaftId>,
     /// Pairs of nodes that have both answered, and of which the first does not hear the second.

@@ -4,6 +4,7 @@ mod changes;
 mod files;
 pub(crate) mod identity;
 mod initial;
+mod large_packets;
 mod leading;
 mod nodes;
 mod operators;

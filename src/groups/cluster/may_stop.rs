@@ -73,7 +73,11 @@ impl Cluster {
         }
 
         let root = quorums.of_catalogue(&[conf.voters, conf.voters_outgoing], &known.minority);
-        let allows = |entry: &Entry, stop| quorums.of_group(entry).allows(raft_id, stop);
+        let allows = |entry: &Entry, stop| {
+            // A group that this node blocks is already down, and the stop is its cure.
+            let is_blocked = surveyed.lapses.blocked.contains(&(entry.id, raft_id));
+            (is_blocked && stop == Stop::Restart) || quorums.of_group(entry).allows(raft_id, stop)
+        };
         let stranded: Vec<&Entry> = catalogue
             .entries()
             .filter(|entry| entry.is_visible() && !allows(entry, stop))

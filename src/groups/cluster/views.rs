@@ -19,13 +19,17 @@ use crate::consensus::multi_raft::planner::{self, Condition, Obstacle, Reason, S
 use crate::error::Result;
 use crate::groups::names;
 use crate::groups::steering::unreported;
-use crate::groups::survey::{self, PATIENCE, Question, Reports, Row};
+use crate::groups::survey::{self, PATIENCE, Question, Reports, Row, blocking_node};
 use crate::status::{Audience, Level};
 use crate::storage::log::shared::GroupId;
 use crate::types::RaftId;
 
 /// The option that a remedy adds to a command of `raftctl`.
 const GROUP: &str = " --group KIND/NAME";
+
+/// The remedy for a group whose leader is heard, while its entries get lost.
+const UNBLOCK: &str = "stop the node of the leader once `raftctl may-stop ID --restart` allows it, \
+    correct its network, and start it with its data";
 
 impl Cluster {
     /// The nodes, by their ids.
@@ -210,7 +214,21 @@ fn status(
     let silent = silent.map(|r| ((Level::Degraded, false), format!("node {} is silent", r.node)));
     let listed = unreported(entry, situation, catalogue.active().count());
     let listed = listed.map(|(level, cause)| ((level, false), cause.to_owned()));
-    let worst = silent.into_iter().chain(reported).chain(listed).max_by_key(|(rank, _)| *rank);
+    let blocked = blocking_node(entry, reports).map(|node| {
+        let cause = format!(
+            "its leader, node {}, is heard, but its entries do not arrive: the network may lose \
+             large packets (MTU)",
+            catalogue.node_id_of(node)
+        );
+        ((Level::Unavailable, true), cause)
+    });
+    let unblock = blocked.is_some().then_some(UNBLOCK);
+    let worst = silent
+        .into_iter()
+        .chain(reported)
+        .chain(listed)
+        .chain(blocked)
+        .max_by_key(|(rank, _)| *rank);
     let (level, cause) = match worst {
         Some(((level, _), cause)) if level > Level::Healthy => (level, cause),
         Some(_) | None => (Level::Healthy, String::new()),
@@ -223,7 +241,7 @@ fn status(
     let withheld_remedy = leader.filter(|(_, row)| row.withheld_from != 0).map(|(id, row)| {
         Audience::Operator.instead_of_snapshot(row.withheld_from, catalogue.node_id_of(id), GROUP)
     });
-    let remedy = withheld_remedy.as_deref().unwrap_or(remedy);
+    let remedy = withheld_remedy.as_deref().or(unblock).unwrap_or(remedy);
     let quoted_name = quoted(&name);
     let cause = cause.replace("KIND/NAME", &quoted_name);
     let remedy = remedy.replace("KIND/NAME", &quoted_name);

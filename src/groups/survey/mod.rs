@@ -9,6 +9,7 @@
 //! any other reason why it may not help a quorum, such as being behind (R62).
 //! `proto/internal_groups.proto` describes the fields of the three messages.
 
+mod blocked;
 mod damage;
 mod quorums;
 
@@ -39,6 +40,7 @@ use crate::status::{Level, Status, StoreState, Uncompared, has_caught_up};
 use crate::storage::log::shared::{GroupId, ReplicaId};
 use crate::transport::wire::Frame;
 use crate::types::RaftId;
+pub(super) use blocked::blocking_node;
 pub(super) use quorums::{Quorums, limit_spare};
 
 const LEVELS: [Level; 4] = [Level::Healthy, Level::Degraded, Level::AtRisk, Level::Unavailable];
@@ -228,6 +230,7 @@ fn flawed_rows(
             is_behind: whole.is_behind,
             is_stuck: whole.is_stuck,
             lagging: whole.lagging,
+            waits_for: whole.waits_for,
             ..Row::default()
         };
         (row.has_flaw() || row.has_lapse()).then_some((group, row))
@@ -261,9 +264,13 @@ fn row(shared: &GroupsState, group: GroupId, grace: Duration) -> Option<Row> {
     let is_behind = shared.hub.census.is_behind(group);
     let cause = row.cause + &hosted.replica.database_details();
     let known = lock(&hosted.replica.replicas).clone();
-    let conf = hosted.replica.view().membership.as_ref().map(|m| m.conf_state.clone());
-    let conf = conf.unwrap_or_default();
+    let view = hosted.replica.view();
+    let conf = view.membership.as_ref().map(|m| m.conf_state.clone()).unwrap_or_default();
+    let timeout = shared.config.election_timeout();
+    let stays_behind = is_behind && shared.hub.census.problem(group, timeout).is_some();
     let status = hosted.replica.status.borrow();
+    let lacks_entries = stays_behind && status.store == StoreState::Current && !status.is_leader();
+    let leader = view.membership.as_ref().and_then(|m| m.by_node(status.leader_id));
     let Row { is_behind, is_stuck, lagging, .. } = progress(&status, is_behind);
     let alarms = hosted.replica.alarms(&status);
     let withheld = alarms.iter().find(|alarm| alarm.kind == alarm::Kind::SnapshotWithheld);
@@ -273,6 +280,7 @@ fn row(shared: &GroupsState, group: GroupId, grace: Duration) -> Option<Row> {
         is_behind,
         is_stuck,
         lagging,
+        waits_for: leader.filter(|_| lacks_entries).map_or(0, |leader| leader.raft_id),
         withheld_from: withheld.map_or(0, |alarm| alarm.node),
         lacks_digest: known.uncompared == Some(Uncompared::NoDigest),
         replica: hosted.raft_id,

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use super::Reports;
+use super::{Reports, blocking_node};
 use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::consensus::multi_raft::catalogue::records::Entry;
 use crate::consensus::multi_raft::node_of;
@@ -35,6 +35,10 @@ pub(super) fn lapses_in(catalogue: &Catalogue, reports: &Reports) -> Lapses {
             let lagging = row.lagging.iter().filter_map(|id| Some(catalogue.node(*id)?.raft_id));
             let behind = lagging.chain(row.is_behind.then_some(*node));
             lapses.behind.extend(behind.map(|node| (*group, node)));
+
+            let waiting = (row.waits_for != 0).then(|| catalogue.group(*group)).flatten();
+            let blocker = waiting.and_then(|entry| blocking_node(entry, reports));
+            lapses.blocked.extend(blocker.map(|node| (*group, node)));
 
             // `is_stuck` is also set for a Store that does not open. Only a replica that runs
             // reports that it is behind, so the two flags together mean that a running Store hangs.
@@ -103,7 +107,7 @@ impl<'a> Quorums<'a> {
         halves: &[Vec<RaftId>],
         is_sound: impl Fn(RaftId) -> bool,
     ) -> Quorum<'a> {
-        let Lapses { behind, hanging, stuck, running, broken } = &self.surveyed.lapses;
+        let Lapses { behind, hanging, stuck, running, broken, .. } = &self.surveyed.lapses;
         let voter = |id: &RaftId| {
             let node = node_of(*id);
             let fitness = if hanging.contains(&(group, node)) {

@@ -14,6 +14,11 @@ use raftline::{Message, RaftId, async_trait, pb};
 pub(crate) trait Hooks: Debug + Send + Sync + 'static {
     fn before_set_peers(&self) {}
 
+    /// Whether a message is sent. Any other is lost without a report.
+    fn passes(&self, _message: &Message) -> bool {
+        true
+    }
+
     /// An error fails the call before it is sent.
     fn before_call<'a>(
         &'a self,
@@ -55,7 +60,8 @@ impl Transport for Hooked {
         self.memory.set_peers(peers);
     }
 
-    fn send(&self, messages: Vec<Message>) {
+    fn send(&self, mut messages: Vec<Message>) {
+        messages.retain(|message| self.hooks.passes(message));
         self.memory.send(messages);
     }
 
