@@ -44,7 +44,7 @@ impl Text {
     /// When it cannot be read or holds nothing.
     pub(crate) fn read(path: &Path) -> Result<Self, Failure> {
         let text = std::fs::read_to_string(path).map_err(|e| format!("{}: {e}", path.display()))?;
-        let lines: Arc<[String]> = text.lines().map(str::to_owned).collect();
+        let lines = lines_of(&text);
         if lines.is_empty() {
             return Err(format!("{}: no lines", path.display()).into());
         }
@@ -63,5 +63,17 @@ impl Text {
     /// The whole text.
     pub(crate) fn join(&self) -> String {
         self.lines.iter().flat_map(|line| [line, "\n"]).collect()
+    }
+}
+
+/// Splits a text at LF, CRLF and CR.
+fn lines_of(text: &str) -> Arc<[String]> {
+    text.replace("\r\n", "\n").replace('\r', "\n").lines().map(str::to_owned).collect()
+}
+
+#[test]
+fn every_kind_of_line_end_gives_the_same_lines() {
+    for text in ["a\n\nb\n", "a\r\n\r\nb\r\n", "a\r\rb\r", "a\r\n\rb"] {
+        assert_eq!(lines_of(text)[..], ["a", "", "b"], "{text:?}");
     }
 }
