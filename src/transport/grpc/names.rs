@@ -159,6 +159,13 @@ mod tests {
         }
     }
 
+    #[test]
+    fn the_zone_of_an_ipv6_address_must_be_a_number() {
+        assert_eq!(normalize("[fe80::1%2]:5000").unwrap(), "[fe80::1%2]:5000");
+        let error = normalize("[fe80::1%eth0]:5000").unwrap_err();
+        assert!(error.contains("The zone of an IPv6 address is a number"), "{error}");
+    }
+
     #[tokio::test]
     async fn one_of_many_machines_is_dialled_by_its_ip_and_known_by_the_common_name() {
         let place = "kv-all@[::1]:5000";
