@@ -13,7 +13,6 @@ pub(crate) mod plural;
 pub(crate) mod protocol;
 pub(crate) mod rng;
 pub(crate) mod shape;
-pub(crate) mod sort;
 pub(crate) mod system;
 pub(crate) mod tasks;
 pub(crate) mod text;

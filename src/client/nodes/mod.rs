@@ -38,7 +38,6 @@ use super::metadata::{Channel, Metadata};
 use super::permits::Permits;
 use super::wire::{self, cluster_client::ClusterClient};
 use crate::base::lock::lock;
-use crate::base::sort::Sort;
 use crate::base::system;
 use crate::base::tasks::join_all;
 use crate::error::{Error, Result};
@@ -280,7 +279,7 @@ impl Nodes {
     ) -> Result<Node> {
         let mut candidates = self.candidates().await;
         candidates.retain(|addr| rank(addr).is_some());
-        candidates.order_by_key(|addr| rank(addr));
+        candidates.sort_by_key(|addr| rank(addr));
 
         // `unproven` counts the unproven addresses that have not failed yet.
         let proven = lock(&self.known).proven.clone();
@@ -392,7 +391,7 @@ impl Nodes {
 
         let known = lock(&self.known);
         // An address that has not failed has the key None, which sorts before every position.
-        all.order_by_key(|addr| known.failed.iter().position(|failed| failed == addr));
+        all.sort_by_key(|addr| known.failed.iter().position(|failed| failed == addr));
         all
     }
 

@@ -12,7 +12,6 @@ use tokio::time::sleep;
 
 use crate::base::lock::lock;
 use crate::base::pb::response::Kind as Answer;
-use crate::base::sort::Sort;
 use crate::base::tasks::join_all;
 use crate::client::wire;
 use crate::error::Leader;
@@ -40,7 +39,7 @@ impl Addresses {
         });
         let own = wire::Member { id: peers.identity.node_id, addr: replica.client_addr() };
         let mut all: Vec<_> = others.chain([own]).collect();
-        all.order_by_key(|member| member.id);
+        all.sort_by_key(|member| member.id);
         all
     }
 

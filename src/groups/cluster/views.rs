@@ -11,7 +11,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Cluster, GroupStatus, NodeStatus, Plan, ReplicaState, ReplicaStatus, Selection, Step};
 use crate::admin::chunks::on_thread;
 use crate::admin::wire::quoted;
-use crate::base::sort::Sort;
 use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::consensus::multi_raft::catalogue::records::{Entry, NodeRecord};
 use crate::consensus::multi_raft::node_of;
@@ -96,7 +95,7 @@ impl Cluster {
             }
         };
         let mut nodes: Vec<NodeStatus> = catalogue.nodes().map(status).collect();
-        nodes.order_by_key(|node| node.id);
+        nodes.sort_by_key(|node| node.id);
         nodes
     }
 
@@ -138,7 +137,7 @@ impl Cluster {
                 let rates: BTreeMap<_, _> = reports.values().flat_map(|r| &r.busiest).collect();
                 let mut busiest: Vec<_> =
                     rates.keys().filter_map(|id| catalogue.group(**id)).collect();
-                busiest.order_by_key(|entry| Reverse(rates.get(&entry.id)));
+                busiest.sort_by_key(|entry| Reverse(rates.get(&entry.id)));
                 let last = busiest.iter().position(|e| (&*e.kind, &*e.name) == after);
                 busiest.into_iter().skip(last.map_or(0, |at| at + 1)).map(id).collect()
             }
@@ -196,7 +195,7 @@ fn status(
         ReplicaStatus { node: catalogue.node_id_of(*id), state, differs, applied, last_index }
     };
     let mut replicas: Vec<ReplicaStatus> = entry.replicas.iter().map(replica).collect();
-    replicas.order_by_key(|replica| replica.node);
+    replicas.sort_by_key(|replica| replica.node);
 
     // The newest comparison: the highest index, and whether that comparison was partial.
     let compared = rows().map(|(_, row)| (row.compared_at, row.is_partial)).max();

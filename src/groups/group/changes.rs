@@ -16,7 +16,6 @@
 use futures::FutureExt;
 
 use super::Target;
-use crate::base::sort::Sort;
 use crate::call::reply::clock::{self, Time};
 use crate::consensus::multi_raft::node_of;
 use crate::error::{Error, Result};
@@ -82,7 +81,7 @@ impl Poller {
         }
         // Begin at `self.node`, and wrap around: `false` sorts first. With the nodes 1, 3 and 5 and
         // `self.node` 2, the order is 3, 5, 1.
-        nodes.order_by_key(|node| (*node < self.node, *node));
+        nodes.sort_by_key(|node| (*node < self.node, *node));
         Ok(nodes)
     }
 

@@ -5,7 +5,6 @@
 
 use std::cell::Cell;
 
-use crate::base::sort::Sort;
 use crate::types::preview::{Form, Preview};
 
 /// How many differing parts of two values are shown.
@@ -98,13 +97,13 @@ impl Search {
         if let Some(fields) = fields(json) {
             let field = |(name, value)| format!("{name}:{}", self.sorted(value));
             let mut fields: Vec<_> = fields.into_iter().map(field).collect();
-            fields.order();
+            fields.sort();
             return format!("{{{}}}", fields.join(","));
         }
         let Some(items) = items(json) else { return json.to_owned() };
         let mut items: Vec<_> = items.into_iter().map(|item| self.sorted(item)).collect();
         if self.sort_arrays {
-            items.order();
+            items.sort();
         }
         format!("[{}]", items.join(","))
     }

@@ -8,7 +8,6 @@ use std::net::{SocketAddr, UdpSocket};
 
 use super::lookup::{self, Found, IfSlow};
 use super::srv;
-use crate::base::sort::Sort;
 use crate::base::tasks::join_all;
 use crate::types::srv_name;
 
@@ -94,7 +93,7 @@ pub(super) async fn places(addr: &str, listen: Option<SocketAddr>, if_slow: IfSl
     }
 
     let Ok(mut all) = resolve(addr, if_slow).await else { return alone() };
-    all.order();
+    all.sort();
     all.dedup();
 
     let has_several = |v4: bool| all.iter().filter(|at| at.is_ipv4() == v4).count() > 1;

@@ -18,7 +18,6 @@ use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 
 use super::socket::explain;
-use crate::base::sort::Sort;
 
 const PORT: u16 = 53;
 /// Delay before the next server is queried in parallel. The first response is used.
@@ -173,7 +172,7 @@ impl Resolver {
             match timeout(STAGGER, asked.next()).await {
                 Ok(Some((server, Ok(Some(targets))))) => {
                     // Move this server to the front: its key is `false`, which sorts first.
-                    self.servers.order_by_key(|other| *other != server);
+                    self.servers.sort_by_key(|other| *other != server);
                     return Ok(targets);
                 }
                 Ok(Some((server, Err(error)))) => {

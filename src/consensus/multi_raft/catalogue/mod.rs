@@ -29,7 +29,6 @@ use bytes::Bytes;
 
 use super::node_of;
 use crate::base::internal::groups::Restoring;
-use crate::base::sort::Sort;
 use crate::base::zoo::{self, Bug};
 use crate::storage::log::shared::GroupId;
 use crate::types::{Incarnation, Member, NodeId, RaftId, Term, placeholder_addr};
@@ -207,7 +206,7 @@ impl Catalogue {
             })
         };
         let mut members: Vec<Member> = replicas.iter().filter_map(member).collect();
-        members.order_by_key(|member| (member.node_id, member.raft_id));
+        members.sort_by_key(|member| (member.node_id, member.raft_id));
         members
     }
 
@@ -315,7 +314,7 @@ impl Catalogue {
         // are heard first, then by how many groups of this kind prefer them, then by how many of
         // all kinds.
         let leaders = |node| [Some(&*kind), None].map(|kind| self.loads.of(kind, node).leaders);
-        founders.order_by_key(|node| (silent.contains(node), leaders(*node)));
+        founders.sort_by_key(|node| (silent.contains(node), leaders(*node)));
 
         if shards > 0 {
             self.shards.insert(kind.clone(), shards);

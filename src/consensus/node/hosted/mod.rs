@@ -19,7 +19,6 @@ use super::hosting::Placement;
 use super::membership::{placement, versions};
 use super::snapshots;
 use super::successor::{is_good_choice, unfit};
-use crate::base::sort::Sort;
 use crate::base::zoo::{self, Bug};
 use crate::status::comparison::ReplayHold;
 use crate::status::{Level, Role};
@@ -158,7 +157,7 @@ impl Node {
         let mut voters = core.incoming_voters().to_vec();
         voters.retain(|id| may_lead(*id));
         // Of equal voters the last one is chosen. Each group has its own order, so leaders spread.
-        voters.order_by_key(|id| mix(seed, *id));
+        voters.sort_by_key(|id| mix(seed, *id));
         self.leadership.force_transfer(core, &voters).is_ok()
     }
 

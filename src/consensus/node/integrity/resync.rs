@@ -18,7 +18,6 @@
 //!   local snapshot fits the log any more, neither as a fallback nor for a peer.
 //! - A pause ends as soon as it would hold up the cluster.
 
-use crate::base::sort::Sort;
 use crate::base::zoo::{self, Bug};
 use crate::call::reply::Reply;
 use crate::consensus::node::core::Core;
@@ -202,7 +201,7 @@ pub(crate) fn sources(
     // A leader of 0 means that none is known.
     sources.retain(|source| *source != node && *source != 0);
     // The leader comes last, because its snapshot may need a transfer (R41).
-    sources.order_by_key(|source| *source == leader);
+    sources.sort_by_key(|source| *source == leader);
     Ok(sources)
 }
 

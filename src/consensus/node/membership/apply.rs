@@ -5,7 +5,6 @@
 use bytes::Bytes;
 
 use crate::base::pb;
-use crate::base::sort::Sort;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::conf_change::{decode, decode_context};
 use crate::consensus::node::core::Core;
@@ -85,7 +84,7 @@ fn update_address_book(core: &mut Core, change: pb::MembershipChange, index: Ind
     }
 
     m.members.retain(|member| m.conf_state.contains(member.raft_id));
-    m.members.order_by_key(|member| (member.node_id, member.raft_id));
+    m.members.sort_by_key(|member| (member.node_id, member.raft_id));
 }
 
 /// Logs the members by node id, because operators do not know raft ids.

@@ -19,7 +19,6 @@ use super::propose;
 use super::roll_call::RollCall;
 use super::target::Target;
 use crate::base::pb;
-use crate::base::sort::Sort;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::hosting::Placement;
@@ -79,7 +78,7 @@ pub(super) fn follow(
         Ok(Verdict::TransferFirst(mut to)) => {
             to.retain(|id| !core.is_avoided(*id));
             // Of equal voters the last one is chosen, so the preferred leader is sorted to the end.
-            to.order_by_key(|id| *id == core.hosting.placement.leader);
+            to.sort_by_key(|id| *id == core.hosting.placement.leader);
             leadership.force_transfer(core, &to).map(|()| false)
         }
         Ok(Verdict::Unchanged(_) | Verdict::Wait(_) | Verdict::Blocked(_)) | Err(_) => Ok(false),

@@ -19,7 +19,6 @@ use super::describe;
 use super::roll_call::RollCall;
 use super::target::Target;
 use crate::base::pb;
-use crate::base::sort::Sort;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::conf_change;
 use crate::consensus::node::core::Core;
@@ -308,7 +307,7 @@ impl<'a> Planner<'a> {
             target.set_voter(known);
         }
 
-        target.upsert.order_by_key(|known| known.raft_id);
+        target.upsert.sort_by_key(|known| known.raft_id);
         target.upsert.dedup();
         self.plan_target(target)
     }

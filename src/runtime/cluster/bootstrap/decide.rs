@@ -28,7 +28,6 @@ use super::messages;
 use super::peer::{Answer, Answers, BootstrapPeer, peers, proposer};
 use super::voters;
 use crate::base::protocol;
-use crate::base::sort::Sort;
 use crate::base::zoo::{self, Bug};
 use crate::error::Error;
 use crate::runtime::driver::data_dir::BOOTSTRAP;
@@ -114,7 +113,7 @@ pub(crate) fn record<'a>(
         })
         .collect();
 
-    members.order_by_key(|m| m.node_id);
+    members.sort_by_key(|m| m.node_id);
     for (member, raft_id) in members.iter_mut().zip(1..) {
         member.raft_id = raft_id;
     }
@@ -388,7 +387,7 @@ fn group<'a>(
         return Err(messages::missing(required.len(), group.len(), absent, answers));
     }
 
-    group.order_by_key(|c| c.node_id);
+    group.sort_by_key(|c| c.node_id);
     for pair in group.windows(2) {
         if let [a, b] = pair
             && a.node_id == b.node_id
@@ -437,7 +436,7 @@ fn choose(me: &BootstrapPeer, answers: &Answers) -> Result<BTreeSet<String>, Str
     // voters come before learners, and then the larger states, with an unknown state last. The node
     // id breaks ties.
     let rank = |c: &BootstrapPeer| (c.is_learner, Reverse(c.state.map(|state| state.size)));
-    all.order_by_key(|c| (!is_seed(c), is_seed(c).then(|| rank(c)), c.node_id));
+    all.sort_by_key(|c| (!is_seed(c), is_seed(c).then(|| rank(c)), c.node_id));
     all.truncate(count);
 
     let chosen: BTreeSet<&str> = all.iter().map(|c| c.addr.as_str()).collect();

@@ -12,7 +12,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::base::lock::lock;
-use crate::base::sort::Sort;
 use crate::status::alarm::{Alarm, Kind};
 use crate::status::{Audience, Cause, Finding, HealthReport, Level, Status, StoreState};
 use crate::storage::log::shared::GroupId;
@@ -205,7 +204,7 @@ impl Census {
         drop((problems, unreported));
 
         let mut alarms = causes.map(|(kind, causes)| (kind, describe(causes, &name_of)));
-        alarms.order_by_key(|(_, detail)| detail.is_none());
+        alarms.sort_by_key(|(_, detail)| detail.is_none());
         alarms
     }
 }
@@ -244,7 +243,7 @@ fn describe(
     mut causes: Vec<(String, Vec<GroupId>)>,
     name_of: impl Fn(GroupId) -> String,
 ) -> Option<String> {
-    causes.order_by_key(|(_, groups)| std::cmp::Reverse(groups.len()));
+    causes.sort_by_key(|(_, groups)| std::cmp::Reverse(groups.len()));
     let line = |(cause, groups): &(String, Vec<GroupId>)| {
         let names: Vec<String> = groups.iter().take(NAMED).map(|id| name_of(*id)).collect();
         match groups.len() {

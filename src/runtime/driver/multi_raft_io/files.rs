@@ -17,7 +17,6 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 
 use crate::base::lock::lock;
-use crate::base::sort::Sort;
 use crate::storage::log::shared::{MAX_SMALL_SNAPSHOT, ReplicaId};
 use crate::storage::snapshot::dir::SnapshotDir;
 use crate::storage::snapshot::dir::is_snapshot_name;
@@ -161,7 +160,7 @@ impl Vfs for Files {
         names.extend(
             small.iter().filter_map(|(path, _)| Some(path.file_name()?.to_str()?.to_owned())),
         );
-        names.order();
+        names.sort();
         names.dedup();
         Ok(names)
     }

@@ -29,7 +29,6 @@ use super::cursor::Cursor;
 use super::file::OpenFile;
 use super::reader::Input;
 use super::{REMEDY, SnapshotReader, encode_head, head_len, page_cache};
-use crate::base::sort::Sort;
 use crate::base::zoo::{self, Bug};
 use crate::error::StorageError;
 use crate::storage::vfs::{OpenMode, Vfs, VfsFile};
@@ -257,7 +256,7 @@ impl SnapshotDir {
     /// `Io` if the directory cannot be read.
     pub(crate) fn positions(&self) -> Result<Vec<Position>, StorageError> {
         let mut positions: Vec<_> = self.names()?.iter().filter_map(|n| parse_name(n)).collect();
-        positions.order_by_key(|p| std::cmp::Reverse((p.index, p.term)));
+        positions.sort_by_key(|p| std::cmp::Reverse((p.index, p.term)));
         Ok(positions)
     }
 

@@ -8,7 +8,6 @@ use bytes::Bytes;
 use crc32fast::Hasher;
 
 use super::{files, load, write};
-use crate::base::sort::Sort;
 use crate::storage::log::{LogBatch, LogStorage};
 use crate::storage::vfs::MemVfs;
 use crate::testing::crash_states::script::{at, identity, vote};
@@ -112,7 +111,7 @@ impl Image {
         let salt = salt.finalize();
         let generation = |bytes: &[u8]| u64_at(bytes, 32).unwrap_or(0);
         let mut order: Vec<_> = self.files.iter_mut().filter(|(n, _)| *n != "identity").collect();
-        order.order_by_key(|(_, bytes)| generation(bytes));
+        order.sort_by_key(|(_, bytes)| generation(bytes));
         // The checksum at each place where a segment may end.
         let mut ends = BTreeMap::new();
         for (_, bytes) in order {

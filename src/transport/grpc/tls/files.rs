@@ -34,7 +34,6 @@ use super::names;
 use super::own::{self, Validity};
 use super::pem::Pem;
 use super::x509::{Certificate, Names, Time};
-use crate::base::sort::Sort;
 use crate::config::{Secret, Tls};
 use crate::storage::vfs::is_out_of_files;
 use crate::types::NodeId;
@@ -146,7 +145,7 @@ impl Files {
         // sorts first, so the order is: those of the key, and among them one that is no CA.
         let public = private.public_key();
         let is_own = |c: &Certificate| public.as_deref() == Some(c.public_key.as_slice());
-        chain.order_by_key(|certificate| (!is_own(certificate), certificate.is_ca));
+        chain.sort_by_key(|certificate| (!is_own(certificate), certificate.is_ca));
         let Some(leaf) = chain.first().filter(|leaf| is_own(leaf)) else {
             return Err(format!(
                 "the certificate {cert} and the key {key} cannot be used together: the certificate \

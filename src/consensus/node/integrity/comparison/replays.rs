@@ -29,7 +29,6 @@ use std::time::Duration;
 use super::history::History;
 use super::hold::describe;
 use crate::base::internal::{ChangedReplay, Class, Placed, Verdict, Witness};
-use crate::base::sort::Sort;
 use crate::config::Durability;
 use crate::consensus::node::core::Core;
 use crate::consensus::node::integrity::replies::{Replies, Start};
@@ -217,7 +216,7 @@ impl Core {
     pub(super) fn replay_alarm(&self) -> Option<Alarm> {
         let others = self.soundness.verdict.open_replays().filter(|r| r.id != self.raft_id());
         let mut reports = Vec::from_iter(others.chain(self.own_replay()));
-        reports.order_by_key(|report| (!self.is_opposed(report), !report.holds, report.id));
+        reports.sort_by_key(|report| (!self.is_opposed(report), !report.holds, report.id));
         let (report, others) = reports.split_first()?;
 
         let node = self.node_of(report.id);

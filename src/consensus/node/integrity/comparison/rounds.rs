@@ -14,7 +14,6 @@
 use litemap::LiteMap;
 
 use super::verdict::{self, Groups, Sample};
-use crate::base::sort::Sort;
 use crate::base::zoo::{self, Bug};
 use crate::call::reply::Reply;
 use crate::consensus::node::core::Core;
@@ -153,11 +152,11 @@ impl Round {
             }
         }
 
-        samples.order_by_key(|sample| core.node_of(sample.id));
+        samples.sort_by_key(|sample| core.node_of(sample.id));
         let groups = verdict::group(&samples);
         let omitted = samples.iter().filter(|s| !groups.iter().any(|group| group.contains(&s.id)));
         left_out.extend(omitted.map(|s| (core.node_of(s.id), LeftOut::OtherProgram)));
-        left_out.order_by_key(|(node, _)| *node);
+        left_out.sort_by_key(|(node, _)| *node);
 
         let nodes = |group: &Vec<RaftId>| group.iter().map(|id| core.node_of(*id)).collect();
         let named = groups.iter().map(nodes).collect();

@@ -40,7 +40,6 @@
 //!   it splits, or the operator resyncs a member from another class.
 
 use crate::base::internal::{Class, Placed, Verdict};
-use crate::base::sort::Sort;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::peers::MAX_LISTED;
@@ -73,7 +72,7 @@ pub(super) fn group(samples: &[Sample]) -> Groups {
             None => groups.push(vec![*sample]),
         }
     }
-    groups.order_by_key(|group| std::cmp::Reverse(group.len()));
+    groups.sort_by_key(|group| std::cmp::Reverse(group.len()));
 
     let runs = |group: &[Sample], program| {
         group.iter().any(|s| s.program == program) || zoo::has(Bug::ProgramsCompared)
@@ -255,7 +254,7 @@ impl Verdict {
     pub(super) fn prune(&mut self, is_member: impl Fn(RaftId) -> bool) {
         let mut left = MAX_LISTED;
         // The smallest classes come first, so that the limit never hides a difference.
-        self.classes.order_by_key(|class| class.members.len());
+        self.classes.sort_by_key(|class| class.members.len());
         for class in &mut self.classes {
             class.members.retain(|member| is_member(member.id));
             class.members.truncate(left);
@@ -386,7 +385,7 @@ impl Verdict {
         let majority = self.majority(core).map(nodes).unwrap_or_default();
         let mut others: Vec<_> = self.classes.iter().map(nodes).collect();
         others.retain(|group| !group.is_empty() && *group != majority);
-        others.order();
+        others.sort();
 
         // Without a majority, the result names the members that do not count towards one.
         let is_copy = |id| self.class_of(id).is_some() && !self.counts(id) && majority.is_empty();
