@@ -5,67 +5,54 @@ use std::time::UNIX_EPOCH;
 use super::*;
 
 #[test]
-fn a_time_with_one_meaning_is_understood() {
-    let exact = [
+fn a_time_in_rfc_3339_or_a_unix_time_is_understood() {
+    let at = |millis| UNIX_EPOCH + Duration::from_millis(millis);
+    for text in [
         "2024-02-29T12:34:56.78Z",
-        "2024-02-29t18:04:56,780999999+05:30",
-        "2024-02-29 04:34:56.78-08",
-        "2024-03-01 01:34:56.780 +1300\r\n",
-        "2024-02-29 12:34:56.780 +0000 UTC",
-        "2024-02-29 13:34:56.780 +0100 CET",
+        "2024-02-29t18:04:56.780999999+05:30",
+        "2024-02-29 04:34:56.78-08:00",
+        " 2024-03-01T01:34:56.780+13:00\r\n",
         "1709210096.780",
-        "@1709210096780",
-    ];
-    let to_the_minute = [
-        "2024-02-29 12:34 GMT",
-        "\"2024-02-29T11:34−01:00\"",
-        "2024/2/29 12:34 (UTC)",
-        "20240229T123400Z",
-        "Thu Feb 29 12:34:00 UTC 2024",
-        "Thu Feb 29 12:34:00 PM UTC 2024",
-        "Thu Feb 29 12:34:00 AM -12 2024",
-        "Fri Mar  1 01:34:00 2024 +1300",
-        "Thu, 29 Feb 2024 12:34:00 GMT",
-        "Thu 2024-02-29 12:34:00 UTC",
-        "Thu Feb 29 2024 13:34:00 GMT+0100 (Central European Standard Time)",
-        "February 29th, 2024 at 1:34\u{202f}PM (UTC+01:00)",
-        "[29/Feb/2024:12:34:00 +0000]",
-        "@1709210040",
-    ];
-    for (texts, millis) in
-        [(&exact[..], 1_709_210_096_780), (&to_the_minute[..], 1_709_210_040_000)]
-    {
-        let point = Point::Time(UNIX_EPOCH + Duration::from_millis(millis));
-        for text in texts {
-            assert_eq!(text.parse::<Point>().unwrap(), point, "{text}");
-        }
+        "@1709210096.78",
+    ] {
+        assert_eq!(text.parse::<Point>().unwrap(), Point::Time(at(1_709_210_096_780)), "{text}");
     }
-    assert_eq!(exact[0].parse::<Point>().unwrap().to_string(), "2024-02-29T12:34:56.780Z");
-    assert_eq!("1709210040".parse::<Point>().unwrap(), Point::Index(1_709_210_040));
+    assert_eq!("@1709210040".parse::<Point>().unwrap(), Point::Time(at(1_709_210_040_000)));
+
+    for (text, point) in [
+        ("latest", Point::Latest),
+        ("1709210040", Point::Index(1_709_210_040)),
+        ("1970-01-01T00:00:00.000Z", Point::Time(at(0))),
+        ("2024-02-29T12:34:56.780Z", Point::Time(at(1_709_210_096_780))),
+        ("undo@2024-02-29T12:34:00.000Z", Point::Undo(at(1_709_210_040_000))),
+    ] {
+        assert_eq!(text.parse::<Point>().unwrap(), point);
+        assert_eq!(point.to_string(), text);
+    }
+    assert_eq!(Point::Time(at(300_000_000_000_000)).to_string(), "9999-12-31T23:59:59.999Z");
+    let early = UNIX_EPOCH - Duration::from_secs(1);
+    assert_eq!(Point::Time(early).to_string(), "1970-01-01T00:00:00.000Z");
 }
 
 #[test]
-fn any_other_time_is_refused_with_the_cause() {
-    for (text, cause) in [
-        ("2024-02-29T12:34:56", "no time zone"),
-        ("Thu Feb 29 12:34:00 CST 2024", "several meanings"),
-        ("2024-02-29 12:34 GMT+1", "several meanings"),
-        ("2024-02-29 12:34 +0100 UTC", "several meanings"),
-        ("2024-02-29 1:34 +0100 PM", "several meanings"),
-        ("Fri Feb 29 12:34:00 UTC 2024", "weekday"),
-        ("01/02/2024 12:34 UTC", "real date"),
-        ("24-02-01 12:34 UTC", "real date"),
-        ("Feb 29 12:34:00 UTC", "real date"),
-        ("2100-02-29T00:00:00Z", "real date"),
-        ("2024-01-00T00:00:00Z", "real date"),
-        ("2024-01-01T24:00:00Z", "no point"),
-        ("2024-01-01 13:00 AM UTC", "no point"),
-    ] {
-        assert_fails(text.parse::<Point>(), cause);
-    }
-    let ages = ["ago", "-5m ago", "5m", "5 ago", "5ä ago", "1 month ago", "half an hour ago"];
-    for text in ages.into_iter().chain(["", "14.05", "4,711", "2024-02-29", "1,5h ago"]) {
-        assert_fails(text.parse::<Point>(), "no point");
+fn any_other_time_is_refused_with_a_right_one() {
+    let times = [
+        "2024-02-29T12:34:56",
+        "2024-02-29T12:34Z",
+        "2024-02-29 12:34:56 CST",
+        "Thu Feb 29 12:34:00 UTC 2024",
+        "01/02/2024 12:34 UTC",
+        "2100-02-29T00:00:00Z",
+        "2024-01-01T24:00:00Z",
+        "1969-12-31T23:59:59Z",
+        "2024-02-29",
+        "@1709210096780",
+        "1709210096.780 +01:00",
+        "undo@latest",
+    ];
+    let ages = ["ago", "-5m ago", "5m", "5 ago", "5ä ago", "5M ago", "an hour ago", "1,5h ago"];
+    for text in times.into_iter().chain(ages).chain(["", "14.05", "4,711"]) {
+        assert_fails(text.parse::<Point>(), "such as 2027-01-31T14:05:00Z");
     }
 }
 
