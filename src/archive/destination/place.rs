@@ -8,6 +8,8 @@
 
 use std::path::Path;
 
+use percent_encoding::percent_decode_str;
+
 use crate::config::paths::{VARIABLE, check_expanded};
 
 const FORMS: &str = "give a directory, file:///absolute/path or s3://bucket/prefix";
@@ -89,15 +91,9 @@ fn without_slash_before_drive(path: &str) -> &str {
 }
 
 fn percent_decoded(text: &str) -> Option<String> {
-    let mut parts = text.split('%');
-    let mut bytes = parts.next()?.as_bytes().to_vec();
-    for part in parts {
-        // `from_str_radix` would accept a leading `+`.
-        let (digits, rest) = part.split_at_checked(2).filter(|_| !part.starts_with('+'))?;
-        bytes.push(u8::from_str_radix(digits, 16).ok()?);
-        bytes.extend(rest.bytes());
-    }
-    String::from_utf8(bytes).ok()
+    let decoded = percent_decode_str(text).decode_utf8().ok()?;
+    // The decoder keeps a `%` that begins no escape. Each escape makes the text two bytes shorter.
+    (decoded.len() + 2 * text.matches('%').count() == text.len()).then(|| decoded.into_owned())
 }
 
 fn holds_archive(path: &str) -> bool {

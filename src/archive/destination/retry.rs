@@ -6,6 +6,7 @@ use std::io::{self, ErrorKind};
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout};
@@ -15,10 +16,10 @@ use crate::base::system;
 /// An attempt that takes longer has failed.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// After this many, the request fails with its last error.
-const MAX_RETRIES: u32 = 10;
-/// The pause before a retry doubles from the first to the longest. Jitter takes off up to half.
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const MAX_PAUSE: Duration = Duration::from_secs(15);
+const MAX_RETRIES: usize = 10;
+/// The pause before a retry doubles from the first to the longest. Jitter adds up to as much again.
+const FIRST_PAUSE: Duration = Duration::from_millis(50);
+const MAX_PAUSE: Duration = Duration::from_millis(7500);
 /// Answers that a retry would only get again.
 const FINAL: [ErrorKind; 12] = [
     ErrorKind::AlreadyExists,
@@ -40,17 +41,19 @@ pub(super) async fn retried<'a, T>(
     patience: Duration,
     request: impl Fn() -> BoxFuture<'a, io::Result<T>>,
 ) -> io::Result<T> {
+    let pauses = ExponentialBuilder::default()
+        .with_min_delay(FIRST_PAUSE)
+        .with_max_delay(MAX_PAUSE)
+        .with_max_times(MAX_RETRIES)
+        .with_jitter()
+        .with_jitter_seed(system::random()?);
+
     let began = Instant::now();
-    for retry in 0..MAX_RETRIES {
+    for pause in pauses.build() {
         let error = match attempt(request()).await {
             Err(error) if !FINAL.contains(&error.kind()) => error,
             ended => return ended,
         };
-
-        // The pause is a random 50 to 100 percent of its full length. The crate `backon` is not
-        // used for this, because its jitter would not follow the seed of a simulation.
-        let percent = 50 + (system::random()? % 51) as u32;
-        let pause = (FIRST_PAUSE * 2u32.pow(retry)).min(MAX_PAUSE) * percent / 100;
         if began.elapsed() + pause > patience {
             return Err(error);
         }

@@ -69,6 +69,8 @@ fn a_place_that_only_another_program_understands_is_refused() {
         ("/mnt/backups\r", "line break"),
         (" /mnt/backups", "spaces"),
         ("file:///mnt/100%", "%25"),
+        ("file:///mnt/a%20%+1", "%25"),
+        ("file:///mnt/%e4", "%25"),
         ("file:///mnt/a?b", "%3F"),
         ("file://nas/export", "give a directory"),
         ("S3:/bucket", "give a directory"),
