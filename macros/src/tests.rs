@@ -155,7 +155,13 @@ fn encodings_and_line_ends_do_not_matter() {
             assert_eq!(text::decode(&bytes).as_deref(), Ok(sql));
         }
     }
-    for bytes in [&b"'\xe9'"[..], b"a\0b\0", b"\xff\xfea"] {
+    // Stored migrations depend on these texts.
+    for (saved, sql) in
+        [("\u{feff}\u{feff}a", "a"), ("'\u{feff}\u{fffd}\r'\r\n", "'\u{feff}\u{fffd}\r'\n")]
+    {
+        assert_eq!(text::decode(saved.as_bytes()).as_deref(), Ok(sql));
+    }
+    for bytes in [&b"'\xe9'"[..], b"a\0b\0", b"\xff\xfea", b"\xff\xfe\0\xd8"] {
         assert_fails(text::decode(bytes), "save it as UTF-8");
     }
 }

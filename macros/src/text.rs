@@ -60,18 +60,12 @@ pub(crate) fn line_of(sql: &str, words: &str) -> Option<usize> {
 
 /// Gives the same text for each encoding and each line end that a checkout may have.
 pub(crate) fn decode(bytes: &[u8]) -> Result<String, String> {
-    let wide = |unit: fn([u8; 2]) -> u16| {
-        let (pairs, []) = bytes.as_chunks() else { return None };
-        char::decode_utf16(pairs.iter().copied().map(unit)).map(Result::ok).collect()
-    };
-    let text: Option<String> = match bytes {
-        [0xff, 0xfe, ..] => wide(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => wide(u16::from_be_bytes),
-        _ => String::from_utf8(bytes.to_vec()).ok(),
-    };
+    // A byte order mark overrides the encoding.
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(bytes);
     // SQLite would stop reading at a zero.
-    let text = text.filter(|text| !text.contains('\0'));
-    let text = text.ok_or("is not text in a known encoding: save it as UTF-8")?;
+    if is_malformed || text.contains('\0') {
+        return Err("is neither UTF-8 nor UTF-16 with a byte order mark: save it as UTF-8".into());
+    }
     let line_end = if text.contains('\n') { "\r\n" } else { "\r" };
     Ok(text.trim_start_matches('\u{feff}').replace(line_end, "\n"))
 }

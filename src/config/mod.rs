@@ -1,5 +1,6 @@
 //! Every limit and timer, with meaning, unit, default and trade-off.
 
+pub(crate) mod ascii;
 mod checks;
 #[cfg(any(feature = "archive", feature = "service"))]
 pub(crate) mod paths;

@@ -15,8 +15,11 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer};
 
+use super::ascii;
 use crate::error::{Error, Result};
 
+/// How every secret begins.
+const START: &str = "raftline_";
 // The digit is the version of the format, and of the derivation of keys.
 const CLUSTER_PREFIX: &str = "raftline_secret1_";
 const CLIENT_PREFIX: &str = "raftline_client1_";
@@ -32,8 +35,9 @@ const MAX_FILE: usize = 64 << 10;
 ///
 /// The secret of a cluster is `raftline_secret1_`, followed by 256 random bits and a CRC-32 in
 /// hexadecimal. Passwords are refused, because anybody who reaches a node could guess them offline.
-/// White space or commas separate secrets, and `#` begins a comment. Quotes, a byte order mark,
-/// UTF-16 and CRLF do no harm. Neither `Debug` nor an error shows a secret.
+/// White space or commas separate secrets, and `#` begins a comment. Quotes and CRLF do no harm. A
+/// file is in UTF-8, or in UTF-16 with a byte order mark. Neither `Debug` nor an error shows a
+/// secret.
 ///
 /// A node derives three Ed25519 keys with HKDF-SHA256: a CA of nodes, a CA of clients, and the key
 /// that all nodes present. The handshake is ordinary mutual TLS 1.3. The secret of a client holds a
@@ -128,9 +132,10 @@ impl Secret {
             return Err(format!("more than {} KiB are too much for a secret", MAX_FILE >> 10));
         }
 
+        let text = normalized(&ascii::decode(bytes, START)?);
         let is_separator = |c: char| c.is_control() || " ,\"'".contains(c);
         let mut all = Vec::new();
-        for (line, number) in normalized(bytes).lines().zip(1_usize..) {
+        for (line, number) in text.lines().zip(1_usize..) {
             let line = line.split_once('#').map_or(line, |(before, _comment)| before);
             for word in line.split(is_separator).filter(|word| !word.is_empty()) {
                 all.push(Credential::decode(word).map_err(|e| format!("line {number} {e}"))?);
@@ -217,13 +222,8 @@ fn take_hex<const N: usize>(digits: &mut &str) -> Option<[u8; N]> {
 }
 
 /// The text with plain line breaks, and with a space before each secret.
-fn normalized(bytes: &[u8]) -> String {
-    // A secret is ASCII, so all zero bytes and all bytes above 0x7f can be dropped. That removes
-    // byte order marks, and turns UTF-16 into ASCII, even if a shell has appended UTF-16 to a file
-    // in UTF-8.
-    let ascii = bytes.iter().filter(|byte| matches!(byte, 1..=0x7f));
-    let mut text: String = ascii.map(|byte| char::from(*byte)).collect();
-    text = text.replace("\r\n", "\n").replace('\r', "\n");
+fn normalized(text: &str) -> String {
+    let mut text = text.replace("\r\n", "\n").replace('\r', "\n");
     // A secret may have been appended to a file without a final line break.
     for prefix in [CLUSTER_PREFIX, CLIENT_PREFIX] {
         text = text.replace(prefix, &format!(" {prefix}"));
@@ -244,13 +244,29 @@ mod tests {
             format!("\u{feff}{a}\r\n{b}\r\n\r\n\x1a"),
             format!("# März\r  {a}\u{a0} # old\r\t{b}\r#{a}"),
             format!("\"{a}\", '{b}'"),
+            // In UTF-16, one byte of the first character is that of a line feed.
+            format!("# \u{4e0a} old\n“{a}” {b}"),
             format!("{a}{b}"),
         ] {
-            let little: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
-            let big: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
+            let marked = format!("\u{feff}{text}");
+            let little: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+            let big: Vec<u8> = marked.encode_utf16().flat_map(u16::to_be_bytes).collect();
             for bytes in [little, big, text.into_bytes()] {
                 assert_eq!(Secret::parse(&bytes).as_ref(), Ok(&both));
             }
+        }
+        let latin1 = [b"# M\xe4rz\n", both.expose().as_bytes()].concat();
+        assert_eq!(Secret::parse(&latin1), Ok(both));
+    }
+
+    #[test]
+    fn a_secret_in_another_encoding_is_not_skipped() {
+        let line = Credential::Cluster([1; 32]).encode() + "\n";
+        let plain = line.as_bytes();
+        let wide: Vec<u8> = line.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let marked = [&[0xff, 0xfe], &wide[..]].concat();
+        for bytes in [[plain, &marked].concat(), [&marked, plain].concat(), wide] {
+            assert!(Secret::parse(&bytes).unwrap_err().contains("save all of it as UTF-8"));
         }
     }
 

@@ -50,10 +50,10 @@ use crate::types::NodeId;
 /// | key format | PKCS#8, PKCS#1, SEC1 | encrypted keys, OpenSSH |
 ///
 /// A file may have up to 4 MiB, and `cert` up to 32 certificates in any order. Key and certificates
-/// may share a file. A byte order mark, UTF-16, CRLF, indentation, other text, and missing or
-/// escaped line breaks do no harm, and lines that begin with `#` are ignored. DER, PKCS#12, PKCS#7,
-/// `TRUSTED CERTIFICATE` and a whole file in base64 are refused, with the command that converts
-/// them. So is a damaged block, with its number.
+/// may share a file, which is in UTF-8, or in UTF-16 with a byte order mark. CRLF, indentation,
+/// other text, and missing or escaped line breaks do no harm, and lines that begin with `#` are
+/// ignored. DER, PKCS#12, PKCS#7, `TRUSTED CERTIFICATE` and a whole file in base64 are refused,
+/// with the command that converts them. So is a damaged block, with its number.
 #[derive(Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]

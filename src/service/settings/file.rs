@@ -17,7 +17,13 @@ pub(super) fn read(path: &Path) -> Result<Table, String> {
         return Err(format!("the file is larger than {} MiB; check its path", MAX_SIZE >> 20));
     }
 
-    let text = decode(&bytes).ok_or("the file is neither UTF-8 nor UTF-16; save it as UTF-8")?;
+    // A byte order mark overrides the encoding.
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(&bytes);
+    if is_malformed || text.contains('\0') {
+        let reason =
+            "the file is neither UTF-8 nor UTF-16 with a byte order mark; save it as UTF-8";
+        return Err(reason.to_owned());
+    }
     let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
 
     let is_named_json = path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("json"));
@@ -31,23 +37,6 @@ pub(super) fn read(path: &Path) -> Result<Table, String> {
         return Err(r#"expected a JSON object such as {"heartbeat": "50ms"}"#.to_owned());
     };
     Ok(table)
-}
-
-/// Decodes UTF-8, or UTF-16 in either byte order. None for anything else.
-fn decode(bytes: &[u8]) -> Option<String> {
-    let utf16 = |unit: fn([u8; 2]) -> u16| {
-        let (units, rest) = bytes.as_chunks();
-        let units: Vec<u16> = units.iter().copied().map(unit).collect();
-        String::from_utf16(&units).ok().filter(|_| rest.is_empty())
-    };
-    // TOML and JSON begin with an ASCII character, which has one zero byte in UTF-16. So without a
-    // byte order mark, the position of that zero shows the byte order.
-    let text = match bytes {
-        [0xff, 0xfe, ..] | [_, 0, ..] => utf16(u16::from_le_bytes),
-        [0xfe, 0xff, ..] | [0, ..] => utf16(u16::from_be_bytes),
-        _ => String::from_utf8(bytes.to_vec()).ok(),
-    };
-    text.filter(|text| !text.contains('\0'))
 }
 
 fn from_json(text: &str) -> Result<Tree, String> {

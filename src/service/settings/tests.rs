@@ -191,7 +191,8 @@ fn a_file_is_read_in_each_encoding_or_refused_with_the_cause() {
     for clean in [json.to_owned(), format!("{BASE}data_dir = 'ä'\n")] {
         let windows = format!("\u{feff}{}", clean.replace('\n', "\r\n"));
         for text in [windows, clean.replace('\n', "\r"), clean] {
-            let utf16 = |unit: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(unit).collect();
+            let marked = format!("\u{feff}{text}");
+            let utf16 = |unit: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(unit).collect();
             for bytes in
                 [text.clone().into_bytes(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)]
             {
@@ -205,6 +206,7 @@ fn a_file_is_read_in_each_encoding_or_refused_with_the_cause() {
         (b"{\"seed\": 1,}", "trailing commas"),
         (b"{\"seed\": 1, \"seed\": 2}", "seed is set twice"),
         (b"data_dir = '\xe4'", "neither UTF-8"),
+        (b"i\0d\0=\x001\0", "with a byte order mark"),
         (b"\n", "is empty"),
     ] {
         let error = load(bytes, "", "").unwrap_err();

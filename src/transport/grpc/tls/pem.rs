@@ -7,6 +7,8 @@
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
+use crate::config::ascii;
+
 const DASHES: &str = "-----";
 const BEGIN: &str = "-----BEGIN";
 const END: &str = "-----END";
@@ -28,9 +30,9 @@ struct Block {
 
 impl Pem {
     /// # Errors
-    /// A block has no beginning or no end.
+    /// A block has no beginning or no end, or is in another encoding.
     pub(super) fn parse(bytes: &[u8]) -> Result<Self, String> {
-        let text = compact(bytes);
+        let text = compact(ascii::decode(bytes, BEGIN)?);
         let mut blocks = Vec::new();
         let mut rest = text.as_str();
         loop {
@@ -145,11 +147,7 @@ impl Block {
 }
 
 /// The text without comment lines, white space and escaped line breaks.
-fn compact(bytes: &[u8]) -> String {
-    // PEM is ASCII. So this removes byte order marks and decodes UTF-16, also in concatenated
-    // files.
-    let ascii = bytes.iter().filter(|byte| matches!(byte, 1..=0x7f));
-    let mut text: String = ascii.map(|byte| char::from(*byte)).collect();
+fn compact(mut text: String) -> String {
     for (escaped, plain) in [("\\n", "\n"), ("\\r", "\n"), ("\\t", " "), ("\\", "")] {
         text = text.replace(escaped, plain);
     }

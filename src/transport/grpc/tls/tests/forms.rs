@@ -9,7 +9,7 @@ use super::*;
 const FORMS: [fn(&str) -> Vec<u8>; 12] = [
     |pem| format!("\u{feff}{pem}").into(),
     |pem| format!("\u{feff}{pem}").encode_utf16().flat_map(u16::to_le_bytes).collect(),
-    |pem| pem.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+    |pem| format!("\u{feff}{pem}").encode_utf16().flat_map(u16::to_be_bytes).collect(),
     |pem| pem.trim_end().into(),
     |pem| pem.replace('\n', "\r\n").into(),
     |pem| pem.replace('\n', "\r").into(),
@@ -53,7 +53,12 @@ fn a_file_that_cannot_be_read_is_refused_with_its_cause() {
     let block = |label: &str| format!("-----BEGIN {label}-----\nAAAA\n-----END {label}-----\n");
     let (pem, tls) = (ca.pem(), ca.node());
     let legacy = block("RSA PRIVATE KEY").replace("AAAA", "Proc-Type: 4,ENCRYPTED\n\nAAAA");
+    let (plain, wide) = (pem.as_bytes(), FORMS[1](&pem));
     for (path, content, words) in [
+        (&tls.ca, wide[2..].to_vec(), "with a byte order mark"),
+        (&tls.ca, [plain, &wide].concat(), "mixes encodings"),
+        (&tls.ca, [&wide, plain].concat(), "mixes encodings"),
+        (&tls.ca, [&wide[..], b"\n", &wide, b"\n"].concat(), "mixes encodings"),
         (&tls.key, block("ENCRYPTED PRIVATE KEY").into_bytes(), "encrypted with a passphrase"),
         (&tls.key, legacy.into(), "encrypted with a passphrase"),
         (&tls.key, block("PRIVATE KEY").into(), "P-256 or P-384"),
