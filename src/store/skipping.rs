@@ -47,7 +47,7 @@ const PART_REMEDY: &str =
 /// In a snapshot, the key of a [`SkippedKey`] is this prefix followed by its hash.
 const KEY_PREFIX: &[u8] = b"\x9d\x3a\xe1\x7cskipped:";
 /// The `hash` of a [`SkippedKey`] that stands for a skipped wake. Its `time` then holds the
-/// `wake::fingerprint`.
+/// `wake::skip::fingerprint`.
 const OF_A_WAKE: u64 = 0;
 /// In place of a position: the wake before the commands of the entry.
 pub(crate) const WAKE: u32 = u32::MAX - 1;
@@ -325,7 +325,7 @@ impl SkippedKeys {
         let is_new = self.last_wake(index).is_none_or(|last| last.index < index);
         let time = deadline
             .filter(|_| is_new)
-            .map(|due| wake::fingerprint(due, first.context.program).into());
+            .map(|due| wake::skip::fingerprint(due, first.context.program).into());
         self.add(time.map(|time| SkippedKey { hash: OF_A_WAKE, index, time }).into_iter())
     }
 

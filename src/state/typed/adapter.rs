@@ -15,8 +15,8 @@ use super::{Codec, Machine, StateMachine, digest, extent, retries, schema};
 use crate::base::large_buffer::LargeBuffer;
 use crate::error::{Error, Result};
 use crate::store::digest::{CommandHasher, DigestView, Internals, ReplyDigests};
+use crate::store::journal::Journal;
 use crate::store::stream::{Capture, Snapshot};
-use crate::store::wake::Journal;
 use crate::store::{self, Store, consent};
 use crate::types::digest::mix;
 

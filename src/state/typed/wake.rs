@@ -13,7 +13,8 @@ use std::time::SystemTime;
 
 use crate::base::protocol::{REFUSALS, WAKES};
 use crate::error::{Error, Result};
-use crate::store::wake::{Journal, WakePanicked, fingerprint};
+use crate::store::journal::Journal;
+use crate::store::wake::skip::{WakePanicked, fingerprint};
 use crate::store::{Command, Context};
 use crate::types::Index;
 

@@ -22,7 +22,7 @@ use tokio::sync::Notify;
 use tokio::task::coop::cooperative;
 
 use super::cursor::Cursor;
-use super::wake::Journal;
+use super::journal::Journal;
 use super::{Command, Context};
 use crate::base::lock::lock;
 use crate::error::{Error, Result};

@@ -17,7 +17,7 @@ use crate::base::protocol::REFUSALS;
 use crate::error::Result;
 use crate::store::Command;
 use crate::store::skipping::Handling;
-use crate::store::wake::fingerprint;
+use crate::store::wake::skip::fingerprint;
 
 /// The record with the fingerprint of the wake. No record of the idempotency keys has this name.
 const RECORD: &[u8] = b"w";
