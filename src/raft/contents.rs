@@ -41,7 +41,7 @@ use crate::consensus::node::Boot;
 use crate::error::{Error, Result};
 use crate::offline::numbering;
 use crate::runtime::cluster::context::Context;
-use crate::runtime::cluster::join;
+use crate::runtime::cluster::inquiry;
 use crate::runtime::driver::applier::capture::write_view;
 use crate::runtime::driver::data_dir::founding::Founding;
 use crate::runtime::driver::data_dir::{BOOTSTRAP, Storage, blocking};
@@ -100,7 +100,7 @@ impl Arrival {
         async move {
             let fate = match fate {
                 Some(fate) => fate,
-                None => Fate::Joins(join::find_standing(&cx).await),
+                None => Fate::Joins(inquiry::find_standing(&cx).await),
             };
             Self { replica: cx.replica, vfs, dir, snapshots, fate }
         }

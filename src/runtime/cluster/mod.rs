@@ -7,6 +7,7 @@ pub(crate) mod bootstrap;
 pub(crate) mod context;
 pub(crate) mod discovery;
 pub(crate) mod enter;
+pub(crate) mod inquiry;
 pub(crate) mod join;
 pub(crate) mod leave;
 mod other_clusters;

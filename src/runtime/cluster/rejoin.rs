@@ -11,6 +11,7 @@
 use slog::info;
 
 use super::context::Context;
+use super::inquiry;
 use super::join::{self, Joined};
 use super::leave::Inquiry;
 use crate::error::Result;
@@ -66,7 +67,7 @@ pub(super) async fn members_if_removed(
     let (cluster, me) = view.cluster()?;
     let newest = match view.membership.clone() {
         Some(membership) => membership,
-        None => join::find_membership(cx, seeds, cluster).await,
+        None => inquiry::find_membership(cx, seeds, cluster).await,
     };
     let inquiry = Inquiry::new(me, newest, view.addresses.clone());
     let inquiry = inquiry.run(&cx.caller, seeds, cx.host().config.election_timeout()).await;

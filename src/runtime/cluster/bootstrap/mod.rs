@@ -57,7 +57,8 @@ use slog::{debug, info, warn};
 use tokio::time::{Instant, sleep};
 
 use super::context::Context;
-use super::join::{INFO_TIMEOUT, RECONNECT_INTERVAL, Sighting};
+use super::inquiry::{INFO_TIMEOUT, RECONNECT_INTERVAL};
+use super::join::Sighting;
 use crate::call::retry::Retry;
 use crate::consensus::replica::changes::check_addr;
 use crate::error::{Error, Result};

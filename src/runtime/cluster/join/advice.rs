@@ -5,9 +5,10 @@ use std::sync::Arc;
 use slog::warn;
 use tokio::time::timeout;
 
-use super::{Attempt, INFO_TIMEOUT};
+use super::Attempt;
 use crate::config::Durability;
 use crate::runtime::cluster::context::Context;
+use crate::runtime::cluster::inquiry::INFO_TIMEOUT;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::host::Phase;
 use crate::status::{NO_FIRST_SNAPSHOT, Role};

@@ -6,10 +6,10 @@
 
 use tokio::time::sleep;
 
-use super::INFO_TIMEOUT;
 use crate::base::pb::InfoAnswer;
 use crate::base::zoo::{self, Bug};
 use crate::runtime::cluster::context::Context;
+use crate::runtime::cluster::inquiry::INFO_TIMEOUT;
 use crate::types::{ClusterId, Membership};
 
 /// Returns once `cluster` is gone. No answer may come from that cluster, and one of these must

@@ -26,7 +26,7 @@ use slog::warn;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::context::Context;
-use super::join::INFO_TIMEOUT;
+use super::inquiry::INFO_TIMEOUT;
 use crate::base::lock::lock;
 use crate::base::pb::InfoAnswer;
 use crate::base::tasks::{self, join_all};
