@@ -7,6 +7,7 @@
 use bytes::Bytes;
 use slog::warn;
 
+use super::peer_reports::foreign::ListedBy;
 use super::peer_request::PeerRequest;
 use super::{Host, View};
 pub(crate) use crate::base::internal::Introduction;
@@ -52,7 +53,7 @@ impl Host {
                     "the data directory belongs to cluster {own}, and node {node_id} at {addr}, \
                      which lists this node as a peer, to cluster {theirs}"
                 );
-                if self.reports().other_cluster(&addr, false, text) {
+                if self.reports().foreign.record_listing(&addr, ListedBy::OtherNode, text) {
                     warn!(self.logger, "a node of another cluster lists this node as a peer";
                         "addr" => &addr, "own" => %own, "other" => %theirs);
                 }

@@ -261,7 +261,7 @@ impl Host {
     /// The value of [`Status::elsewhere`].
     fn other_cluster(&self) -> String {
         let view = self.view();
-        self.reports().elsewhere(&view)
+        self.reports().foreign.describe(&view)
     }
 
     /// Whether `status` is out of date about TLS, a foreign cluster or the removal of this node.

@@ -292,7 +292,7 @@ impl Bootstrap<'_> {
         let name = self.me.config.common_name(&self.me.addr)?;
         let view = self.cx.host().view();
         // A member of some cluster has recently connected to this node, and takes it for a member.
-        if let Some(foreign) = self.cx.host().reports().callers(&view) {
+        if let Some(foreign) = self.cx.host().reports().foreign.recent_member(&view) {
             return Some(format!(
                 "{foreign}. This node joins that cluster once {name} resolves to one of its \
                  members; to create a new cluster instead, stop the existing one"

@@ -34,6 +34,7 @@ use crate::base::zoo::{self, Bug};
 use crate::consensus::node::event::Event;
 use crate::runtime::host::Phase;
 use crate::runtime::host::introduction::Introduction;
+use crate::runtime::host::peer_reports::foreign::ListedBy;
 use crate::status::Role;
 use crate::status::alarm::Kind;
 use crate::types::ClusterId;
@@ -184,7 +185,7 @@ impl Watch {
             "the data directory belongs to cluster {own}, and {addr}, from the list of peers, to \
              cluster {theirs}"
         );
-        if host.reports().other_cluster(addr, true, text) {
+        if host.reports().foreign.record_listing(addr, ListedBy::ThisNode, text) {
             warn!(host.logger, "a configured peer belongs to another cluster than the data \
                 directory; this node stays in its own. Stop the nodes of the cluster that is \
                 obsolete, or correct the list of peers: docs/bootstrap.md#two-clusters";

@@ -1,26 +1,24 @@
 //! Records why peers are unreachable, for the log and the status: their handshake refusals, and
-//! connection errors. Also records the peers that belong to another cluster.
+//! connection errors.
 //!
 //! The transport reports these through `PeerHandler`, and `Host::complete` copies them into the
-//! status. Refusals and the nodes of other clusters are shown only for `REFUSAL_TTL` after their
-//! last report.
+//! status. A refusal is shown only for `REPORT_TTL` after its last report.
 
-use std::fmt;
+pub(crate) mod foreign;
+
 use std::time::Duration;
 
 use litemap::LiteMap;
 use tokio::time::Instant;
 
 use super::View;
-use crate::base::pb;
 use crate::status::{MemberStatus, Status};
 use crate::transport::Refusal;
-use crate::types::{self, ClusterId, Member, NodeId, RaftId};
+use crate::types::{Member, RaftId};
+use foreign::ForeignNodes;
 
-/// How long a refusal is reported. Transports reconnect sooner, which renews it.
-const REFUSAL_TTL: Duration = Duration::from_secs(5);
-/// The most nodes of other clusters that are recorded at a time. The status names only one.
-const MAX_OTHERS: usize = 16;
+/// How long a report is shown. Transports reconnect sooner, which renews it.
+const REPORT_TTL: Duration = Duration::from_secs(5);
 
 /// The latest refusal and connection error of each peer.
 #[derive(Debug, Default)]
@@ -28,29 +26,7 @@ pub(crate) struct PeerReports {
     refusals: LiteMap<RaftId, RefusalRecord>,
     /// Why the last attempt to connect failed.
     failures: LiteMap<RaftId, String>,
-    /// The last member of another cluster that connected, and when.
-    foreign: Option<(Instant, Foreign)>,
-    /// The nodes of other clusters that this node lists, or that list it: when they were last seen,
-    /// and a description. The key is whether this node lists them, and their address.
-    others: LiteMap<(bool, String), (Instant, String)>,
-}
-
-/// A member of another cluster that treats this node as its peer.
-#[derive(Clone, Debug)]
-pub(crate) struct Foreign {
-    pub(crate) cluster: ClusterId,
-    pub(crate) addr: String,
-    node: NodeId,
-}
-
-impl fmt::Display for Foreign {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { cluster, addr, node } = self;
-        write!(
-            f,
-            "node {node} at {addr} belongs to cluster {cluster}, and takes this node for a member of it"
-        )
-    }
+    pub(crate) foreign: ForeignNodes,
 }
 
 /// The latest refusal by a peer.
@@ -70,7 +46,7 @@ struct RefusalRecord {
 
 impl RefusalRecord {
     fn is_recent(&self) -> bool {
-        self.at.elapsed() < REFUSAL_TTL
+        self.at.elapsed() < REPORT_TTL
     }
 }
 
@@ -93,8 +69,8 @@ impl PeerReports {
 
         let is_repeat = logged
             .as_ref()
-            .is_some_and(|(last, when)| *last == reason || when.elapsed() < REFUSAL_TTL);
-        let should_log = !is_repeat && (!transient || since.elapsed() >= REFUSAL_TTL);
+            .is_some_and(|(last, when)| *last == reason || when.elapsed() < REPORT_TTL);
+        let should_log = !is_repeat && (!transient || since.elapsed() >= REPORT_TTL);
         if should_log {
             logged = Some((reason.clone(), at));
         }
@@ -120,45 +96,6 @@ impl PeerReports {
         self.failures.keys().copied().collect()
     }
 
-    /// Records a refused handshake. `callers` later decides whether it came from another cluster.
-    pub(crate) fn called(&mut self, hello: &pb::Hello) {
-        let Some(cluster) = ClusterId::from_slice(&hello.cluster_id) else { return };
-        if types::check_addr(&hello.from_addr).is_ok() {
-            let foreign = Foreign { cluster, addr: hello.from_addr.clone(), node: hello.from_node };
-            self.foreign = Some((Instant::now(), foreign));
-        }
-    }
-
-    /// The member of another cluster that connected recently, if any.
-    pub(crate) fn callers(&self, view: &View) -> Option<&Foreign> {
-        let ours = view.cluster().map(|(cluster, _)| cluster);
-        let (at, who) = self.foreign.as_ref()?;
-        (at.elapsed() < REFUSAL_TTL && Some(who.cluster) != ours).then_some(who)
-    }
-
-    /// Records a node of another cluster, which `is_listed` by this node or lists it. Returns
-    /// whether that is new.
-    pub(crate) fn other_cluster(&mut self, addr: &str, is_listed: bool, text: String) -> bool {
-        self.others.retain(|_, (at, _)| at.elapsed() < REFUSAL_TTL);
-        let key = (is_listed, addr.to_owned());
-        if self.others.len() >= MAX_OTHERS && !self.others.contains_key(&key) {
-            return false;
-        }
-        self.others.insert(key, (Instant::now(), text)).is_none()
-    }
-
-    /// Describes a node of another cluster that was seen recently, preferably a listed one. Empty if
-    /// no such node was seen.
-    pub(crate) fn elsewhere(&self, view: &View) -> String {
-        // The keys of listed nodes begin with `true`, and so sort last.
-        let recent = self.others.values().rfind(|(at, _)| at.elapsed() < REFUSAL_TTL);
-        let text = recent.map(|(_, text)| text.clone());
-        // Such a connection is a problem only if this node has a cluster. A node without one may
-        // have lost its disk, and is then called by its old cluster.
-        let caller = || self.callers(view).filter(|_| view.cluster().is_some());
-        text.or_else(|| caller().map(Foreign::to_string)).unwrap_or_default()
-    }
-
     /// Adds refusals and connection errors to the members in the status.
     pub(crate) fn complete(&self, status: &mut Status, view: &View) {
         if self.refusals.is_empty() && self.failures.is_empty() {
@@ -173,10 +110,11 @@ impl PeerReports {
                 m.unreachable.clone_from(reason);
             }
 
-            let record = self.refusals.get(&member.raft_id);
             // Ignore a refusal from an address that the member no longer has.
-            let elsewhere = |record: &RefusalRecord| record.addr != view.addresses.addr(member);
-            if let Some(record) = record.filter(|t| t.is_recent() && !t.transient && !elsewhere(t))
+            if let Some(record) = self.refusals.get(&member.raft_id)
+                && record.is_recent()
+                && !record.transient
+                && record.addr == view.addresses.addr(member)
             {
                 m.refusal = format!("{} says: {}", record.addr, record.reason);
             }
