@@ -1,6 +1,7 @@
 //! A verdict, byte for byte.
 
 use super::*;
+use crate::base::internal::Placed;
 use crate::base::protocol::released::{BIG, assert_messages};
 
 #[test]
