@@ -59,6 +59,9 @@ pub(super) const COMMIT_SHARE: f64 = 0.5;
 /// In bytes. The commit of a small entry shows the round trip, and not the speed of the link.
 /// Without it, `r69_the_commit_of_a_small_entry_does_not_delay_a_moderate_burst` fails.
 pub(super) const LEAST_WINDOW: f64 = 1e6;
+/// In bytes. Only a commit with fewer can show that the round trip has grown.
+/// Without it, `r69_the_time_of_many_bytes_is_not_taken_for_the_round_trip` fails.
+pub(super) const LIGHT_COMMIT: u64 = 125_000;
 
 // The wait of a held command: `forecast`.
 

@@ -8,10 +8,13 @@
 //! A part of that time is the round trip and the sync, which more bytes do not prolong. So once a
 //! commit fills the least window, the time of the quickest smaller one is subtracted. A distant quorum
 //! on a wide link then gets a burst in two commits. Smaller commits would show only noise that way.
+//!
+//! The round trip grows when a near voter stops. So two *light* commits in a row, with few bytes
+//! ahead of them or behind them, replace all earlier times. One alone may have met a pause.
 
 use std::time::Duration;
 
-use super::factors::{COMMIT_SHARE, LEAST_WINDOW};
+use super::factors::{COMMIT_SHARE, LEAST_WINDOW, LIGHT_COMMIT};
 use super::pacing::share;
 use crate::consensus::node::core::Core;
 
@@ -27,8 +30,10 @@ pub(super) struct Window {
     speed: f64,
     /// The time of that commit, in seconds.
     pub(super) took: f64,
-    /// The shortest time of any commit below the least window.
+    /// The shortest time of a commit below the least window, since the last light commit but one.
     quickest: Option<f64>,
+    /// The same since the last light commit.
+    quickest_lately: Option<f64>,
 }
 
 /// Where an entry stands among the bytes that this node has appended.
@@ -52,7 +57,14 @@ impl Window {
         let took = took.as_secs_f64();
         let mut sending = took;
         if bytes < LEAST_WINDOW {
-            self.quickest = Some(self.quickest.map_or(took, |quickest| quickest.min(took)));
+            // The bytes behind an entry count too, because they may have shared its message.
+            let bytes_around = entry.ahead.max(self.used(Some(entry)));
+            if bytes_around < LIGHT_COMMIT {
+                self.quickest = self.quickest_lately.take();
+            }
+            for quickest in [&mut self.quickest, &mut self.quickest_lately] {
+                *quickest = Some(quickest.map_or(took, |quickest| quickest.min(took)));
+            }
         } else {
             sending -= self.quickest.unwrap_or(0.);
         }
@@ -76,5 +88,45 @@ impl Window {
 
     fn used(&self, oldest: Option<Extent>) -> u64 {
         oldest.map_or(0, |oldest| self.appended - oldest.start)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Commits entries of these sizes together, after this many milliseconds.
+    fn commit(window: &mut Window, sizes: &[u64], millis: u64) {
+        let mut entries = Vec::new();
+        for size in sizes {
+            entries.push(window.on_appended(*size, entries.first().copied()));
+        }
+        for entry in entries {
+            window.on_committed(entry, Duration::from_millis(millis));
+        }
+    }
+
+    /// The speed that a megabyte in 502 ms shows, after a round trip of 2 ms and these commits.
+    fn speed_after(commits: &[(&[u64], u64)]) -> f64 {
+        let mut window = Window::default();
+        commit(&mut window, &[100], 2);
+        for (sizes, millis) in commits {
+            commit(&mut window, sizes, *millis);
+        }
+        commit(&mut window, &[1_000_000], 502);
+        window.speed.round()
+    }
+
+    #[test]
+    fn r69_the_time_of_many_bytes_is_not_taken_for_the_round_trip() {
+        assert_eq!(speed_after(&[(&[900_000], 452), (&[900_000], 452)]), 2e6);
+        assert_eq!(speed_after(&[(&[100, 100, 900_000], 452)]), 2e6);
+    }
+
+    #[test]
+    fn r69_only_a_second_slow_commit_shows_a_longer_round_trip() {
+        assert_eq!(speed_after(&[(&[100], 402)]), 2e6);
+        assert_eq!(speed_after(&[(&[100], 402), (&[100], 402)]), 10e6);
+        assert_eq!(speed_after(&[(&[100], 402), (&[100], 402), (&[100], 2)]), 2e6);
     }
 }

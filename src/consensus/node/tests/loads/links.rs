@@ -1,5 +1,7 @@
 //! Loads whose limit is the network. Their Stores are fast.
 
+use std::time::Duration;
+
 use super::callers::Arrival::{self, Burst, Closed, Open};
 use super::callers::Load;
 use super::cluster::TimedCluster;
@@ -76,6 +78,25 @@ fn r69_a_first_burst_takes_two_commits_however_long_those_are() {
         // The Store needs a moment, too.
         c.run(2. * round_trip + 0.15);
         assert_eq!(c.report(burst).succeeded, count, "{round_trip}: {:?}", c.report(burst));
+    }
+}
+
+#[test]
+fn r69_a_burst_takes_two_commits_although_the_quorum_was_near_before() {
+    for (round_trip, timeout) in [(0.2, 5), (0.3, 2), (0.3, 1)] {
+        let config = Config { request_timeout: Duration::from_secs(timeout), ..Config::default() };
+        let mut c = TimedCluster::with_config(3, config);
+        c.network.round_trip = 0.002;
+        let small = c.start(writes(100, Open { rate: 20., lasts: 3. }));
+        c.run(0.5);
+        c.network.round_trip = round_trip;
+        c.run(1.);
+
+        let burst = c.start(Load { timeout: 60., ..writes(100_000, Burst(200)) });
+        c.run(2. * round_trip + 0.1);
+        assert_eq!(c.report(burst).succeeded, 200, "{timeout}: {:?}", c.report(burst));
+        c.run(2.);
+        assert_eq!(c.report(small).succeeded, 60, "{timeout}: {:?}", c.report(small));
     }
 }
 
