@@ -320,11 +320,15 @@ pub struct ReplySpan {
 pub struct RoundId {
     #[prost(uint64, tag = "1")]
     pub term: u64,
-    #[prost(uint64, tag = "2")]
-    pub number: u64,
+    #[prost(uint32, tag = "2")]
+    pub number: u32,
     /// The log index at which the states are compared.
     #[prost(uint64, tag = "3")]
     pub index: u64,
+    /// The digests have `StateFormat::Blocks`. The answer of a release that does not know this field
+    /// names another round, so two formats are never compared.
+    #[prost(bool, tag = "4")]
+    pub hashes_blocks: bool,
 }
 /// Where the state of a member comes from.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

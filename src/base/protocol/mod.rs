@@ -117,6 +117,10 @@ pub(crate) const ENTROPY: u32 = 8;
 /// for an offset (R81). It is compared with the version of the cluster.
 pub(crate) const DATED_CURSORS: u32 = 8;
 
+/// The first protocol version in which a comparison hashes the long lists of bytes of a state in
+/// blocks (R33). It is compared with the version of the cluster, when the leader begins a round.
+pub(crate) const BLOCK_DIGESTS: u32 = 8;
+
 /// The first release that reads version 1, version 2, and so on. Not every release adds a version.
 const RELEASES: [Release; NEWEST as usize] = [
     Release(0x0001_0000),

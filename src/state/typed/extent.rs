@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use super::StateMachine;
 use super::shape::state_digest;
+use crate::types::digest::StateFormat;
 
 /// A state of more bytes than this is large.
 const LARGE: u64 = 8 << 20;
@@ -67,11 +68,11 @@ pub(super) fn is_tiny<M: StateMachine>(state: &M) -> bool {
     measure(state, TINY) <= TINY
 }
 
-/// Estimates the size of a state, and stops above `limit`. A byte of a `Vec<u8>` counts several times.
+/// Estimates the size of a state, and stops above `limit`. A small number counts several times.
 fn measure<M: StateMachine>(state: &M, limit: u64) -> u64 {
     let size = Cell::new(0);
     // If the state fails to serialize, the snapshot reports that.
-    let _ = state_digest(state, &|bytes| {
+    let _ = state_digest(state, StateFormat::Blocks, &|bytes| {
         size.set(size.get() + bytes as u64);
         if size.get() > limit { Err(io::Error::other("the state is large")) } else { Ok(()) }
     });
@@ -83,7 +84,7 @@ mod tests {
     use super::*;
 
     #[derive(serde::Serialize, serde::Deserialize)]
-    struct Blob(Vec<u8>, String);
+    struct Blob(Vec<u16>, String);
 
     impl StateMachine for Blob {
         type Command = ();

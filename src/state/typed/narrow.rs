@@ -12,7 +12,7 @@ use serde::ser::{self, Serialize, SerializeSeq as _, Serializer};
 
 use super::nils::{self, MAX_SOMES, TOO_MANY_SOMES};
 use super::scalar::packed_length;
-use super::shape::{byte_of, somes_around_nil};
+use super::shape::{copy_bytes, somes_around_nil};
 
 /// Wraps a value, a serializer or a compound serializer, so that 128-bit integers at any depth are
 /// written as 64-bit ones where they fit.
@@ -166,10 +166,7 @@ impl<S: Serializer> Serializer for Narrow<S> {
             && self.style.has(Style::PACKED)
         {
             let mut bytes = vec![0; length];
-            for byte in &mut bytes {
-                let Some(item) = items.next() else { break };
-                *byte = byte_of(&item);
-            }
+            copy_bytes(&mut items, &mut bytes);
             return self.wrapped.serialize_bytes(&bytes);
         }
 

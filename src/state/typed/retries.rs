@@ -12,6 +12,7 @@ use super::remote::encode_command;
 use super::shape::state_digest;
 use super::{Codec, Replicated, schema};
 use crate::store::digest::CommandHasher;
+use crate::types::digest::StateFormat;
 
 pub(super) fn hasher<M: Replicated, C: Codec>() -> CommandHasher {
     CommandHasher { schema: schema::of::<M::Command>(), digest: digest::<M, C> }
@@ -22,7 +23,7 @@ fn digest<M: Replicated, C: Codec>(bytes: &[u8]) -> Option<u64> {
     let bytes = defaults::strip(bytes);
     let command = decode_stored::<M::Command, C>(bytes).ok()?;
     // The closure would limit the rate of the hashing. A command needs no limit.
-    let digest = state_digest(&command, &|_| Ok(())).ok()?;
+    let digest = state_digest(&command, StateFormat::Items, &|_| Ok(())).ok()?;
 
     // A node with another program may have dropped a field that the other attempt still has. So the
     // command is encoded again, with and without packed lists of bytes, and one of these must have

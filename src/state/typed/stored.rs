@@ -37,6 +37,7 @@ use bytes::Bytes;
 
 use crate::store::cursor::Cursor;
 use crate::store::token::Token;
+use crate::types::digest::StateFormat;
 
 /// Each value counts as this many bytes against the rate limit, besides its text.
 const VALUE_BYTES: usize = 4;
@@ -136,16 +137,18 @@ pub(super) struct StateWalk<'a> {
     throttle: &'a dyn Fn(usize) -> io::Result<()>,
     /// Whether the walk has ignored an order that may be a part of the state.
     pub(super) is_partial: Cell<bool>,
+    pub(super) format: StateFormat,
 }
 
 impl<'a> StateWalk<'a> {
-    pub(super) fn new(throttle: &'a dyn Fn(usize) -> io::Result<()>) -> Self {
+    pub(super) fn new(format: StateFormat, throttle: &'a dyn Fn(usize) -> io::Result<()>) -> Self {
         Self {
             mark: Cell::new(0),
             current: Cell::new(""),
             unpaced: Cell::new(0),
             throttle,
             is_partial: Cell::new(false),
+            format,
         }
     }
 

@@ -54,6 +54,26 @@ fn a_member_that_went_back_to_an_earlier_release_is_left_out() {
 }
 
 #[test]
+fn r33_a_digest_of_a_member_that_does_not_know_the_format_is_not_compared() {
+    let mut c = Cluster::new(1).led(3);
+    c.at(3).store.state.push("as if it were hashed in another format".to_owned());
+    let tick = |c: &mut Cluster| {
+        c.up().into_iter().for_each(|id| c.tick(id));
+        while let Some(mut packet) = c.net.pop_front() {
+            if let Load::Raft(message) = &mut packet.load
+                && let Some(vitals) = message.vitals.as_mut().filter(|_| packet.to == 3)
+                && let Some(round) = vitals.question.as_mut().and_then(|q| q.round.as_mut())
+            {
+                assert!(std::mem::take(&mut round.hashes_blocks));
+            }
+            c.transmit(packet, Cluster::deliver);
+        }
+    };
+    let Comparison { groups, left_out, .. } = compare(&mut c, tick);
+    assert_eq!((groups, left_out), (vec![vec![1, 2]], vec![(3, LeftOut::TooSlow)]));
+}
+
+#[test]
 fn a_store_that_hangs_does_not_stop_the_comparison_of_the_others() {
     let mut c = Cluster::new(1).led(3);
     c.at(3).store_held = true;

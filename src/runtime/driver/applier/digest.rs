@@ -32,7 +32,7 @@ use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::host::rates::RateLimit;
 use crate::storage::vfs::check_descriptors;
 use crate::store::Store;
-use crate::store::digest::{CANCELS_IN_PLACE, DigestView};
+use crate::store::digest::{DigestView, IN_PLACE};
 use crate::types::digest::RoundId;
 
 /// The most digests that run at once, including cancelled ones whose views hang.
@@ -96,7 +96,8 @@ impl<S: Store> Task<S> {
                 std::thread::sleep(rate_limit.rest(bytes));
                 if is_cancelled() { Err(io::Error::other("cancelled")) } else { Ok(()) }
             };
-            let digested = match catch_unwind(AssertUnwindSafe(|| view.compute_paced(&rest))) {
+            let compute = || view.compute_paced(round.format(), &rest);
+            let digested = match catch_unwind(AssertUnwindSafe(compute)) {
                 Ok(Ok(digest)) => Digested::Digest(digest),
                 _ if is_cancelled() => Digested::Superseded,
                 Ok(Err(error)) => Digested::Failed(reason_of(Error::Fatal(error))),
@@ -124,10 +125,9 @@ impl<S: Store> Task<S> {
             is_slow && (has_newer_term || shared.queue.is_closed())
         };
         let is_cancelled = Box::new(is_outdated.clone());
-        // A Store that hashes its state in place checks `is_cancelled` through this task-local
-        // value.
-        let call = self.read_state(is_slow, |store| {
-            CANCELS_IN_PLACE.scope(is_cancelled, store.digest()).boxed()
+        // A Store that hashes its state in place reads this task-local value.
+        let call = self.read_state(is_slow, move |store| {
+            IN_PLACE.scope((round.format(), is_cancelled), store.digest()).boxed()
         });
 
         match self.shared.slow_calls.watch("digest", round.index, 0, call).await {

@@ -39,8 +39,9 @@ impl StateHasher<'_> {
     /// # Errors
     /// If the value fails to serialize, or the comparison was cancelled.
     pub fn serialize<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), BoxError> {
+        let format = self.format;
         let hasher = RefCell::new(self);
-        let digest = state_digest(value, &|bytes| hasher.borrow_mut().account(bytes))?;
+        let digest = state_digest(value, format, &|bytes| hasher.borrow_mut().account(bytes))?;
         let hasher = hasher.into_inner();
         if digest.is_partial {
             hasher.mark_partial();

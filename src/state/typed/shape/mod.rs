@@ -16,6 +16,7 @@
 //!   change of how they are computed needs a new format in `crate::store::digest`.
 //! - The walk owns no heap memory: a compound value is folded into one word as it is visited.
 
+mod byte_lists;
 mod compounds;
 
 use std::any::type_name;
@@ -31,7 +32,7 @@ use super::scalar::{
 };
 use super::stored::{Origin, StateWalk, is_list, is_reference, is_unordered};
 use super::unwritten::Written;
-use crate::types::digest::{StateDigest, mix, mix_bytes};
+use crate::types::digest::{StateDigest, StateFormat, mix, mix_bytes};
 
 /// How many nested serializer calls are allowed for each level of the depth limit. Options and
 /// newtypes nest a call without adding a level.
@@ -99,9 +100,10 @@ pub(super) fn reply_digest<T: Serialize>(reply: &T) -> u64 {
 /// If the state fails to serialize, or `throttle` fails.
 pub(super) fn state_digest<T: Serialize + ?Sized>(
     state: &T,
+    format: StateFormat,
     throttle: &dyn Fn(usize) -> io::Result<()>,
 ) -> Result<StateDigest, String> {
-    let walk = StateWalk::new(throttle);
+    let walk = StateWalk::new(format, throttle);
     let found = Found { limit: MAX_STORED_DEPTH, state: Some(&walk), ..Found::default() };
     let value = walk.mark_stack(|| found.walk().part(state, Origin::Stored));
     Ok(StateDigest { value: value.map_err(|e| e.to_string())?, is_partial: walk.is_partial.get() })
@@ -120,8 +122,17 @@ pub(super) fn written_names<T: Serialize + ?Sized>(value: &T) -> Written {
 /// The value of an item whose type is `&u8`, which generic code can get only through `Serialize`.
 /// It uses `Walk`, because a program would compile each of its types again for another serializer.
 #[inline]
-pub(super) fn byte_of<T: Serialize>(item: &T) -> u8 {
+fn byte_of<T: Serialize>(item: &T) -> u8 {
     item.serialize(Found { returns_byte: true, ..Found::default() }.walk()).unwrap_or(0) as u8
+}
+
+/// Fills `bytes` with the next items, whose type is `&u8`.
+#[inline]
+pub(super) fn copy_bytes(items: &mut impl Iterator<Item: Serialize>, bytes: &mut [u8]) {
+    for byte in bytes {
+        let Some(item) = items.next() else { break };
+        *byte = byte_of(&item);
+    }
 }
 
 /// How many `Some`s are around the nil that `Some(value)` is written as, or 0 if it is no nil.
@@ -304,6 +315,15 @@ struct Parts<'a> {
     first_in_doubt: Option<u64>,
 }
 
+/// How the order of the items of a sequence enters its digest.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Order {
+    Counts,
+    /// It is ignored although it may matter.
+    InDoubt,
+    Ignored,
+}
+
 /// What is known about the entries of a map that is written entry by entry.
 #[derive(Clone, Copy)]
 enum Entries {
@@ -475,15 +495,23 @@ impl<'a> Serializer for Walk<'a> {
 
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result<u64, Error> {
         let is_stored = self.is_collection::<I>() || self.is_json();
-        let is_ordered = is_stored && is_list(type_name::<I>());
-        let is_in_doubt = !is_ordered && self.may_be_ordered::<I>();
+        let order = if is_stored && is_list(type_name::<I>()) {
+            Order::Counts
+        } else if self.may_be_ordered::<I>() {
+            Order::InDoubt
+        } else {
+            Order::Ignored
+        };
         let origin = Origin::stored_if(is_stored && is_reference::<I::Item>());
         let mut parts = self.serialize_seq(None)?;
-        let items = items.into_iter();
+        let mut items = items.into_iter();
 
-        // A long list of bytes takes a faster path to the same digest.
-        let is_packed = packed_length(type_name::<I::Item>(), items.size_hint()).is_some();
-        if is_packed && self.found.state.is_none() {
+        // A long list of bytes takes a faster path.
+        if let Some(length) = packed_length(type_name::<I::Item>(), items.size_hint()) {
+            if let Some(state) = self.found.state {
+                let next = &mut |block: &mut [u8]| copy_bytes(&mut items, block);
+                return byte_lists::digest(state, order, parts.digest, length, next);
+            }
             self.found.has_byte_list.set(true);
             let mut digest = parts.digest;
             for item in items {
@@ -494,12 +522,10 @@ impl<'a> Serializer for Walk<'a> {
 
         for item in items {
             let digest = parts.walk.part(&item, origin)?;
-            if is_ordered {
-                parts.digest = mix(parts.digest, digest);
-            } else if is_in_doubt {
-                parts.add_in_doubt(0, digest);
-            } else {
-                parts.add(0, digest);
+            match order {
+                Order::Counts => parts.digest = mix(parts.digest, digest),
+                Order::InDoubt => parts.add_in_doubt(0, digest),
+                Order::Ignored => parts.add(0, digest),
             }
         }
         Ok(parts.digest)

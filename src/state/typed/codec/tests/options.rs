@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use super::*;
 use crate::state::typed::shape::state_digest;
+use crate::types::digest::StateFormat;
 use crate::types::preview::Preview;
 
 /// The first protocol version that has the format of the value, after a check that it comes back in
@@ -51,7 +52,9 @@ fn only_a_nil_in_a_some_changes_the_bytes() {
 #[test]
 fn digests_count_the_somes_around_a_nil() {
     let fields = [None, Some(None), Some(Some(()))].map(|value| Field { value });
-    let states = fields.each_ref().map(|field| state_digest(field, &|_| Ok(())).unwrap().value);
+    let states = fields
+        .each_ref()
+        .map(|field| state_digest(field, StateFormat::Blocks, &|_| Ok(())).unwrap().value);
     assert_eq!(HashSet::from(states).len(), 3);
     assert_eq!(HashSet::from(fields.each_ref().map(reply_digest)).len(), 3);
 }

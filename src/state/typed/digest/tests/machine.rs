@@ -101,7 +101,7 @@ impl<const VIEW: bool, const OWN: bool> StateMachine for Locked<VIEW, OWN> {
 
 async fn locked<const VIEW: bool, const OWN: bool>(items: &[u8]) -> Result<StateDigest, BoxError> {
     let store = Machine::<_>::new(Locked::<VIEW, OWN>(items.to_vec().into()));
-    store.digest().await?.unwrap().compute_paced(&|_| Ok(()))
+    store.digest().await?.unwrap().compute_paced(StateFormat::Blocks, &|_| Ok(()))
 }
 
 #[tokio::test]

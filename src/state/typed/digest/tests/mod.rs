@@ -1,5 +1,6 @@
 //! Which values have equal digests.
 
+mod bytes;
 mod machine;
 mod partial;
 
@@ -16,10 +17,10 @@ use super::*;
 use crate::base::protocol::NEWEST;
 use crate::state::typed::codec::encode_reply;
 use crate::state::typed::{Codec, MessagePack};
-use crate::types::digest::StateDigest;
+use crate::types::digest::{StateDigest, StateFormat};
 
 fn state<T: Serialize>(value: T) -> StateDigest {
-    state_digest(&value, &|_| Ok(())).unwrap()
+    state_digest(&value, StateFormat::Blocks, &|_| Ok(())).unwrap()
 }
 
 fn reply<T: Serialize + DeserializeOwned>(value: T) -> u64 {
@@ -340,8 +341,10 @@ fn the_walk_is_paced_and_can_be_cancelled() {
         paced.set(paced.get() + bytes);
         Ok(())
     };
-    state_digest(&value, &count).unwrap();
+    state_digest(&value, StateFormat::Blocks, &count).unwrap();
     assert!((900_000..1_100_000).contains(&paced.get()), "{paced:?}");
     let view = DigestView::new(move |hasher| hasher.serialize(&value));
-    assert!(view.compute_paced(&|_| Err(io::Error::other("cancelled"))).is_err());
+    assert!(
+        view.compute_paced(StateFormat::Blocks, &|_| Err(io::Error::other("cancelled"))).is_err()
+    );
 }

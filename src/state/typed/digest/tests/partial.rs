@@ -83,7 +83,7 @@ fn one_partial_value_makes_the_digest_of_a_view_partial() {
         let feed = move |hasher: &mut StateHasher<'_>| {
             texts.iter().try_for_each(|text| hasher.serialize(&Transparent(text)))
         };
-        DigestView::new(feed).compute_paced(&|_| Ok(())).unwrap()
+        DigestView::new(feed).compute_paced(StateFormat::Blocks, &|_| Ok(())).unwrap()
     };
     assert!(digest(["19", "1"]).is_partial);
     assert!(!digest(["1", "1"]).is_partial);

@@ -80,7 +80,7 @@ pub(super) struct Leader {
     /// The comparison of states that is in progress.
     round: Option<Round>,
     /// How many rounds have begun in this term.
-    rounds: u64,
+    rounds: u32,
     /// The next round begins at once, and the Store of this leader may not decline it (R41).
     pub(super) takes_part: bool,
     /// A member with another program has given other replies since the last round began.
@@ -301,7 +301,7 @@ impl Leader {
             return None;
         }
 
-        self.rounds += 1;
+        self.rounds = self.rounds.wrapping_add(1);
         self.recheck = false;
         self.takes_part = false;
         self.doubts_upgrade = false;

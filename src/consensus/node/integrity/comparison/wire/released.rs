@@ -6,8 +6,10 @@ use crate::base::protocol::released::{BIG, assert_bytes, assert_messages};
 
 #[test]
 fn questions_and_answers_have_the_released_bytes() {
-    let (round, verdict) =
-        (Some(RoundId { term: 1, number: 2, index: BIG }), Some(Verdict::default()));
+    let (round, verdict) = (
+        Some(RoundId { term: 1, number: 2, index: BIG, hashes_blocks: false }),
+        Some(Verdict::default()),
+    );
     let range = |after| Some(Range { after, through: BIG, sums: vec![3] });
     let question = Question { round, range: range(1), entry: BIG, verdict: verdict.clone() };
     let released = "\
