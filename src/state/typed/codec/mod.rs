@@ -34,6 +34,7 @@ use super::nils;
 use super::shape::{Shape, is_too_deep, reply_digest, written_names};
 use super::unwritten;
 use crate::base::protocol::{NIL_IN_SOME, NeedsProtocol};
+use explain::CHANGED;
 pub(super) use packed::unpack;
 
 /// `()` in MessagePack.
@@ -42,9 +43,8 @@ const NIL: u8 = 0xc0;
 /// A thread keeps a buffer of up to this many bytes, so that a value takes one exact allocation.
 const MAX_SCRATCH: usize = 64 << 10;
 
-const CHANGED: &str = "it would decode to a different value. The usual causes are an untagged enum \
-    with an earlier variant that fits the same data, a flattened Option, a field that is \
-    serialized but not deserialized, and a text that is built in the order of a HashSet or HashMap";
+/// The error of a deeper state has no path, because writing it may overflow the largest stack.
+const MAX_TRACED_DEPTH: usize = 4 * MAX_STATE_DEPTH;
 
 const UNGATED: &str = "a value such as Some(None) needs protocol version 5, which a direct call of \
     MessagePack::encode cannot check: pass it to a typed handle, or use an enum in its place";
@@ -61,12 +61,8 @@ pub struct MessagePack;
 /// Options of one call of a [`Codec`], shared with [`MessagePack`] through a
 /// thread-local. They cannot be arguments, because a user's codec may wrap the default one.
 ///
-/// `Call::run` puts the options into `CALL`, and restores the previous ones when its work ends. In
-/// between, `MessagePack::encode` may change the cell in two ways, which both last until then:
-/// - It turns `Formats::Packed` into `Formats::Compact` for nested calls, and itself goes on with
-///   the copy that it has read before.
-/// - It sets `has_nil_in_some`, the only field that is a result. `Unchecked::new` reads that inside
-///   its `run`.
+/// `Call::run` puts the options into `CALL`, and restores the previous ones when its work ends.
+/// `has_nil_in_some` is the only field that is a result. `Call::encode` reads it inside its `run`.
 #[derive(Clone, Copy, Debug)]
 struct Call {
     formats: Formats,
@@ -124,8 +120,8 @@ enum Formats {
 
 thread_local! {
     static CALL: Cell<Call> = const { Cell::new(Call::OWN) };
-    /// The depth and digest of the last value encoded. It is how `Unchecked::new` gets them from
-    /// `MessagePack::encode`, whose result is only the bytes.
+    /// The depth and digest of the last value encoded. It is how `Call::encode` gets them through a
+    /// codec that wraps the default one, whose result is only the bytes.
     static SHAPE: Cell<Option<Shape>> = const { Cell::new(None) };
     /// The buffer in which this thread encodes: see `MAX_SCRATCH`.
     static SCRATCH: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
@@ -159,36 +155,79 @@ impl Call {
     fn decode<T: DeserializeOwned, C: Codec>(self, bytes: &[u8]) -> Result<T, String> {
         self.run(|| C::decode(bytes)).map_err(explain::without_value)
     }
-}
 
-impl Codec for MessagePack {
-    fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, String> {
-        let call = CALL.get();
-        if call.formats == Formats::Packed {
-            // A `Serialize` impl may call the codec itself. The bytes of that inner call become a
-            // part of the value, so they must not be packed.
-            CALL.set(Call { formats: Formats::Compact, ..call });
-        }
+    /// Encodes a value in the formats of this call. `known` is its shape, if it was walked before.
+    #[inline]
+    fn encode<T: Serialize, C: Codec>(
+        self,
+        value: &T,
+        known: Option<Shape>,
+    ) -> Result<Encoding, String> {
+        // A `Serialize` impl may call the codec itself. The bytes of that inner call become a part
+        // of the value, so they must not be packed. Nor may those for a codec that wraps this one.
+        let formats = if self.formats == Formats::Packed { Formats::Compact } else { self.formats };
+        Self { formats, ..self }.run(|| {
+            let (bytes, shape) = if is_default::<C>() {
+                let (bytes, shape) = self.write(value, known)?;
+                (bytes, Some(shape))
+            } else {
+                SHAPE.set(None);
+                (C::encode(value)?, SHAPE.get())
+            };
+            Ok(Encoding { bytes, shape, has_nil_in_some: CALL.get().has_nil_in_some })
+        })
+    }
 
+    /// As [`Call::encode`], with the default codec.
+    fn write<T: Serialize>(
+        self,
+        value: &T,
+        known: Option<Shape>,
+    ) -> Result<(Vec<u8>, Shape), String> {
         let write: Writer<'_> = &|bytes, style| {
             let mut serializer = Serializer::new(bytes).with_struct_map();
             value.serialize(Narrow { wrapped: &mut serializer, style })
         };
 
-        match Shape::of(value, call.subject.max_depth()) {
-            Ok(shape) if shape.has_nil_in_some => encode_with_counts(call, shape, write),
-            Ok(shape) => encode_with(call, shape, write),
-            Err(reason) => Err(explain::unwalked(
-                call.subject,
-                reason,
-                &|limit| is_too_deep(value, limit),
-                write,
-            )),
-        }
+        let shape = match known {
+            Some(shape) => shape,
+            None => Shape::of(value, self.subject.max_depth()).map_err(|reason| {
+                trace_refusal(self.subject, reason, &|limit| is_too_deep(value, limit), write)
+            })?,
+        };
+        let bytes = if shape.has_nil_in_some {
+            encode_with_counts(self, shape, write)
+        } else {
+            encode_with(self, shape, write)
+        };
+        Ok((bytes?, shape))
+    }
+}
+
+/// A value in one format.
+struct Encoding {
+    bytes: Vec<u8>,
+    /// None if the default codec had no part in it.
+    shape: Option<Shape>,
+    /// Whether the value, or one that its `Serialize` has encoded, has format 4.
+    has_nil_in_some: bool,
+}
+
+/// The compiler decides this condition.
+#[inline]
+fn is_default<C: Codec>() -> bool {
+    TypeId::of::<C>() == TypeId::of::<MessagePack>()
+}
+
+impl Codec for MessagePack {
+    fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, String> {
+        let (bytes, shape) = CALL.get().write(value, None)?;
+        SHAPE.set(Some(shape));
+        Ok(bytes)
     }
 
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-        let Call { subject, notes, is_strict, .. } = CALL.get();
+        let Call { subject, notes, is_strict, names_path, .. } = CALL.get();
         let Located { value, depth, style, counts } = locate(bytes, subject)?;
         let mut reader = Deserializer::from_read_ref(value);
         reader.set_max_depth(MAX_STORED_DEPTH);
@@ -200,7 +239,8 @@ impl Codec for MessagePack {
                 let unpacked = if is_strict { None } else { unpack(bytes) };
                 match unpacked {
                     Some(plain) => Self::decode(&plain),
-                    None => Err(explain::undecoded(&error, value, &mut reader)),
+                    None if names_path => Err(explain::undecoded(&error, value, &mut reader)),
+                    None => Err(error.to_string()),
                 }
             }
         }
@@ -248,8 +288,10 @@ fn encode_with(call: Call, shape: Shape, write: Writer<'_>) -> Result<Vec<u8>, S
         bytes.extend(READABLE_PREFIX);
         write(&mut bytes, Style::READABLE)
     });
-    SHAPE.set(Some(shape));
-    written.map_err(|error| explain::unwritten(call.subject, error.to_string(), &bytes))?;
+    written.map_err(|error| match call.subject {
+        Subject::State => explain::unwritten(&error, without_prefixes(&bytes)),
+        Subject::Own | Subject::Message | Subject::Command | Subject::Stored => error.to_string(),
+    })?;
 
     if bytes.capacity() > MAX_SCRATCH {
         return Ok(bytes);
@@ -258,6 +300,31 @@ fn encode_with(call: Call, shape: Shape, write: Writer<'_>) -> Result<Vec<u8>, S
     // It fails only on a thread that is ending.
     _ = SCRATCH.try_with(|scratch| scratch.set(bytes));
     Ok(exact)
+}
+
+/// The error for a value that `Shape::of` has refused, because it is too deep or fails to
+/// serialize. A state is written anyway, because the bytes show where the fault is.
+#[cold]
+fn trace_refusal(
+    subject: Subject,
+    reason: String,
+    is_too_deep: &dyn Fn(usize) -> bool,
+    write: Writer<'_>,
+) -> String {
+    if subject != Subject::State || is_too_deep(MAX_TRACED_DEPTH) {
+        return reason;
+    }
+
+    // Only the bytes matter, which end at the fault. `reason` already describes the error.
+    let mut bytes = Vec::new();
+    _ = with_stack(MAX_TRACED_DEPTH, || write(&mut bytes, Style::PACKED));
+    explain::unwritten(&reason, &bytes)
+}
+
+/// The MessagePack after the prefixes of formats 4 and 2.
+fn without_prefixes(bytes: &[u8]) -> &[u8] {
+    let (_, value) = nils::split(bytes);
+    value.strip_prefix(&READABLE_PREFIX).unwrap_or(value)
 }
 
 /// The MessagePack that is to be decoded, and how it was written.
@@ -337,7 +404,8 @@ pub(super) fn decode_as<T: DeserializeOwned, C: Codec>(
 /// A value encoded in each candidate format. The round-trip check needs only this, not the value,
 /// so it can run on another thread.
 pub(super) struct Unchecked {
-    subject: Subject,
+    /// The options with which `compact` was written.
+    call: Call,
     compact: Vec<u8>,
     is_packed: bool,
     pub(super) has_nil_in_some: bool,
@@ -353,35 +421,37 @@ pub(super) struct Checked {
     pub(super) is_packed: bool,
 }
 
-/// Checks that the bytes of a candidate format decode to the original value. The flag asks for the
-/// path of the value at fault in the error, which only the last candidate needs.
-type Check<'a> = &'a dyn Fn(&[u8], bool) -> Result<(), String>;
+/// Checks that the bytes of a candidate format decode to the original value. It also gets the
+/// options with which they were written, and whether the error is to name a path.
+type Check<'a> = &'a dyn Fn(&[u8], Call) -> Result<(), String>;
 
 impl Unchecked {
     /// # Errors
     /// If the codec fails.
     pub(super) fn new<T: Serialize, C: Codec>(subject: Subject, value: &T) -> Result<Self, String> {
-        let mut has_nil_in_some = false;
-        let mut encode = |formats| {
-            Call { formats, subject, ..Call::OWN }.run(|| {
-                let encoded = C::encode(value);
-                has_nil_in_some |= CALL.get().has_nil_in_some;
-                encoded
-            })
-        };
+        let packs = is_default::<C>() && matches!(subject, Subject::Command | Subject::State);
+        let formats = if packs { Formats::Packed } else { Formats::Compact };
+        Self::written::<T, C>(Call { formats, subject, ..Call::OWN }, value, None)
+    }
 
-        let is_default = TypeId::of::<C>() == TypeId::of::<MessagePack>();
-        let packs = is_default && matches!(subject, Subject::Command | Subject::State);
-        SHAPE.set(None);
-        let compact = encode(if packs { Formats::Packed } else { Formats::Compact })?;
-        let shape = SHAPE.get();
+    /// Writes the value as `call` says, and in format 2 if that differs.
+    #[inline]
+    fn written<T: Serialize, C: Codec>(
+        call: Call,
+        value: &T,
+        known: Option<Shape>,
+    ) -> Result<Self, String> {
+        let Encoding { bytes, shape, mut has_nil_in_some } = call.encode::<T, C>(value, known)?;
+        let mut readable = None;
+        if shape.is_some_and(|shape| shape.has_two_forms) {
+            let other = Call { formats: Formats::Readable, ..call }.encode::<T, C>(value, shape)?;
+            has_nil_in_some |= other.has_nil_in_some;
+            readable = Some(other.bytes);
+        }
 
-        let has_two_forms = shape.is_some_and(|shape| shape.has_two_forms);
-        let readable = has_two_forms.then(|| encode(Formats::Readable)).transpose()?;
-
-        let is_packed = packs && shape.is_some_and(|shape| shape.can_pack);
-        let shape = shape.filter(|_| is_default);
-        Ok(Self { is_packed, has_nil_in_some, subject, compact, readable, shape })
+        let is_packed = call.formats == Formats::Packed && shape.is_some_and(|s| s.can_pack);
+        let shape = shape.filter(|_| is_default::<C>());
+        Ok(Self { call, compact: bytes, is_packed, has_nil_in_some, readable, shape })
     }
 
     /// The size in the first format, in bytes.
@@ -402,9 +472,9 @@ impl Unchecked {
     pub(super) fn check<T: Serialize + DeserializeOwned, C: Codec>(
         self,
     ) -> Result<Checked, String> {
-        let subject = self.subject;
+        let subject = self.call.subject;
         let shape = self.shape;
-        self.choose(&|bytes, names_path| {
+        self.choose(&|bytes, written @ Call { names_path, .. }| {
             let notes = if subject == Subject::State { Notes::Structs } else { Notes::None };
             let call = Call { subject, notes, is_strict: true, names_path, ..Call::OWN };
             let decode = || call.decode::<T, C>(bytes);
@@ -417,7 +487,13 @@ impl Unchecked {
                 back.map_err(|reason| format!("its encoding cannot be decoded again ({reason})"))?;
             match shape {
                 Some(shape) if !Shape::of(&back, subject.max_depth())?.matches(shape) => {
-                    Err(explain::changed(call, bytes, &|| C::encode(&back)))
+                    match names_path.then(|| written.encode::<T, C>(&back, None)) {
+                        Some(Ok(again)) => Err(explain::changed(
+                            without_prefixes(bytes),
+                            without_prefixes(&again.bytes),
+                        )),
+                        Some(Err(_)) | None => Err(CHANGED.to_owned()),
+                    }
                 }
                 _ if structs.is_empty() => Ok(()),
                 _ => {
@@ -438,10 +514,10 @@ impl Unchecked {
         // A `deserialize_with` may supply the outer `Some` itself, as in serde's idiom for an
         // `Option<Option<T>>`. The header would then add one `Some` too many.
         let header_to_drop = Cell::new(0);
-        let mut checked = self.choose_style(&|bytes, names_path| {
-            let Err(reason) = check(bytes, names_path) else { return Ok(()) };
+        let mut checked = self.choose_style(&|bytes, written| {
+            let Err(reason) = check(bytes, written) else { return Ok(()) };
             let (_, bare) = nils::split(bytes);
-            check(bare, false).map_err(|_| reason)?;
+            check(bare, Call { names_path: false, ..written }).map_err(|_| reason)?;
             header_to_drop.set(bytes.len() - bare.len());
             Ok(())
         })?;
@@ -451,11 +527,14 @@ impl Unchecked {
 
     /// Returns the first candidate that passes `check`: the packed, the compact or the readable one.
     fn choose_style(self, check: Check<'_>) -> Result<Checked, String> {
-        let is_state = self.subject == Subject::State;
-        // `explain` names the path of the value at fault only for a state, and only the error of
+        let is_state = self.call.subject == Subject::State;
+        let written = |formats, names_path| Call { formats, names_path, ..self.call };
+        // Only the error for a state names the path of the value at fault, and only the error of
         // the last candidate is returned.
         let is_last_candidate = !self.is_packed && self.readable.is_none();
-        let Err(reason) = check(&self.compact, is_state && is_last_candidate) else {
+        let Err(reason) =
+            check(&self.compact, written(Formats::Compact, is_state && is_last_candidate))
+        else {
             return Ok(Checked { bytes: self.compact, is_packed: self.is_packed });
         };
 
@@ -465,7 +544,8 @@ impl Unchecked {
         }
 
         let bytes = self.readable.ok_or(reason)?;
-        check(&bytes, is_state).map(|()| Checked { bytes, is_packed: false })
+        check(&bytes, written(Formats::Readable, is_state))
+            .map(|()| Checked { bytes, is_packed: false })
     }
 }
 
@@ -494,7 +574,7 @@ pub(super) fn encode_reply<T: Serialize + DeserializeOwned, C: Codec>(
     protocol: u32,
 ) -> (Result<Vec<u8>, String>, u64) {
     // A common reply, whose bytes are known. The compiler decides this condition.
-    if type_name::<T>() == type_name::<()>() && TypeId::of::<C>() == TypeId::of::<MessagePack>() {
+    if type_name::<T>() == type_name::<()>() && is_default::<C>() {
         return (Ok(vec![NIL]), reply_digest(reply));
     }
 

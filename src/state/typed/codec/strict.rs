@@ -2,12 +2,12 @@
 //!
 //! These are the typed ends of `fields`, which works on bytes. Only the default codec takes part.
 
-use std::any::{TypeId, type_name};
+use std::any::type_name;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{Call, Formats, MessagePack, SHAPE, Subject, decode_as, decode_noting, locate};
+use super::{Call, Formats, MessagePack, Subject, decode_as, decode_noting, is_default, locate};
 use crate::state::typed::Codec;
 use crate::state::typed::dropped::{self, Fields};
 use crate::state::typed::fields::{Again, defaults, unknown};
@@ -19,10 +19,6 @@ pub(in crate::state::typed) struct Dropped {
     pub(in crate::state::typed) all: Fields,
     /// Those that hold anything but their default.
     pub(in crate::state::typed) lost: Fields,
-}
-
-fn is_default<C: Codec>() -> bool {
-    TypeId::of::<C>() == TypeId::of::<MessagePack>()
 }
 
 /// Decodes a command or a query. Also returns the fields with a value that `T` does not know.
@@ -128,6 +124,6 @@ fn encode_like<T: Serialize>(bytes: &[u8], value: &T) -> Option<Again> {
         _ => Formats::Compact,
     };
     let call = Call { formats, subject: Subject::Stored, ..Call::OWN };
-    let bytes = call.run(|| MessagePack::encode(value)).ok()?;
-    Some(Again { shape: SHAPE.get()?, bytes })
+    let again = call.encode::<T, MessagePack>(value, None).ok()?;
+    Some(Again { shape: again.shape?, bytes: again.bytes })
 }
