@@ -1,6 +1,6 @@
 //! Turns the values in the calls of every typed handle into bytes, and back.
 //!
-//! `Handle`, `Group` and `Client` all use it. A command is *packed* if its long lists of bytes are
+//! `Handle`, `Group` and `Client` all use it. A value is *packed* if its long lists of bytes are
 //! written as MessagePack's `bin`.
 
 use bytes::Bytes;
@@ -83,7 +83,7 @@ pub(crate) fn encode_command<M: Replicated, C: Codec>(
 ) -> Result<Encoded> {
     let program = M::required_version(&command);
     // As a `Message`, a command is never packed, so a retry has the same bytes in every release.
-    let subject = if M::HAS_FIXED_BYTES { Subject::Message } else { Subject::Command };
+    let subject = if M::HAS_FIXED_BYTES { Subject::Message } else { Subject::Packable };
     let Checked { mut bytes, is_packed } = encode::<_, C>(subject, "command", command)?;
     if lists_defaults && !M::HAS_FIXED_BYTES {
         strict::list_defaults::<M::Command, C>(&mut bytes);
@@ -94,7 +94,7 @@ pub(crate) fn encode_command<M: Replicated, C: Codec>(
 /// Encodes a query for another node, which may run an older program.
 #[cfg(any(feature = "client", feature = "groups"))]
 pub(crate) fn encode_query<T: Serialize + DeserializeOwned, C: Codec>(query: T) -> Result<Vec<u8>> {
-    let mut bytes = encode::<T, C>(Subject::Message, "query", query)?.bytes;
+    let mut bytes = encode::<T, C>(Subject::Packable, "query", query)?.bytes;
     strict::list_defaults::<T, C>(&mut bytes);
     Ok(bytes)
 }
@@ -103,13 +103,13 @@ pub(crate) fn encode_query<T: Serialize + DeserializeOwned, C: Codec>(query: T) 
 pub(crate) fn encode_answer<T: Serialize + DeserializeOwned, C: Codec>(
     answer: T,
 ) -> Result<Vec<u8>> {
-    Ok(encode::<T, C>(Subject::Message, "answer", answer)?.bytes)
+    Ok(encode::<T, C>(Subject::Packable, "answer", answer)?.bytes)
 }
 
 /// An event is not stored, so it has the default codec whichever codec its state has.
 #[cfg(feature = "client")]
 pub(crate) fn encode_event<T: Serialize + DeserializeOwned>(event: T) -> Result<Vec<u8>> {
-    Ok(encode::<T, super::MessagePack>(Subject::Message, "event", event)?.bytes)
+    Ok(encode::<T, super::MessagePack>(Subject::Packable, "event", event)?.bytes)
 }
 
 /// Decodes an event, of which a watcher may know only some fields.

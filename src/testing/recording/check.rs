@@ -386,5 +386,10 @@ fn unequal(one: &Reply, other: &Reply) -> Option<(String, String)> {
         Err(reason) => Answer::Rejected(reason.clone()),
     };
     let bytes = [one, other].map(|reply| reply.as_ref().ok().map(|data| &data.bytes));
+    // A recording of an earlier release holds the lists of bytes in a typed reply as arrays.
+    #[cfg(feature = "typed")]
+    let bytes = bytes.map(|bytes| {
+        bytes.map(|bytes| crate::state::typed::unpack(bytes).unwrap_or_else(|| bytes.clone()))
+    });
     (bytes[0] != bytes[1]).then(|| answer(one).pair(&answer(other)))
 }

@@ -340,9 +340,37 @@ impl StateMachine for Blob {
 
 impl Queries for Blob {
     type Query = ();
-    type Answer = ();
+    type Answer = Vec<u8>;
 
-    fn query(&self, (): ()) {}
+    fn query(&self, (): ()) -> Vec<u8> {
+        self.0.clone()
+    }
+}
+
+#[real(sockets)]
+async fn replies_and_answers_are_packed_except_for_other_languages() {
+    let bytes = vec![200_u8; 100];
+    let plain = Bytes::from(MessagePack::encode(&bytes).unwrap());
+    let packed = Bytes::from([&[0xc4, 100][..], &bytes, &[0xc1, 3]].concat());
+    let (raft, handle) = Raft::typed(ANY_PORT, Blob::default(), logger(), volatile()).unwrap();
+    let port = handle.serve_clients(ANY_PORT, trusting()).unwrap().to_string();
+    let (node, client) = (raft.spawn_lead(1), Client::<Blob>::new([&port], None).unwrap());
+    node.until(|status| status.protocol >= 8).await;
+    assert_eq!(client.propose(bytes.clone()).await.unwrap(), bytes);
+    assert_eq!(client.query(()).await.unwrap(), bytes);
+
+    for (format, expected) in [("plain", plain.clone()), ("2", packed)] {
+        let propose = wire::ProposeRequest { command: plain.clone(), ..Default::default() };
+        let mut propose = tonic::Request::new(propose);
+        propose.metadata_mut().insert("raftline-format", format.parse().unwrap());
+        let query = wire::QueryRequest { query: vec![0xc0].into(), ..Default::default() };
+        let mut query = tonic::Request::new(query);
+        query.metadata_mut().insert("raftline-format", format.parse().unwrap());
+
+        let mut stub = connect(&port).await;
+        assert_eq!(stub.propose(propose).await.unwrap().into_inner().reply, expected);
+        assert_eq!(stub.query(query).await.unwrap().into_inner().answer, expected);
+    }
 }
 
 #[real(sockets)]

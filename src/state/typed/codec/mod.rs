@@ -33,9 +33,9 @@ use super::narrow::{Narrow, Style};
 use super::nils;
 use super::shape::{Shape, is_too_deep, reply_digest, written_names};
 use super::unwritten;
-use crate::base::protocol::{NIL_IN_SOME, NeedsProtocol};
+use crate::base::protocol::{NIL_IN_SOME, NeedsProtocol, PACKED_REPLIES};
 use explain::CHANGED;
-pub(super) use packed::unpack;
+pub(crate) use packed::unpack;
 
 /// `()` in MessagePack.
 const NIL: u8 = 0xc0;
@@ -82,10 +82,10 @@ struct Call {
 pub(super) enum Subject {
     /// A value that the user's program passes to the codec directly.
     Own,
-    /// A new reply, query or answer, or any value from a caller.
+    /// Any value from a caller, or a new one whose bytes must be those of earlier releases.
     Message,
-    /// A command on its way to the log.
-    Command,
+    /// Any other new command, reply, query, answer or event. Its long lists of bytes are packed.
+    Packable,
     /// The state, on its way to a snapshot.
     State,
     /// Bytes in the log or in a snapshot. Refusing them would lose data.
@@ -95,7 +95,7 @@ pub(super) enum Subject {
 impl Subject {
     fn max_depth(self) -> usize {
         match self {
-            Self::Own | Self::Message | Self::Command => MAX_DEPTH,
+            Self::Own | Self::Message | Self::Packable => MAX_DEPTH,
             Self::State => MAX_STATE_DEPTH,
             Self::Stored => MAX_STORED_DEPTH,
         }
@@ -290,7 +290,7 @@ fn encode_with(call: Call, shape: Shape, write: Writer<'_>) -> Result<Vec<u8>, S
     });
     written.map_err(|error| match call.subject {
         Subject::State => explain::unwritten(&error, without_prefixes(&bytes)),
-        Subject::Own | Subject::Message | Subject::Command | Subject::Stored => error.to_string(),
+        Subject::Own | Subject::Message | Subject::Packable | Subject::Stored => error.to_string(),
     })?;
 
     if bytes.capacity() > MAX_SCRATCH {
@@ -429,7 +429,7 @@ impl Unchecked {
     /// # Errors
     /// If the codec fails.
     pub(super) fn new<T: Serialize, C: Codec>(subject: Subject, value: &T) -> Result<Self, String> {
-        let packs = is_default::<C>() && matches!(subject, Subject::Command | Subject::State);
+        let packs = is_default::<C>() && matches!(subject, Subject::Packable | Subject::State);
         let formats = if packs { Formats::Packed } else { Formats::Compact };
         Self::written::<T, C>(Call { formats, subject, ..Call::OWN }, value, None)
     }
@@ -567,8 +567,10 @@ pub(super) fn encode_checked<T: Serialize + DeserializeOwned, C: Codec>(
 /// - For any other reply with a compact and a readable form, it picks one. If it fails, the compact
 ///   form is returned.
 ///
+/// A packed reply needs no check, because a reader that cannot take it as it is unpacks it.
+///
 /// `protocol` is the version of the entry. Snapshots hold the replies to commands with keys, so
-/// below version 5 a reply in format 4 fails, as it did when the entry was first applied.
+/// an old entry gets the bytes or the error that it got when it was first applied.
 pub(super) fn encode_reply<T: Serialize + DeserializeOwned, C: Codec>(
     reply: &T,
     protocol: u32,
@@ -578,7 +580,8 @@ pub(super) fn encode_reply<T: Serialize + DeserializeOwned, C: Codec>(
         return (Ok(vec![NIL]), reply_digest(reply));
     }
 
-    let encoded = match Unchecked::new::<T, C>(Subject::Message, reply) {
+    let subject = if protocol >= PACKED_REPLIES { Subject::Packable } else { Subject::Message };
+    let encoded = match Unchecked::new::<T, C>(subject, reply) {
         Ok(encoded) => encoded,
         Err(reason) => return (Err(reason), reply_digest(reply)),
     };
@@ -598,8 +601,9 @@ pub(super) fn encode_reply<T: Serialize + DeserializeOwned, C: Codec>(
     }
 
     // If neither of two formats passes the check, the reply keeps the compact one.
-    let compact = encoded.compact.clone();
-    (Ok(encoded.check::<T, C>().map_or(compact, |checked| checked.bytes)), digest)
+    let (call, shape) = (encoded.call, encoded.shape);
+    let chosen = encoded.check::<T, C>().map(|checked| checked.bytes);
+    (chosen.or_else(|_| Ok(call.encode::<T, C>(reply, shape)?.bytes)), digest)
 }
 
 #[cfg(test)]

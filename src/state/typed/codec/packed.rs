@@ -14,7 +14,7 @@ use crate::state::typed::scalar::MIN_PACKED;
 
 /// Returns the bytes of a packed value with arrays in place of its `bin`s, and without its suffix.
 /// None if `bytes` is not a packed value.
-pub(in crate::state::typed) fn unpack(bytes: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn unpack(bytes: &[u8]) -> Option<Vec<u8>> {
     let (bytes, defaults) = bytes.split_at(defaults::strip(bytes).len());
     let (_, value) = nils::split(bytes);
     let mut rest = value.strip_suffix(&PACKED_SUFFIX)?;

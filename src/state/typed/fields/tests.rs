@@ -24,7 +24,7 @@ fn checked<T: Serialize + DeserializeOwned>(
 
 /// A command as a node writes it during a rollout.
 fn listed<T: Serialize + DeserializeOwned>(value: &T) -> Vec<u8> {
-    let mut bytes = checked(Subject::Command, value).unwrap();
+    let mut bytes = checked(Subject::Packable, value).unwrap();
     strict::list_defaults::<T, MessagePack>(&mut bytes);
     bytes
 }
@@ -106,7 +106,7 @@ fn r77_a_new_field_passes_exactly_at_its_default_wherever_it_is() {
 #[test]
 fn r77_without_a_list_only_a_blank_value_passes() {
     types! { struct Wider { owner: String, count: u64, list: Vec<u8>, on: bool, rate: f64 } }
-    let plain = |value| lost_in::<Old>(&checked(Subject::Command, &value).unwrap());
+    let plain = |value| lost_in::<Old>(&checked(Subject::Packable, &value).unwrap());
     assert_eq!(plain(Wider::default()), "");
     assert_eq!(plain(Wider { count: 1, on: true, ..Wider::default() }), "Old.count, Old.on");
 }
@@ -170,10 +170,10 @@ fn r77_a_field_that_has_moved_is_lost() {
 fn the_list_of_defaults_is_rare_and_can_be_taken_off() {
     types! { struct Usual { amount: u64, note: Option<String>, blob: Vec<u8> } }
     let usual = Usual { note: Some("a".into()), ..Usual::default() };
-    assert_eq!(listed(&usual), checked(Subject::Command, &usual).unwrap());
+    assert_eq!(listed(&usual), checked(Subject::Packable, &usual).unwrap());
 
     let value = (vec![200_u8; 999], news()[0].0.clone());
-    let (bytes, bare) = (listed(&value), checked(Subject::Command, &value).unwrap());
+    let (bytes, bare) = (listed(&value), checked(Subject::Packable, &value).unwrap());
     assert!(bytes.len() > bare.len());
     assert_eq!(defaults::strip(&bytes), bare);
     assert_eq!(defaults::strip(&codec::unpack(&bytes).unwrap()), codec::unpack(&bare).unwrap());

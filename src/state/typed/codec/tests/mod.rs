@@ -170,7 +170,7 @@ fn as_state<T: Serialize + DeserializeOwned>(value: &T) -> Result<Checked, Strin
 }
 
 fn as_command<T: Serialize + DeserializeOwned>(value: &T) -> Checked {
-    let unchecked = Unchecked::new::<T, MessagePack>(Subject::Command, value).unwrap();
+    let unchecked = Unchecked::new::<T, MessagePack>(Subject::Packable, value).unwrap();
     unchecked.check::<T, MessagePack>().unwrap()
 }
 
@@ -246,4 +246,23 @@ fn a_prefix_or_a_suffix_is_seen_at_any_place_of_a_short_value() {
 fn a_unit_reply_has_the_bytes_and_the_digest_of_the_general_path() {
     let general = encode_reply::<_, MessagePack>(&Box::new(()), NEWEST);
     assert_eq!(encode_reply::<_, MessagePack>(&(), NEWEST), general);
+}
+
+#[test]
+fn a_reply_is_packed_from_protocol_8_on_and_keeps_its_digest() {
+    /// Returns whether the reply is packed.
+    fn check<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: T) -> bool {
+        let [(old, old_digest), (new, digest)] =
+            [7, 8].map(|protocol| encode_reply::<T, MessagePack>(&value, protocol));
+        let (old, new) = (old.unwrap(), new.unwrap());
+        assert_eq!(old, encode_checked::<T, MessagePack>(&value).unwrap().bytes);
+        assert_eq!(unpack(&new).as_ref().unwrap_or(&new), &old);
+        assert_eq!(digest, old_digest);
+        assert_eq!(decode_stored::<T, MessagePack>(&new), Ok(value));
+        new != old
+    }
+    let list = || vec![b'x'; 100];
+    assert!(check(list()) && check((IP, list())) && check((Some(()), list())));
+    assert!(check(Tagged::One { value: list() }) && check(Either::<String, _>::B(list())));
+    assert!(!check(vec![b'x'; 63]) && !check(Tagged::One { value: (IP, list()) }));
 }
