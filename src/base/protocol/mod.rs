@@ -84,6 +84,10 @@ pub(crate) const GROUP_IDENTITY: u32 = 4;
 #[cfg(feature = "typed")]
 pub(crate) const NIL_IN_SOME: u32 = 5;
 
+/// The first protocol version in which a reply can hold a unit struct beside `Some(None)`.
+#[cfg(feature = "typed")]
+pub(crate) const NIL_UNITS: u32 = 8;
+
 /// The first protocol version in which the long lists of bytes in a typed reply are packed.
 #[cfg(feature = "typed")]
 pub(crate) const PACKED_REPLIES: u32 = 8;

@@ -34,6 +34,8 @@ impl Style {
     pub(super) const PACKED: Self = Self(2);
     /// Each nil is reported to [`nils::note`].
     pub(super) const NOTING_NILS: Self = Self(4);
+    /// A unit struct becomes a nil, and not an empty array.
+    pub(super) const NIL_UNITS: Self = Self(8);
 
     pub(super) fn with(self, other: Self) -> Self {
         Self(self.0 | other.0)
@@ -102,7 +104,7 @@ impl<S: Serializer> Serializer for Narrow<S> {
         serialize_u8(v: u8) serialize_u16(v: u16) serialize_u32(v: u32) serialize_u64(v: u64)
         serialize_bool(v: bool) serialize_f32(v: f32) serialize_f64(v: f64) serialize_char(v: char)
         serialize_str(v: &str) serialize_bytes(v: &[u8])
-        serialize_unit_struct(name: Name) serialize_unit_variant(name: Name, at: u32, variant: Name)
+        serialize_unit_variant(name: Name, at: u32, variant: Name)
     }
 
     around! {
@@ -131,10 +133,21 @@ impl<S: Serializer> Serializer for Narrow<S> {
         self.wrapped.serialize_unit()
     }
 
+    fn serialize_unit_struct(self, name: Name) -> Result<S::Ok, S::Error> {
+        if self.style.has(Style::NIL_UNITS) {
+            return self.serialize_unit();
+        }
+        self.wrapped.serialize_unit_struct(name)
+    }
+
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<S::Ok, S::Error> {
         // In format 4, a nil inside `Some`s is written as a plain nil, and the number of `Some`s
         // goes into the header. 0 means that the value is no nil, or that the format is another.
-        let somes = if self.style.has(Style::NOTING_NILS) { somes_around_nil(value) } else { 0 };
+        let somes = if self.style.has(Style::NOTING_NILS) {
+            somes_around_nil(value, self.style.has(Style::NIL_UNITS))
+        } else {
+            0
+        };
         match somes {
             0 => self.wrapped.serialize_some(&Narrow { wrapped: value, style: self.style }),
             1..=MAX_SOMES => {

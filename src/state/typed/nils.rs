@@ -8,6 +8,10 @@
 //! 2. `narrow` reports each count to `note` while it writes a value, and `dropped` puts the `Some`s
 //! back with `Nil` while it reads one.
 //!
+//! rmp-serde writes a unit struct as an empty array. Where it reads one, it reports a unit, which the
+//! reader counts as a nil. Under `tag` or `flatten`, or in a skipped field, it reports the array. So
+//! a value with a unit struct has a second candidate, in which that is a nil like any other.
+//!
 //! Invariant: only a value with a nil directly in a `Some` has this format.
 
 use std::cell::RefCell;

@@ -33,7 +33,7 @@ use super::narrow::{Narrow, Style};
 use super::nils;
 use super::shape::{Shape, is_too_deep, reply_digest, written_names};
 use super::unwritten;
-use crate::base::protocol::{NIL_IN_SOME, NeedsProtocol, PACKED_REPLIES};
+use crate::base::protocol::{NIL_IN_SOME, NIL_UNITS, NeedsProtocol, PACKED_REPLIES};
 use explain::CHANGED;
 pub(crate) use packed::unpack;
 
@@ -73,6 +73,8 @@ struct Call {
     is_strict: bool,
     /// Whether an error in decoding names its place.
     names_path: bool,
+    /// Whether format 4 has a nil for each unit struct: see `nils`.
+    has_nil_units: bool,
     /// Set by the call once it has written format 4.
     has_nil_in_some: bool,
 }
@@ -135,6 +137,7 @@ impl Call {
         notes: Notes::None,
         is_strict: false,
         names_path: false,
+        has_nil_units: false,
         has_nil_in_some: false,
     };
 
@@ -260,6 +263,7 @@ fn encode_with_counts(call: Call, shape: Shape, write: Writer<'_>) -> Result<Vec
     // This starts from the cell and not from `call`, to keep the format for nested calls.
     CALL.set(Call { has_nil_in_some: true, ..CALL.get() });
     encode_with(call, shape, &|bytes, style| {
+        let style = if call.has_nil_units { style.with(Style::NIL_UNITS) } else { style };
         let header = nils::header_of(|| write(bytes, style.with(Style::NOTING_NILS)))?;
         bytes.splice(..0, header);
         Ok(())
@@ -410,6 +414,8 @@ pub(super) struct Unchecked {
     is_packed: bool,
     pub(super) has_nil_in_some: bool,
     readable: Option<Vec<u8>>,
+    /// The same candidates with a nil for each unit struct, if the value has one and needs format 4.
+    with_nil_units: Option<Box<Self>>,
     /// The shape of the original value. `None` for other codecs, which need not preserve a value
     /// exactly.
     shape: Option<Shape>,
@@ -434,8 +440,7 @@ impl Unchecked {
         Self::written::<T, C>(Call { formats, subject, ..Call::OWN }, value, None)
     }
 
-    /// Writes the value as `call` says, and in format 2 if that differs.
-    #[inline]
+    /// Writes the value as `call` says, and then its other candidates.
     fn written<T: Serialize, C: Codec>(
         call: Call,
         value: &T,
@@ -449,9 +454,23 @@ impl Unchecked {
             readable = Some(other.bytes);
         }
 
+        let mut with_nil_units = None;
+        if has_nil_in_some && !call.has_nil_units && shape.is_some_and(|s| s.has_unit_struct) {
+            let call = Call { has_nil_units: true, ..call };
+            with_nil_units = Some(Box::new(Self::written::<T, C>(call, value, shape)?));
+        }
+
         let is_packed = call.formats == Formats::Packed && shape.is_some_and(|s| s.can_pack);
         let shape = shape.filter(|_| is_default::<C>());
-        Ok(Self { call, compact: bytes, is_packed, has_nil_in_some, readable, shape })
+        Ok(Self {
+            call,
+            compact: bytes,
+            is_packed,
+            has_nil_in_some,
+            readable,
+            with_nil_units,
+            shape,
+        })
     }
 
     /// The size in the first format, in bytes.
@@ -462,7 +481,8 @@ impl Unchecked {
     /// The fields that `T` writes but does not read, such as the tag of a struct.
     pub(super) fn unread_fields<T: DeserializeOwned, C: Codec>(&self) -> Option<dropped::Fields> {
         let mut formats = [Some(&self.compact), self.readable.as_ref()].into_iter().flatten();
-        formats.find_map(|bytes| Some(decode_noting::<T, C>(bytes).ok()?.1))
+        let found = formats.find_map(|bytes| Some(decode_noting::<T, C>(bytes).ok()?.1));
+        found.or_else(|| self.with_nil_units.as_ref()?.unread_fields::<T, C>())
     }
 
     /// Chooses the oldest format that preserves the value.
@@ -504,13 +524,25 @@ impl Unchecked {
         })
     }
 
-    /// Like [`Unchecked::choose_style`], and drops the header of format 4 if the value decodes
-    /// correctly only without it.
-    fn choose(self, check: Check<'_>) -> Result<Checked, String> {
+    /// Like [`Unchecked::choose_header`], and also chooses how unit structs are written.
+    fn choose(mut self, check: Check<'_>) -> Result<Checked, String> {
         if !self.has_nil_in_some {
             return self.choose_style(check);
         }
+        let Some(nil) = self.with_nil_units.take() else { return self.choose_header(check) };
 
+        // Nils nearly always pass, and a state is too large to be decoded in vain. Any other value
+        // keeps the bytes of earlier releases if it can, because those of a retry may be compared.
+        if self.call.subject == Subject::State {
+            nil.choose_header(check).or_else(|why| self.choose_header(check).map_err(|_| why))
+        } else {
+            self.choose_header(check).or_else(|_| nil.choose_header(check))
+        }
+    }
+
+    /// Like [`Unchecked::choose_style`], and drops the header of format 4 if the value decodes
+    /// correctly only without it.
+    fn choose_header(self, check: Check<'_>) -> Result<Checked, String> {
         // A `deserialize_with` may supply the outer `Some` itself, as in serde's idiom for an
         // `Option<Option<T>>`. The header would then add one `Some` too many.
         let header_to_drop = Cell::new(0);
@@ -581,7 +613,7 @@ pub(super) fn encode_reply<T: Serialize + DeserializeOwned, C: Codec>(
     }
 
     let subject = if protocol >= PACKED_REPLIES { Subject::Packable } else { Subject::Message };
-    let encoded = match Unchecked::new::<T, C>(subject, reply) {
+    let mut encoded = match Unchecked::new::<T, C>(subject, reply) {
         Ok(encoded) => encoded,
         Err(reason) => return (Err(reason), reply_digest(reply)),
     };
@@ -593,6 +625,7 @@ pub(super) fn encode_reply<T: Serialize + DeserializeOwned, C: Codec>(
         return (Err(error.to_string()), digest);
     }
     if encoded.has_nil_in_some {
+        encoded.with_nil_units.take_if(|_| protocol < NIL_UNITS);
         return (encoded.check::<T, C>().map(|checked| checked.bytes), digest);
     }
 

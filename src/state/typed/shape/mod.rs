@@ -52,6 +52,8 @@ pub(super) struct Shape {
     pub(super) can_pack: bool,
     /// Whether it holds a value such as `Some(None)`, which plain MessagePack turns into `None`.
     pub(super) has_nil_in_some: bool,
+    /// Whether it holds a unit struct, such as `PhantomData`.
+    pub(super) has_unit_struct: bool,
     /// A hash of types, names and values. It ignores the order in maps and sequences, which hashed
     /// collections do not keep.
     ///
@@ -73,6 +75,7 @@ impl Shape {
             has_two_forms: found.has_two_forms.get(),
             can_pack: found.has_byte_list.get() && !found.has_long_bin.get(),
             has_nil_in_some: found.somes.get() > 0,
+            has_unit_struct: found.somes_around_unit.get().is_some(),
             digest,
             blanks: found.blanks.get(),
         })
@@ -136,12 +139,13 @@ pub(super) fn copy_bytes(items: &mut impl Iterator<Item: Serialize>, bytes: &mut
 }
 
 /// How many `Some`s are around the nil that `Some(value)` is written as, or 0 if it is no nil.
+/// `has_nil_units` is whether a unit struct is written as one.
 #[cold]
-pub(super) fn somes_around_nil<T: Serialize + ?Sized>(value: &T) -> u8 {
+pub(super) fn somes_around_nil<T: Serialize + ?Sized>(value: &T, has_nil_units: bool) -> u8 {
     let found = Found { limit: MAX_STORED_DEPTH, stops_at_compound: true, ..Found::default() };
     // The walk begins at its depth limit, so it ends at the first compound value, which is no nil.
     _ = value.serialize(Walk { depth: found.limit, somes: 1, ..found.walk() });
-    found.somes.get()
+    found.somes_around_unit.get().filter(|_| has_nil_units).unwrap_or(found.somes.get())
 }
 
 /// Whether the value exceeds `limit` levels before it ends or fails to serialize.
@@ -160,6 +164,8 @@ struct Found<'a> {
     stops_at_compound: bool,
     /// The number of `Some`s around the last nil that had any.
     somes: Cell<u8>,
+    /// The number of `Some`s around the last unit struct, if there was one.
+    somes_around_unit: Cell<Option<u8>>,
     /// Present only in [`state_digest`].
     state: Option<&'a StateWalk<'a>>,
     /// Present only in [`written_names`].
@@ -417,6 +423,7 @@ impl<'a> Serializer for Walk<'a> {
     }
 
     fn serialize_unit_struct(self, name: Name) -> Result<u64, Error> {
+        self.found.somes_around_unit.set(Some(self.somes));
         Ok(self.begin(1, named(20, &[name]))?.digest)
     }
 

@@ -1,5 +1,7 @@
 //! Values with a nil directly in a `Some`.
 
+use std::marker::PhantomData;
+
 use serde_json::Value;
 
 use super::*;
@@ -99,6 +101,49 @@ fn a_client_in_another_language_gets_a_plain_nil() {
 }
 
 #[test]
+fn a_unit_struct_comes_back_beside_a_nil_in_a_some() {
+    fn beside<T: Serialize + DeserializeOwned + PartialEq + Debug + Clone>(value: T) {
+        let pair = || (value.clone(), vec![None, Some(None::<u8>)], value.clone());
+        assert_eq!(kept(pair()), 5);
+        assert_eq!(kept(Flat { field: Field { value: pair() } }), 5);
+        assert_eq!(kept((pair(), Tagged::One { value: (IP, pair()) })), 5);
+        assert_eq!(kept((pair(), vec![0xc0_u8; 64])), 5);
+    }
+    types! {
+        struct Empty();
+        struct Marked(PhantomData<u8>);
+        enum Kind { Bare, Holding(Unit), Nil(()), Tuple(), Fields {} }
+        #[serde(tag = "type", content = "data")] enum Adjacent { Bare, Holding(Unit) }
+    }
+    beside(Unit);
+    beside(vec![None, Some(None), Some(Some(Unit))]);
+    beside((Marked(PhantomData), Some(Marked(PhantomData))));
+    beside(BTreeMap::from([(Some(PhantomData::<u8>), Unit)]));
+    beside((Empty(), [0_u8; 0], Some(Empty())));
+    beside(vec![Kind::Bare, Kind::Holding(Unit), Kind::Nil(()), Kind::Tuple(), Kind::Fields {}]);
+    beside(vec![Adjacent::Bare, Adjacent::Holding(Unit)]);
+}
+
+#[test]
+fn a_reader_may_skip_a_unit_struct_beside_a_nil_in_a_some() {
+    types! { struct Wide { gone: (Unit, Option<Unit>), value: Vec<Option<()>> } }
+    let value = vec![None, Some(())];
+    let wide = Wide { gone: (Unit, Some(Unit)), value: value.clone() };
+    assert_eq!(
+        decode_stored::<_, MessagePack>(&as_state(&wide).unwrap().bytes),
+        Ok(Field { value })
+    );
+}
+
+#[test]
+fn a_unit_struct_changes_neither_an_old_reply_nor_a_command_that_passed_before() {
+    let reply = |protocol| encode_reply::<_, MessagePack>(&(Unit, Some(())), protocol).0;
+    assert!(reply(7).unwrap_err().contains("another number of nils"));
+    assert_eq!(reply(8), Ok(vec![0xc1, 4, 0, 0, 0, 2, 0, 1, 0x92, 0xc0, 0xc0]));
+    assert!(as_command(&Tagged::One { value: (Some(()), Unit) }).bytes.ends_with(&[0xc0, 0x90]));
+}
+
+#[test]
 fn a_field_whose_deserializer_supplies_the_some_comes_back() {
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     struct Update {
@@ -111,4 +156,5 @@ fn a_field_whose_deserializer_supplies_the_some_comes_back() {
     }
 
     assert_eq!(kept(Update { value: Some(None) }), 0, "it needs no header");
+    assert_eq!(kept((Update { value: Some(None) }, Some(Unit))), 0);
 }
