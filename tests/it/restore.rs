@@ -2,6 +2,7 @@
 
 mod every_node;
 mod numbers;
+mod passes;
 mod sources;
 
 use std::fs;

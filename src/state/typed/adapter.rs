@@ -13,6 +13,7 @@ use super::snapshot::{check_state, encode_state, split_writer, undecodable, writ
 use super::unwritten;
 use super::{Codec, Machine, StateMachine, digest, extent, retries, schema};
 use crate::base::large_buffer::LargeBuffer;
+use crate::base::lock::lock;
 use crate::error::{Error, Result};
 use crate::store::digest::{CommandHasher, DigestView, Internals, ReplyDigests};
 use crate::store::journal::Journal;
@@ -61,22 +62,24 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
     async fn capture(&self) -> Result<Capture> {
         let state = self.read()?;
         let writer = self.writer.get().copied();
+        let backup = lock(&state.backup).take();
         // A view is a cheap copy from `StateMachine::view`. It is encoded later, while commands are
         // applied.
         if let Some(view) = self.extent.view(&state.machine) {
             return Ok(Capture::checked(None, move |out| {
                 let encoded = encode_state::<M, C>(&view)?;
                 drop(view);
-                write_state::<M, C>(encoded, writer, out)
+                write_state::<M, C>(encoded, backup, writer, out)
             }));
         }
 
         // Without a view, the state is encoded under the lock. Only the check that the bytes decode
         // to the same state runs later.
         let encoded = encode_state::<M, C>(&state.machine).map_err(Error::fatal)?;
-        self.extent.set_size(&state.machine, encoded.size());
-        Ok(Capture::checked(Some(encoded.size()), move |out| {
-            write_state::<M, C>(encoded, writer, out)
+        let size = encoded.first().len() as u64;
+        self.extent.set_size(&state.machine, size);
+        Ok(Capture::checked(Some(size), move |out| {
+            write_state::<M, C>(encoded, backup, writer, out)
         }))
     }
 
@@ -99,12 +102,13 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
     }
 
     async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
-        self.replace(snapshot, None).await
+        self.replace(snapshot, None, None).await
     }
 
     async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
-        let bytes = LargeBuffer(snapshot.read_all().await?);
-        self.replace(bytes.as_ref(), Some(snapshot.index())).await
+        let bytes = LargeBuffer(snapshot.read_all().await?).share();
+        let backup = (!snapshot.is_of_replica()).then(|| bytes.slice_ref(split_writer(&bytes).1));
+        self.replace(&bytes, Some(snapshot.index()), backup).await
     }
 
     fn check_snapshot(snapshot: &mut Snapshot) -> Result<()> {

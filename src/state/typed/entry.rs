@@ -10,7 +10,7 @@
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::RwLockWriteGuard;
+use std::sync::{Mutex, RwLockWriteGuard};
 
 use super::wake::{failed, panicked, withheld};
 use super::{Applied, Codec, Machine, StateMachine, codec, decode_command};
@@ -77,6 +77,7 @@ impl<M: StateMachine, C: Codec> Machine<M, C> {
             }
             // The closure owns the guard, so that a panic drops it while it unwinds.
             let mut state = state;
+            state.backup = Mutex::default();
 
             if done == 0 {
                 step = Step::Wake;

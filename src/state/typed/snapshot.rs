@@ -3,12 +3,18 @@
 //! `adapter` does that in two steps. `encode_state` needs the state. `write_state` needs only the
 //! bytes, so it can check and write them on another thread while commands are applied.
 //!
+//! A snapshot follows each restore of a backup. The check would only repeat the decoding that the
+//! restore has done, so that snapshot gets the bytes of the backup, if they are up to date.
+//!
 //! From protocol version 8 on, a node puts [`WRITER`] and its `Config::program_version` before the
 //! state. Only such a snapshot can hold a replica that would drop one of its fields (R77).
 
 use std::io::Write;
 
+use bytes::Bytes;
+
 use super::codec::{Checked, Subject, Unchecked};
+use super::scalar::unordered_bytes;
 use super::{Codec, StateMachine};
 use crate::base::large_buffer::LargeBuffer;
 use crate::error::Error;
@@ -60,15 +66,27 @@ pub(super) fn check_state<M: StateMachine, C: Codec>(state: Unchecked) -> Result
     state.check::<M, C>().map_err(|reason| unencodable(&reason))
 }
 
-/// Checks an encoded state, and writes it.
+/// Checks an encoded state, and writes it. `backup` has the bytes that the state was decoded from,
+/// if it has not changed since.
 pub(super) fn write_state<M: StateMachine, C: Codec>(
     encoded: Unchecked,
+    backup: Option<Bytes>,
     writer: Option<u32>,
     out: &mut dyn Write,
 ) -> Result<(), BoxError> {
-    let bytes = LargeBuffer(check_state::<M, C>(encoded)?.bytes);
+    // The backup is known to decode to this state. But a snapshot must also have the current names
+    // of the fields, so the two encodings may differ only in their order, as a `HashMap` causes.
+    let is_current = |backup: &Bytes| {
+        let own = encoded.first();
+        own.len() == backup.len() && unordered_bytes(0, own) == unordered_bytes(0, backup)
+    };
+    let bytes = match backup.filter(is_current) {
+        Some(backup) => backup,
+        None => LargeBuffer(check_state::<M, C>(encoded)?.bytes).share(),
+    };
+
     if let Some(version) = writer {
         out.write_all(&[WRITER, &version.to_le_bytes()].concat())?;
     }
-    Ok(out.write_all(bytes.as_ref())?)
+    Ok(out.write_all(&bytes)?)
 }

@@ -473,9 +473,9 @@ impl Unchecked {
         })
     }
 
-    /// The size in the first format, in bytes.
-    pub(super) fn size(&self) -> u64 {
-        self.compact.len() as u64
+    /// The bytes in the first format.
+    pub(super) fn first(&self) -> &[u8] {
+        &self.compact
     }
 
     /// The fields that `T` writes but does not read, such as the tag of a struct.
