@@ -1,5 +1,6 @@
 //! What a replica that differs may still answer, and what becomes of its state (R49).
 
+mod bytes;
 mod partial;
 mod replays;
 mod stored;
