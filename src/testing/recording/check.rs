@@ -393,3 +393,16 @@ fn unequal(one: &Reply, other: &Reply) -> Option<(String, String)> {
     });
     (bytes[0] != bytes[1]).then(|| answer(one).pair(&answer(other)))
 }
+
+#[cfg(all(test, feature = "typed"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_packed_reply_equals_the_array_of_an_earlier_release() {
+        let reply = |parts: &[&[u8]]| Ok(Data { bytes: parts.concat(), value: None });
+        let array = reply(&[&[0xdc, 0, 64], &[7; 64]]);
+        let packed = |byte| reply(&[&[0xc4, 64], &[byte; 64], &[0xc1, 3]]);
+        assert!(unequal(&array, &packed(7)).is_none() && unequal(&array, &packed(8)).is_some());
+    }
+}

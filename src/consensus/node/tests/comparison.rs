@@ -1,6 +1,9 @@
 //! Comparisons of states: which members are left out, and where a verdict survives (R33).
 
+use prost::Message as _;
+
 use super::cluster::{Cluster, Load};
+use crate::base::internal::Attachment;
 use crate::call::reply::reply;
 use crate::config::Checks;
 use crate::consensus::node::event::{ComparisonEvent, Event, ResyncStep};
@@ -61,10 +64,13 @@ fn r33_a_digest_of_a_member_that_does_not_know_the_format_is_not_compared() {
         c.up().into_iter().for_each(|id| c.tick(id));
         while let Some(mut packet) = c.net.pop_front() {
             if let Load::Raft(message) = &mut packet.load
-                && let Some(vitals) = message.vitals.as_mut().filter(|_| packet.to == 3)
-                && let Some(round) = vitals.question.as_mut().and_then(|q| q.round.as_mut())
+                && let Some(vitals) = message.vitals.as_deref_mut().filter(|_| packet.to == 3)
             {
-                assert!(std::mem::take(&mut round.hashes_blocks));
+                let mut attachment = Attachment::decode(&vitals[..]).expect("it decodes");
+                if let Some(round) = attachment.question.as_mut().and_then(|q| q.round.as_mut()) {
+                    assert!(std::mem::take(&mut round.hashes_blocks));
+                }
+                *vitals = attachment.encode_to_vec().into();
             }
             c.transmit(packet, Cluster::deliver);
         }

@@ -441,36 +441,48 @@ impl Unchecked {
     }
 
     /// Writes the value as `call` says, and then its other candidates.
+    #[inline]
     fn written<T: Serialize, C: Codec>(
         call: Call,
         value: &T,
         known: Option<Shape>,
     ) -> Result<Self, String> {
-        let Encoding { bytes, shape, mut has_nil_in_some } = call.encode::<T, C>(value, known)?;
-        let mut readable = None;
-        if shape.is_some_and(|shape| shape.has_two_forms) {
-            let other = Call { formats: Formats::Readable, ..call }.encode::<T, C>(value, shape)?;
-            has_nil_in_some |= other.has_nil_in_some;
-            readable = Some(other.bytes);
-        }
-
-        let mut with_nil_units = None;
-        if has_nil_in_some && !call.has_nil_units && shape.is_some_and(|s| s.has_unit_struct) {
-            let call = Call { has_nil_units: true, ..call };
-            with_nil_units = Some(Box::new(Self::written::<T, C>(call, value, shape)?));
-        }
-
-        let is_packed = call.formats == Formats::Packed && shape.is_some_and(|s| s.can_pack);
-        let shape = shape.filter(|_| is_default::<C>());
-        Ok(Self {
+        let Encoding { bytes, shape, has_nil_in_some } = call.encode::<T, C>(value, known)?;
+        let first = Self {
             call,
             compact: bytes,
-            is_packed,
+            is_packed: call.formats == Formats::Packed && shape.is_some_and(|s| s.can_pack),
             has_nil_in_some,
-            readable,
-            with_nil_units,
-            shape,
-        })
+            readable: None,
+            with_nil_units: None,
+            shape: shape.filter(|_| is_default::<C>()),
+        };
+        match shape {
+            Some(shape) if shape.has_two_forms || has_nil_in_some => {
+                first.with_others::<T, C>(value, shape)
+            }
+            Some(_) | None => Ok(first),
+        }
+    }
+
+    /// Adds the other candidates, which most values do not have.
+    #[inline(never)]
+    fn with_others<T: Serialize, C: Codec>(
+        mut self,
+        value: &T,
+        shape: Shape,
+    ) -> Result<Self, String> {
+        if shape.has_two_forms {
+            let call = Call { formats: Formats::Readable, ..self.call };
+            let readable = call.encode::<T, C>(value, Some(shape))?;
+            self.has_nil_in_some |= readable.has_nil_in_some;
+            self.readable = Some(readable.bytes);
+        }
+        if self.has_nil_in_some && shape.has_unit_struct && !self.call.has_nil_units {
+            let call = Call { has_nil_units: true, ..self.call };
+            self.with_nil_units = Some(Box::new(Self::written::<T, C>(call, value, Some(shape))?));
+        }
+        Ok(self)
     }
 
     /// The bytes in the first format.
