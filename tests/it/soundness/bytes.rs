@@ -9,7 +9,7 @@ use raftline::{BoxError, Checks, Config, Context, Level, StateHasher, StateMachi
 use serde::{Deserialize, Serialize};
 
 use super::{until_level, until_outvoted};
-use crate::support::{Calls as _, DEADLINE, start_voters, within_limit};
+use crate::support::{Calls as _, DEADLINE, within_limit};
 
 /// Appends each command to a file, and returns the file. A test changes one replica through `peek`.
 #[derive(Default, Serialize, Deserialize)]
@@ -69,7 +69,7 @@ async fn roll_out<const VIEW: bool>() {
     let config = Config { max_protocol: Some(7), ..config };
     let checks = Checks::default().isolate_minority(true);
     let mut cluster = Cluster::typed(1, config, |_| File::<VIEW>::default()).with_checks(checks);
-    start_voters(&mut cluster, 3).await;
+    cluster.start(3).await.unwrap();
     let stored = write_and_compare(&cluster, 1).await;
     assert_eq!(stored[0], 0xdc, "an array");
 
