@@ -68,7 +68,7 @@ async fn a_dropped_field_of_the_snapshot_shows_in_health_until_a_snapshot_lacks_
     let renamed = start(dir, log, Renamed::default(), 3).await;
     let status = renamed.until(|status| status.health().level == Level::Degraded).await;
     assert!(!status.health.contains("alice"), "{}", status.health);
-    assert_contains(status.health, &["fields-dropped", "Renamed.owner", "docs/changing.md"]);
+    assert_contains(status.health, &["fields-dropped", "Renamed.owner", "docs/troubleshooting.md"]);
     log.until(slog::Level::Warning, "has dropped fields of its snapshot").await;
     renamed.snapshot_now().await.unwrap();
     renamed.stop().await;
