@@ -34,7 +34,7 @@ use crate::types::{ClusterId, ConfState, Membership, Position, SnapshotMeta};
 
 /// Reads the backup of a [`StateMachine`] in memory, of a [`Raft`](crate::Raft) or of one group.
 /// Returns the state, and the [`Origin`] for [`Kind::create_with`]. `T` needs only the fields of that
-/// state machine. It needs no node, and blocks while it reads. See [`manual::groups`](crate::manual::groups).
+/// state machine. It needs no node, and blocks while it reads. See [`manual::groups`](crate::manual::groups#from-one-group-to-many).
 ///
 /// # Errors
 /// `Invalid` if the file is damaged, holds another type, or has a field that `T` lacks.
@@ -143,7 +143,7 @@ impl Origin {
 impl<M: StateMachine> Kind<M> {
     /// Creates a group with this state, as [`Kind::create_from`] does from a file. The group
     /// remembers the idempotency keys of `origin`, and its tokens begin above those of that backup.
-    /// For a shard, pass [`Shards::name_of`](super::Shards::name_of). See [`manual::groups`](crate::manual::groups).
+    /// For a shard, pass [`Shards::name_of`](super::Shards::name_of). See [`manual::groups`](crate::manual::groups#from-one-group-to-many).
     ///
     /// It is safe to repeat, on any node. If the group was created with an equal state and origin
     /// before, it is returned as it is now, with all later writes.

@@ -60,7 +60,7 @@ impl<T> Leadership<T> {
 
 impl<T> Kind<T> {
     /// Runs a task for each group of this kind that this node leads. Call it on every node, before
-    /// or after the start. It returns when the node stops. [`manual::election`](crate::manual::election) has a whole example.
+    /// or after the start. It returns when the node stops. [`manual::election`](crate::manual::election#an-outbox) has a whole example.
     ///
     /// A task is dropped when its leadership ends, and when its replica fails, is found to differ,
     /// moves away or is deleted. One that finishes is not started again in the same leadership. One

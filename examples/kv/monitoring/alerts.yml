@@ -131,7 +131,7 @@ groups:
         annotations:
           summary: "{{ $value }} groups of the kind {{ $labels.kind }} have no leader, and take no writes"
           remedy: Run `raftctl groups --unhealthy` to list the groups. Start their nodes, or repair their replicas.
-          runbook: docs/groups-operations.md#failures
+          runbook: docs/groups-operations.md#a-group-has-lost-its-majority
       - alert: RaftlineGroupsFailed
         expr: raftline_replicas_failed > 0
         for: 1m
@@ -139,7 +139,7 @@ groups:
         annotations:
           summary: "{{ $value }} replicas of the kind {{ $labels.kind }} have failed on node {{ $labels.node }}"
           remedy: Run `raftctl groups --unhealthy` to see the cause. Fix it, then run `raftctl retry`.
-          runbook: docs/groups-operations.md#failures
+          runbook: docs/groups-operations.md#a-failed-store
       - alert: RaftlineGroupsHang
         expr: raftline_longest_hang_seconds > 60
         labels: {severity: critical}
