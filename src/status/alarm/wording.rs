@@ -277,8 +277,9 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         // alarm is normal during such an upgrade, so a worse level would block it.
         level: Level::Healthy,
         summary: "a member runs an older SQLite than another member",
-        remedy: "finish the rollout before you use newer SQL, and build every node with the \
-            `bundled` feature of rusqlite",
+        remedy: "finish the rollout before you use newer SQL, or SQL that computes with floats or \
+            turns them into text, because those results differ between versions. Build every node \
+            with the `bundled` feature of rusqlite",
         command: None,
     },
     Wording {
