@@ -71,9 +71,12 @@ impl Node {
     pub(super) fn check(&self, settings: &Settings) -> Result<(), SettingsError> {
         let wanted = &settings.config;
         let used = &self.mailbox.replica.config;
+        // A node with a durable Store has made its directory absolute.
+        let [wanted_dir, used_dir] = [&wanted.data_dir, &used.data_dir]
+            .map(|dir| dir.clone().map(|dir| std::path::absolute(&dir).unwrap_or(dir)));
         let reason = if wanted.tls.is_some() && wanted.tls != used.tls {
             "tls is set, but the node does not use it: build it with Settings::config"
-        } else if wanted.data_dir.is_some() && wanted.data_dir != used.data_dir {
+        } else if wanted_dir.is_some() && wanted_dir != used_dir {
             "data_dir is set, but the node does not use it: build it with Settings::config"
         } else if settings.archive.is_some() && !self.has_archive() {
             "archive is set, but the node has none: build with --features archive, or s3, and \
@@ -177,9 +180,13 @@ impl Service {
         let dir = self.settings.config.data_dir.clone();
         let dir = dir.unwrap_or_else(|| format!("raftline-{}", self.settings.id).into());
         // The program may change its working directory later.
-        let store = open(&std::path::absolute(&dir).unwrap_or(dir))?;
+        let dir = std::path::absolute(&dir).unwrap_or(dir);
+        let store = open(&dir)?;
 
-        let raft = self.bind(|addr, logger, config| Raft::new(addr, store, logger, config))?;
+        let raft = self.bind(|addr, logger, mut config| {
+            config.data_dir = config.data_dir.and(Some(dir));
+            Raft::new(addr, store, logger, config)
+        })?;
         self.complete(raft, move |dir| open(dir).map_err(Error::fatal))
     }
 

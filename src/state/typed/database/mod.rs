@@ -151,20 +151,22 @@ pub(crate) fn node<T: Backend>(
     name: &str,
     open: impl FnOnce(&Path) -> Result<Durable<Database<T>>>,
     logger: Logger,
-    config: Config,
+    mut config: Config,
 ) -> Result<Node<T>> {
     let invalid = |field, reason: &str| Error::Config { field, reason: reason.to_owned() };
     if config.durability == Durability::Volatile {
         let reason = "a database outlives a restart, so its log must too: use Durability::Fsync";
         return Err(invalid("durability", reason));
     }
-    let Some(directory) = &config.data_dir else {
+    let Some(directory) = &mut config.data_dir else {
         return Err(invalid("data_dir", "set it, because the database is opened inside it"));
     };
 
+    // The program may change its working directory later, even before the start opens the log.
     let path = directory.join(name);
-    // The program may change its working directory later.
-    let store = open(&std::path::absolute(&path).unwrap_or(path))?;
+    let path = std::path::absolute(&path).unwrap_or(path);
+    *directory = path.parent().unwrap_or(&path).to_owned();
+    let store = open(&path)?;
     let reader = store.reader();
     let raft = Raft::new(listen, store, logger, config)?;
     let handle = reader.handle(raft.mailbox());
