@@ -239,7 +239,8 @@ step_full_sizes() {
 # The step `tests` runs a sample of each. Unlike `simulations`, these have debug assertions.
 step_more_seeds() {
   local -x RAFTLINE_FULL=1
-  RAFTLINE_SEEDS=300 cargo test --locked --lib --test it -- random_walk regressions_hold random_inputs_are_survived
+  RAFTLINE_SEEDS=300 cargo test --locked --lib --test it -- random_walk regressions_hold random_inputs_are_survived \
+    random_migrations_get_the_verdict
   RAFTLINE_SEEDS=20 cargo test --locked --lib -- good_stores_pass engine_survives_whatever \
     every_loss_of_power_leaves a_loss_of_power_while_a_thread explanations_are_small
   RAFTLINE_SEEDS=12 cargo test --locked --lib -- seeds_hold flaws_of_durable_user_stores

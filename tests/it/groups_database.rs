@@ -4,6 +4,7 @@
 
 mod backups;
 mod budget;
+mod copies;
 mod counters;
 mod lists;
 mod reads;

@@ -6,10 +6,13 @@ mod costs;
 #[cfg(unix)]
 mod descriptors;
 mod differential;
+#[cfg(unix)]
+mod directory;
 mod errors;
 mod folders;
 mod hangs;
 mod imports;
+mod indexes;
 mod kit;
 mod migrations;
 mod random;

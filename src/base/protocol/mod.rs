@@ -60,6 +60,14 @@ pub(crate) const TOOL_CASCADES: u32 = 6;
 #[cfg(feature = "sqlite")]
 pub(crate) const SAFE_REBUILDS: u32 = 8;
 
+/// The first protocol version in which a migration checks only the tables that it can have changed.
+#[cfg(feature = "sqlite")]
+pub(crate) const LOCAL_CHECKS: u32 = 8;
+
+/// The first protocol version in which no new constraint tests rows against a node's own clock.
+#[cfg(feature = "sqlite")]
+pub(crate) const AGREED_CONSTRAINTS: u32 = 8;
+
 /// The first protocol version in which state machines are woken at their deadlines.
 pub(crate) const WAKES: u32 = 3;
 

@@ -9,8 +9,8 @@ use rusqlite::Connection;
 
 use super::errors::Cause;
 use super::guard::{Call, Guard, MAX_WATCHED_ROWS};
-use super::native;
-use super::schema::{self, Schema, StoredDate, quote};
+use super::schema::{Schema, StoredDate, quote};
+use super::{native, orphans};
 use crate::error::{Error, Result};
 
 /// Creates the table for [`deferred_keys`]. Call it outside of a transaction.
@@ -104,7 +104,7 @@ fn compute(
 /// The check of deferred keys under `Rules::Original`.
 pub(super) fn scan_deferred_keys(db: &Connection, schema: &Schema) -> Result<()> {
     for table in &schema.deferring {
-        if let Some(reason) = schema::dangling(db, table).map_err(Error::fatal)? {
+        if let Some(reason) = orphans::find(db, table).map_err(Error::fatal)? {
             return Err(reason.into());
         }
     }

@@ -24,7 +24,7 @@ use rusqlite::{Connection, params_from_iter};
 use super::guard::{Guard, is_reserved};
 use super::rules::Rules;
 use super::schema::{self, Applied, Object, quote};
-use super::{functions, script, tokens};
+use super::{functions, script, tokens, unindexed};
 use crate::store::stream::BoxError;
 
 const SIGNATURE: &[u8; 6] = b"SQLite";
@@ -150,7 +150,7 @@ fn put(out: &mut dyn Write, bytes: &[u8]) -> Result<(), BoxError> {
     Ok(out.write_all(bytes)?)
 }
 
-fn put_value(out: &mut dyn Write, value: ValueRef<'_>) -> Result<(), BoxError> {
+pub(super) fn put_value(out: &mut dyn Write, value: ValueRef<'_>) -> Result<(), BoxError> {
     let mut number = |tag: u8, [a, b, c, d, e, f, g, h]: [u8; 8]| {
         Ok(out.write_all(&[tag, a, b, c, d, e, f, g, h])?)
     };
@@ -198,6 +198,7 @@ impl<'a> Loader<'a> {
         schema::set_format(db, self.format)?;
         self.migrations.iter().try_for_each(|migration| schema::record(db, migration))?;
         let generating = self.load_objects(db)?;
+        let indexes = unindexed::hide(db)?;
 
         // Inserts move the counters of `AUTOINCREMENT`. Only those in the stream may remain.
         let mut has_counters = false;
@@ -215,6 +216,7 @@ impl<'a> Loader<'a> {
         if !has_counters && has_sequence(db)? {
             db.execute("DELETE FROM sqlite_sequence", [])?;
         }
+        indexes.build(db)?;
 
         // The stored values are in place, so their columns can become generated ones again.
         for (name, sql) in generating {

@@ -20,6 +20,7 @@ use rusqlite::{Connection, Result, params_from_iter};
 
 use super::guard::{Agreed, Guard};
 use super::rules::Rules;
+use super::tokens;
 
 /// The date functions, with the position of the first time value and the number of time values.
 /// Modifiers follow them.
@@ -48,6 +49,10 @@ const LOCAL: &[&str] = &[
     "sqlite_version",
     "total_changes",
 ];
+/// The time values that mean the current time.
+const NOW: &[&str] = &["now", "subsec", "subsecond"];
+/// The modifiers that depend on the time zone.
+const ZONES: &[&str] = &["localtime", "utc"];
 /// The largest result of `randomblob`. A larger argument refuses the command.
 const MAX_RANDOM_BYTES: i64 = 16 << 20;
 
@@ -96,6 +101,30 @@ pub(super) fn install(db: &Connection, guard: &Guard) -> Result<()> {
         })?;
     }
     Ok(())
+}
+
+/// The first function in `expression` whose result would differ between replicas without
+/// [`install`].
+pub(super) fn first_varying(expression: &str) -> Option<&'static str> {
+    let calls = |name: &str| {
+        let ranges = tokens::calls(expression, |word| word.names(name));
+        ranges.into_iter().filter_map(|range| expression.get(range)).collect::<Vec<_>>()
+    };
+    // `first` is the position of the time value. A call that ends before it means the current time.
+    let varies = |call: &str, first: usize| {
+        let is_empty = tokens::of(call).nth(2).is_some_and(|token| token.is(")"));
+        let commas = tokens::of(call).filter(|token| token.is(",")).count();
+        let has_word = |word: &&str| tokens::of(call).any(|token| token.names(word));
+        is_empty || commas < first || NOW.iter().chain(ZONES).any(has_word)
+    };
+
+    let mut keywords = CURRENT.iter().map(|(keyword, _)| *keyword);
+    let mut others = LOCAL.iter().copied().chain(["random", "randomblob"]);
+    let date = DATES.iter().find(|(name, first, _)| calls(name).iter().any(|c| varies(c, *first)));
+    keywords
+        .find(|keyword| tokens::of(expression).any(|token| token.is(keyword)))
+        .or_else(|| others.find(|name| !calls(name).is_empty()))
+        .or(date.map(|(name, ..)| *name))
 }
 
 /// Passes the agreed values of the running call to `read`. If the call has none, the use of `what`
@@ -150,7 +179,7 @@ impl Builtin {
             arguments.push(Value::Text("now".to_owned()));
         }
 
-        let is_zone = |value: &Value| is(value, &["localtime", "utc"]);
+        let is_zone = |value: &Value| is(value, ZONES);
         let has_zone = arguments.iter().skip(first + count).any(is_zone);
         if has_zone && self.guard.call().rules == Rules::Current {
             // The time zone of every replica is UTC.
@@ -168,7 +197,7 @@ impl Builtin {
             };
         }
 
-        let is_now = |value: &Value| is(value, &["now", "subsec", "subsecond"]);
+        let is_now = |value: &Value| is(value, NOW);
         if !arguments.iter().skip(first).take(count).any(is_now) {
             return self.evaluate(&arguments);
         }
@@ -228,4 +257,21 @@ fn is(value: &Value, words: &[&str]) -> bool {
     let Value::Text(text) = value else { return false };
     let text = text.split('\0').next().unwrap_or_default();
     words.iter().any(|word| word.eq_ignore_ascii_case(text))
+}
+
+#[test]
+fn a_date_function_varies_only_with_the_current_time_or_a_zone() {
+    for (expression, function) in [
+        ("(at <= CURRENT_TIMESTAMP)", Some("current_timestamp")),
+        ("(at <= date('NOW', '+1 day'))", Some("date")),
+        ("(at <= unixepoch())", Some("unixepoch")),
+        ("(at <= strftime('%Y'))", Some("strftime")),
+        ("(time(at, 'localtime') > '08')", Some("time")),
+        ("(random() != 0)", Some("random")),
+        ("(sqlite_version() > '3')", Some("sqlite_version")),
+        ("(date(at) IS at AND strftime('%Y', at) > '2000')", None),
+        ("(random != 'now' AND kind != 'current_time')", None),
+    ] {
+        assert_eq!(first_varying(expression), function, "{expression}");
+    }
 }

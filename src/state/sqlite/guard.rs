@@ -94,6 +94,32 @@ impl Agreed {
     }
 }
 
+/// The tables that statements can write, also through triggers and the actions of foreign keys.
+/// The names are in lower case.
+#[derive(Debug, Default)]
+pub(super) struct Writes {
+    /// The tables that may have new rows.
+    pub(super) extended: BTreeSet<String>,
+    /// The tables whose rows may have changed or gone.
+    pub(super) rewritten: BTreeSet<String>,
+}
+
+impl Writes {
+    fn note(&mut self, action: &AuthAction<'_>) {
+        use AuthAction as A;
+        match *action {
+            A::Insert { table_name } => self.extended.insert(table_name.to_ascii_lowercase()),
+            A::Update { table_name, .. }
+            | A::Delete { table_name }
+            | A::DropTable { table_name }
+            | A::DropVtable { table_name, .. } => {
+                self.rewritten.insert(table_name.to_ascii_lowercase())
+            }
+            _ => false,
+        };
+    }
+}
+
 /// The state of one call into the program.
 #[derive(Debug, Default)]
 pub(super) struct Call {
@@ -111,6 +137,10 @@ pub(super) struct Call {
     pub(super) changed: Vec<(String, Vec<i64>)>,
     /// The FTS5 tables whose settings may have changed.
     pub(super) configured: Vec<String>,
+    /// If it is set, the authorizer adds the writes of each statement that is prepared.
+    pub(super) writes: Option<Writes>,
+    /// Whether a migration refuses the statements that `constraints` describes.
+    pub(super) checks_constraints: bool,
     /// The first violation.
     pub(super) violation: Option<String>,
     /// Whether SQLite has rolled the whole transaction back.
@@ -134,6 +164,9 @@ impl Guard {
             // FTS5 keeps the settings of a table `t` in the table `t_config`.
             if let AuthAction::Insert { table_name } = context.action {
                 call.configured.extend(table_name.strip_suffix("_config").map(str::to_owned));
+            }
+            if let Some(writes) = &mut call.writes {
+                writes.note(&context.action);
             }
 
             if let Some(verdict) = exception(&call, &context.action) {

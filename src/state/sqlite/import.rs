@@ -13,7 +13,7 @@ use rusqlite::{Connection, OpenFlags};
 use super::rules::Rules;
 use super::schema::Object;
 use super::trial::{self, Trial};
-use super::{StateMachine, dump, migrate, modules, native, schema, tokens, writer};
+use super::{StateMachine, dump, intact, migrate, native, schema, tokens, verify, writer};
 use crate::error::Result;
 use crate::import::{NewBackup, failed};
 use crate::store::stream::BoxError;
@@ -51,7 +51,8 @@ fn write_backup<M: StateMachine>(path: &Path, version: u32, backup: &Path) -> Re
     let backup = NewBackup::begin(backup)?;
     let db = native::open(path, OpenFlags::SQLITE_OPEN_READ_ONLY, &backup.scratch)?;
     M::extend(&db)?;
-    db.execute_batch("BEGIN")?;
+    // The cache is also the memory of a sort.
+    db.execute_batch("PRAGMA cache_size = -16384; BEGIN")?;
 
     // The database of a node has the library's tables, and so its own list of migrations.
     let is_own = schema::count_reserved(&db)? > 0;
@@ -63,8 +64,8 @@ fn write_backup<M: StateMachine>(path: &Path, version: u32, backup: &Path) -> Re
     let migrations = if is_own { schema::migrations(&db)? } else { migrations };
 
     trial::check(&db, M::MIGRATIONS.get(migrations.len()..).unwrap_or_default(), M::extend)?;
-    schema::verify(&db, &[], Rules::Current)?;
-    modules::check_integrity(&db, None)
+    verify::import(&db)?;
+    intact::check(&db)
         .map_err(|found| format!("it fails PRAGMA integrity_check ({found}): repair it first"))?;
 
     let write = |out: &mut dyn Write| {
@@ -90,7 +91,7 @@ fn check_own<M: StateMachine>(db: &Connection, version: u32) -> Result<(), BoxEr
 /// Checks that `db` has what the first `count` migrations create, and nothing that they drop. It
 /// may have more, such as the table of a migration tool.
 fn check_schema<M: StateMachine>(db: &Connection, count: usize) -> Result<(), BoxError> {
-    let trial = Trial::empty(M::extend)?;
+    let mut trial = Trial::empty(M::extend)?;
     let mut names = BTreeSet::new();
     for migration in M::MIGRATIONS.iter().take(count) {
         trial.migrate(*migration)?;

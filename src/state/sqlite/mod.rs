@@ -45,6 +45,7 @@ mod batch;
 mod cascades;
 mod checks;
 mod checksums;
+mod constraints;
 mod convert;
 mod descriptors;
 mod dump;
@@ -52,10 +53,13 @@ mod errors;
 mod functions;
 mod guard;
 mod import;
+mod intact;
+mod journal;
 mod machine;
 mod migrate;
 mod modules;
 mod native;
+mod orphans;
 mod pending;
 mod progress;
 mod readers;
@@ -68,6 +72,8 @@ mod text;
 mod tokens;
 mod transaction;
 mod trial;
+mod unindexed;
+mod verify;
 mod wal;
 mod writer;
 
@@ -275,7 +281,7 @@ pub fn open_with_codec<M: StateMachine, C: Codec>(
 pub(crate) fn opener<M: StateMachine>() -> impl Fn(&Path, M) -> Result<Store<M>> {
     let passes = std::sync::LazyLock::new(|| {
         let trial = trial::Trial::empty(M::extend);
-        trial.is_ok_and(|trial| M::MIGRATIONS.iter().all(|next| trial.migrate(*next).is_ok()))
+        trial.is_ok_and(|mut trial| M::MIGRATIONS.iter().all(|next| trial.migrate(*next).is_ok()))
     });
     move |directory, machine| {
         let writer = open_writer(directory, Machine::new(machine))?;

@@ -35,7 +35,7 @@ pub(super) fn connect(db: &Connection, schema: &Schema) -> Result<(), BoxError> 
 }
 
 /// Whether `object` has the name of a shadow table of `owner`.
-fn belongs_to(object: &Object, owner: &str) -> bool {
+pub(super) fn belongs_to(object: &Object, owner: &str) -> bool {
     object.has_rows() && object.name.rsplit_once('_').is_some_and(|(start, _)| start == owner)
 }
 
@@ -61,11 +61,15 @@ pub(super) fn stop_merges(db: &Connection, schema: &Schema) -> rusqlite::Result<
 /// Runs `PRAGMA integrity_check` on one table and its indexes, or on the whole file.
 pub(super) fn check_integrity(db: &Connection, table: Option<&str>) -> Result<(), BoxError> {
     // The argument 1 checks the whole file, and stops at the first error.
-    let sql = format!("PRAGMA integrity_check({})", table.map_or("1".to_owned(), quote));
+    run_check(db, &format!("PRAGMA integrity_check({})", table.map_or("1".to_owned(), quote)))
+}
+
+/// Runs `integrity_check` or `quick_check`, and fails with its first finding.
+pub(super) fn run_check(db: &Connection, pragma: &str) -> Result<(), BoxError> {
     // `CHECK` constraints are left out. A row was checked when it was written, and a constraint
     // that uses the time may no longer hold.
     db.execute_batch("PRAGMA ignore_check_constraints = ON")?;
-    let verdict = db.query_row(&sql, [], |row| row.get(0));
+    let verdict = db.query_row(pragma, [], |row| row.get(0));
     db.execute_batch("PRAGMA ignore_check_constraints = OFF")?;
     expect_ok(verdict?)
 }

@@ -4,7 +4,8 @@
 //!
 //! A *VFS* is SQLite's interface to the file system. The one here wraps that of the platform. It
 //! puts temporary files beside the database, lets [`Space`] and [`Frames`] refuse a write, and
-//! notes each failure of a file, even one that SQLite or the program then discards.
+//! notes each failure of a file, even one that SQLite or the program then discards. It also keeps
+//! the start of a savepoint's journal in memory, and empties the WAL where SQLite would delete it.
 //!
 //! `readers` opens each connection through `open_with`. SQLite allocates the memory of each open
 //! file. The VFS asks for more than the platform needs, and keeps a `Tail` behind the platform's
@@ -29,6 +30,7 @@ use rusqlite::functions::FunctionFlags;
 use rusqlite::{Connection, Error, OpenFlags, Result};
 
 use super::checksums::Frames;
+use super::journal::{self, Head};
 use super::space::{Role, Space};
 use crate::storage::vfs::is_full;
 
@@ -47,7 +49,8 @@ thread_local! {
     static WAL_PAGES: Cell<u32> = const { Cell::new(0) };
 }
 
-/// The VFS of the platform, with another `xOpen`. Its other methods use only the copied fields.
+/// The VFS of the platform, with another `xOpen` and `xDelete`. Its other methods use only the
+/// copied fields.
 #[repr(C)]
 struct Vfs {
     methods: sqlite3_vfs,
@@ -132,7 +135,8 @@ pub(super) fn open_with(
     Ok(db)
 }
 
-/// Registers a copy of the platform's VFS under `name`, with [`open_file`] as its `xOpen`.
+/// Registers a copy of the platform's VFS under `name`, with [`open_file`] and
+/// [`delete_file`].
 fn register(
     name: &str,
     directory: &Path,
@@ -164,6 +168,7 @@ fn register(
 
         methods.szOsFile = (tail_offset(methods.szOsFile) + size_of::<Tail>()) as c_int;
         methods.xOpen = Some(open_file);
+        methods.xDelete = Some(delete_file);
         let vfs = Vfs { methods, platform, name, prefix, site };
         let vfs = Registered(Box::into_raw(Box::new(vfs)));
         (*vfs.0).methods.zName = (*vfs.0).name.as_ptr();
@@ -214,6 +219,7 @@ fn watching(mut methods: sqlite3_io_methods) -> sqlite3_io_methods {
     watch!(methods.xShmMap(page: c_int, size: c_int, extend: c_int, mapped: *mut *mut c_void));
     methods.xWrite = Some(write_file);
     methods.xTruncate = Some(truncate_file);
+    methods.xFileControl = Some(control_file);
     methods.xClose = Some(close_file);
     methods
 }
@@ -267,6 +273,25 @@ unsafe extern "C" fn truncate_file(file: *mut sqlite3_file, size: i64) -> c_int 
     }
 }
 
+unsafe extern "C" fn control_file(
+    file: *mut sqlite3_file,
+    request: c_int,
+    argument: *mut c_void,
+) -> c_int {
+    // SAFETY: SQLite has found this function in the methods of `file`.
+    unsafe {
+        let (site, platform, role) = parts(file);
+        // With this hint, a sort would take its space in advance, and `Space` could not refuse it.
+        let is_metered = site.space.is_some() && matches!(role, Role::Temporary { .. });
+        if request == ffi::SQLITE_FCNTL_SIZE_HINT && is_metered {
+            return ffi::SQLITE_OK;
+        }
+        platform
+            .xFileControl
+            .map_or(ffi::SQLITE_NOTFOUND, |control| control(file, request, argument))
+    }
+}
+
 unsafe extern "C" fn close_file(file: *mut sqlite3_file) -> c_int {
     // SAFETY: SQLite has found this function in the methods of `file`.
     unsafe {
@@ -275,6 +300,26 @@ unsafe extern "C" fn close_file(file: *mut sqlite3_file) -> c_int {
             space.on_release(role, 0);
         }
         platform.xClose.map_or(ffi::SQLITE_OK, |close| close(file))
+    }
+}
+
+/// Deletes a file through the platform's VFS, but only empties the WAL of a writer.
+///
+/// A directory may be copied while its node runs, and again after the stop. If the stop deleted the
+/// WAL, the old one would stay in the copy, and SQLite would lay its pages over the newer database.
+/// `SQLITE_FCNTL_PERSIST_WAL` would also keep the index of the WAL, which on btrfs must be created
+/// anew: see `writer::index`.
+unsafe extern "C" fn delete_file(vfs: *mut sqlite3_vfs, path: *const c_char, sync: c_int) -> c_int {
+    // SAFETY: `vfs` is the start of a `Vfs`, and `path` ends with a zero.
+    unsafe {
+        let platform = (*vfs.cast::<Vfs>()).platform;
+        match &(*vfs.cast::<Vfs>()).site.space {
+            Some(space) if CStr::from_ptr(path).to_bytes().ends_with(b"-wal") => {
+                let emptied = fs::File::options().write(true).truncate(true).open(space.wal_path());
+                emptied.map_or(ffi::SQLITE_IOERR_DELETE, |_| ffi::SQLITE_OK)
+            }
+            _ => (*platform).xDelete.map_or(ffi::SQLITE_OK, |delete| delete(platform, path, sync)),
+        }
     }
 }
 
@@ -290,6 +335,13 @@ unsafe extern "C" fn open_file(
     // SAFETY: `vfs` is the start of a `Vfs`. `file` has `szOsFile` aligned bytes, which stay at
     // their address until the file is closed, as its methods and its path must.
     unsafe {
+        if path.is_null() && flags & ffi::SQLITE_OPEN_SUBJOURNAL != 0 {
+            if let Some(opened_as) = opened_as.as_mut() {
+                *opened_as = flags;
+            }
+            return open_journal(vfs, file, flags);
+        }
+
         let platform = (*vfs.cast::<Vfs>()).platform;
         let prefix = &(*vfs.cast::<Vfs>()).prefix;
         let tail = file.byte_add(tail_offset((*platform).szOsFile)).cast::<Tail>();
@@ -350,6 +402,171 @@ unsafe extern "C" fn open_file(
         }
         noted(code)
     }
+}
+
+/// The journal of a savepoint, as an open file. It lies in the memory that SQLite has allocated.
+#[repr(C)]
+struct Journal {
+    file: sqlite3_file,
+    vfs: *mut sqlite3_vfs,
+    flags: c_int,
+    head: Head,
+    /// The memory of the temporary file for the bytes after the head. Empty until one is written.
+    rest: Vec<u64>,
+}
+
+const _: () = assert!(size_of::<Journal>() <= size_of::<Tail>());
+
+/// SQLite calls no other method of such a journal, and its own journal in memory has no others.
+static JOURNAL_METHODS: sqlite3_io_methods = sqlite3_io_methods {
+    iVersion: 1,
+    xClose: Some(close_journal),
+    xRead: Some(read_journal),
+    xWrite: Some(write_journal),
+    xTruncate: Some(truncate_journal),
+    xSync: Some(sync_journal),
+    xFileSize: Some(measure_journal),
+    // SAFETY: the other fields are optional pointers to functions.
+    ..unsafe { std::mem::zeroed() }
+};
+
+impl Journal {
+    /// The temporary file and its methods, if it is open.
+    fn rest(&mut self) -> Option<(*mut sqlite3_file, sqlite3_io_methods)> {
+        if self.rest.is_empty() {
+            return None;
+        }
+        let file = self.rest.as_mut_ptr().cast::<sqlite3_file>();
+        // SAFETY: the memory holds a file from `open_file`, whose methods are null or valid.
+        unsafe { (*file).pMethods.as_ref().map(|methods| (file, *methods)) }
+    }
+
+    fn open_rest(&mut self) -> c_int {
+        let flags = (self.flags & !ffi::SQLITE_OPEN_SUBJOURNAL) | ffi::SQLITE_OPEN_TEMP_JOURNAL;
+        // SAFETY: the VFS outlives its files. The memory has `szOsFile` aligned bytes, which stay
+        // at their address until `close_rest`.
+        let code = unsafe {
+            self.rest = vec![0; ((*self.vfs).szOsFile as usize).div_ceil(size_of::<u64>())];
+            open_file(self.vfs, std::ptr::null(), self.rest.as_mut_ptr().cast(), flags, null_mut())
+        };
+        if code != ffi::SQLITE_OK {
+            self.close_rest();
+        }
+        code
+    }
+
+    fn close_rest(&mut self) -> c_int {
+        let code = match self.rest() {
+            // SAFETY: the file is open, and its memory is freed only afterwards.
+            Some((file, sqlite3_io_methods { xClose: Some(close), .. })) => unsafe { close(file) },
+            _ => ffi::SQLITE_OK,
+        };
+        self.rest = Vec::new();
+        code
+    }
+}
+
+/// # Safety
+/// `file` must have the `szOsFile` aligned bytes of `vfs`, which must be the start of a `Vfs`.
+unsafe fn open_journal(vfs: *mut sqlite3_vfs, file: *mut sqlite3_file, flags: c_int) -> c_int {
+    let open = sqlite3_file { pMethods: &raw const JOURNAL_METHODS };
+    let journal = Journal { file: open, vfs, flags, head: Head::default(), rest: Vec::new() };
+    // SAFETY: the memory has room for a `Tail`, and so for a `Journal`.
+    unsafe { file.cast::<Journal>().write(journal) };
+    ffi::SQLITE_OK
+}
+
+unsafe extern "C" fn write_journal(
+    file: *mut sqlite3_file,
+    bytes: *const c_void,
+    length: c_int,
+    offset: i64,
+) -> c_int {
+    // SAFETY: SQLite has found this function in the methods of `file`, and passes `length` bytes.
+    unsafe {
+        let journal = &mut *file.cast::<Journal>();
+        let bytes = std::slice::from_raw_parts(bytes.cast(), length as usize);
+        let bytes = journal.head.write(offset.unsigned_abs(), bytes);
+        if bytes.is_empty() {
+            return ffi::SQLITE_OK;
+        }
+
+        let opened = if journal.rest.is_empty() { journal.open_rest() } else { ffi::SQLITE_OK };
+        match journal.rest() {
+            Some((rest, _)) => write_file(
+                rest,
+                bytes.as_ptr().cast(),
+                bytes.len() as c_int,
+                journal::beyond(offset),
+            ),
+            None => opened,
+        }
+    }
+}
+
+unsafe extern "C" fn read_journal(
+    file: *mut sqlite3_file,
+    buffer: *mut c_void,
+    length: c_int,
+    offset: i64,
+) -> c_int {
+    // SAFETY: SQLite has found this function in the methods of `file`, and passes room for `length`
+    // bytes. They are initialised before they become a slice.
+    unsafe {
+        let journal = &mut *file.cast::<Journal>();
+        buffer.cast::<u8>().write_bytes(0, length as usize);
+        let buffer = std::slice::from_raw_parts_mut(buffer.cast(), length as usize);
+        let buffer = journal.head.read(offset.unsigned_abs(), buffer);
+        match journal.rest() {
+            _ if buffer.is_empty() => ffi::SQLITE_OK,
+            Some((rest, sqlite3_io_methods { xRead: Some(read), .. })) => read(
+                rest,
+                buffer.as_mut_ptr().cast(),
+                buffer.len() as c_int,
+                journal::beyond(offset),
+            ),
+            _ => ffi::SQLITE_IOERR_SHORT_READ,
+        }
+    }
+}
+
+unsafe extern "C" fn truncate_journal(file: *mut sqlite3_file, size: i64) -> c_int {
+    // SAFETY: SQLite has found this function in the methods of `file`.
+    unsafe {
+        let journal = &mut *file.cast::<Journal>();
+        journal.head.truncate(size.unsigned_abs());
+        match (journal.rest(), journal::beyond(size)) {
+            (Some((rest, _)), size @ 1..) => truncate_file(rest, size),
+            _ => journal.close_rest(),
+        }
+    }
+}
+
+/// No recovery reads the journal of a savepoint.
+extern "C" fn sync_journal(_: *mut sqlite3_file, _: c_int) -> c_int {
+    ffi::SQLITE_OK
+}
+
+unsafe extern "C" fn measure_journal(file: *mut sqlite3_file, size: *mut i64) -> c_int {
+    // SAFETY: SQLite has found this function in the methods of `file`, and passes room for the size.
+    unsafe {
+        let journal = &mut *file.cast::<Journal>();
+        let mut of_rest = 0;
+        let code = match journal.rest() {
+            Some((rest, sqlite3_io_methods { xFileSize: Some(measure), .. })) => {
+                measure(rest, &mut of_rest)
+            }
+            _ => ffi::SQLITE_OK,
+        };
+        size.write(journal.head.length() as i64 + of_rest);
+        code
+    }
+}
+
+unsafe extern "C" fn close_journal(file: *mut sqlite3_file) -> c_int {
+    // SAFETY: SQLite has found this function in the methods of `file`, and does not use the file
+    // again. So the journal can be moved out of its memory, and dropped.
+    unsafe { file.cast::<Journal>().read() }.close_rest()
 }
 
 impl Site {

@@ -36,7 +36,7 @@ pub(super) fn curable<'a>(
     (pending, extend): (Migrations, Extend),
     misfits: &'a [Misfit],
 ) -> Result<Option<&'a Misfit>, BoxError> {
-    let trial = Trial::of(db, extend)?;
+    let mut trial = Trial::of(db, extend)?;
     for &(version, sql) in pending {
         trial.migrate((version, sql))?;
         for misfit in misfits {

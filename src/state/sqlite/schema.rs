@@ -1,17 +1,17 @@
 //! Reads the schema of a database, and compares its migrations with those of the program.
 //!
-//! The writer keeps a `Schema` for the checks after each command. `verify` checks the result of a
-//! migration or an import, and `check_known` keeps a program from opening a state with migrations
-//! that it lacks. In a pair for a migration, `.0` is the version and `.1` the SQL.
+//! The writer keeps a `Schema` for the checks after each command. `check_known` keeps a program
+//! from opening a state with migrations that it lacks. In a pair for a migration, `.0` is the
+//! version and `.1` the SQL.
 //!
 //! Invariant: the migrations of a state are the first ones of the program, with the same tokens,
 //! apart from what `text` adds or cuts.
 
 use rusqlite::Connection;
 
-use super::errors::{Cause, brief};
+use super::errors::brief;
 use super::functions::DATES;
-use super::guard::{TEMPORARY, is_reserved, largest_rowid};
+use super::guard::is_reserved;
 use super::rules::Rules;
 use super::{text, tokens};
 use crate::store::stream::BoxError;
@@ -55,6 +55,15 @@ impl Object {
             Some(_) | None => Vec::new(),
         };
         ranges.into_iter().filter_map(|range| self.sql.get(range)).collect()
+    }
+
+    /// The tables that its foreign keys refer to, in lower case.
+    pub(super) fn parents(&self) -> impl Iterator<Item = String> {
+        let mut tokens = tokens::of(if self.has_rows() { &self.sql } else { "" });
+        std::iter::from_fn(move || {
+            tokens.find(|token| token.is("references"))?;
+            Some(tokens.next()?.lower_name())
+        })
     }
 
     fn mentions(&self, word: &str) -> bool {
@@ -208,88 +217,6 @@ pub(super) fn layout(
         return Err(format!("the columns of {table} hide its rowid: rename one of them").into());
     };
     Ok(([rowid.to_owned()].into_iter().chain(stored).collect(), rowid.to_owned()))
-}
-
-/// Describes a row of `table` that violates a foreign key, if there is one.
-pub(super) fn dangling(db: &Connection, table: &str) -> rusqlite::Result<Option<String>> {
-    let mut check = db.prepare_cached("SELECT parent FROM pragma_foreign_key_check(?)")?;
-    let parent = check.query_map([table], |row| row.get::<_, String>(0))?.next().transpose()?;
-    Ok(parent.map(|parent| {
-        format!("FOREIGN KEY constraint failed: a row of {table} has no parent in {parent}")
-    }))
-}
-
-/// Computes the virtual columns of every row, as a restore does. `ADD COLUMN` does not.
-fn verify_virtual_columns(db: &Connection, table: &str) -> Result<(), BoxError> {
-    let mut select = db.prepare("SELECT name FROM pragma_table_xinfo(?) WHERE hidden = 2")?;
-    for column in select.query_map([table], |row| row.get::<_, String>(0))? {
-        let column = column?;
-        let sql = format!("SELECT count({}) FROM {}", quote(&column), quote(table));
-        match db.query_row(&sql, [], |_| Ok(())) {
-            Err(error) if Cause::of(&error).is_refusal() => {
-                let what = format!("the generated column {column} of {table}");
-                return Err(format!("{what} cannot be computed for every row: {error}").into());
-            }
-            computed => computed?,
-        }
-    }
-    Ok(())
-}
-
-/// Several tools run their files with foreign keys on, although the files do not say so.
-const NO_CASCADE: &str = "A migration that relies on a cascade needs `PRAGMA foreign_keys = ON`: \
-    see docs/sqlite.md#foreign-keys-in-a-folder";
-
-/// Checks that a migrated or imported database can be replicated. It had the objects `before`.
-pub(super) fn verify(db: &Connection, before: &[Object], rules: Rules) -> Result<(), BoxError> {
-    let temporary = "SELECT 1 FROM sqlite_temp_master WHERE name != 'raftline_probe'";
-    if rules == Rules::Original && db.prepare(temporary)?.exists([])? {
-        return Err(TEMPORARY.into());
-    }
-
-    for table in objects(db)?.iter().filter(|object| object.has_rows()) {
-        let (columns, order) = layout(db, &table.name, rules)?;
-        let sql = format!("SELECT 1 FROM {} WHERE {order} = ?", quote(&table.name));
-        if columns.first() == Some(&order) && db.prepare(&sql)?.exists([i64::MAX])? {
-            return Err(largest_rowid(&table.name).into());
-        }
-
-        if !before.contains(table) {
-            verify_virtual_columns(db, &table.name)?;
-        }
-        match dangling(db, &table.name) {
-            // The key refers to no unique columns. SQLite refuses only the writes that it concerns.
-            Err(error) if rules == Rules::Current && Cause::of(&error) == Cause::Statement => {}
-            // An import has no objects `before`, and has run no migration.
-            Ok(Some(reason)) if rules == Rules::Current && !before.is_empty() => {
-                return Err(format!("{reason}. {NO_CASCADE}").into());
-            }
-            checked => checked?.map_or(Ok(()), Err)?,
-        }
-    }
-    Ok(())
-}
-
-/// Refuses a new table whose column names would differ between replicas. SQLite numbers columns of
-/// one name from `id:1` to `id:4`, and any further one at random.
-pub(super) fn verify_names(db: &Connection, before: &[Object], sql: &str) -> Result<(), BoxError> {
-    let mut select = db.prepare(
-        "SELECT name FROM pragma_table_info(?) WHERE name GLOB '*:[0-9][0-9]*' OR name GLOB '*:[05-9]'",
-    )?;
-    for table in objects(db)?.iter().filter(|o| o.has_rows() && !before.contains(o)) {
-        for name in select.query_map([&table.name], |row| row.get::<_, String>(0))? {
-            let name = name?;
-            if !sql.contains(&name) && !before.iter().any(|object| object.sql.contains(&name)) {
-                return Err(format!(
-                    "several columns of {} have one name, so SQLite would rename them at random: \
-                     name each with AS",
-                    table.name
-                )
-                .into());
-            }
-        }
-    }
-    Ok(())
 }
 
 /// The newest rules under which an entry was applied. It decides the format of snapshots and

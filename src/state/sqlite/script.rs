@@ -13,10 +13,10 @@ use rusqlite::config::DbConfig;
 
 use super::errors::{Cause, brief};
 use super::guard::{Guard, is_reserved};
-use super::native;
 use super::rebuilds::{Key, Rebuilds};
 use super::schema::{has_object, quote};
 use super::tokens::{self, Token};
+use super::{constraints, native};
 use crate::error::{Error, Result};
 
 /// The pragmas that change what the rest of a script does. They are off at its start.
@@ -132,7 +132,7 @@ impl Script<'_> {
         let head: Vec<_> = tokens::of(sql).take(32).collect();
         let Some((verb, rest)) = head.split_first() else { return Ok(()) };
         let table = rest.iter().find(|token| !PREAMBLE.iter().any(|word| token.is(word)));
-        let table = table.map(lower_name).unwrap_or_default();
+        let table = table.map(Token::lower_name).unwrap_or_default();
         // A shadow table is named after its virtual table, as `docs_data` is after `docs`.
         let owner = table.rsplit_once('_').map(|(owner, _)| owner.to_owned());
         let is_declared = owner.is_some_and(|owner| self.declared.contains(&owner));
@@ -159,11 +159,12 @@ impl Script<'_> {
                 Err(self.guard.violate("a savepoint outside of a transaction".to_owned()))
             }
             "alter" | "drop" | "savepoint" | "release" | "rollback" => {
+                self.check_constraint(sql)?;
                 if let (Some(rebuilds), [.., old, rename, to, new]) = (&mut self.rebuilds, rest)
                     && rename.is("rename")
                     && to.is("to")
                 {
-                    rebuilds.on_rename(&lower_name(old), &lower_name(new));
+                    rebuilds.on_rename(&old.lower_name(), &new.lower_name());
                 }
                 self.unguarded(FLUSH)?;
                 self.execute(sql, false)
@@ -185,6 +186,14 @@ impl Script<'_> {
         }
         let place = if self.has_begun { "within" } else { "outside of" };
         Err(self.guard.violate(format!("cannot {} {place} a transaction", verb.text)))
+    }
+
+    /// Refuses a new constraint that each replica would test with its own clock.
+    fn check_constraint(&self, sql: &str) -> rusqlite::Result<()> {
+        if !self.guard.call().checks_constraints {
+            return Ok(());
+        }
+        constraints::refusal(self.db, sql)?.map_or(Ok(()), |reason| Err(self.guard.violate(reason)))
     }
 
     /// Checks the deferred keys, if plain SQLite would commit after this statement.
@@ -227,7 +236,7 @@ impl Script<'_> {
         if let (Some(rebuilds), [kind, .., name]) = (&mut self.rebuilds, tokens)
             && kind.is("table")
         {
-            self.guard.lifted(|| rebuilds.before_drop(self.db, &lower_name(name)))?;
+            self.guard.lifted(|| rebuilds.before_drop(self.db, &name.lower_name()))?;
         }
 
         self.unguarded(FLUSH)?;
@@ -332,10 +341,6 @@ impl Script<'_> {
             self.db.execute_batch("CREATE VIEW raftline_view AS SELECT 1; DROP VIEW raftline_view")
         })
     }
-}
-
-fn lower_name(name: &Token<'_>) -> String {
-    name.unquoted().to_ascii_lowercase()
 }
 
 /// Removes the settings and the temporary objects of a script.

@@ -151,7 +151,7 @@ impl Space {
         self.path.parent().unwrap_or(&self.path)
     }
 
-    fn wal_path(&self) -> PathBuf {
+    pub(super) fn wal_path(&self) -> PathBuf {
         self.path_with("-wal")
     }
 

@@ -34,6 +34,11 @@ impl<'a> Token<'a> {
         }
     }
 
+    /// The name without its quotes, in lower case.
+    pub(super) fn lower_name(&self) -> String {
+        self.unquoted().to_ascii_lowercase()
+    }
+
     /// Whether it is this name, with or without quotes.
     pub(super) fn names(&self, name: &str) -> bool {
         self.unquoted().eq_ignore_ascii_case(name)
@@ -117,6 +122,17 @@ pub(super) fn statements(sql: &str) -> impl Iterator<Item = (usize, &str)> {
         }
         Some((first.start, sql.get(first.start..end)?))
     })
+}
+
+/// The table of an `ALTER TABLE`, and the tokens after it. None for any other statement.
+pub(super) fn alteration(statement: &str) -> Option<(Token<'_>, Vec<Token<'_>>)> {
+    let mut tokens = of(statement);
+    tokens.next().filter(|verb| verb.is("alter"))?;
+    match tokens.skip(1).collect::<Vec<_>>().as_slice() {
+        [_schema, dot, table, change @ ..] if dot.is(".") => Some((*table, change.to_vec())),
+        [table, change @ ..] => Some((*table, change.to_vec())),
+        [] => None,
+    }
 }
 
 /// The line of this offset, from 1.

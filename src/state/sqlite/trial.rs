@@ -8,10 +8,11 @@
 use rusqlite::Connection;
 use rusqlite::config::DbConfig;
 
-use super::guard::{Call, Guard, Mode};
+use super::guard::{Call, Guard, Mode, Writes};
 use super::rules::Rules;
 use super::schema::{self, Extend, Migrations};
 use super::script::{self, Rows};
+use super::verify::Verifier;
 use super::writer::{SEQUENCE, Writer};
 use super::{dump, errors, text};
 use crate::error::{Error, Result};
@@ -20,6 +21,7 @@ use crate::store::stream::BoxError;
 pub(super) struct Trial {
     pub(super) db: Connection,
     guard: Guard,
+    verifier: Verifier,
 }
 
 impl Trial {
@@ -28,12 +30,13 @@ impl Trial {
         extend(&db)?;
         db.execute_batch("PRAGMA temp_store = MEMORY; PRAGMA foreign_keys = OFF; BEGIN")?;
         db.execute_batch(SEQUENCE)?;
-        Ok(Self { guard: Guard::install(&mut db)?, db })
+        let verifier = Verifier::of_touched_tables(&db)?;
+        Ok(Self { guard: Guard::install(&mut db)?, db, verifier })
     }
 
     /// Copies the schema of `original`.
     pub(super) fn of(original: &Connection, extend: Extend) -> rusqlite::Result<Self> {
-        let trial = Self::empty(extend)?;
+        let mut trial = Self::empty(extend)?;
         let mut objects = schema::declared_objects(original)?;
         trial.db.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, false)?;
 
@@ -48,20 +51,21 @@ impl Trial {
                 created => created?,
             }
         }
+        trial.verifier = Verifier::of_touched_tables(&trial.db)?;
         Ok(trial)
     }
 
-    pub(super) fn migrate(&self, (version, sql): (u32, &str)) -> Result<(), BoxError> {
-        let Self { db, guard } = self;
+    pub(super) fn migrate(&mut self, (version, sql): (u32, &str)) -> Result<(), BoxError> {
+        let Self { db, guard, verifier } = self;
         let sql = &text::proposed(sql);
         db.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
-        let before = schema::objects(db)?;
 
-        let call = Call { mode: Mode::Migration, rules: Rules::Current, ..Call::default() };
-        let run = || guard.restrict(call, || script::run(db, guard, sql, Rows::Skip)).0;
-        let checked = match errors::watching(Rules::Current, run).0 {
-            Ok(()) => schema::verify(db, &before, Rules::Current)
-                .and_then(|()| schema::verify_names(db, &before, sql)),
+        let mut call = Call { mode: Mode::Migration, rules: Rules::Current, ..Call::default() };
+        call.writes = Some(Writes::default());
+        let run = || guard.restrict(call, || script::run(db, guard, sql, Rows::Skip));
+        let ((result, call), _) = errors::watching(Rules::Current, run);
+        let checked = match result {
+            Ok(()) => verifier.check(db, sql, call.writes.unwrap_or_default()).map(drop),
             Err(Error::Rejected(reason)) => Err(reason.into()),
             Err(failure) => Err(failure.into()),
         };
@@ -75,7 +79,7 @@ pub(super) fn check(db: &Connection, pending: Migrations, extend: Extend) -> Res
     if pending.is_empty() {
         return Ok(());
     }
-    let trial = Trial::of(db, extend)?;
+    let mut trial = Trial::of(db, extend)?;
     pending.iter().try_for_each(|migration| trial.migrate(*migration))
 }
 

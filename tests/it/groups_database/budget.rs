@@ -6,7 +6,8 @@ use raftline::transport::memory::MemoryNetwork;
 use super::workers::{Node, Query, find};
 use crate::support::{Calls, eventually, on_disk, within_limit};
 
-const WAL: &str = "state.db-wal";
+/// Only an open database has this file.
+const WAL_INDEX: &str = "state.db-shm";
 
 #[real(sockets)]
 async fn only_the_last_used_databases_stay_open() {
@@ -16,7 +17,7 @@ async fn only_the_last_used_databases_stay_open() {
         for group in 0..8 {
             node.add(group, count).await;
         }
-        assert!(find(dir.path(), WAL).len() <= 4);
+        assert!(find(dir.path(), WAL_INDEX).len() <= 4);
     }
     node.stop().await;
 }
@@ -26,7 +27,7 @@ async fn a_quiet_group_keeps_no_wal() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(&MemoryNetwork::new(1), (1, 1), on_disk(&dir), 256);
     node.add(0, 1).await;
-    eventually(|| find(dir.path(), WAL).is_empty()).await;
+    eventually(|| find(dir.path(), WAL_INDEX).is_empty()).await;
     node.add(0, 2).await;
     node.stop().await;
 }
@@ -36,7 +37,7 @@ async fn a_database_that_is_lost_while_it_is_closed_fails_its_replica() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::alone(dir.path(), 1);
     node.add(0, 1).await;
-    eventually(|| find(dir.path(), WAL).is_empty()).await;
+    eventually(|| find(dir.path(), WAL_INDEX).is_empty()).await;
     std::fs::remove_file(&find(dir.path(), "state.db")[0]).unwrap();
     let group = node.sqlite.open("0").await.unwrap();
     assert!(group.local().unwrap().peek(|_| Ok(())).await.is_err());

@@ -110,7 +110,7 @@ async fn the_wal_is_reused_under_steady_writes_and_loses_nothing() {
         assert!(dir.path().join("state.db-wal").metadata().unwrap().len() < 60 << 20);
     }
     drop(replica);
-    assert!(!dir.path().join("state.db-wal").exists());
+    assert_eq!(dir.path().join("state.db-wal").metadata().unwrap().len(), 0);
     let replica = Replica::<BARE>::open(dir.path()).await;
     assert_eq!(replica.read("SELECT sum(n) FROM t; PRAGMA integrity_check").await, "40000 ok");
 }

@@ -11,9 +11,9 @@ use super::rollouts::Site;
 use super::run;
 use crate::support::{Calls, assert_contains, assert_err, within_limit};
 
-const FILL: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 4000) \
+const FILL: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 10000) \
     INSERT INTO audit SELECT zeroblob(1000) FROM n";
-/// The journal of its savepoint needs a file.
+/// The journal of its savepoint outgrows the memory, and needs a file.
 const UPDATE: &str = "no descriptors; ignore UPDATE audit SET name = randomblob(length(name) + 1)";
 const LENGTHS: &str = "SELECT DISTINCT length(name) FROM audit";
 
@@ -22,8 +22,9 @@ pub(super) fn set_limit(files: u64) {
         .unwrap();
 }
 
-/// The limit belongs to the process, so each test runs itself in another one.
-fn is_alone(test: &str) -> bool {
+/// The limit and the working directory belong to the process, so a test that changes them runs
+/// itself in another one.
+pub(super) fn is_alone(test: &str) -> bool {
     const ALONE: &str = "RAFTLINE_TEST_IS_ALONE";
     if std::env::var_os(ALONE).is_some() {
         return true;

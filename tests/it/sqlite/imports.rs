@@ -28,7 +28,7 @@ fn a_file_needs_the_schema_of_its_version_and_its_integrity() {
         (&[FIRST.1, SECOND.1], 1, Some("its table audit")),
         (&[FIRST.1, SECOND.1, "CREATE VIEW names AS SELECT 1"], 2, Some("a migration drops")),
         (&[FIRST.1, "CREATE TABLE rebuilt(a)"], 1, Some("migration 2 would fail")),
-        (&[FIRST.1, DUPLICATE], 1, Some("integrity_check")),
+        (&[FIRST.1, DUPLICATE], 1, Some("the index i of audit: UNIQUE constraint failed")),
         (&[FIRST.1, "CREATE TABLE _sqlx_migrations(a); ANALYZE; VACUUM"], 1, None),
     ] {
         let dir = tempfile::tempdir().unwrap();

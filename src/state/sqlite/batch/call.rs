@@ -23,9 +23,10 @@
 use std::collections::VecDeque;
 
 use super::{Batch, Work};
+use crate::base::protocol::AGREED_CONSTRAINTS;
 use crate::error::{Error, Result};
 use crate::state::sqlite::errors::{self, Cause, Misfit, Source};
-use crate::state::sqlite::guard::{Agreed, Call, Mode};
+use crate::state::sqlite::guard::{Agreed, Call, Mode, Writes};
 use crate::state::sqlite::machine::Machine;
 use crate::state::sqlite::rules::Rules;
 use crate::state::sqlite::schema::Migrations;
@@ -130,8 +131,11 @@ impl Batch<'_> {
 
         match rules {
             Rules::Original => call.stored_dates.extend(dates.map(|date| date.function)),
-            // A migration may rename tables, so all rows are checked.
-            Rules::Current if kind == Work::Migration => {}
+            // A migration may rename tables, so all rows of the tables that it writes are checked.
+            Rules::Current if kind == Work::Migration => {
+                call.writes = Some(Writes::default());
+                call.checks_constraints = self.protocol >= AGREED_CONSTRAINTS;
+            }
             Rules::Current => call.changed.extend(dates.map(|d| (d.table.clone(), Vec::new()))),
         }
         call

@@ -8,7 +8,7 @@
 //! whether its replica has run the migration, or has restored its result.
 
 use super::{Batch, Work};
-use crate::base::protocol::{CASCADING_DROPS, TOOL_CASCADES};
+use crate::base::protocol::{CASCADING_DROPS, LOCAL_CHECKS, TOOL_CASCADES};
 use crate::error::{Error, Result};
 use crate::state::sqlite::errors::Cause;
 use crate::state::sqlite::guard::{Agreed, Call};
@@ -17,6 +17,8 @@ use crate::state::sqlite::progress::Failure;
 use crate::state::sqlite::rules::Rules;
 use crate::state::sqlite::schema::{self, Applied, Schema};
 use crate::state::sqlite::script::{self, Drops, Rows, enforce_foreign_keys};
+use crate::state::sqlite::verify::{Changed, Verifier};
+use crate::state::sqlite::writer::Writer;
 use crate::state::sqlite::{Transaction, cascades, checks, functions, text, tokens};
 use crate::store::Context;
 use crate::store::stream::BoxError;
@@ -126,12 +128,24 @@ impl Batch<'_> {
         context: &Context,
         protocol: u32,
     ) -> Result<Schema> {
-        let mut schema = Schema::default();
+        let db = &self.writer.db;
+        let reserved = schema::count_reserved(db).map_err(Error::fatal)?;
+        let verifier = if context.protocol >= LOCAL_CHECKS {
+            Verifier::of_touched_tables(db)
+        } else {
+            Verifier::of_all_tables(db, self.writer.rules)
+        };
+        let mut verifier = verifier.map_err(Error::fatal)?;
+
         // The migrations of one command draw from one sequence of random numbers.
         let mut agreed = Some(Agreed::new(context, self.entropy));
         for migration in missing {
-            let migrated = self.run_migration(migration, protocol, &mut agreed);
-            schema = migrated.map_err(|error| match error {
+            let migrated =
+                self.run_migration(&migration.1, protocol, agreed).and_then(|mut call| {
+                    self.verify(migration, reserved, &mut verifier, &mut call)?;
+                    Ok(call.agreed)
+                });
+            agreed = migrated.map_err(|error| match error {
                 Error::Rejected(reason) => Error::Rejected(format!(
                     "migration {} failed, and changed nothing: {reason}",
                     migration.0
@@ -139,20 +153,13 @@ impl Batch<'_> {
                 failure => failure,
             })?;
         }
-        Ok(schema)
+        Schema::read(&self.writer.db).map_err(Error::Fatal)
     }
 
-    /// Runs one migration, checks that its result can be replicated, and returns the new schema.
-    fn run_migration(
-        &mut self,
-        migration @ (_, sql): &Applied,
-        protocol: u32,
-        agreed: &mut Option<Agreed>,
-    ) -> Result<Schema> {
+    /// Runs one migration, and returns what the guard has recorded.
+    fn run_migration(&mut self, sql: &str, protocol: u32, agreed: Option<Agreed>) -> Result<Call> {
         let rules = self.writer.rules;
         let guard = self.writer.guard.clone();
-        let reserved = schema::count_reserved(&self.writer.db).map_err(Error::fatal)?;
-        let before = schema::objects(&self.writer.db).map_err(Error::fatal)?;
 
         let is_new = self.lacks_schema();
         let may_cascade = protocol >= CASCADING_DROPS && text::tool(sql).is_some();
@@ -164,29 +171,46 @@ impl Batch<'_> {
             }
             Rules::Current => script::run(tx.db, &guard, sql, Rows::Change(drops)),
         };
-        let ((), mut call) = self.call(Work::Migration, agreed.take(), work)?;
-        *agreed = call.agreed.take();
+        self.call(Work::Migration, agreed, work).map(|((), call)| call)
+    }
 
-        let db = &self.writer.db;
+    /// Checks that the result of a migration can be replicated, and records the migration. The
+    /// database had `reserved` objects with a reserved name before it.
+    fn verify(
+        &self,
+        migration: &Applied,
+        reserved: i64,
+        verifier: &mut Verifier,
+        call: &mut Call,
+    ) -> Result<()> {
+        let Writer { db, guard, .. } = &*self.writer;
         if schema::count_reserved(db).map_err(Error::fatal)? != reserved {
             return Err(Error::rejected("names that begin with raftline_ are reserved"));
         }
+
+        let writes = call.writes.take().unwrap_or_default();
         let checks = Call { can_refuse: true, ..Call::default() };
-        let (verified, _) = guard.restrict(checks, || schema::verify(db, &before, rules));
-        verified.map_err(refusal)?;
+        let (changed, _) = guard.restrict(checks, || verifier.check(db, &migration.1, writes));
+        let changed = changed.map_err(refusal)?;
 
         schema::record(db, migration)?;
-        let schema = Schema::read(db).map_err(Error::Fatal)?;
-        if rules == Rules::Current {
-            schema::verify_names(db, &before, sql).map_err(refusal)?;
-            return checks::stored_dates(db, &guard, &schema, &call).map(|()| schema);
+        if call.used_now.is_empty() { Ok(()) } else { self.verify_dates(&changed, call) }
+    }
+
+    /// Refuses a migration that has put the current time into an index or a generated column.
+    fn verify_dates(&self, changed: &Changed, call: &Call) -> Result<()> {
+        let Writer { db, guard, rules, .. } = &*self.writer;
+        let mut schema = Schema::read(db).map_err(Error::Fatal)?;
+        if *rules == Rules::Current {
+            schema.stored_dates.retain(|date| changed.includes(&date.table));
+            return checks::stored_dates(db, guard, &schema, call);
         }
 
         // Under the original rules, a date function that an index or a generated column uses must
         // not have been called with the current time anywhere in the migration.
         let is_stored = |used: &&str| schema.stored_dates.iter().any(|date| date.function == *used);
-        match call.used_now.into_iter().find(is_stored) {
-            None => Ok(schema),
+        match call.used_now.iter().copied().find(is_stored) {
+            None => Ok(()),
             Some(function) => Err(Error::Rejected(functions::stored_now(function))),
         }
     }

@@ -30,6 +30,7 @@ use super::rules::Rules;
 use super::schema::{self, Schema};
 use super::writer::{Writer, vacuum, write_mark};
 use super::{Transaction, checks, checksums, modules, native};
+use crate::base::protocol::OLDEST;
 use crate::error::{Error, Result};
 use crate::state::typed::database::Records;
 use crate::store::Context;
@@ -48,6 +49,8 @@ pub(crate) struct Batch<'a> {
     format: Rules,
     /// The random bytes of the current entry, if it has any.
     entropy: Option<Entropy>,
+    /// The protocol version of the current entry.
+    protocol: u32,
     /// The errors of the last call that may be faults of this replica.
     doubts: Vec<(Cause, String)>,
     /// Whether a conflict with `ROLLBACK` has ended the transaction.
@@ -91,6 +94,7 @@ impl<'a> Batch<'a> {
             migrated: None,
             format,
             entropy: None,
+            protocol: OLDEST,
             doubts: Vec::new(),
             is_aborted: false,
             is_repaired: false,
@@ -137,6 +141,7 @@ impl<'a> Batch<'a> {
     /// before each entry.
     pub(super) fn enter(&mut self, context: &Context, entropy: Option<Entropy>) -> Result<()> {
         self.entropy = entropy;
+        self.protocol = context.protocol;
         let rules = Rules::of(context);
         // `Rules::Current` is greater than `Rules::Original`, so the format only rises.
         if rules > self.format {

@@ -3,7 +3,7 @@
 use super::*;
 use crate::state::sqlite::guard::{Call, Mode};
 use crate::state::sqlite::rules::Rules;
-use crate::state::sqlite::{errors, schema};
+use crate::state::sqlite::{errors, schema, verify};
 
 const SQLX: &str = "PRAGMA foreign_keys = ON; BEGIN; /* raftline: f */";
 const SQLX_AFTER_OFF: &str =
@@ -51,23 +51,10 @@ fn migrate_in(protocol: u32, file: &[&str], [order, invoice]: [&str; 2], is_new:
         assert!(error.to_string().contains("would delete or change rows"), "{file:?}: {error}");
         return OrderRow::Refused;
     }
-    schema::verify(&db, &[], Rules::Current).unwrap();
+    verify::import(&db).unwrap();
     let is_kept = schema::has_object(&db, "orders").unwrap()
         && db.prepare("SELECT 1 FROM orders WHERE user = 1").unwrap().exists([]).unwrap();
     if is_kept { OrderRow::Kept } else { OrderRow::Changed }
-}
-
-#[test]
-fn orphans_of_a_migration_name_the_pragma_and_those_of_an_import_do_not() {
-    let db = Connection::open_in_memory().unwrap();
-    let orphan = "CREATE TABLE users(id INTEGER PRIMARY KEY);
-        CREATE TABLE orders(user REFERENCES users ON DELETE CASCADE); INSERT INTO orders VALUES(1)";
-    db.execute_batch(&[OFF, orphan].concat()).unwrap();
-    for (before, is_named) in [(schema::objects(&db).unwrap(), true), (Vec::new(), false)] {
-        let error = schema::verify(&db, &before, Rules::Current).unwrap_err().to_string();
-        assert!(error.contains("a row of orders has no parent in users"), "{error}");
-        assert_eq!(error.contains("PRAGMA foreign_keys = ON"), is_named, "{error}");
-    }
 }
 
 #[test]

@@ -65,7 +65,7 @@ const TRIAL_KEEPS: u64 = 2 << 20;
 
 pub(crate) struct Writer {
     /// What the writer shares with the readers. It is declared before `db`, and so dropped first:
-    /// the last connection to close must be the writable one, because only that can remove the WAL.
+    /// the last connection to close must be the writable one, because only that can empty the WAL.
     pub(super) shared: Readers,
     pub(super) db: Connection,
     pub(super) guard: Guard,

@@ -14,7 +14,7 @@ use crate::runtime::driver::resources::FREE_SPACE;
 use crate::state::sqlite::batch::Batch;
 use crate::state::sqlite::machine::Machine;
 use crate::state::sqlite::space::Role;
-use crate::state::sqlite::{Sqlite, StateMachine, Transaction, migrate, open_writer};
+use crate::state::sqlite::{Sqlite, StateMachine, Transaction, migrate, modules, open_writer};
 use crate::state::typed::database::{self, Readers as _, Transaction as _, View as _, Writer as _};
 use crate::store::durable::Mark;
 use crate::store::space::OutOfSpace;
@@ -24,6 +24,9 @@ use crate::store::{Command, Context};
 const MIB: u64 = 1 << 20;
 const RESERVE: u64 = 8 * MIB;
 const KEEP: u64 = RESERVE / 4 * 3;
+
+/// Another value of the size that [`insert`] stores.
+const FILLED: &str = "printf('%.100000c', char(65 + rowid % 26))";
 
 /// Runs SQL. A comment at its end selects what happens to an error.
 struct Sql;
@@ -123,7 +126,7 @@ fn a_commit_needs_room_for_its_checkpoint_and_a_failed_one_leaves_nothing() {
 fn a_program_cannot_hide_a_lack_of_space() {
     let dir = tempfile::tempdir().unwrap();
     let mut writer = open(dir.path());
-    apply(&mut writer, &insert(10)).unwrap();
+    apply(&mut writer, &insert(100)).unwrap();
     set_free(dir.path(), KEEP + MIB / 4);
     for protocol in [3, context().protocol] {
         for way in ["return", "swallow", "rewrap", "unwrap"] {
@@ -131,13 +134,82 @@ fn a_program_cannot_hide_a_lack_of_space() {
             let mut batch = typed(&mut writer).begin().unwrap();
             batch.begin_entry(&Command::new(&[], context)).unwrap();
             // The journal of the savepoint does not fit.
-            needed(batch.apply(format!("UPDATE t SET a = hex(a) -- {way}"), &context));
+            needed(batch.apply(format!("UPDATE t SET a = {FILLED} -- {way}"), &context));
             drop(batch);
             typed(&mut writer).recover().unwrap();
         }
     }
     apply(&mut writer, "INSERT INTO t VALUES(1)").unwrap();
-    assert_eq!(rows(&writer), 11);
+    assert_eq!(rows(&writer), 101);
+}
+
+#[test]
+fn the_journal_of_a_command_of_a_thousand_pages_takes_no_disk() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut writer = open(dir.path());
+    apply(&mut writer, &insert(41)).unwrap();
+    set_free(dir.path(), KEEP);
+    let mut batch = typed(&mut writer).begin().unwrap();
+    batch.apply(format!("UPDATE t SET a = {FILLED}"), &context()).unwrap();
+}
+
+#[test]
+fn a_refused_command_is_undone_from_a_journal_in_memory_and_from_its_file() {
+    for count in [10, 130] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut writer = open(dir.path());
+        apply(&mut writer, &insert(count)).unwrap();
+
+        // Only the journal has the pages of the first command.
+        let mut batch = typed(&mut writer).begin().unwrap();
+        batch.apply(format!("UPDATE t SET a = {FILLED}"), &context()).unwrap();
+        let refused = batch.apply("UPDATE t SET a = 0; SELECT missing".to_owned(), &context());
+        assert!(matches!(refused, Err(Error::Rejected(_))), "{refused:?}");
+        batch.commit(mark(), false).unwrap();
+
+        let sql = format!("SELECT count(*) FROM t WHERE a = {FILLED}");
+        assert_eq!(writer.db.query_row(&sql, [], |row| row.get::<_, u32>(0)).unwrap(), count);
+        modules::check_integrity(&writer.db, None).unwrap();
+    }
+}
+
+#[test]
+fn the_sort_of_a_restore_counts_against_the_disk() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut writer = open(dir.path());
+    // Only a sort that exceeds the cache writes a file.
+    writer.db.execute_batch("CREATE INDEX i ON t(a)").unwrap();
+    apply(&mut writer, &insert(200)).unwrap();
+    typed(&mut writer).trim().unwrap();
+    let mut bytes = Vec::new();
+    typed(&mut writer).freeze().unwrap().write_snapshot(&mut bytes).unwrap();
+    let snapshot = || Snapshot::new(1, bytes.len() as u64, Cursor::new(bytes.clone()));
+
+    // The WAL fits, and the file does not grow.
+    set_free(dir.path(), KEEP + 41 * MIB);
+    needed(typed(&mut writer).restore(&mut snapshot(), mark()));
+    typed(&mut writer).recover().unwrap();
+    set_free(dir.path(), KEEP + 100 * MIB);
+    typed(&mut writer).restore(&mut snapshot(), mark()).unwrap();
+    assert_eq!(rows(&writer), 200);
+}
+
+#[test]
+fn a_copy_after_the_close_replaces_the_wal_of_an_earlier_copy() {
+    let [dir, moved] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let copy = || {
+        // Windows refuses to read the index of an open WAL.
+        for name in ["state.db", "state.db-wal"].iter().filter(|n| dir.path().join(n).exists()) {
+            std::fs::copy(dir.path().join(name), moved.path().join(name)).unwrap();
+        }
+    };
+    let mut writer = open(dir.path());
+    apply(&mut writer, &insert(1)).unwrap();
+    copy();
+    apply(&mut writer, &insert(2)).unwrap();
+    drop(writer);
+    copy();
+    assert_eq!(rows(&open(moved.path())), 3);
 }
 
 #[test]

@@ -88,7 +88,7 @@ impl<T: Backend> Files<T> {
         self.release(lock(&self.writer).take());
     }
 
-    /// The writer goes last, because only it can remove SQLite's WAL.
+    /// The writer goes last, because only it can empty SQLite's WAL.
     fn release(&self, writer: Option<T::Writer>) {
         self.pool.readers.close();
         drop(writer);
