@@ -93,14 +93,14 @@ async fn the_backup_of_another_cluster_is_kept_and_an_older_one_of_the_same_is_r
     let root = tempfile::tempdir().unwrap();
     let dir = root.path();
     let (lost, at) = large(dir).await;
-    raftctl(dir, &at, "backup b", 0).await;
+    let cluster = raftctl(dir, &at, "backup b", 0).await["cluster"].clone();
     assert!(raftctl(dir, &at, "backup b --yes", 0).await["kept"].is_null());
     let only_copy = fs::read(dir.join("b")).unwrap();
 
     let empty = start(2, dir, true, None);
     let at = empty.voters(1).await.leader_addr;
     let written = raftctl(dir, &at, "backup b --yes", 0).await;
-    assert_contains(&written["text"], &["ANOTHER CLUSTER"]);
+    assert_contains(&written["kept"], &[cluster.as_str().unwrap()]);
     assert!(raftctl(dir, &at, "backup b --yes", 0).await["kept"].is_null());
     assert!(fs::read(written["kept"].as_str().unwrap()).unwrap() == only_copy);
     assert_eq!(written["size"], offline::inspect_backup(dir.join("b")).unwrap().size);

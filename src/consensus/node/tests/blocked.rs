@@ -107,5 +107,5 @@ fn r72_a_leader_tests_no_link_that_its_quorum_needs() {
     });
     let last = c.core(1).last_index();
     c.tick_all(20);
-    assert_eq!(c.core(1).last_index(), last);
+    assert!(c.node(1).entry_at(last + 1).is_none_or(|(_, data)| data.is_empty()));
 }

@@ -43,6 +43,7 @@ fn r17_no_vote_is_taken_away_just_after_a_crash() {
         assert_refused(&mut c);
 
         c.propose(1, "a");
+        c.drive(1);
         c.stabilize();
         assert!(only_answer(&mut c).is_ok(), "{change:?}");
     }
