@@ -10,6 +10,7 @@ mod migrations;
 pub(crate) mod proxy;
 pub(crate) mod short_keys;
 mod tls;
+mod wrapped;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -284,14 +284,18 @@ impl ServeOptions {
 
 /// Decodes the command of a client, runs the callbacks on it, and encodes it for the log. If it has
 /// grown, the added bytes count against the limits of the call.
-pub(super) fn command(call: &Call, types: &ValueTypes, sent: &[u8]) -> Result<Encoded> {
+pub(super) fn command(
+    call: &Call,
+    types: &ValueTypes,
+    sent: &[u8],
+    lists_defaults: bool,
+) -> Result<Encoded> {
     let inspect = |value: &mut dyn Any| {
         if !call.limits.options.has_callback(Subject::Command) {
             return Ok(());
         }
         run(&call.limits, call.authorized()?, Subject::Command, value).map(drop)
     };
-    let lists_defaults = call.limits.mailbox.is_rolling_out();
     let command =
         contained("command", || (types.transcode_command)(sent, &inspect, lists_defaults))?;
     call.charge(command.bytes.len().saturating_sub(sent.len()))?;

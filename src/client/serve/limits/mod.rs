@@ -243,7 +243,10 @@ impl Limits {
     /// How many refreshes of the members a client should skip. Those of a large fleet would cost
     /// the node more than its commands.
     pub(super) fn spared_intervals(&self) -> u32 {
-        (self.open_connections() / CONNECTIONS_PER_INTERVAL) as u32
+        // A connection that is closed as idle would cost more than its refreshes.
+        let interval = self.mailbox.replica.config.election_timeout();
+        let most = (self.options.idle_timeout / 2).div_duration_f64(interval) as usize;
+        (self.open_connections() / CONNECTIONS_PER_INTERVAL).min(most.saturating_sub(1)) as u32
     }
 
     /// Keeps the gauges current, and closes the connections that do not read.

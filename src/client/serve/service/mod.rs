@@ -201,7 +201,8 @@ impl Served {
         self.mailbox.replica.check_sound()?;
         // Until every member runs the client's version, this node may misread the command.
         self.await_program(request.required_version, deadline).await?;
-        let command = callbacks::command(call, &typed.types(), &request.command)?;
+        let command =
+            callbacks::command(call, &typed.types(), &request.command, typed.lists_defaults())?;
         self.await_program(command.program, deadline).await?;
         // This comes after the wait for the versions, so that a command follows the migration that
         // it needs.

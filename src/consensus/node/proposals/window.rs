@@ -34,6 +34,8 @@ pub(super) struct Window {
     quickest: Option<f64>,
     /// The same since the last light commit.
     quickest_lately: Option<f64>,
+    /// `appended` at the last light commit. The entries before it may have met the same pause.
+    after_light: u64,
 }
 
 /// Where an entry stands among the bytes that this node has appended.
@@ -59,7 +61,8 @@ impl Window {
         if bytes < LEAST_WINDOW {
             // The bytes behind an entry count too, because they may have shared its message.
             let bytes_around = entry.ahead.max(self.used(Some(entry)));
-            if bytes_around < LIGHT_COMMIT {
+            if bytes_around < LIGHT_COMMIT && entry.start >= self.after_light {
+                self.after_light = self.appended;
                 self.quickest = self.quickest_lately.take();
             }
             for quickest in [&mut self.quickest, &mut self.quickest_lately] {
@@ -126,6 +129,7 @@ mod tests {
     #[test]
     fn r69_only_a_second_slow_commit_shows_a_longer_round_trip() {
         assert_eq!(speed_after(&[(&[100], 402)]), 2e6);
+        assert_eq!(speed_after(&[(&[100, 100], 402)]), 2e6);
         assert_eq!(speed_after(&[(&[100], 402), (&[100], 402)]), 10e6);
         assert_eq!(speed_after(&[(&[100], 402), (&[100], 402), (&[100], 2)]), 2e6);
     }

@@ -543,13 +543,9 @@ impl Unchecked {
         }
         let Some(nil) = self.with_nil_units.take() else { return self.choose_header(check) };
 
-        // Nils nearly always pass, and a state is too large to be decoded in vain. Any other value
-        // keeps the bytes of earlier releases if it can, because those of a retry may be compared.
-        if self.call.subject == Subject::State {
-            nil.choose_header(check).or_else(|why| self.choose_header(check).map_err(|_| why))
-        } else {
-            self.choose_header(check).or_else(|_| nil.choose_header(check))
-        }
+        // The old bytes come first, because those of a retry may be compared, and so may the size of
+        // a state.
+        self.choose_header(check).or_else(|_| nil.choose_header(check))
     }
 
     /// Like [`Unchecked::choose_style`], and drops the header of format 4 if the value decodes
