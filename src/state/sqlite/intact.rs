@@ -34,6 +34,13 @@ fn matches_indexes(db: &Connection, table: &str) -> Result<bool, BoxError> {
     let sql = "SELECT name FROM pragma_index_list(?) WHERE NOT partial AND (? OR origin != 'pk')";
     let indexes = names(db, sql, (table, has_rowid))?;
 
+    // Without a rowid, `NOT INDEXED` would still let SQLite read an index that has all the columns.
+    let sql = "SELECT name FROM pragma_index_list(?) WHERE NOT ? AND origin = 'pk'";
+    let own = match names(db, sql, (table, has_rowid))?.pop() {
+        Some(primary) => format!("INDEXED BY {}", quote(&primary)),
+        None => "NOT INDEXED".to_owned(),
+    };
+
     for index in indexes {
         let sql = "SELECT name FROM pragma_index_info(?) WHERE name IS NOT NULL";
         let indexed = names(db, sql, [&index])?.into_iter().filter(|name| stored.contains(name));
@@ -41,7 +48,7 @@ fn matches_indexes(db: &Connection, table: &str) -> Result<bool, BoxError> {
         columns.extend(indexed.map(|name| quote(&name)));
 
         let select = format!("SELECT {} FROM {}", columns.join(","), quote(table));
-        let of_table = sum(db, &format!("{select} NOT INDEXED ORDER BY {key}"))?;
+        let of_table = sum(db, &format!("{select} {own} ORDER BY {key}"))?;
         if of_table != sum(db, &format!("{select} INDEXED BY {}", quote(&index)))? {
             return Ok(false);
         }

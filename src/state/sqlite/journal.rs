@@ -5,9 +5,10 @@
 //! never, and that setting also keeps every sort in memory. So the file layer in `native` gives
 //! SQLite a [`Head`] as that file, and opens a real one only for the bytes after it.
 
-/// The bytes of a journal that stay in memory, about 2,000 pages. The rest goes to a file. The
+/// The bytes of a journal that stay in memory, as many as the page cache has. A page is in the
+/// journal once for the command, and may be again for each statement. The rest goes to a file. The
 /// memory is freed at the end of the transaction.
-pub(super) const MAX_HEAD: usize = 8 << 20;
+pub(super) const MAX_HEAD: usize = 16 << 20;
 
 #[derive(Default)]
 pub(super) struct Head(Vec<u8>);

@@ -28,6 +28,9 @@ async fn a_quiet_group_keeps_no_wal() {
     let node = Node::start(&MemoryNetwork::new(1), (1, 1), on_disk(&dir), 256);
     node.add(0, 1).await;
     eventually(|| find(dir.path(), WAL_INDEX).is_empty()).await;
+    let wals = find(dir.path(), "state.db-wal");
+    eventually(|| wals.iter().all(|wal| wal.metadata().unwrap().len() == 0)).await;
+    assert_eq!(wals.len(), 1);
     node.add(0, 2).await;
     node.stop().await;
 }

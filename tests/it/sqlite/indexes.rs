@@ -96,13 +96,13 @@ fn an_import_refuses_a_table_that_differs_from_its_index() {
     let define = |end| {
         format!(
             "PRAGMA writable_schema = ON;
-             UPDATE sqlite_master SET sql = 'CREATE INDEX i ON t(b){end}' WHERE name = 'i'"
+             UPDATE sqlite_master SET sql = 'CREATE INDEX i ON t(a, b){end}' WHERE name = 'i'"
         )
     };
     for options in ["", "WITHOUT ROWID"] {
         let table = format!(
-            "CREATE TABLE t(a INTEGER PRIMARY KEY, b) {options}; CREATE INDEX i ON t(b);
-             INSERT INTO t VALUES(1, 1), (2, 2)"
+            "CREATE TABLE t(a INTEGER PRIMARY KEY, b, c) {options}; CREATE INDEX i ON t(a, b);
+             INSERT INTO t VALUES(1, 1, 1), (2, 2, 2)"
         );
         for change in ["DELETE FROM t WHERE a = 1", "UPDATE t SET b = 3 WHERE a = 1"] {
             let result = import(&[&table, &define(" WHERE b < 0"), change, &define("")]);

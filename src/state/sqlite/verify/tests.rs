@@ -180,6 +180,12 @@ fn each_way_to_lose_a_parent_is_found() {
         ("", "DROP TABLE p"),
         ("", "REPLACE INTO p VALUES(2, 1)"),
         ("", "PRAGMA legacy_alter_table = ON; ALTER TABLE main.p RENAME TO q"),
+        (
+            "CREATE TABLE q(k, next); CREATE UNIQUE INDEX i ON q(k); INSERT INTO q VALUES('A', 'a');
+             CREATE TABLE d(r REFERENCES q(k)); INSERT INTO d VALUES('A')",
+            "DROP INDEX i; ALTER TABLE q DROP COLUMN k; ALTER TABLE q RENAME next TO k;
+             CREATE UNIQUE INDEX i ON q(k)",
+        ),
         ("INSERT INTO t VALUES(1)", "ALTER TABLE t ADD r DEFAULT 2 REFERENCES p"),
         (
             "CREATE TRIGGER g AFTER INSERT ON t BEGIN REPLACE INTO p VALUES(2, 1); END",

@@ -45,6 +45,10 @@ impl Touched {
             [rename, to, new, ..] if rename.is("rename") && to.is("to") => {
                 self.0.rewritten.extend([&table, new].map(Token::lower_name));
             }
+            // Another column may take the name of a dropped key.
+            [drop, ..] if drop.is("drop") => {
+                self.0.rewritten.insert(table.lower_name());
+            }
             // The default of a new column may refer to no row.
             _ if change.iter().any(|token| token.is("references")) => {
                 self.0.extended.insert(table.lower_name());

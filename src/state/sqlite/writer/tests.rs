@@ -126,7 +126,7 @@ fn a_commit_needs_room_for_its_checkpoint_and_a_failed_one_leaves_nothing() {
 fn a_program_cannot_hide_a_lack_of_space() {
     let dir = tempfile::tempdir().unwrap();
     let mut writer = open(dir.path());
-    apply(&mut writer, &insert(100)).unwrap();
+    apply(&mut writer, &insert(190)).unwrap();
     set_free(dir.path(), KEEP + MIB / 4);
     for protocol in [3, context().protocol] {
         for way in ["return", "swallow", "rewrap", "unwrap"] {
@@ -140,7 +140,7 @@ fn a_program_cannot_hide_a_lack_of_space() {
         }
     }
     apply(&mut writer, "INSERT INTO t VALUES(1)").unwrap();
-    assert_eq!(rows(&writer), 101);
+    assert_eq!(rows(&writer), 191);
 }
 
 #[test]
@@ -154,8 +154,23 @@ fn the_journal_of_a_command_of_a_thousand_pages_takes_no_disk() {
 }
 
 #[test]
+fn the_journal_of_a_command_of_many_statements_takes_no_disk() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut writer = open(dir.path());
+    let schema = "CREATE TABLE u(key UNIQUE, a, b); CREATE INDEX a ON u(a); CREATE INDEX b ON u(b);
+        CREATE TRIGGER audit AFTER INSERT ON u BEGIN INSERT INTO t VALUES(new.key); END";
+    writer.db.execute_batch(schema).unwrap();
+    let row = "hex(randomblob(16)), random(), random()";
+    let fill = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 20000)";
+    apply(&mut writer, &format!("{fill} INSERT INTO u SELECT {row} FROM n")).unwrap();
+    set_free(dir.path(), KEEP);
+    let mut batch = typed(&mut writer).begin().unwrap();
+    batch.apply(format!("INSERT INTO u VALUES({row});").repeat(500), &context()).unwrap();
+}
+
+#[test]
 fn a_refused_command_is_undone_from_a_journal_in_memory_and_from_its_file() {
-    for count in [10, 130] {
+    for count in [10, 190] {
         let dir = tempfile::tempdir().unwrap();
         let mut writer = open(dir.path());
         apply(&mut writer, &insert(count)).unwrap();
