@@ -43,8 +43,8 @@ impl Written {
         if let Some(kept) = &self.kept {
             let kept = kept.display().to_string();
             output.text += &format!(
-                "\nWARNING: the file held a backup of ANOTHER CLUSTER, which is kept as {}. If this \
-                 cluster has lost its data, restore that one.",
+                "\nWARNING: the file held a backup of ANOTHER CLUSTER, or something that raftctl \
+                 cannot read. It is kept as {}. If this cluster has lost its data, restore that one.",
                 plain(&kept)
             );
             output.facts["kept"] = kept.into();

@@ -2,13 +2,14 @@
 //!
 //! Invariants:
 //! - The backup of another cluster is never replaced. After the loss of all disks, a scheduled
-//!   backup of the new, empty cluster would otherwise destroy the only copy of the data.
+//!   backup of the new, empty cluster would otherwise destroy the only copy of the data. Neither is
+//!   a file that may be such a backup, because it is compressed, damaged or of a later release.
 //! - A partial file is locked while its raftctl runs. Any other is left over from a stopped one.
 
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use raftline::BoxError;
 use raftline::admin_wire::inspect_head;
@@ -20,11 +21,12 @@ use super::system;
 /// The name of a partial file is that of the backup, this, a time, and [`SUFFIX`].
 const INFIX: &str = ".raftctl-";
 const SUFFIX: &str = ".partial";
+/// A younger partial file may belong to another machine, whose lock some file systems do not show.
+const LEAST_AGE: Duration = Duration::from_secs(600);
 
 /// Creates and locks the partial file for a backup at `path`.
 pub(crate) fn create_partial(path: &Path) -> Result<(PathBuf, File), BoxError> {
-    let micros = SystemTime::UNIX_EPOCH.elapsed()?.as_micros();
-    let partial = with_suffix(path, &format!("{INFIX}{micros}{SUFFIX}"));
+    let partial = with_suffix(path, &format!("{INFIX}{}{SUFFIX}", micros()?));
     let created = system::create_private(&partial);
     let file = created
         .map_err(|e| format!("cannot create a temporary file next to {}: {e}", path.display()))?;
@@ -39,9 +41,14 @@ pub(crate) fn create_partial(path: &Path) -> Result<(PathBuf, File), BoxError> {
 pub(crate) fn remove_leftovers(path: &Path) {
     let Some(Ok(entries)) = path.parent().map(fs::read_dir) else { return };
     for entry in entries.flatten() {
-        let is_file = entry.file_type().is_ok_and(|kind| kind.is_file());
-        let is_partial = is_file && is_partial(&entry.file_name().to_string_lossy());
-        if is_partial && system::is_abandoned(&entry.path()) {
+        let is_old_file = |file: fs::Metadata| {
+            let age = file.modified().ok().and_then(|time| time.elapsed().ok());
+            file.is_file() && age.is_some_and(|age| age >= LEAST_AGE)
+        };
+        if is_partial(&entry.file_name().to_string_lossy())
+            && entry.metadata().is_ok_and(is_old_file)
+            && system::is_abandoned(&entry.path())
+        {
             let _ = fs::remove_file(entry.path());
         }
     }
@@ -52,26 +59,21 @@ fn is_partial(name: &str) -> bool {
     parts.is_some_and(|(_, time)| time.parse::<u128>().is_ok())
 }
 
-/// Renames the partial file, which holds `backup`, to `path`. If a backup of another cluster is
-/// there, that gets a name of its own first, which is returned.
+/// Renames the partial file, which holds `backup`, to `path`. If that has other contents than
+/// a backup of the same cluster, it gets a name of its own first, which is returned.
 pub(crate) fn finish(
     partial: &Path,
     path: &Path,
     backup: &Backup,
 ) -> Result<Option<PathBuf>, BoxError> {
-    let older = match File::open(path) {
-        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
-        opened => opened.and_then(inspect_head),
-    };
-    let older = older.map_err(|e| {
+    let label = label_to_keep(path, backup).map_err(|e| {
         let path = path.display();
         format!("cannot see whether {path} is the backup of another cluster ({e}); move it away")
     })?;
 
-    let foreign = older.filter(|older| older.cluster != backup.cluster);
-    let kept = foreign.map(|older| {
-        with_suffix(path, &format!(".cluster-{}-{}", older.cluster, older.position.index))
-    });
+    // With the time in the name, a backup that runs beside this one replaces no kept file.
+    let time = micros()?;
+    let kept = label.map(|label| with_suffix(path, &format!(".{label}-{time}")));
     if let Some(kept) = &kept {
         RealVfs.rename(path, kept)?;
     }
@@ -81,6 +83,24 @@ pub(crate) fn finish(
         None => error.to_string(),
     })?;
     Ok(kept)
+}
+
+/// Says what the file at `path` is, unless `backup` may replace it.
+fn label_to_keep(path: &Path, backup: &Backup) -> io::Result<Option<String>> {
+    let file = match File::open(path) {
+        Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
+        opened => opened?,
+    };
+    Ok(match inspect_head(&file)? {
+        Some(older) => {
+            (older.cluster != backup.cluster).then(|| format!("cluster-{}", older.cluster))
+        }
+        None => (file.metadata()?.len() > 0).then(|| "unreadable".to_owned()),
+    })
+}
+
+fn micros() -> Result<u128, BoxError> {
+    Ok(SystemTime::UNIX_EPOCH.elapsed()?.as_micros())
 }
 
 fn with_suffix(path: &Path, suffix: &str) -> PathBuf {

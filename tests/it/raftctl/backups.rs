@@ -104,6 +104,11 @@ async fn the_backup_of_another_cluster_is_kept_and_an_older_one_of_the_same_is_r
     assert!(raftctl(dir, &at, "backup b --yes", 0).await["kept"].is_null());
     assert!(fs::read(written["kept"].as_str().unwrap()).unwrap() == only_copy);
     assert_eq!(written["size"], offline::inspect_backup(dir.join("b")).unwrap().size);
+
+    let compressed = b"\x1f\x8b and so on";
+    fs::write(dir.join("b"), compressed).unwrap();
+    let written = raftctl(dir, &at, "backup b --yes", 0).await;
+    assert_eq!(fs::read(written["kept"].as_str().unwrap()).unwrap(), compressed);
     crash_all([lost, empty]).await;
 }
 
@@ -139,14 +144,19 @@ async fn a_backup_removes_the_partial_files_of_stopped_ones_and_no_others() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path();
     let (node, at) = large(dir).await;
-    let names = ["monday.raftctl-1.partial", "b.raftctl-2.partial", "b.3.partial"];
-    let [stopped, running, foreign] = names.map(|name| fs::File::create(dir.join(name)).unwrap());
-    drop((stopped, foreign));
+    let names =
+        ["monday.raftctl-1.partial", "b.raftctl-2.partial", "b.3.partial", "c.raftctl-4.partial"];
+    let [stopped, running, foreign, recent] =
+        names.map(|name| fs::File::create(dir.join(name)).unwrap());
+    for old in [&stopped, &running, &foreign] {
+        old.set_modified(std::time::UNIX_EPOCH).unwrap();
+    }
+    drop((stopped, foreign, recent));
     #[cfg(unix)]
     rustix::fs::flock(&running, rustix::fs::FlockOperation::LockExclusive).unwrap();
 
     raftctl(dir, &at, "backup b", 0).await;
-    assert_eq!(names.map(|name| dir.join(name).exists()), [false, true, true]);
+    assert_eq!(names.map(|name| dir.join(name).exists()), [false, true, true, true]);
     drop(running);
     node.stop().await;
 }
