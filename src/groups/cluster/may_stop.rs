@@ -76,7 +76,9 @@ impl Cluster {
         let allows = |entry: &Entry, stop| {
             // A group that this node blocks is already down, and the stop is its cure.
             let is_blocked = surveyed.lapses.blocked.contains(&(entry.id, raft_id));
-            (is_blocked && stop == Stop::Restart) || quorums.of_group(entry).allows(raft_id, stop)
+            let is_cure = is_blocked && stop == Stop::Restart;
+            (is_cure && quorums.once_caught_up(entry).survives(raft_id, stop))
+                || quorums.of_group(entry).allows(raft_id, stop)
         };
         let stranded: Vec<&Entry> = catalogue
             .entries()

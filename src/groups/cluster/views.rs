@@ -215,8 +215,8 @@ fn status(
     let listed = listed.map(|(level, cause)| ((level, false), cause.to_owned()));
     let blocked = blocking_node(entry, reports).map(|node| {
         let cause = format!(
-            "its leader, node {}, is heard, but its entries do not arrive: the network may lose \
-             large packets (MTU)",
+            "its leader, node {}, is heard, but its entries do not arrive: its link is too slow, \
+             or loses large packets (MTU)",
             catalogue.node_id_of(node)
         );
         ((Level::Unavailable, true), cause)

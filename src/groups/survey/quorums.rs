@@ -86,10 +86,19 @@ impl<'a> Quorums<'a> {
     }
 
     pub(in crate::groups) fn of_group(&self, entry: &Entry) -> Quorum<'a> {
+        self.of_entry(entry, &self.surveyed.lapses.behind)
+    }
+
+    /// The quorum of a group as it will be when no replica is behind.
+    pub(in crate::groups) fn once_caught_up(&self, entry: &Entry) -> Quorum<'a> {
+        self.of_entry(entry, &BTreeSet::new())
+    }
+
+    fn of_entry(&self, entry: &Entry, behind: &BTreeSet<(GroupId, RaftId)>) -> Quorum<'a> {
         // A configuration with the new replica of a move is in force only once that votes.
         let votes = |id| !entry.awaits(id) || entry.moving.as_ref().is_some_and(|m| m.to == id);
         let is_sound = |id| votes(id) && self.surveyed.is_sound(entry.id, id);
-        self.quorum(entry.id, &entry.configurations(), is_sound)
+        self.quorum(entry.id, &entry.configurations(), behind, is_sound)
     }
 
     pub(in crate::groups) fn of_catalogue(
@@ -97,7 +106,7 @@ impl<'a> Quorums<'a> {
         halves: &[Vec<RaftId>],
         differing: &[RaftId],
     ) -> Quorum<'a> {
-        self.quorum(CATALOGUE, halves, |id| !differing.contains(&id))
+        self.quorum(CATALOGUE, halves, &self.surveyed.lapses.behind, |id| !differing.contains(&id))
     }
 
     /// Rates each voter of a group. `halves` has two lists of voters during a joint change.
@@ -105,9 +114,10 @@ impl<'a> Quorums<'a> {
         &self,
         group: GroupId,
         halves: &[Vec<RaftId>],
+        behind: &BTreeSet<(GroupId, RaftId)>,
         is_sound: impl Fn(RaftId) -> bool,
     ) -> Quorum<'a> {
-        let Lapses { behind, hanging, stuck, running, broken, .. } = &self.surveyed.lapses;
+        let Lapses { hanging, stuck, running, broken, .. } = &self.surveyed.lapses;
         let voter = |id: &RaftId| {
             let node = node_of(*id);
             let fitness = if hanging.contains(&(group, node)) {
