@@ -4,11 +4,14 @@
 #[expect(dead_code, reason = "the control plane uses the rest")]
 mod state;
 
+use std::time::UNIX_EPOCH;
+
 use futures::StreamExt;
-use raftline::{BoxError, ChangesError, Client, Consistency, Tls, Token};
+use raftline::{BoxError, ChangesError, Client, Consistency, Error, Tls, Token};
 
 use state::{Command, HEARTBEAT, Plane};
 
+/// Returns if another cluster answers, as after a recovery or a bootstrap from a backup.
 async fn send_heartbeats(plane: &Client<Plane>) {
     // A late heartbeat is useless, so it must not hold up the next one.
     let plane = plane.with_timeout(HEARTBEAT);
@@ -19,6 +22,9 @@ async fn send_heartbeats(plane: &Client<Plane>) {
         // The control plane fills in the name.
         if let Err(error) = plane.propose(Command::Heartbeat { node: String::new() }).await {
             eprintln!("a heartbeat has failed: {error}");
+            if matches!(error, Error::WrongCluster(_)) {
+                return;
+            }
         }
     }
 }
@@ -43,18 +49,28 @@ async fn follow(plane: &Client<Plane>) -> Result<(), BoxError> {
     }
 }
 
+async fn keep_following(plane: &Client<Plane>) {
+    loop {
+        if let Err(error) = follow(plane).await {
+            eprintln!("the watch has failed, and starts again: {error}");
+        }
+        tokio::time::sleep(HEARTBEAT / 10).await;
+    }
+}
+
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
     let mut arguments = std::env::args().skip(1);
     let secret = arguments.next().ok_or("usage: data_node SECRET_FILE ADDRESS..")?;
-    let plane = Client::<Plane>::new(arguments, Some(Tls::from_secret_file(secret)))?;
-    let keep_following = async {
-        loop {
-            if let Err(error) = follow(&plane).await {
-                eprintln!("the watch has failed, and starts again: {error}");
-            }
-            tokio::time::sleep(HEARTBEAT / 10).await;
+    let addrs = Vec::from_iter(arguments);
+    let boot = format!("{}-{}", std::process::id(), UNIX_EPOCH.elapsed()?.as_nanos());
+    // A client stays with the first cluster that it has reached, so another one needs a new client.
+    loop {
+        let plane = Client::<Plane>::new(&addrs, Some(Tls::from_secret_file(&secret)))?;
+        plane.set_metadata("boot", &boot)?;
+        tokio::select! {
+            () = send_heartbeats(&plane) => {}
+            () = keep_following(&plane) => {}
         }
-    };
-    tokio::join!(send_heartbeats(&plane), keep_following).1
+    }
 }

@@ -10,8 +10,11 @@ use raftline::{BoxError, ClientCall, ServeOptions};
 
 use state::{Command, Plane};
 
+/// Each process is a data node of its own, so that a restarted one inherits no lease and no token.
 fn caller(call: &ClientCall) -> Result<String, String> {
-    Ok(call.name().ok_or("a data node needs a client secret")?.to_owned())
+    let name = call.name().ok_or("a data node needs a client secret")?;
+    let boot = call.metadata.get("boot").and_then(|boot| boot.to_str().ok());
+    Ok(format!("{name}/{}", boot.ok_or("a data node must send the header `boot`")?))
 }
 
 /// A data node may renew its own lease, and sees only its own shards.
@@ -24,8 +27,9 @@ fn permissions() -> ServeOptions {
         })
         .authorize_queries(|call, node: &mut String| caller(call).map(|name| *node = name))
         .map_changes(|call, change: &Change<Plane>| {
-            let moves = change.reply.as_ref().ok()?.iter();
-            let own = moves.filter(|moved| call.name() == Some(&moved.node));
+            let moves = change.reply.as_ref().ok().filter(|moves| !moves.is_empty())?;
+            let node = caller(call).ok()?;
+            let own = moves.iter().filter(|moved| moved.node == node);
             let event: Vec<_> = own.map(|moved| (moved.shard, moved.token)).collect();
             (!event.is_empty()).then_some(event)
         })
