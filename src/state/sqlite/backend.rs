@@ -129,6 +129,11 @@ impl<M: StateMachine> database::Writer<Sqlite<M>> for Writer {
         Ok(self.release_space()?)
     }
 
+    /// A view would open a second connection, which reads the whole schema again.
+    fn mark(&self, _: &Readers) -> Result<Option<Mark>> {
+        Ok(writer::read_mark(&self.db)?)
+    }
+
     fn freeze(&mut self) -> Result<View> {
         self.shared.view()
     }

@@ -367,6 +367,12 @@ fn scratch(space: Option<&Arc<Space>>, extend: Extend) -> rusqlite::Result<Conne
     Ok(db)
 }
 
+pub(super) fn read_mark(db: &Connection) -> Result<Option<Mark>, BoxError> {
+    let mark: Option<Vec<u8>> =
+        db.query_row("SELECT mark FROM raftline_mark", [], |row| row.get(0))?;
+    Ok(mark.as_deref().map(Mark::from_bytes).transpose()?)
+}
+
 /// Stores the mark. The counter `commits` changes the page even if the mark is the same, because
 /// SQLite would not sync a commit that has changed nothing.
 pub(super) fn write_mark(db: &Connection, mark: Mark) -> rusqlite::Result<()> {

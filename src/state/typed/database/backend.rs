@@ -134,6 +134,11 @@ pub(crate) trait Writer<T: Backend>: Send + 'static {
         false
     }
 
+    /// The mark of the last commit. A backend overrides this if its first view is costly.
+    fn mark(&self, readers: &T::Readers) -> Result<Option<Mark>> {
+        Ok(readers.view()?.mark()?)
+    }
+
     /// Begins a read transaction for a snapshot or a comparison, which may stay open for minutes.
     fn freeze(&mut self) -> Result<ViewOf<T>>;
 

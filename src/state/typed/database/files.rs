@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex};
 
 use super::budget::Closable;
 use super::reads::Pool;
-use super::{Backend, Readers, Records, View, Writer, quiet};
+use super::{Backend, Readers, Records, Writer, quiet};
 use crate::base::lock::lock;
 use crate::error::{Error, Result};
 use crate::store::durable::Mark;
@@ -100,10 +100,8 @@ impl<T: Backend> Files<T> {
         // a record begins a write transaction, which then fails. The record itself is not needed.
         writer.begin()?.record(&[])?;
 
-        let view = self.pool.readers.view()?;
-        let found = view.mark()?;
+        let found = writer.mark(&self.pool.readers)?;
         let closed = *lock(&self.mark);
-        drop(view);
         if found == closed {
             return Ok(());
         }

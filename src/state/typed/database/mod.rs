@@ -112,7 +112,7 @@ pub(crate) fn store<T: Backend, C: Codec>(
     readers: T::Readers,
     mut writer: T::Writer,
 ) -> Result<Durable<Database<T, C>>> {
-    let mark = readers.view()?.mark()?;
+    let mark = writer.mark(&readers)?;
     let progress = Progress::at::<T>(mark, &mut writer)?;
     let files = Files::new(readers, writer, mark);
     files.pool.report_wake(progress.refused_wake.as_deref());
