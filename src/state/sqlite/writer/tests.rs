@@ -127,6 +127,7 @@ fn a_program_cannot_hide_a_lack_of_space() {
     let dir = tempfile::tempdir().unwrap();
     let mut writer = open(dir.path());
     apply(&mut writer, &insert(190)).unwrap();
+    typed(&mut writer).trim().unwrap();
     set_free(dir.path(), KEEP + MIB / 4);
     for protocol in [3, context().protocol] {
         for way in ["return", "swallow", "rewrap", "unwrap"] {
