@@ -14,7 +14,7 @@ use crate::support::{Calls, assert_contains, assert_err, within_limit};
 const FILL: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 20000) \
     INSERT INTO audit SELECT zeroblob(1000) FROM n";
 /// The journal of its savepoint outgrows the memory, and needs a file.
-const UPDATE: &str = "no descriptors; ignore UPDATE audit SET name = randomblob(length(name) + 1)";
+const UPDATE: &str = "no descriptors; ignore UPDATE audit SET name = zeroblob(length(name) + 1)";
 const LENGTHS: &str = "SELECT DISTINCT length(name) FROM audit";
 
 pub(super) fn set_limit(files: u64) {
