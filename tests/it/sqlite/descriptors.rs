@@ -11,8 +11,8 @@ use super::rollouts::Site;
 use super::run;
 use crate::support::{Calls, assert_contains, assert_err, within_limit};
 
-const FILL: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 20000) \
-    INSERT INTO audit SELECT zeroblob(1000) FROM n";
+const FILL: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 180) \
+    INSERT INTO audit SELECT zeroblob(100000) FROM n";
 /// The journal of its savepoint outgrows the memory, and needs a file.
 const UPDATE: &str = "no descriptors; ignore UPDATE audit SET name = zeroblob(length(name) + 1)";
 const LENGTHS: &str = "SELECT DISTINCT length(name) FROM audit";
@@ -53,14 +53,14 @@ async fn a_command_waits_for_a_descriptor_until_its_node_stops() {
     write(&node, FILL).await;
     starve(&node).await;
     set_limit(256);
-    assert_eq!(read(&node, LENGTHS).await, "1: 1001");
+    assert_eq!(read(&node, LENGTHS).await, "1: 100001");
     node.0.until(|status| !status.health.contains("out-of-files")).await;
 
     starve(&node).await;
     node.0.stop().await;
     set_limit(256);
     let db = super::outside(&site.dir.path().join("1/sqlite"));
-    assert_eq!(db.query_row(LENGTHS, [], |row| row.get::<_, u32>(0)).unwrap(), 1001);
+    assert_eq!(db.query_row(LENGTHS, [], |row| row.get::<_, u32>(0)).unwrap(), 100_001);
 }
 
 #[real(processes, multi_thread)]
@@ -87,6 +87,6 @@ async fn a_read_without_a_descriptor_can_be_retried_and_gives_no_partial_answer(
     assert_err!(within_limit(futures::future::try_join_all(reads)).await, Error::NotReady { .. });
     drop(closed);
     set_limit(256);
-    assert_eq!(read(&node, LENGTHS).await, "1: 1000");
+    assert_eq!(read(&node, LENGTHS).await, "1: 100000");
     node.0.stop().await;
 }

@@ -100,7 +100,7 @@ async fn temporary_files_are_in_the_directory_and_their_failure_cannot_be_discar
     let dir = tempfile::tempdir().unwrap();
     // The journal of an update of all rows outgrows the memory.
     let rows = "CREATE TABLE t(a); WITH RECURSIVE n(i) AS (SELECT 1 UNION SELECT i + 1 FROM n \
-        LIMIT 10000) INSERT INTO t SELECT printf('%1000d', i) FROM n";
+        LIMIT 180) INSERT INTO t SELECT printf('%100000d', i) FROM n";
     let mut replica = Replica::with(&dir.path().join("a"), rows).await;
     replica.apply("UPDATE t SET a = a || 1").await.unwrap();
     std::fs::rename(dir.path().join("a"), dir.path().join("b")).unwrap();
