@@ -322,7 +322,7 @@ pub struct Moved {
     #[prost(uint64, tag = "1")]
     pub group: u64,
     #[prost(uint64, tag = "2")]
-    pub witness: u64,
+    pub reporter: u64,
     #[prost(uint64, tag = "3")]
     pub from: u64,
     #[prost(uint64, tag = "4")]
@@ -330,7 +330,7 @@ pub struct Moved {
     /// If false, `to` was removed again and `from` stays.
     #[prost(bool, tag = "5")]
     pub is_done: bool,
-    /// That of the group in the catalogue of the witness. It identifies a cancelled removal.
+    /// That of the group in the catalogue of the reporter. It identifies a cancelled removal.
     #[prost(uint64, tag = "30")]
     pub next_raft_id: u64,
 }
@@ -531,7 +531,7 @@ pub struct Move {
     pub is_cancelled: bool,
     /// The voters that have reported its end.
     #[prost(uint64, repeated, tag = "4")]
-    pub witnesses: ::prost::alloc::vec::Vec<u64>,
+    pub reporters: ::prost::alloc::vec::Vec<u64>,
 }
 /// The last forced recovery of a group.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -125,7 +125,7 @@ pub struct Report {
     /// The member has recently stepped down because its followers could not call it.
     #[prost(bool, tag = "4")]
     pub was_uncallable: bool,
-    /// The member takes its turn at a snapshot or a comparison that blocks its Store (R41).
+    /// The member is the one to run a snapshot or a comparison that blocks its Store (R41).
     #[prost(bool, tag = "5")]
     pub slow_snapshot: bool,
     /// The index of the member's newest snapshot file; 0 if it has none.
@@ -294,7 +294,7 @@ pub struct Witness {
 }
 /// The digest of the replies that a member gave to a range of entries.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ReplySpan {
+pub struct ReplyStretch {
     /// The first and the last entry with commands.
     #[prost(uint64, tag = "1")]
     pub first: u64,
@@ -420,7 +420,7 @@ pub struct Verdict {
     /// The raft ids of the members that count towards a majority, because their state is no copy. 0
     /// replaces one that has become a copy. If it is empty, all count.
     #[prost(uint64, repeated, tag = "12")]
-    pub witnesses: ::prost::alloc::vec::Vec<u64>,
+    pub counted: ::prost::alloc::vec::Vec<u64>,
     /// The index of the last comparison that has left out no member, and has found no difference.
     #[prost(uint64, tag = "13")]
     pub agreed_at: u64,
@@ -449,7 +449,7 @@ pub struct RecordExtension {
     pub source: u64,
     /// In the order of the log. A release that computes other digests must use another field.
     #[prost(message, repeated, tag = "103")]
-    pub replies: ::prost::alloc::vec::Vec<ReplySpan>,
+    pub replies: ::prost::alloc::vec::Vec<ReplyStretch>,
     #[prost(message, optional, tag = "104")]
     pub changed_replay: ::core::option::Option<ChangedReplay>,
     /// The program version of the last run, and the index up to which its state has the results of
@@ -469,7 +469,7 @@ pub struct RecordExtension {
 pub struct Class {
     #[prost(message, repeated, tag = "1")]
     pub members: ::prost::alloc::vec::Vec<Placed>,
-    /// A quorum of witnesses has belonged to it. That still holds when members come and go.
+    /// Its counted members have been a quorum. That still holds when members come and go.
     #[prost(bool, tag = "2")]
     pub is_majority: bool,
     /// There is no majority, and only this class serves calls.
@@ -630,9 +630,9 @@ pub struct Lack {
     /// No run of this member has applied the entry.
     #[prost(bool, tag = "3")]
     pub is_unapplied: bool,
-    /// Set if this is a report: the member makes no attempt until the log has decided this round.
+    /// Set if this is a report: the member makes no attempt until the log has decided this ballot.
     #[prost(uint32, optional, tag = "4")]
-    pub round: ::core::option::Option<u32>,
+    pub ballot: ::core::option::Option<u32>,
 }
 /// The sender of an Info request. It is the `order` of that request, behind the prefix "introduction ".
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -25,9 +25,10 @@ const MAX_DATA: u64 = 64 << 20;
 /// After a failure, an object is read in slices of this size, so that a timeout on a slow link does
 /// not count as damage.
 const SLICE: u64 = 256 << 10;
-/// If an object cannot be read, another one is read as a *witness* that the destination works. This
-/// many objects of each folder are tried before the whole destination counts as failing.
-const WITNESSES: usize = 2;
+/// If an object cannot be read, another one is read as a *control*, to see that the destination
+/// works. This many objects of each folder are tried before the whole destination counts as
+/// failing.
+const CONTROLS: usize = 2;
 
 /// Why an object cannot be used.
 enum Failure {
@@ -225,8 +226,8 @@ impl Objects {
     }
 
     /// As [`Objects::get`], but an object that stays unreadable counts as damaged. To tell that
-    /// from an outage, it reads a witness, then the object again with all retries, and then the
-    /// witness again. Only if both reads of the witness succeed is the failure damage.
+    /// from an outage, it reads a control, then the object again with all retries, and then the
+    /// control again. Only if both reads of the control succeed is the failure damage.
     pub(super) async fn read(&self, name: &str, range: Range<u64>) -> Result<Bytes> {
         self.try_read(name, range).await.map_err(Failure::into_error)
     }
@@ -237,13 +238,13 @@ impl Objects {
             return first;
         }
 
-        let Ok(Some(witness)) = self.readable_beside(name).boxed().await else { return first };
+        let Ok(Some(control)) = self.readable_beside(name).boxed().await else { return first };
         let second = self.patient().read_slices(name, range).boxed().await;
         let Err(Error::NotReady { reason }) = second else {
             return second.map_err(Failure::Failed);
         };
 
-        match self.get(&witness, 0..1).await {
+        match self.get(&control, 0..1).await {
             Ok(_) => {
                 let reason = format!("it stays unreadable, while others can be read ({reason})");
                 Err(Failure::Unreadable(format::reason(format::damaged(&self.path(name), reason))))
@@ -276,7 +277,7 @@ impl Objects {
                 others.extend(id.map(|id| (id.time, format!("{folder}/{other}"))));
             }
             others.retain(|(_, other)| other != name);
-            for (_, other) in others.into_iter().rev().take(WITNESSES) {
+            for (_, other) in others.into_iter().rev().take(CONTROLS) {
                 if self.get(&other, 0..1).await.is_ok() {
                     return Ok(Some(other));
                 }

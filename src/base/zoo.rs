@@ -295,7 +295,7 @@ bugs! {
     LastCopyRemoved "last-copy-removed" "R49" Flawed(200), "a move removes a replica whatever its state";
     MoveUnchecked "move-unchecked" "R49" Flawed(200), "a move ends without a comparison of the states";
     FailedMoveStays "failed-move-stays" "R49" Flawed(200), "a move whose new replica has failed is never cancelled";
-    CopyIsWitness "copy-is-witness" "R49" Flawed(200), "a copy of a state counts as a second opinion";
+    CopyCounts "copy-counts" "R49" Flawed(200), "a copy of a state counts as a second opinion";
     VerdictForgotten "verdict-forgotten" "R49" Flawed(200), "a restart of all nodes forgets a difference";
     SleeperUncompared "sleeper-uncompared" "R33" Flawed(200), "a group that sleeps is never compared";
     RestartUnchecked "restart-unchecked" "R33" Flawed(200), "a replica is not compared after its restart";

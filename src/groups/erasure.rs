@@ -1,7 +1,7 @@
 //! Removes what a node still has of deleted groups once their replicas are dropped: their bytes in
 //! the shared log, and the backups that a replica has left behind when it moved away (R49).
 //!
-//! A round begins after each half of `Groups::erase_within`, and has the other half for its work.
+//! A pass begins after each half of `Groups::erase_within`, and has the other half for its work.
 //! So the cost depends on that time, and not on the number of deletes.
 
 use std::convert::Infallible;
@@ -46,7 +46,7 @@ pub(super) async fn run(shared: &GroupsState, settings: &Settings, dir: &Path) -
     let logger = &shared.hub.host.logger;
     loop {
         sleep(settings.erase_within / 2).await;
-        // `erase` begins a round in the log. It returns false if the last round is unfinished.
+        // `erase` begins a pass in the log. It returns false if the last pass is unfinished.
         if let Ok(false) = shared.hub.read(|log| Ok(log.erase())).await {
             warn!(
                 logger,

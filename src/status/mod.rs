@@ -23,7 +23,7 @@ pub(crate) use caveats::{Caveats, Uncompared};
 pub use health::Level;
 pub(crate) use health::{
     BRIEF_OUTAGE, NO_FIRST_SNAPSHOT, has_caught_up, is_fit, lacks_quorum, may_have_lost_quorum,
-    quorum_of, time as span,
+    quorum_of, time as duration_text,
 };
 pub(crate) use remedy::Audience;
 pub(crate) use report::Condition;

@@ -2,17 +2,17 @@
 //! threads.
 //!
 //! A `TaskSet` has one *main future*, such as the event loop, and any number of *tasks*. To tokio,
-//! the whole set is one task. In each *round*, the set takes over the newly spawned tasks, polls
+//! the whole set is one task. In each *pass*, the set takes over the newly spawned tasks, polls
 //! the woken ones, and then polls the main future if that was woken.
 //!
 //! In any runtime, the tasks run on one thread at a time, wake each other without a system call,
 //! and end together. Invariants:
 //! - The main future is polled after the woken tasks, as far as tokio's cooperative budget and
-//!   [`TASKS_PER_ROUND`] allow.
+//!   [`TASKS_PER_PASS`] allow.
 //! - Tasks run in the order in which they were woken. They share the budget of one tokio task. If
 //!   one exhausts it, the remaining ones run first in the next turn. The main future is exempt.
 //! - If a task panics, only that task ends.
-//! - After [`ROUNDS`] rounds, the set yields to the runtime.
+//! - After [`PASSES`] passes, the set yields to the runtime.
 //!
 //! All work is boxed before it is spawned, because tokio's task code is instantiated for each type.
 
@@ -49,10 +49,10 @@ pub(crate) use scarce::patient_thread;
 #[cfg(feature = "groups")]
 pub(crate) use scarce::patiently;
 
-/// Maximum number of polling rounds before a [`TaskSet`] yields to the runtime.
-const ROUNDS: usize = 16;
-/// Maximum number of tasks that are polled in one round.
-const TASKS_PER_ROUND: usize = 64;
+/// Maximum number of polling passes before a [`TaskSet`] yields to the runtime.
+const PASSES: usize = 16;
+/// Maximum number of tasks that are polled in one pass.
+const TASKS_PER_PASS: usize = 64;
 
 /// How long blocking work takes in the simulator.
 const SIMULATED_DISK: Duration = Duration::from_millis(2);
@@ -335,11 +335,11 @@ impl TaskSet {
         let for_main = Waker::from(Arc::new(set.clone()));
         let mut main = unconstrained(main);
 
-        let mut rounds = |context: &mut Context<'_>| {
+        let mut passes = |context: &mut Context<'_>| {
             state.runtime.register(context.waker());
             state.due.fetch_or(POLLING, Ordering::AcqRel);
 
-            for _ in 0..ROUNDS {
+            for _ in 0..PASSES {
                 if set.take(SPAWNED) {
                     self.adopt();
                 }
@@ -366,10 +366,10 @@ impl TaskSet {
             context.waker().wake_by_ref();
             Poll::Pending
         };
-        poll_fn(|context| set.enter(|| rounds(context))).await;
+        poll_fn(|context| set.enter(|| passes(context))).await;
     }
 
-    /// Takes the tasks that were spawned since the last round, and queues their first poll.
+    /// Takes the tasks that were spawned since the last pass, and queues their first poll.
     fn adopt(&mut self) {
         let spawned = lock(&self.spawner.0.spawned).as_mut().map(mem::take);
         for task in spawned.into_iter().flatten() {
@@ -384,7 +384,7 @@ impl TaskSet {
 
     /// Polls the woken tasks. If it stops before the queue is empty, it marks the rest as due.
     fn poll_tasks(&mut self) {
-        for _ in (0..TASKS_PER_ROUND).take_while(|_| has_budget_remaining()) {
+        for _ in (0..TASKS_PER_PASS).take_while(|_| has_budget_remaining()) {
             // Sort the woken tasks to keep simulations deterministic: tokio's `watch` wakes its
             // receivers in a random order, which no seed controls.
             if system::is_simulated() {
@@ -450,7 +450,7 @@ mod tests {
     async fn a_busy_set_lets_the_runtime_run() {
         let outside = tokio::spawn(async {});
         let main = async {
-            for _ in 0..10 * ROUNDS {
+            for _ in 0..10 * PASSES {
                 give_way().await;
             }
             assert!(outside.is_finished());

@@ -3,7 +3,7 @@
 //! A queue that grows serves each query just before its deadline, so the Store works only for
 //! callers that are about to leave. The first *loss*, a query that outlives its caller, shows that.
 //! From then on, a query with a similar or shorter timeout is refused if it has used half of that
-//! timeout when its turn comes.
+//! timeout when it is next.
 //!
 //! For example, a query with a timeout of 5 s times out. For the next period, a query with a
 //! timeout of up to 10 s is refused if it has waited for half of its own timeout.
@@ -81,7 +81,7 @@ impl QueryShedding {
         }
     }
 
-    /// Decides whether a query may run. Call it when the turn of the query has come.
+    /// Decides whether a query may run. Call it when the query is next.
     ///
     /// # Errors
     /// `Overloaded` if the query must not run.

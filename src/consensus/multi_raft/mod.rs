@@ -107,7 +107,7 @@ pub(crate) struct MultiRaft {
     leaderless: BTreeSet<GroupId>,
     replays: replays::Replays,
     queue: Queue,
-    /// The replicas that have not had the current tick yet. The next round of ticks begins only
+    /// The replicas that have not had the current tick yet. The next pass of ticks begins only
     /// once this is empty, so an overloaded node ticks less often.
     ticking: Vec<GroupId>,
     /// The tick of this node at which all awake replicas have last begun a tick of their own.

@@ -144,10 +144,10 @@ impl Life {
         }
         loop {
             // `is_done` is false if the move was undone. `max` below picks an end of the move that
-            // is not 0. A *witness* is a voter that reports the end of a move.
+            // is not 0.
             if let Some(is_done) = outcome() {
                 let is_due = |e: &Entry| e.moves(from.max(to)) && !e.is_deleting;
-                let report = Moved { group, witness: raft_id, from, to, is_done, next_raft_id };
+                let report = Moved { group, reporter: raft_id, from, to, is_done, next_raft_id };
                 return self.insist(Command::Moved(report), is_due).await;
             }
             sleep(self.shared().config.heartbeat).await;

@@ -1,7 +1,7 @@
 //! The calls that change the membership.
 //!
 //! Any node accepts every call, and forwards it to the leader. Members are named by node id.
-//! - One change at a time: others wait for their turn, in the order in which they were asked for.
+//! - One change at a time: others wait, in the order in which they were asked for.
 //! - An unsafe change is refused with the reason, and has no effect: one that would lose the
 //!   quorum, promote a node that has not caught up, or remove the last voter.
 //! - A call returns when its change is in effect: committed, applied, on the leader's disk, and

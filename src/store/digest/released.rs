@@ -4,7 +4,7 @@ use super::*;
 use crate::base::protocol::released::assert_bytes;
 use crate::store::Context;
 
-/// The id tells whose digests are comparable, also in stored spans and archives.
+/// The id tells whose digests are comparable, also in stored stretches and archives.
 #[test]
 fn a_program_has_the_released_id() {
     struct Comparable;

@@ -126,12 +126,12 @@ fn shortest_prefix<'a, M: Model>(
 /// The latest instant at which no task was running and few states were possible. Returns those
 /// states, and the tasks that had not ended by then.
 fn latest_cut<'a, M: Model>(model: &M, tasks: &[Task<'a, M>]) -> (Starts<M>, Vec<Task<'a, M>>) {
-    let mut spans: Vec<(Instant, Instant)> =
+    let mut intervals: Vec<(Instant, Instant)> =
         tasks.iter().filter_map(|t| Some((t.begin, t.end?))).collect();
-    spans.sort_unstable();
+    intervals.sort_unstable();
     let mut cuts = Vec::new();
     let mut latest_end = (0, 0);
-    for (begin, end) in spans {
+    for (begin, end) in intervals {
         if latest_end < begin {
             cuts.push(latest_end);
         }

@@ -22,18 +22,18 @@ pub fn check_values<M: Model>(model: &M, history: &HistoryOf<M>, limits: Limits)
     })
 }
 
-/// Searches for an order in each part, between the instants that `span` returns.
+/// Searches for an order in each part, between the instants that `interval` returns.
 pub(super) fn check_parts<M: Model>(
     model: &M,
     history: &HistoryOf<M>,
     limits: Limits,
-    span: impl Fn(OpId, &OperationOf<M>) -> (Instant, Option<Instant>),
+    interval: impl Fn(OpId, &OperationOf<M>) -> (Instant, Option<Instant>),
 ) -> Verdict {
     let mut undecided = None;
     for (key, ops) in parts(model, history) {
         let task = |id: OpId| {
             let op = &history.operations()[id.0];
-            let (begin, end) = span(id, op);
+            let (begin, end) = interval(id, op);
             Task { op: id, call: &op.call, answer: op.answer(), begin, end }
         };
         let tasks: Vec<Task<'_, M>> = ops.into_iter().map(task).collect();

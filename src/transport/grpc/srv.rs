@@ -178,7 +178,7 @@ impl Resolver {
                 Ok(Some((server, Err(error)))) => {
                     failure = Some(format!("DNS server {server}: {}", explain(&error)));
                 }
-                // A server has refused, or all are slow. The next round adds the next server.
+                // A server has refused, or all are slow. The next pass adds the next server.
                 Ok(Some((_, Ok(None)))) | Err(_) => {}
                 // Every query has ended without a response that counts.
                 Ok(None) => return failure.map_or(Ok(Vec::new()), Err),

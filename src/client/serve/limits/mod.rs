@@ -4,7 +4,7 @@
 //! `routes` creates a `Call` for each request, which adds to both until it is dropped. A *watcher*
 //! is an open stream of changes. A query also needs a permit, because only a few queries
 //! run at the same time. The submodule `order` spreads the calls of a busy connection over
-//! *rounds* of the thread, and `responses` bounds the responses that clients have not read.
+//! *passes* of the thread, and `responses` bounds the responses that clients have not read.
 //!
 //! Invariants:
 //! - A request counts from its headers on, and its bytes as they arrive, before they are decoded.
@@ -12,7 +12,7 @@
 //!   query ends with its cancellation.
 //! - One connection holds at most three times what is still free, so it leaves room for others.
 //! - A request that exceeds a limit is refused. It waits only for the permit of a query, and
-//!   for its round.
+//!   for its pass.
 //! - The calls of one group among many hold no more than is still free, so half at most. A group
 //!   that is hot or hangs then refuses only its own callers.
 
@@ -82,7 +82,7 @@ pub(super) struct Peer {
     /// When the connection has last written a full part of a large response, as the value of
     /// `Responses::sweeps`, which counts seconds.
     read_at: AtomicU64,
-    pub(super) rounds: order::Rounds,
+    pub(super) passes: order::Passes,
     queries: Arc<Semaphore>,
     pub(super) health_streams: Arc<Semaphore>,
     /// Each of its watchers holds a clone.
@@ -98,7 +98,7 @@ impl Peer {
             responses: AtomicUsize::new(0),
             response_bytes: AtomicUsize::new(0),
             read_at: AtomicU64::new(0),
-            rounds: order::Rounds::default(),
+            passes: order::Passes::default(),
             queries: Semaphore::new(MAX_PEER_QUERIES).into(),
             health_streams: Semaphore::new(MAX_HEALTH_STREAMS).into(),
             watchers: Arc::default(),

@@ -1,12 +1,12 @@
 //! Serves the connections with few calls first.
 //!
-//! All clients of a node share one thread. In each *round*, that thread polls its sockets and runs
-//! the tasks that are ready. A batch of 256 calls that began in one round would delay the calls of
-//! every other connection. So it begins in slices of 32, over eight rounds, and a single call of
+//! All clients of a node share one thread. In each *pass*, that thread polls its sockets and runs
+//! the tasks that are ready. A batch of 256 calls that began in one pass would delay the calls of
+//! every other connection. So it begins in slices of 32, over eight passes, and a single call of
 //! another connection can run after each slice.
 //!
 //! Invariants:
-//! - A connection begins only a slice of its calls in each round, in the order of their arrival.
+//! - A connection begins only a slice of its calls in each pass, in the order of their arrival.
 //! - To begin, a call waits neither for a timer nor for the outcome of another. So no capacity lies
 //!   idle.
 
@@ -23,23 +23,23 @@ use tokio::task::{unconstrained, yield_now};
 use super::Call;
 use crate::runtime::driver::deferred_wakes::DeferredWakes;
 
-/// A connection begins this many calls of batches in a round. The others wait for the next.
+/// A connection begins this many calls of batches in a pass. The others wait for the next.
 const SLICE: u32 = 32;
 /// A request of its own costs about as much as this many calls in a batch.
 const REQUEST_COST: u32 = 4;
 
-/// The calls of a connection that wait for their round. The semaphore has a permit for each call
-/// that may begin in one round, and serves its waiters in order.
+/// The calls of a connection that wait for their pass. The semaphore has a permit for each call
+/// that may begin in one pass, and serves its waiters in order.
 #[derive(Debug)]
-pub(in crate::client::serve) struct Rounds(Semaphore);
+pub(in crate::client::serve) struct Passes(Semaphore);
 
-impl Default for Rounds {
+impl Default for Passes {
     fn default() -> Self {
         Self(Semaphore::new(SLICE as usize))
     }
 }
 
-impl Rounds {
+impl Passes {
     /// Begins the calls of a batch: polls each once, in order, and before those of any later batch.
     /// The node's event loop is woken only after the last one, so that it gets their commands
     /// together.
@@ -47,9 +47,9 @@ impl Rounds {
     where
         F: Future<Output = T>,
     {
-        // The batch holds all permits, so no other call of the connection that waits for its round
+        // The batch holds all permits, so no other call of the connection that waits for its pass
         // begins meanwhile.
-        let _whole_rounds = self.0.acquire_many(SLICE).await;
+        let _whole_passes = self.0.acquire_many(SLICE).await;
         let mut running = Running { calls: FuturesUnordered::new(), ended: Vec::new() };
         let mut wakes = DeferredWakes::default();
         let mut waiting = calls.into_iter();
@@ -58,7 +58,7 @@ impl Rounds {
             let mut polling = pin!(running.poll_woken());
             poll_fn(|cx| wakes.during(|| polling.as_mut().poll(cx))).await;
             if waiting.as_slice().is_empty() {
-                // Wake the event loop now, and not only after the next round.
+                // Wake the event loop now, and not only after the next pass.
                 drop(take(&mut wakes));
             }
             yield_now().await;
@@ -68,10 +68,10 @@ impl Rounds {
 }
 
 impl Call {
-    /// Waits for the round of a single request, if its connection has many calls.
+    /// Waits for the pass of a single request, if its connection has many calls.
     pub(in crate::client::serve) async fn give_way(&self) {
         if self.peer.calls.load(Relaxed) > SLICE as usize {
-            let _part_of_round = self.peer.rounds.0.acquire_many(REQUEST_COST).await;
+            let _part_of_pass = self.peer.passes.0.acquire_many(REQUEST_COST).await;
             yield_now().await;
         }
     }
@@ -85,7 +85,7 @@ pub(in crate::client::serve) struct Running<F, T> {
 }
 
 impl<F: Future<Output = T>, T> Running<F, T> {
-    /// Waits for an outcome, and gathers more for as long as each round brings some, because a
+    /// Waits for an outcome, and gathers more for as long as each pass brings some, because a
     /// response costs more than a call. Returns None once all outcomes were returned.
     pub(in crate::client::serve) async fn next_outcomes(&mut self) -> Option<Vec<T>> {
         if self.ended.is_empty() {
@@ -136,8 +136,8 @@ mod tests {
             begun.borrow_mut().push(number);
             std::future::pending::<()>().await;
         };
-        let busy = Rounds::default();
-        let light = Rounds::default();
+        let busy = Passes::default();
+        let light = Passes::default();
         futures::future::join3(
             busy.begin((0..100).map(call).collect()),
             busy.begin((100..200).map(call).collect()),
@@ -160,8 +160,8 @@ mod tests {
             inbox.take(&mut input);
             input.requests.len()
         };
-        let rounds = Rounds::default();
-        let batch = rounds.begin((0..100).map(call).collect());
+        let passes = Passes::default();
+        let batch = passes.begin((0..100).map(call).collect());
         assert_eq!(futures::future::join(first_turn, batch).await.0, 100);
     }
 }

@@ -207,7 +207,7 @@ impl Batch<wire::Outcome> {
             .zip(&mut commands)
             .map(|(position, command)| Box::pin(self.propose_one(position, command, order)))
             .collect();
-        let mut running = self.call.peer.rounds.begin(calls).await;
+        let mut running = self.call.peer.passes.begin(calls).await;
 
         let mut in_doubt = Vec::new();
         while let Some(ended) = running.next_outcomes().await {
@@ -267,7 +267,7 @@ impl Batch<wire::QueryOutcome> {
             .zip(queries)
             .map(|(position, query)| Box::pin(self.answer_one(position, query, &barrier, parts)))
             .collect();
-        let mut running = self.call.peer.rounds.begin(calls).await;
+        let mut running = self.call.peer.passes.begin(calls).await;
         while let Some(ended) = running.next_outcomes().await {
             self.respond(ended.into_iter().flatten().collect());
         }

@@ -260,7 +260,7 @@ impl Catalogue {
             Command::Plan(plan) => self.follow(plan, changed)?,
             Command::Pin(pin) => self.pin(pin, changed)?,
             Command::Moved(report) => {
-                self.change(report.group, changed, |all, entry| all.witness(entry, report));
+                self.change(report.group, changed, |all, entry| all.count_report(entry, report));
             }
             Command::Purged(Choice { group, replica }) => {
                 self.change(group, changed, |_, entry| entry.lost.retain(|id| *id != replica));

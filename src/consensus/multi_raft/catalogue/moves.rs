@@ -11,7 +11,7 @@
 //! the nodes 1, 2, 3 to 1, 2, 4:
 //! 1. `begin` lists a replica on node 4 beside the three others.
 //! 2. The group's leader swaps the replicas on 3 and 4.
-//! 3. Each voter reports that, and `witness` counts the reports.
+//! 3. Each voter reports that, and `count_report` counts the reports.
 //! 4. With two reports from the nodes 1, 2 and 4, the replica on node 3 is unlisted.
 
 use super::records::{
@@ -203,11 +203,11 @@ impl Catalogue {
         Ok(())
     }
 
-    /// Counts a *witness*, which is a voter that has durably recorded the end of the move. The move
-    /// ends once the witnesses are a majority. The replicas of a group that is being deleted no
-    /// longer change, because the deletion counts them.
-    pub(super) fn witness(&self, entry: &mut Entry, report: Moved) {
-        let Moved { witness, from, to, is_done, next_raft_id, .. } = report;
+    /// Counts a *reporter*, which is a voter that has durably recorded the end of the move. The
+    /// move ends once the reporters are a majority. The replicas of a group that is being deleted
+    /// no longer change, because the deletion counts them.
+    pub(super) fn count_report(&self, entry: &mut Entry, report: Moved) {
+        let Moved { reporter, from, to, is_done, next_raft_id, .. } = report;
         // A report that a removal was undone counts only if that removal is the cancelled one in
         // the catalogue now. A late report may be about an earlier removal of the same replica, and
         // then has an older `next_raft_id`.
@@ -220,13 +220,13 @@ impl Catalogue {
         let (gone, successor) = if is_done { (from, to) } else { (to, from) };
         let is_current = |m: &&mut Move| (m.from, m.to) == (from, to) && !entry.is_deleting;
         let Some(moving) = entry.moving.as_deref_mut().filter(is_current) else { return };
-        if !moving.witnesses.contains(&witness) {
-            moving.witnesses.push(witness);
+        if !moving.reporters.contains(&reporter) {
+            moving.reporters.push(reporter);
         }
 
         let remaining = || entry.replicas.iter().filter(|replica| **replica != gone);
-        let witnesses = remaining().filter(|replica| moving.witnesses.contains(replica)).count();
-        if 2 * witnesses <= remaining().count() && !zoo::has(Bug::UnlistEarly) {
+        let reporters = remaining().filter(|replica| moving.reporters.contains(replica)).count();
+        if 2 * reporters <= remaining().count() && !zoo::has(Bug::UnlistEarly) {
             return;
         }
 

@@ -63,7 +63,7 @@ fn commands_have_the_released_bytes() {
         Command::Pin(Pin { order: ORDER, leader: BIG }),
         Command::Moved(Moved {
             group: BIG,
-            witness: 2,
+            reporter: 2,
             from: 3,
             to: 4,
             is_done: true,
@@ -108,7 +108,7 @@ fn a_snapshot_has_the_released_bytes() {
         source: b"s".into(),
         draft: Some(0),
         leader: 15,
-        moving: Some(Box::new(Move { from: BIG, to: 2, is_cancelled: true, witnesses: vec![4] })),
+        moving: Some(Box::new(Move { from: BIG, to: 2, is_cancelled: true, reporters: vec![4] })),
         is_pinned: false,
         recovery: Some(RECOVERY),
         lost: vec![19],

@@ -99,10 +99,10 @@ impl Catalogue {
         if self.is_upgraded() {
             // If fewer than half of the voters have reported their terms, the others may have
             // committed entries in a later term.
-            let witnesses = entry.stopped.iter().filter(|id| !entry.awaits(**id)).count();
+            let reporters = entry.stopped.iter().filter(|id| !entry.awaits(**id)).count();
             let voters = entry.staying().count() + entry.lost.len();
             self.term = self.term.max(entry.term);
-            self.is_term_unsure |= 2 * witnesses < voters.max(1);
+            self.is_term_unsure |= 2 * reporters < voters.max(1);
         }
     }
 }

@@ -112,16 +112,16 @@ fn begin(catalogue: &mut Catalogue, from: RaftId, to: RaftId) -> Result<Vec<Grou
     apply(catalogue, Command::Pin(Pin { order: Order { group: 1, from, to }, leader: 0 }))
 }
 
-fn witness(
+fn report_end(
     catalogue: &mut Catalogue,
-    witness: RaftId,
+    reporter: RaftId,
     (from, to): (RaftId, RaftId),
     is_done: bool,
 ) {
     assert!(
         apply(
             catalogue,
-            Command::Moved(Moved { group: 1, witness, from, to, is_done, next_raft_id: 0 })
+            Command::Moved(Moved { group: 1, reporter, from, to, is_done, next_raft_id: 0 })
         )
         .is_ok()
     );
@@ -146,10 +146,10 @@ fn a_move_ends_as_a_majority_of_the_remaining_replicas_reports_even_if_it_was_ca
         assert!(apply(&mut catalogue, Command::Plan(plan.clone())).is_ok());
         assert_eq!(apply(&mut catalogue, Command::Plan(plan)), Err(Refusal::Outdated));
         let (gone, kept) = if is_done { (3, new) } else { (new, 3) };
-        [1, 1, gone].into_iter().for_each(|id| witness(&mut catalogue, id, (3, new), is_done));
-        witness(&mut catalogue, 2, (2, new), is_done);
+        [1, 1, gone].into_iter().for_each(|id| report_end(&mut catalogue, id, (3, new), is_done));
+        report_end(&mut catalogue, 2, (2, new), is_done);
         assert_eq!(replicas(&catalogue, 1), [1, 2, 3, new]);
-        witness(&mut catalogue, kept, (3, new), is_done);
+        report_end(&mut catalogue, kept, (3, new), is_done);
         assert_eq!((replicas(&catalogue, 1), catalogue.moving().count()), (vec![1, 2, kept], 0));
     }
 }
@@ -159,7 +159,7 @@ fn a_replica_that_is_wiped_during_its_move_is_replaced_after_the_move() {
     let (mut catalogue, new) = moving();
     assert!(apply(&mut catalogue, nodes(3, &[(1, 1), (2, 2), (3, 3), (5, 4)])).is_ok());
     assert!(catalogue.moving().all(|entry| entry.leaving() == new), "the move is cancelled");
-    [1, 2].into_iter().for_each(|id| witness(&mut catalogue, id, (3, new), true));
+    [1, 2].into_iter().for_each(|id| report_end(&mut catalogue, id, (3, new), true));
     assert_eq!(replicas(&catalogue, 1), [1, 2, 2 << 32 | 5], "the swap had come first");
 }
 
@@ -276,9 +276,9 @@ fn r49_a_blocked_removal_is_cancelled_and_late_reports_end_no_later_one() {
     let count = Count { kind: "k".to_owned(), count: 2 };
     assert!(apply(&mut catalogue, Command::Replicas(count)).is_ok());
     let undo = |catalogue: &mut Catalogue, generation: u64| {
-        for witness in [1, 2] {
+        for reporter in [1, 2] {
             let next_raft_id = generation << 32;
-            let report = Moved { group: 1, witness, from: 1, next_raft_id, ..Moved::default() };
+            let report = Moved { group: 1, reporter, from: 1, next_raft_id, ..Moved::default() };
             assert!(apply(catalogue, Command::Moved(report)).is_ok());
         }
         catalogue.moving().next().is_none()

@@ -94,11 +94,11 @@ pub(crate) enum Envelope {
 }
 
 /// What becomes of an earlier entry for which Stores have no space (R58). The members attempt such
-/// an entry in rounds, and only the first decision for a round counts.
+/// an entry in ballots, and only the first decision for a ballot counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Decision {
     pub(crate) index: Index,
-    pub(crate) round: u32,
+    pub(crate) ballot: u32,
     /// The position of the command that is refused. None: the members may try again.
     pub(crate) refused: Option<u32>,
 }
@@ -106,8 +106,8 @@ pub(crate) struct Decision {
 impl Decision {
     /// The payload of its entry.
     pub(crate) fn encode(self) -> Bytes {
-        // `round` is the lower half, and `refused` the upper half, in which 0 stands for None.
-        let rest = u64::from(self.round) | u64::from(self.refused.unwrap_or(0)) << 32;
+        // `ballot` is the lower half, and `refused` the upper half, in which 0 stands for None.
+        let rest = u64::from(self.ballot) | u64::from(self.refused.unwrap_or(0)) << 32;
         payload(REFUSALS, DECISION, [self.index, rest].map(u64::to_le_bytes).as_flattened())
     }
 
@@ -115,7 +115,7 @@ impl Decision {
     pub(crate) fn decode(data: &[u8]) -> Option<Self> {
         let [index, rest] = numbers(data.strip_prefix(&[version_byte(REFUSALS), DECISION])?)?;
         let refused = Some((rest >> 32) as u32).filter(|position| *position > 0);
-        Some(Self { index, round: rest as u32, refused })
+        Some(Self { index, ballot: rest as u32, refused })
     }
 }
 

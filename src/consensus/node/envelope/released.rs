@@ -59,7 +59,7 @@ fn the_other_entries_have_the_released_bytes() {
 
 #[test]
 fn a_decision_has_the_released_bytes() {
-    let decision = Decision { index: BIG, round: 2, refused: Some(3) };
+    let decision = Decision { index: BIG, ballot: 2, refused: Some(3) };
     assert_bytes(&decision.encode(), "050700000000000100000200000003000000");
     assert_eq!(open(&decision.encode()), Ok(Envelope::Decision(decision)));
 }

@@ -456,9 +456,9 @@ impl Node {
             if let Some(heard) = &mut peer.heard {
                 *heard += ticks;
             }
-            if let Some(round) = &mut peer.round {
-                round.started += ticks;
-                round.caught_up = round.caught_up.map(|at| at + ticks);
+            if let Some(lap) = &mut peer.lap {
+                lap.started += ticks;
+                lap.caught_up = lap.caught_up.map(|at| at + ticks);
             }
             if let Some((_, at)) = &mut peer.acknowledged {
                 *at += ticks;

@@ -1,9 +1,10 @@
-//! Measures how well members keep up with the log, in rounds (Raft thesis, section 4.2.1). On that
-//! basis a leader promotes learners that have caught up and, if configured, removes dead voters.
+//! Measures how well members keep up with the log, in laps (the rounds of the Raft thesis, section
+//! 4.2.1). On that basis a leader promotes learners that have caught up and, if configured, removes
+//! dead voters.
 //!
-//! A *round* begins with the last index of the log as its target, and ends when the member has
+//! A *lap* begins with the last index of the log as its target, and ends when the member has
 //! acknowledged that index. If that took less than an election timeout, the member has *caught up*.
-//! An *apply round* does the same for the commit index and the Store of the member, without a time
+//! An *apply lap* does the same for the commit index and the Store of the member, without a time
 //! limit. `Changes::tick` calls this module on a leader.
 
 use raft_rs::ProgressState;
@@ -13,12 +14,12 @@ use super::propose;
 use super::roll_call::RollCall;
 use super::target::Target;
 use crate::consensus::node::core::Core;
-use crate::consensus::node::peers::{ApplyRound, Round};
+use crate::consensus::node::peers::{ApplyLap, Lap};
 use crate::consensus::node::reads::Reads;
 use crate::types::Member;
 
-/// Starts a new catch-up round for every member that has reached the target index of its last one.
-pub(super) fn advance_rounds(core: &mut Core) {
+/// Starts a new catch-up lap for every member that has reached the target index of its last one.
+pub(super) fn advance_laps(core: &mut Core) {
     let Some(membership) = &core.membership else { return };
     let own = core.raft_id();
     let last = core.last_index();
@@ -39,20 +40,20 @@ pub(super) fn advance_rounds(core: &mut Core) {
         let is_live = replicates && core.silent_ticks(id).is_some_and(|t| t <= max_silence);
         let peer = core.peers.entry(id);
         if !is_live {
-            peer.round = None;
+            peer.lap = None;
             continue;
         }
 
-        let fresh = Round { target: last, started: tick, caught_up: None };
-        let round = peer.round.get_or_insert(fresh);
-        if progress.matched >= round.target {
-            let fast = tick - round.started < core.limits.election_tick;
-            *round = Round { caught_up: fast.then_some(tick), ..fresh };
+        let fresh = Lap { target: last, started: tick, caught_up: None };
+        let lap = peer.lap.get_or_insert(fresh);
+        if progress.matched >= lap.target {
+            let fast = tick - lap.started < core.limits.election_tick;
+            *lap = Lap { caught_up: fast.then_some(tick), ..fresh };
         }
 
-        let round = peer.apply_round.get_or_insert(ApplyRound { target: commit, reached: None });
-        if peer.applied.is_some_and(|applied| applied >= round.target) {
-            *round = ApplyRound { target: commit, reached: Some((round.target, tick)) };
+        let lap = peer.apply_lap.get_or_insert(ApplyLap { target: commit, reached: None });
+        if peer.applied.is_some_and(|applied| applied >= lap.target) {
+            *lap = ApplyLap { target: commit, reached: Some((lap.target, tick)) };
         }
     }
 }
@@ -68,7 +69,7 @@ pub(super) fn promote_learner(core: &mut Core) -> bool {
 
     let verdict = plan_now(core, &RollCall::default(), |target| target.make_voter(id));
     let Some(Verdict::Append(plan)) = verdict else { return false };
-    core.peers.entry(id).round = None;
+    core.peers.entry(id).lap = None;
     let proposed = propose(core, plan);
     if let Err(error) = &proposed {
         slog::warn!(core.logger, "cannot promote a learner yet"; "reason" => %error);

@@ -336,7 +336,7 @@ impl Changes {
         if !core.is_leader() {
             return;
         }
-        catch_up::advance_rounds(core);
+        catch_up::advance_laps(core);
         versions::forget_silent(core);
         if !self.may_change(core, leadership) || core.is_joint() {
             return;

@@ -219,7 +219,7 @@ impl Snapshots {
     }
 }
 
-/// Whether the members of this group take turns at work that blocks their Stores.
+/// Whether the members of this group do work that blocks their Stores one after another.
 pub(in crate::consensus::node) fn has_rotation(core: &Core) -> bool {
     core.incoming_voters().len() >= 3
 }

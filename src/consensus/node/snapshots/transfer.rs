@@ -37,7 +37,7 @@ impl Snapshots {
         }
 
         peer.transfer = Some(Transfer { index, generation: self.generation, percent: None });
-        peer.apply_round = None;
+        peer.apply_lap = None;
         core.soundness.on_copied(to);
         self.checkpoint.keep_file(core);
         slog::info!(core.logger, "sending snapshot"; "to" => core.node_of(to), "index" => index);

@@ -72,7 +72,7 @@ fn r40_the_next_survivor_campaigns_if_the_first_is_down() {
 }
 
 #[test]
-fn r40_a_survivor_with_a_full_disk_leaves_its_turn_to_the_next() {
+fn r40_a_survivor_with_a_full_disk_leaves_the_campaign_to_the_next() {
     let mut c = Cluster::new(1).led(3);
     c.event(2, Event::Disk(DiskEvent::FreeSpace(FreeSpace { free: 900_000, reserve: 1_000_000 })));
     c.crash(1);

@@ -5,14 +5,14 @@
 //! back. The log orders that against the refusal.
 //!
 //! 1. A member whose Store has no space records a [`Lack`], and asks the others for theirs.
-//! 2. Once all lack space, it *reports*: it gives its lack the number of the next *round*.
-//! 3. If all have reported in that round, a member proposes to refuse the command. If a member has
+//! 2. Once all lack space, it *reports*: it gives its lack the number of the next *ballot*.
+//! 3. If all have reported in that ballot, a member proposes to refuse the command. If a member has
 //!    room again before that, it proposes another attempt.
-//! 4. The first [`Decision`] for that round in the log counts, and every member follows it.
+//! 4. The first [`Decision`] for that ballot in the log counts, and every member follows it.
 //!
 //! Invariants:
 //! - A member reports only if it has never applied the entry. The report is durable before another
-//!   member sees it, and binds it until the log has decided that round.
+//!   member sees it, and binds it until the log has decided that ballot.
 //! - A refusal needs the reports of all that were members at the entry. A later member begins with a
 //!   snapshot that covers it.
 //! - A member reports only once all lack space. So one full disk, or a member that is down, causes
@@ -28,26 +28,26 @@ use crate::consensus::node::envelope::Decision;
 use crate::store::skipping::{WAKE, command_at};
 use crate::types::{Index, NodeId};
 
-/// The decisions in the committed log, by entry and round.
+/// The decisions in the committed log, by entry and ballot.
 #[derive(Debug, Default)]
 pub(crate) struct Decisions(BTreeMap<(Index, u32), Decision>);
 
 impl Decisions {
-    /// Call it in the order of the log, because the first decision of a round counts.
+    /// Call it in the order of the log, because the first decision of a ballot counts.
     pub(crate) fn record(&mut self, decision: Decision) {
-        self.0.entry((decision.index, decision.round)).or_insert(decision);
+        self.0.entry((decision.index, decision.ballot)).or_insert(decision);
     }
 
-    pub(crate) fn of(&self, index: Index, round: u32) -> Option<Decision> {
-        self.0.get(&(index, round)).copied()
+    pub(crate) fn of(&self, index: Index, ballot: u32) -> Option<Decision> {
+        self.0.get(&(index, ballot)).copied()
     }
 
     pub(crate) fn forget_through(&mut self, compacted: Index) {
         self.0.retain(|(index, _), _| *index > compacted);
     }
 
-    fn next_round(&self, index: Index) -> u32 {
-        (0..u32::MAX).find(|round| self.of(index, *round).is_none()).unwrap_or(u32::MAX)
+    fn next_ballot(&self, index: Index) -> u32 {
+        (0..u32::MAX).find(|ballot| self.of(index, *ballot).is_none()).unwrap_or(u32::MAX)
     }
 }
 
@@ -138,7 +138,7 @@ impl Refusals {
         for note in found {
             let Note::NoSpace { index, lack } = *note else { continue };
             new.notes.push(*note);
-            if index > floor && new.lack(index).is_none_or(|known| known.round < lack.round) {
+            if index > floor && new.lack(index).is_none_or(|known| known.ballot < lack.ballot) {
                 new.set_lack(index, lack);
                 if lack.is_unapplied {
                     new.unapplied = new.unapplied.min(index);
@@ -167,7 +167,7 @@ impl Refusals {
 
     /// The lack of an attempt that has just failed.
     pub(crate) fn failed(&self, index: Index, position: u32, done: u32) -> Lack {
-        Lack { position, done, is_unapplied: index >= self.unapplied, round: None }
+        Lack { position, done, is_unapplied: index >= self.unapplied, ballot: None }
     }
 
     /// Returns the note to write for a lack.
@@ -190,25 +190,25 @@ impl Refusals {
         let all = situation.lacks(own);
 
         // Without a report, this member is free to try again.
-        let Some(round) = own.round else {
+        let Some(ballot) = own.ballot else {
             return match all {
                 _ if situation.has_room => Step::Resume(None),
-                Ok(_) => Step::Report(Lack { round: Some(decided.next_round(index)), ..own }),
+                Ok(_) => Step::Report(Lack { ballot: Some(decided.next_ballot(index)), ..own }),
                 Err(why) => Step::Wait(why),
             };
         };
 
-        // The report binds this member until the log has decided its round.
-        if let Some(decision) = decided.of(index, round) {
+        // The report binds this member until the log has decided its ballot.
+        if let Some(decision) = decided.of(index, ballot) {
             return Step::Resume(decision.refused);
         }
 
         // `decide(None)` proposes another attempt, which frees the members from their reports.
-        let decide = |refused| Step::Propose(Decision { index, round, refused });
+        let decide = |refused| Step::Propose(Decision { index, ballot, refused });
         match all {
             _ if situation.has_room && zoo::has(Bug::ReportNotBinding) => Step::Resume(None),
             Ok(all)
-                if situation.knows_members && all.iter().all(|lack| lack.round == own.round) =>
+                if situation.knows_members && all.iter().all(|lack| lack.ballot == own.ballot) =>
             {
                 decide(all.iter().map(|lack| lack.position).max_by_key(|at| progress(*at)))
             }
@@ -221,7 +221,7 @@ impl Refusals {
 
     /// Ends the report on this entry.
     pub(crate) fn resume(&mut self, index: Index, refused: Option<u32>) {
-        self.lacks.entry(index).and_modify(|lack| lack.round = None);
+        self.lacks.entry(index).and_modify(|lack| lack.ballot = None);
         if let Some(position) = refused {
             self.refused.entry(index).or_default().insert(position);
         }

@@ -75,7 +75,7 @@ impl<S: Store> Task<S> {
                 let logger = &self.shared.replica.logger;
                 count = count.min(self.replay.begin_step(rest, self.applied, logger));
             }
-            // Entries that have lacked space are not done, and come up again in the next round.
+            // Entries that have lacked space are not done, and come up again in the next pass.
             done += self.apply_batch(&mut rest[..count]).await?;
         }
 

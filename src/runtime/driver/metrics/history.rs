@@ -10,7 +10,7 @@ use serde::Serialize;
 use crate::base::lock::lock;
 
 /// How far the samples reach back.
-const SPAN: Duration = Duration::from_secs(300);
+const WINDOW: Duration = Duration::from_secs(300);
 /// The minimum interval between two samples.
 const STEP: Duration = Duration::from_millis(1900);
 
@@ -63,7 +63,7 @@ impl History {
         let sample = Sample { seconds_ago: 0, writes_per_second, commit_ms, lag };
 
         samples.push_back((Instant::now(), sample));
-        while samples.front().is_some_and(|(at, _)| at.elapsed() > SPAN) {
+        while samples.front().is_some_and(|(at, _)| at.elapsed() > WINDOW) {
             samples.pop_front();
         }
     }

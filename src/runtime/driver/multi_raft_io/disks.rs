@@ -99,7 +99,7 @@ impl Hub {
         loop {
             let has_stores = !lock(&self.disks.stores).is_empty();
             let has_any = has_stores || !lock(&self.disks.databases).is_empty();
-            // One more round after the last disk has gone clears the alarm.
+            // One more pass after the last disk has gone clears the alarm.
             let is_due = has_any || had_any;
             had_any = has_any;
 

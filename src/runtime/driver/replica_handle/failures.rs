@@ -69,9 +69,9 @@ impl LogFacts {
 }
 
 impl ReplicaHandle {
-    /// If this replica leads, it appends the decision, unless that round is decided.
+    /// If this replica leads, it appends the decision, unless that ballot is decided.
     pub(crate) fn propose_decision(&self, decision: Decision) {
-        if lock(&self.failures.log).decisions.of(decision.index, decision.round).is_none() {
+        if lock(&self.failures.log).decisions.of(decision.index, decision.ballot).is_none() {
             self.inbox.complete(Event::Store(StoreEvent::Decide(decision)));
         }
     }

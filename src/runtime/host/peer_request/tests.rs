@@ -42,7 +42,7 @@ fn requests_have_the_released_bytes() {
 #[test]
 fn questions_have_the_released_bytes() {
     let skip = |proposed| Question::Skip { index: 258, to: 3, proposed };
-    let decision = Decision { index: 258, round: 4, refused: Some(6) };
+    let decision = Decision { index: 258, ballot: 4, refused: Some(6) };
     let with_decision = b"standing \x02\x01\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\
         \x05\x07\x02\x01\0\0\0\0\0\0\x04\0\0\0\x06\0\0\0";
     for (question, released) in [

@@ -40,7 +40,7 @@ pub(super) struct Files<T: Backend> {
     writer: Mutex<Option<T::Writer>>,
     /// Whether the thread of [`quiet`] watches this database.
     is_watched: AtomicBool,
-    /// Whether the writer was used since the last round of that thread.
+    /// Whether the writer was used since the last pass of that thread.
     was_used: AtomicBool,
 }
 
@@ -151,13 +151,13 @@ impl<T: Backend> Closable for Files<T> {
     }
 
     fn trim(&self) -> bool {
-        // A database that was used during this round, or is in use now, is tried in the next round.
+        // A database that was used during this pass, or is in use now, is tried in the next pass.
         if self.was_used.swap(false, Relaxed) {
             return true;
         }
         let Ok(mut writer) = self.writer.try_lock() else { return true };
 
-        // The second `can_trim` asks whether this trim has left work for the next round.
+        // The second `can_trim` asks whether this trim has left work for the next pass.
         let has_more = match writer.as_mut() {
             Some(writer) => writer.can_trim() && writer.trim().is_ok() && writer.can_trim(),
             None => false,

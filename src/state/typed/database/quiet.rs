@@ -14,13 +14,13 @@ use super::budget::Closable;
 use crate::base::lock::lock;
 use crate::base::tasks;
 
-/// A database is quiet if it was not written during a whole round.
-const ROUND: Duration = Duration::from_secs(1);
+/// A database is quiet if it was not written during a whole pass.
+const PASS: Duration = Duration::from_secs(1);
 
 /// The databases that may have something to give back. None while there is no thread.
 static WATCHED: Mutex<Option<Vec<Weak<dyn Closable>>>> = Mutex::new(None);
 
-/// Has the thread call [`Closable::trim`] in each round, until that call returns false. Returns
+/// Has the thread call [`Closable::trim`] in each pass, until that call returns false. Returns
 /// false if no thread can be started.
 pub(super) fn watch(files: Weak<dyn Closable>) -> bool {
     let mut watched = lock(&WATCHED);
@@ -34,17 +34,17 @@ pub(super) fn watch(files: Weak<dyn Closable>) -> bool {
 /// The thread, which ends once no database is left.
 fn run() {
     loop {
-        std::thread::park_timeout(ROUND);
+        std::thread::park_timeout(PASS);
 
         // The list is taken out, so that its lock is not held during the trims.
-        let mut round = lock(&WATCHED).replace(Vec::new()).unwrap_or_default();
-        round.retain(|files| {
+        let mut pass = lock(&WATCHED).replace(Vec::new()).unwrap_or_default();
+        pass.retain(|files| {
             let has_more = || files.upgrade().is_some_and(|files| files.trim());
             catch_unwind(AssertUnwindSafe(has_more)).unwrap_or(false)
         });
 
         let mut watched = lock(&WATCHED);
-        watched.get_or_insert_default().append(&mut round);
+        watched.get_or_insert_default().append(&mut pass);
         // An empty list becomes None under the lock, so the next `watch` starts a new thread.
         if watched.take_if(|all| all.is_empty()).is_some() {
             return;

@@ -4,8 +4,8 @@
 //! start rebuilds the index that the writer had. Bytes are *live* while a start would need them.
 //!
 //! A *shared* log holds the replicas of many groups. The payload of one of its frames is a sequence
-//! of *items*, each of which changes one replica. A *slot* is the place of some live bytes, and a
-//! *span* is a segment with the count of its live bytes (see `span`). To *carry* a record is to
+//! of *items*, each of which changes one replica. A *slot* is the place of some live bytes, and an
+//! *area* is a segment with the count of its live bytes (see `area`). To *carry* a record is to
 //! copy it to the end of the log, so that its segment can be freed. The *catalogue* is the state of
 //! group 0, which lists the groups.
 
@@ -15,11 +15,11 @@ use std::path::Path;
 use bytes::Bytes;
 use fnv::FnvHashMap;
 
+use super::area::{Areas, Reader, Slot};
 use super::frame::FRAME_HEADER;
 use super::item::{self, Cursor, Item, OWN};
 use super::record::{Record, State};
 use super::replica::{Payload, Replica};
-use super::span::{Reader, Slot, Spans};
 use crate::base::zoo::{self, Bug};
 use crate::error::StorageError;
 use crate::storage::log::shared::{Listed, Listing, Loaded, ReplicaId};
@@ -31,7 +31,7 @@ use crate::types::Index;
 pub(super) struct SharedIndex {
     /// Includes group 0, as [`OWN`], once the log has a segment or an item.
     pub(super) replicas: FnvHashMap<ReplicaId, Box<Replica>>,
-    pub(super) spans: Spans,
+    pub(super) areas: Areas,
     /// The membership record of group 0. Every segment begins with it, so it stays in memory.
     membership: Option<Bytes>,
     /// The highest index of the catalogue that any record has named.
@@ -72,7 +72,7 @@ impl SharedIndex {
             }
             Record::State(state) => {
                 let own = self.replicas.entry(OWN).or_insert_with(|| Replica::unknown().into());
-                own.bound(state.compacted, state.last, &mut self.spans)?;
+                own.bound(state.compacted, state.last, &mut self.areas)?;
                 own.hard_state = state.hard_state;
                 own.snapshot = state.snapshot;
                 self.membership = state.membership;
@@ -94,7 +94,7 @@ impl SharedIndex {
         offset: u64,
         bytes: &[u8],
     ) -> Result<(), &'static str> {
-        let address = self.spans.enter(generation, path) + offset + FRAME_HEADER as u64;
+        let address = self.areas.enter(generation, path) + offset + FRAME_HEADER as u64;
         let mut cursor = Cursor::new(bytes);
         while !cursor.is_done() {
             let (id, item) =
@@ -117,7 +117,7 @@ impl SharedIndex {
             return Err("a record creates or drops group 0");
         }
 
-        let spans = &mut self.spans;
+        let areas = &mut self.areas;
         let replica = match (self.replicas.entry(id), &item) {
             (Place::Occupied(_), Item::Create { .. }) => return Err("a replica is created twice"),
             (Place::Occupied(place), _) => place.into_mut(),
@@ -127,19 +127,19 @@ impl SharedIndex {
             (Place::Vacant(place), _) => place.insert(Replica::unknown().into()),
         };
 
-        // Carrying visits only the replicas that a span lists.
-        if let Some(span) = spans.all.back_mut()
-            && span.generation != replica.listed
+        // Carrying visits only the replicas that an area lists.
+        if let Some(area) = areas.all.back_mut()
+            && area.generation != replica.listed
         {
-            replica.listed = span.generation;
-            span.replicas.push_back(id);
+            replica.listed = area.generation;
+            area.replicas.push_back(id);
         }
 
         match item {
             Item::Create { catalogue, about, change } => {
                 self.catalogue = self.catalogue.max(catalogue);
-                replica.anchor(about, payload, spans);
-                replica.change(change, payload, spans)
+                replica.anchor(about, payload, areas);
+                replica.change(change, payload, areas)
             }
             Item::Append(mut change) => {
                 // Group 0 keeps its membership record in memory, and has no snapshot file in the
@@ -149,25 +149,25 @@ impl SharedIndex {
                     self.membership = membership.or(self.membership.take());
                     change.file = None;
                 }
-                replica.change(change, payload, spans)
+                replica.change(change, payload, areas)
             }
-            Item::Compact(through) => replica.compact(through, spans),
+            Item::Compact(through) => replica.compact(through, areas),
             Item::Dropping { catalogue } => {
                 self.catalogue = self.catalogue.max(catalogue);
-                replica.begin_dropping(spans);
+                replica.begin_dropping(areas);
                 Ok(())
             }
             Item::Dropped => {
-                replica.slots().for_each(|slot| spans.remove(*slot));
+                replica.slots().for_each(|slot| areas.remove(*slot));
                 self.replicas.remove(&id);
                 Ok(())
             }
             Item::CarriedState { about, is_dropping, last, change } => {
                 replica.is_dropping = is_dropping;
-                replica.anchor(about, payload, spans);
-                replica.restate(last, change, payload, spans)
+                replica.anchor(about, payload, areas);
+                replica.restate(last, change, payload, areas)
             }
-            Item::CarriedEntries(run) => replica.adopt_carried(&run, payload, spans),
+            Item::CarriedEntries(run) => replica.adopt_carried(&run, payload, areas),
         }
     }
 
@@ -188,12 +188,12 @@ impl SharedIndex {
     }
 
     /// Calls `moved` for every slot, which may change its address, and then rebuilds the live bytes
-    /// and the list of replicas of each span. Only a start does this.
+    /// and the list of replicas of each area. Only a start does this.
     pub(super) fn relocate(&mut self, moved: impl Fn(&mut Slot)) {
-        self.spans.live = 0;
-        for span in &mut self.spans.all {
-            span.live = 0;
-            span.replicas.clear();
+        self.areas.live = 0;
+        for area in &mut self.areas.all {
+            area.live = 0;
+            area.replicas.clear();
         }
 
         let mut replicas: Vec<_> = self.replicas.iter_mut().collect();
@@ -202,16 +202,16 @@ impl SharedIndex {
             let mut listed = 0;
             for slot in replica.slots() {
                 moved(slot);
-                let Some(span) = self.spans.add(*slot) else { continue };
-                if span.replicas.back() != Some(id) {
-                    span.replicas.push_back(*id);
-                    listed = span.generation.max(listed);
+                let Some(area) = self.areas.add(*slot) else { continue };
+                if area.replicas.back() != Some(id) {
+                    area.replicas.push_back(*id);
+                    listed = area.generation.max(listed);
                 }
             }
             replica.listed = listed;
         }
 
-        self.spans.all.iter_mut().for_each(|span| span.replicas.shrink_to_fit());
+        self.areas.all.iter_mut().for_each(|area| area.replicas.shrink_to_fit());
     }
 
     pub(super) fn listing(&self) -> Listing {
@@ -232,7 +232,7 @@ impl SharedIndex {
         let replica = self.replicas.get(&id).filter(|replica| !replica.is_dropping);
         let replica = replica.ok_or_else(|| no_replica(id))?;
 
-        let mut reader = Reader::new(vfs, &self.spans);
+        let mut reader = Reader::new(vfs, &self.areas);
         let membership = reader.blob(replica.membership)?.map(Bytes::from);
         let mut encoded = Vec::new();
         let slots = Vec::from_iter(replica.entries.iter().copied());

@@ -5,9 +5,9 @@
 //! nothing is missing. An item that cannot follow the earlier ones is refused with a reason.
 //!
 //! This concerns the log of many groups, whose `SharedIndex` calls these methods. An *item* is one
-//! change of one replica. A *slot* is the place of some bytes in the files, and `Spans` counts the
+//! change of one replica. A *slot* is the place of some bytes in the files, and `Areas` counts the
 //! *live* bytes of each segment: those that a start would need. So each method that adds or drops a
-//! slot reports that to `spans`. A *carried* item is a copy of older bytes, which lets the log free
+//! slot reports that to `areas`. A *carried* item is a copy of older bytes, which lets the log free
 //! their segment.
 //!
 //! Example: the segment with the entries 5 and 6 of a replica was carried and freed. The replay
@@ -21,8 +21,8 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
+use super::area::{Areas, Slot};
 use super::item::{Change, Run};
-use super::span::{Slot, Spans};
 use crate::base::zoo::{self, Bug};
 use crate::storage::log::SnapshotRecord;
 use crate::types::{HardState, Index, Position};
@@ -70,7 +70,7 @@ pub(super) struct Replica {
     pub(super) entries: VecDeque<Slot>,
     /// During a replay: carried entries at or below `floor`, in the order of the log.
     strays: Vec<(Index, Slot)>,
-    /// The generation of the newest span that lists this replica.
+    /// The generation of the newest area that lists this replica.
     pub(super) listed: u64,
 }
 
@@ -94,10 +94,10 @@ impl Replica {
     ///
     /// This slot is never read, because the state is carried from memory. So it has no checksum,
     /// and its length is only an estimate for the count of live bytes.
-    pub(super) fn anchor(&mut self, about: Range<usize>, payload: Payload<'_>, spans: &mut Spans) {
+    pub(super) fn anchor(&mut self, about: Range<usize>, payload: Payload<'_>, areas: &mut Areas) {
         let length = (about.len() as u32).saturating_add(STATE_SIZE);
         let slot = Slot { address: payload.address + about.start as u64, length, checksum: 0 };
-        spans.replace(&mut self.state, Some(slot));
+        areas.replace(&mut self.state, Some(slot));
         self.about = payload.copy(about);
     }
 
@@ -106,10 +106,10 @@ impl Replica {
         &mut self,
         change: Change,
         payload: Payload<'_>,
-        spans: &mut Spans,
+        areas: &mut Areas,
     ) -> Result<(), &'static str> {
         if let Some(position) = change.reset {
-            self.truncate(0, spans);
+            self.truncate(0, areas);
             self.floor = position.index;
             self.compacted = position;
         }
@@ -120,46 +120,46 @@ impl Replica {
                 return Err("a record's entries leave a gap in the log, or replace compacted ones");
             }
             // For a replica whose end is unknown, this also sets `floor`.
-            self.truncate(above, spans);
+            self.truncate(above, areas);
             if self.entries.capacity() - self.entries.len() < run.count {
                 // Doubling would waste a third of the whole index.
                 self.entries.reserve_exact(run.count.max(4 + self.entries.len() / 8));
             }
             for slot in run.pieces(payload.bytes).map(|piece| payload.slot(piece)) {
-                spans.add(slot);
+                areas.add(slot);
                 self.entries.push_back(slot);
             }
         }
 
         self.hard_state = change.hard_state.unwrap_or(self.hard_state);
         if let Some(membership) = change.membership {
-            spans.replace(&mut self.membership, Some(payload.slot(membership)));
+            areas.replace(&mut self.membership, Some(payload.slot(membership)));
         }
         if let Some(new) = change.snapshot {
             // A record for the same position keeps the stored file, unless it brings a new one.
             let is_same = self.snapshot.replace(new).is_some_and(|s| s.position == new.position);
             if change.file.is_some() || !is_same {
-                spans.replace(&mut self.file, change.file.map(|file| payload.slot(file)));
+                areas.replace(&mut self.file, change.file.map(|file| payload.slot(file)));
             }
         }
         Ok(())
     }
 
     /// Drops the entries above `last`.
-    fn truncate(&mut self, last: Index, spans: &mut Spans) {
+    fn truncate(&mut self, last: Index, areas: &mut Areas) {
         if last < self.floor {
             self.floor = last;
             self.strays.retain(|(index, _)| *index <= last);
-            self.entries.drain(..).for_each(|slot| spans.remove(slot));
+            self.entries.drain(..).for_each(|slot| areas.remove(slot));
         } else if last < self.last() {
-            self.entries.drain((last - self.floor) as usize..).for_each(|slot| spans.remove(slot));
+            self.entries.drain((last - self.floor) as usize..).for_each(|slot| areas.remove(slot));
         }
     }
 
     pub(super) fn compact(
         &mut self,
         through: Position,
-        spans: &mut Spans,
+        areas: &mut Areas,
     ) -> Result<(), &'static str> {
         if !(self.compacted.index..=self.last()).contains(&through.index) {
             return Err("its compaction point is not in the log");
@@ -169,7 +169,7 @@ impl Replica {
         if through.index >= self.floor {
             let count = (through.index - self.floor) as usize;
             self.floor = through.index;
-            self.entries.drain(..count).for_each(|slot| spans.remove(slot));
+            self.entries.drain(..count).for_each(|slot| areas.remove(slot));
             self.strays = Vec::new();
         }
 
@@ -180,11 +180,11 @@ impl Replica {
     }
 
     /// Forgets everything but `about`.
-    pub(super) fn begin_dropping(&mut self, spans: &mut Spans) {
+    pub(super) fn begin_dropping(&mut self, areas: &mut Areas) {
         let state = self.state.take();
         let about = mem::take(&mut self.about);
         let listed = self.listed;
-        self.slots().for_each(|slot| spans.remove(*slot));
+        self.slots().for_each(|slot| areas.remove(*slot));
         *self = Self { state, about, listed, is_dropping: true, ..Self::default() };
     }
 
@@ -193,7 +193,7 @@ impl Replica {
         &mut self,
         compacted: Position,
         last: Index,
-        spans: &mut Spans,
+        areas: &mut Areas,
     ) -> Result<(), &'static str> {
         // The end of the log was unknown so far: see `unknown`.
         if self.floor == Index::MAX {
@@ -202,7 +202,7 @@ impl Replica {
         if self.last() != last {
             return Err("a replica's state does not end at the index where its entries end");
         }
-        self.compact(compacted, spans)
+        self.compact(compacted, areas)
     }
 
     /// Adopts a carried state.
@@ -211,13 +211,13 @@ impl Replica {
         last: Index,
         change: Change,
         payload: Payload<'_>,
-        spans: &mut Spans,
+        areas: &mut Areas,
     ) -> Result<(), &'static str> {
-        self.bound(change.reset.unwrap_or_default(), last, spans)?;
+        self.bound(change.reset.unwrap_or_default(), last, areas)?;
         self.hard_state = change.hard_state.unwrap_or_default();
         self.snapshot = change.snapshot;
-        spans.replace(&mut self.membership, change.membership.map(|range| payload.slot(range)));
-        spans.replace(&mut self.file, change.file.map(|range| payload.slot(range)));
+        areas.replace(&mut self.membership, change.membership.map(|range| payload.slot(range)));
+        areas.replace(&mut self.file, change.file.map(|range| payload.slot(range)));
         Ok(())
     }
 
@@ -226,7 +226,7 @@ impl Replica {
         &mut self,
         run: &Run,
         payload: Payload<'_>,
-        spans: &mut Spans,
+        areas: &mut Areas,
     ) -> Result<(), &'static str> {
         let last = run.first - 1 + run.count as u64;
         if run.first <= self.compacted.index || last > self.last() {
@@ -238,12 +238,12 @@ impl Replica {
             if index <= self.floor {
                 self.strays.push((index, slot));
             } else if let Some(place) = self.entries.get_mut((index - self.floor - 1) as usize) {
-                spans.add(slot);
-                spans.remove(mem::replace(place, slot));
+                areas.add(slot);
+                areas.remove(mem::replace(place, slot));
             }
         }
         if zoo::has(Bug::CarriedTruncates) {
-            self.truncate(last, spans);
+            self.truncate(last, areas);
         }
         Ok(())
     }

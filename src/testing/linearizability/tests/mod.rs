@@ -25,13 +25,13 @@ fn value(value: &str) -> KvAnswer {
 /// Adds an answered operation.
 fn ok(
     history: &mut KvHistory,
-    span: (u64, u64),
+    interval: (u64, u64),
     call: Call<KvWrite, KvRead>,
     answer: KvAnswer,
     index: u64,
 ) {
-    let op = history.invoke(span.0, call, span.0);
-    history.ok_at(op, answer, index, span.1);
+    let op = history.invoke(interval.0, call, interval.0);
+    history.ok_at(op, answer, index, interval.1);
 }
 
 fn log(writes: &[(u64, Call<KvWrite, KvRead>)]) -> Vec<LogEntry<KvWrite>> {

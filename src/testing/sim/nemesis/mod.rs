@@ -137,8 +137,8 @@ impl World {
 
     fn draw_duration(&mut self, longest: Time) -> Time {
         let shortest = 100 * MS;
-        let span = self.chance.fault.pick(&[SECOND, longest]);
-        shortest + self.chance.fault.below(span)
+        let spread = self.chance.fault.pick(&[SECOND, longest]);
+        shortest + self.chance.fault.below(spread)
     }
 
     fn partition(&mut self, knob: Knob, number: u64) {

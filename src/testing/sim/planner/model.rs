@@ -160,8 +160,8 @@ impl Model {
         }
         for report in self.movable().into_iter().filter(|_| ends()) {
             let replicas = self.catalogue.group(report.group).map(|e| e.replicas.clone());
-            for witness in replicas.unwrap_or_default() {
-                self.apply(Command::Moved(Moved { witness, ..report }));
+            for reporter in replicas.unwrap_or_default() {
+                self.apply(Command::Moved(Moved { reporter, ..report }));
             }
             self.note_empty(report.group);
         }
@@ -190,7 +190,7 @@ impl Model {
             let next_raft_id = entry.next_raft_id();
             can_end.then_some(Moved {
                 group: entry.id,
-                witness: 0,
+                reporter: 0,
                 from,
                 to,
                 is_done,

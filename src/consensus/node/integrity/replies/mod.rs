@@ -4,15 +4,15 @@
 //! another rule in `apply` may then give other results than the callers got. A *run* lasts from one
 //! start of the node to the next. `Comparer` passes in the digests of the Store's replies.
 //!
-//! A *span* is the digest of the replies to a range of entries (`spans`). The spans are part of the
-//! membership record, so every log stores them, also one that many groups share. These are the
-//! first three steps of R57:
+//! A *stretch* is the digest of the replies to a range of entries (`stretches`). The stretches are
+//! part of the membership record, so every log stores them, also one that many groups share. These
+//! are the first three steps of R57:
 //!
-//! 1. Record: [`Replies::on_replied`] adds a span for each entry, and [`Replies::for_record`]
-//!    returns the spans for the log.
-//! 2. Check: after a restart, [`Replies::start`] picks the recorded spans that the Store will
+//! 1. Record: [`Replies::on_replied`] adds a stretch for each entry, and [`Replies::for_record`]
+//!    returns the stretches for the log.
+//! 2. Check: after a restart, [`Replies::start`] picks the recorded stretches that the Store will
 //!    replay. [`Replies::on_applied`] compares each of them once its last entry is applied.
-//! 3. Report: the first span that differs begins a report. `comparison` passes that to the other
+//! 3. Report: the first stretch that differs begins a report. `comparison` passes that to the other
 //!    members, which may clear it.
 //!
 //! Invariants:
@@ -23,27 +23,27 @@
 //! - A held replica adds no reply to the record, because no caller gets one. The old program
 //!   would otherwise find that *it* has changed those replies.
 
-mod spans;
+mod stretches;
 
-use crate::base::internal::{ChangedReplay, Range, RecordExtension, ReplySpan};
+use crate::base::internal::{ChangedReplay, Range, RecordExtension, ReplyStretch};
 use crate::base::zoo::{self, Bug};
 use crate::types::Index;
 use crate::types::digest::ReplyDigest;
 
-/// Spans are merged whenever there are this many, and before they are recorded.
+/// Stretches are merged whenever there are this many, and before they are recorded.
 const MERGE_AT: usize = 256;
 
 /// The replies of earlier runs, and those of this one.
 #[derive(Debug, Default)]
 pub(super) struct Replies {
-    /// The template for new spans: empty, with the version, the format and the build of this
+    /// The template for new stretches: empty, with the version, the format and the build of this
     /// program. None before `start`, and if this replica does not record its replies.
-    blank: Option<ReplySpan>,
-    /// The recorded spans of earlier runs: the replies that callers were given. Empty once the
+    blank: Option<ReplyStretch>,
+    /// The recorded stretches of earlier runs: the replies that callers were given. Empty once the
     /// replay has matched them, or its report has ended.
-    given: Vec<ReplySpan>,
-    /// The spans of this run.
-    own: Vec<ReplySpan>,
+    given: Vec<ReplyStretch>,
+    /// The stretches of this run.
+    own: Vec<ReplyStretch>,
     /// Identifies the executable.
     pub(super) build: u32,
     /// Advice about an undo copy of release 0.5, which the alarm of a changed replay includes.
@@ -67,7 +67,7 @@ pub(super) struct Replies {
     /// Up to this index, the state has the results of earlier versions, or accepted results.
     pub(super) inherited_through: Index,
     /// The indices of the last two snapshots, the older one first. A replay may begin at either, so
-    /// no span is merged across them.
+    /// no stretch is merged across them.
     cuts: [Index; 2],
     /// Whether the record lacks a reply or a report.
     is_unrecorded: bool,
@@ -78,10 +78,10 @@ pub(super) struct Replies {
 /// The progress of the check.
 #[derive(Debug)]
 struct Check {
-    /// The position in `given` of the span that is being replayed, and its new replies.
+    /// The position in `given` of the stretch that is being replayed, and its new replies.
     position: usize,
-    replayed: ReplySpan,
-    /// The report in the making. Its `replayed` is None until a span has differed.
+    replayed: ReplyStretch,
+    /// The report in the making. Its `replayed` is None until a stretch has differed.
     report: ChangedReplay,
     /// The digest of the new replies in the range `report.replayed`.
     sum: ReplyDigest,
@@ -120,20 +120,21 @@ impl Replies {
     pub(super) fn start(&mut self, Start { floor, commit, format, report }: Start) {
         let report = ChangedReplay { build: self.build, ..report };
         let version = report.replayed_by;
-        let blank = ReplySpan { version, format, build: self.build, ..ReplySpan::default() };
+        let blank = ReplyStretch { version, format, build: self.build, ..ReplyStretch::default() };
 
-        // Only a span that the Store replays completely can be compared. The others are dropped:
+        // Only a stretch that the Store replays completely can be compared. The others are dropped:
         // those at or across the floor, where a database resumes, and those beyond the commit
         // index.
         let mut end = floor;
-        self.given.retain(|span| {
-            let is_replayed = end < span.first && span.first <= span.last && span.last <= commit;
+        self.given.retain(|stretch| {
+            let is_replayed =
+                end < stretch.first && stretch.first <= stretch.last && stretch.last <= commit;
             if is_replayed {
-                end = span.last;
+                end = stretch.last;
             }
             is_replayed && !zoo::has(Bug::ReplayUnchecked)
         });
-        spans::merge(&mut self.given, &[]);
+        stretches::merge(&mut self.given, &[]);
 
         self.blank = Some(blank);
         self.covered = end;
@@ -156,7 +157,7 @@ impl Replies {
         // A recovery may have given this directory another raft id.
         self.report.iter_mut().for_each(|old| old.id = report.id);
 
-        let is_of_other_build = self.given.iter().any(|span| !span.is_by(blank));
+        let is_of_other_build = self.given.iter().any(|stretch| !stretch.is_by(blank));
         let position = 0;
         let sum = ReplyDigest::default();
         let check =
@@ -189,11 +190,11 @@ impl Replies {
     /// Takes the digest of the replies to one entry (step 1). The caller must keep the log's order.
     #[inline]
     pub(super) fn on_replied(&mut self, index: Index, digest: ReplyDigest) {
-        let Some(span) = self.blank.map(|blank| blank.for_entry(index, digest)) else { return };
+        let Some(stretch) = self.blank.map(|blank| blank.for_entry(index, digest)) else { return };
         if self.is_checking() {
-            self.add_replayed(span);
+            self.add_replayed(stretch);
         }
-        self.own.push(span);
+        self.own.push(stretch);
         if !self.withholds() {
             self.shown_through = self.shown_through.max(index);
             self.is_unrecorded |= index > self.covered;
@@ -203,8 +204,8 @@ impl Replies {
         }
     }
 
-    /// Compares the spans that the Store has replayed completely (step 2). Returns whether the check
-    /// has just ended. The caller must then call `Core::on_replay_checked`.
+    /// Compares the stretches that the Store has replayed completely (step 2). Returns whether the
+    /// check has just ended. The caller must then call `Core::on_replay_checked`.
     pub(super) fn on_applied(&mut self, index: Index) -> bool {
         self.compare_through(index);
         let Some(check) = self.check.take_if(|check| check.position == self.given.len()) else {
@@ -236,7 +237,7 @@ impl Replies {
     /// The state at this index is that of a peer or a backup, so earlier replies no longer matter.
     pub(super) fn on_replaced(&mut self, index: Index) {
         self.covered = self.covered.max(index);
-        self.given.retain(|span| span.first > index);
+        self.given.retain(|stretch| stretch.first > index);
         self.report.take_if(|report| report.first <= index);
 
         if let Some((check, blank)) = self.check.as_mut().zip(self.blank) {
@@ -262,23 +263,23 @@ impl Replies {
         self.is_unrecorded.then(|| tick - *self.unrecorded_since.get_or_insert(tick))
     }
 
-    /// Drops the spans that the snapshot at this index covers. Returns whether the record lacks a
-    /// reply. The caller must then write the record.
+    /// Drops the stretches that the snapshot at this index covers. Returns whether the record lacks
+    /// a reply. The caller must then write the record.
     pub(super) fn flush(&mut self, snapshot: Index) -> bool {
-        self.own.retain(|span| span.last > snapshot);
+        self.own.retain(|stretch| stretch.last > snapshot);
         self.merge();
         self.own.shrink_to_fit();
         self.unrecorded_since = None;
         std::mem::take(&mut self.is_unrecorded)
     }
 
-    /// What the membership record must hold: the spans of earlier runs, then the later ones of this
-    /// run, and the report.
+    /// What the membership record must hold: the stretches of earlier runs, then the later ones of
+    /// this run, and the report.
     pub(super) fn for_record(&self) -> RecordExtension {
-        let later = self.own.iter().filter(|span| span.first > self.given_through());
-        let later = later.filter(|span| !self.withholds() || span.last <= self.shown_through);
+        let later = self.own.iter().filter(|stretch| stretch.first > self.given_through());
+        let later = later.filter(|stretch| !self.withholds() || stretch.last <= self.shown_through);
         let mut later = Vec::from_iter(later.copied());
-        spans::merge(&mut later, &self.all_cuts());
+        stretches::merge(&mut later, &self.all_cuts());
 
         // A database may commit the changed entry long before the check ends. After a crash it
         // would not replay that entry again, so the unfinished report is recorded too.
@@ -295,10 +296,10 @@ impl Replies {
     }
 
     fn given_through(&self) -> Index {
-        self.given.last().map_or(0, |span| span.last)
+        self.given.last().map_or(0, |stretch| stretch.last)
     }
 
-    /// The indices across which no span may be merged.
+    /// The indices across which no stretch may be merged.
     fn all_cuts(&self) -> [Index; 4] {
         [self.cuts[0], self.cuts[1], self.covered, self.shown_through]
     }
@@ -306,12 +307,13 @@ impl Replies {
     #[cold]
     fn merge(&mut self) {
         let cuts = self.all_cuts();
-        spans::merge(&mut self.own, &cuts);
+        stretches::merge(&mut self.own, &cuts);
     }
 
-    /// Adds the span of one replayed entry to the check, if a recorded span includes that entry.
+    /// Adds the stretch of one replayed entry to the check, if a recorded stretch includes that
+    /// entry.
     #[cold]
-    fn add_replayed(&mut self, entry: ReplySpan) {
+    fn add_replayed(&mut self, entry: ReplyStretch) {
         self.compare_through(entry.first.saturating_sub(1));
         if let Some(check) = &mut self.check
             && self.given.get(check.position).is_some_and(|given| given.first <= entry.first)
@@ -320,15 +322,17 @@ impl Replies {
         }
     }
 
-    /// Compares the spans that end at or below this index.
+    /// Compares the stretches that end at or below this index.
     fn compare_through(&mut self, index: Index) {
         let Some((check, blank)) = self.check.as_mut().zip(self.blank) else { return };
-        while let Some(given) = self.given.get(check.position).filter(|span| span.last <= index) {
+        while let Some(given) =
+            self.given.get(check.position).filter(|stretch| stretch.last <= index)
+        {
             let replayed = std::mem::replace(&mut check.replayed, blank);
             let report = &mut check.report;
             let is_changed = !given.matches(replayed);
 
-            // The first span that differs names the entry (step 3).
+            // The first stretch that differs names the entry (step 3).
             if is_changed && report.replayed.is_none() {
                 report.is_same_build = true;
                 let entry = given.locate(replayed);
@@ -343,7 +347,7 @@ impl Replies {
                 report.holds |= given.last > check.served_through;
             }
 
-            // Witnesses compare their replies from that span to the end of the replay (step 4).
+            // Witnesses compare their replies from that stretch to the end of the replay (step 4).
             if let Some(range) = &mut report.replayed {
                 range.through = given.last;
                 check.sum = check.sum.plus(replayed.digest());

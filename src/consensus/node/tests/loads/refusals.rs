@@ -88,7 +88,7 @@ fn r69_a_forecast_alone_refuses_no_list() {
 
 #[test]
 fn r69_an_import_that_looks_hopeless_begins_and_is_only_cut() {
-    // Either import seems to need 20 s, and has about 8 s left when its turn comes.
+    // Either import seems to need 20 s, and has about 8 s left when it is next.
     for (cost, expected) in [(0.01, 600..=1000), (0.001, 2000..=2000)] {
         let mut c = measured(1);
         c.start(Open { rate: 200., lasts: 8. }.into());

@@ -21,7 +21,7 @@ use crate::consensus::node::envelope;
 use crate::consensus::node::peers::MAX_LISTED;
 use crate::error::Error;
 use crate::status::alarm::{Alarm, Kind};
-use crate::status::span;
+use crate::status::duration_text;
 use crate::types::RaftId;
 
 /// How far a command's timestamp may be ahead of the time that a quorum's clocks have reached, in
@@ -37,7 +37,7 @@ const FEW_VOTERS: usize = 7;
 impl Findings {
     pub(in crate::consensus::node) fn alarms(&self) -> Vec<Alarm> {
         let skew = |Skew { node, reference, millis, ahead }: &Skew| {
-            let by = span(*millis);
+            let by = duration_text(*millis);
             let way = if *ahead { "ahead of" } else { "behind" };
             let detail = format!("the clock of node {node} is {by} {way} that of node {reference}");
             Alarm { kind: Kind::ClockSkew, node: *node, detail }
@@ -47,7 +47,7 @@ impl Findings {
             let detail = format!(
                 "the agreed time is {} ahead of the clocks of the quorum, so no lease or key \
                  expires",
-                span(self.time_ahead)
+                duration_text(self.time_ahead)
             );
             alarms.push(Alarm { kind: Kind::TimeAhead, node: 0, detail });
         }

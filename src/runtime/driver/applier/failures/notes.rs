@@ -31,10 +31,10 @@ impl Note {
                 format!("skipped-key-{index}-{time}-{hash}")
             }
             Self::Refused { index, position } => format!("skip-refused-{index}-{position}"),
-            Self::NoSpace { index, lack: Lack { position, done, is_unapplied, round } } => {
+            Self::NoSpace { index, lack: Lack { position, done, is_unapplied, ballot } } => {
                 let unsure = if is_unapplied { "" } else { "-unsure" };
-                let round = round.map(|round| format!("-{round}")).unwrap_or_default();
-                format!("apply-no-space-{index}-{position}-{done}{round}{unsure}")
+                let ballot = ballot.map(|ballot| format!("-{ballot}")).unwrap_or_default();
+                format!("apply-no-space-{index}-{position}-{done}{ballot}{unsure}")
             }
             Self::Listed(index) => format!("skip-listed-{index}"),
             Self::Unsettled { first, last } => format!("skip-unsettled-{first}-{last}"),
@@ -69,7 +69,7 @@ impl Note {
             position: last as u32,
             done: third as u32,
             is_unapplied: !name.ends_with("-unsure"),
-            round: numbers.get(3).map(|round| *round as u32),
+            ballot: numbers.get(3).map(|ballot| *ballot as u32),
         };
 
         // A number that is too large for a position changes the name, and so matches no note.

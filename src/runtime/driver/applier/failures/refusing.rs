@@ -13,11 +13,11 @@
 //! | 7 | It records a refusal, and goes on. | [`Failures::await_decision`] |
 //!
 //! A [`Lack`] says at which command of an entry a member has run out of space. It becomes a report
-//! when it names a round.
+//! when it names a ballot.
 //!
 //! A *position* is the number of a command in its entry, from 1, or `ALL` for the whole entry, or
 //! `WAKE` for the call of `Store::wake` that precedes the commands when a timer of the Store is
-//! due. A *round* numbers the decisions that the log makes about one entry.
+//! due. A *ballot* numbers the decisions that the log makes about one entry.
 
 use std::time::UNIX_EPOCH;
 
@@ -234,7 +234,7 @@ impl Failures {
             };
 
             let has_reported =
-                self.skips.refusals.lack(index).is_some_and(|lack| lack.round.is_some());
+                self.skips.refusals.lack(index).is_some_and(|lack| lack.ballot.is_some());
             self.report_wait(
                 index,
                 has_reported,

@@ -4,11 +4,11 @@
 //! The work is divided into steps. This module only reads, and builds the payload of one step,
 //! which the caller writes.
 //!
-//! A *span* is a segment as the index of the log sees it, with a list of the replicas that have
-//! written to it. A *slot* is the place of some live bytes in a span. An *item* is one change of
+//! An *area* is a segment as the index of the log sees it, with a list of the replicas that have
+//! written to it. A *slot* is the place of some live bytes in an area. An *item* is one change of
 //! one replica in a payload. `write` calls `plan` before each write for which carrying is due.
 //!
-//! Example: the oldest span lists the replicas A and B, and holds the entries 5 to 9 of A, of which
+//! Example: the oldest area lists the replicas A and B, and holds the entries 5 to 9 of A, of which
 //! 5 and 6 are compacted. If the budget allows two entries, the first step copies 7 and 8, and ends
 //! with `finished` = 0 and `above` = 8. The second step copies 9, sets `finished` to 1, and
 //! continues with B.
@@ -21,10 +21,10 @@
 use crate::base::zoo::{self, Bug};
 use crate::error::StorageError;
 use crate::storage::log::shared::ReplicaId;
+use crate::storage::log::wal::area::{Area, Reader, Slot};
 use crate::storage::log::wal::index::SharedIndex;
 use crate::storage::log::wal::item::{self, MAX_RUN_HEADER, MAX_STATE_HEADER, Parts};
 use crate::storage::log::wal::replica::Replica;
-use crate::storage::log::wal::span::{Reader, Slot, Span};
 use crate::storage::vfs::Vfs;
 use crate::types::Index;
 
@@ -42,14 +42,14 @@ pub(super) struct Budget {
     pub(super) step: u64,
 }
 
-/// How far carrying has come in a span.
+/// How far carrying has come in an area.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Progress {
-    /// The generation of the span. The progress starts over when another span is the oldest.
+    /// The generation of the area. The progress starts over when another area is the oldest.
     pub(super) generation: u64,
-    /// How many replicas at the front of the span's list have no live bytes left in the span.
+    /// How many replicas at the front of the area's list have no live bytes left in the area.
     pub(super) finished: usize,
-    /// The next replica has no live entry up to this index left in the span.
+    /// The next replica has no live entry up to this index left in the area.
     pub(super) above: Index,
 }
 
@@ -70,20 +70,20 @@ pub(super) struct Step {
     pub(super) unreadable: Option<Unreadable>,
 }
 
-/// Plans the next step in the oldest span.
+/// Plans the next step in the oldest area.
 pub(super) fn plan(vfs: &dyn Vfs, index: &SharedIndex, from: Progress, budget: Budget) -> Step {
-    let Some(span) = index.spans.oldest() else { return Step::default() };
-    let mut reader = Reader::new(vfs, &index.spans);
+    let Some(area) = index.areas.oldest() else { return Step::default() };
+    let mut reader = Reader::new(vfs, &index.areas);
     let mut progress = from;
-    if from.generation != span.generation {
-        progress = Progress { generation: span.generation, ..Progress::default() };
-        reader.prefetch(span);
+    if from.generation != area.generation {
+        progress = Progress { generation: area.generation, ..Progress::default() };
+        reader.prefetch(area);
     }
 
     let step = Step { progress, ..Step::default() };
-    let mut planner = Planner { span, reader, budget, step };
+    let mut planner = Planner { area, reader, budget, step };
     let visits = MIN_VISITS + budget.limit.min(budget.step) / BYTES_PER_VISIT;
-    for id in span.replicas.iter().skip(progress.finished).take(visits as usize) {
+    for id in area.replicas.iter().skip(progress.finished).take(visits as usize) {
         let Some(replica) = index.replicas.get(id) else {
             planner.finish_replica();
             continue;
@@ -98,7 +98,7 @@ pub(super) fn plan(vfs: &dyn Vfs, index: &SharedIndex, from: Progress, budget: B
 
 /// Builds one step of carrying.
 struct Planner<'a> {
-    span: &'a Span,
+    area: &'a Area,
     reader: Reader<'a>,
     budget: Budget,
     step: Step,
@@ -116,16 +116,16 @@ impl Planner<'_> {
         used + more <= self.budget.limit && (used == 0 || used + more <= self.budget.step)
     }
 
-    /// Whether the slot points into the span that is being carried.
+    /// Whether the slot points into the area that is being carried.
     fn holds(&self, slot: Slot) -> bool {
-        slot.base() == self.span.base
+        slot.base() == self.area.base
     }
 
-    /// Adds the state of a replica to the payload, if the span holds that state. Returns false if
+    /// Adds the state of a replica to the payload, if the area holds that state. Returns false if
     /// the step must end, because the state exceeds the budget or cannot be read.
     fn carry_state(&mut self, id: ReplicaId, replica: &Replica) -> bool {
         // The membership record and the snapshot file were written with the state or after it. So
-        // if the oldest span does not hold the state, it holds neither of them.
+        // if the oldest area does not hold the state, it holds neither of them.
         if !replica.state.is_some_and(|slot| self.holds(slot)) {
             return true;
         }
@@ -161,7 +161,7 @@ impl Planner<'_> {
         true
     }
 
-    /// Adds the entries of a replica that the span holds to the payload, as one item for each
+    /// Adds the entries of a replica that the area holds to the payload, as one item for each
     /// contiguous run. Returns false if the step must end, because an entry exceeds the budget or
     /// cannot be read.
     fn carry_entries(&mut self, id: ReplicaId, replica: &Replica) -> bool {

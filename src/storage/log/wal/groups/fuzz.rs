@@ -34,6 +34,6 @@ pub(crate) fn replay_and_carry(payload: &[u8]) {
     let budget = Budget { limit: u64::MAX, step: u64::MAX };
     let step = carry::plan(&vfs, &index, Progress::default(), budget);
     add(&mut index, 2, &step.payload).expect("what is carried is accepted");
-    assert_eq!(index.spans.all.front().map(|span| span.live), Some(0), "all is carried");
+    assert_eq!(index.areas.all.front().map(|area| area.live), Some(0), "all is carried");
     assert_eq!(contents(&index), before);
 }

@@ -25,12 +25,12 @@ mod write;
 
 use self::encode::Draft;
 pub(super) use self::write::Groups;
+use super::area::{Reader, Slot};
 use super::index::{SharedIndex, no_replica};
 use super::item::{self, OWN};
 use super::record::Frame;
 use super::recovery::Found;
 use super::segment::SEGMENT_HEADER;
-use super::span::{Reader, Slot};
 use super::writer::Writer;
 use super::{Phase, Wal};
 use crate::error::StorageError;
@@ -126,7 +126,7 @@ impl Wal {
         let slots: Vec<Slot> = rest.copied().take_while(has_space).collect();
 
         let vfs = self.vfs.clone();
-        let spans = index.spans.paths();
+        let areas = index.areas.paths();
         let scrubbing = match &self.phase {
             Phase::Loaded(Some(writer)) => Some(writer.scrubbing.shared.clone()),
             Phase::Opened | Phase::Read(_) | Phase::Loaded(None) => None,
@@ -134,7 +134,7 @@ impl Wal {
         };
 
         Some(Box::new(move || {
-            let mut reader = Reader::new(&*vfs, &spans);
+            let mut reader = Reader::new(&*vfs, &areas);
             let mut encoded = Vec::new();
             let read = reader.read(&slots, &mut encoded);
 
@@ -142,8 +142,8 @@ impl Wal {
             // log still needs its segment. A segment that was freed meanwhile is not damaged. In
             // all other cases the result is the intact entries, which may be none.
             let freed = scrubbing.map_or(0, |shared| crate::base::lock::lock(&shared).freed);
-            let first = slots.first().and_then(|slot| spans.of(*slot));
-            if reader.verified == 0 && first.is_some_and(|span| span.generation > freed) {
+            let first = slots.first().and_then(|slot| areas.of(*slot));
+            if reader.verified == 0 && first.is_some_and(|area| area.generation > freed) {
                 read?;
             }
             Ok(item::entries(&encoded.into(), above, reader.verified).unwrap_or_default())

@@ -5,7 +5,7 @@
 //! "Carrying" in `docs/internals/wal-format.md` for when it is due.
 //!
 //! Terms:
-//! - A *generation* is the sequence number of a segment, and a *span* is a segment as the index
+//! - A *generation* is the sequence number of a segment, and an *area* is a segment as the index
 //!   sees it.
 //! - Bytes that are not live are *dead*, and so is a segment without live bytes.
 //! - A *step* is what one write carries. `carry::plan` builds it within a `Budget`.
@@ -114,11 +114,11 @@ impl Groups {
     /// now on.
     pub(super) fn attach(&mut self, writer: &mut Writer) {
         let repeated = mem::take(&mut self.repeated);
-        let old = self.index.spans.all.back().map(|span| span.base);
+        let old = self.index.areas.all.back().map(|area| area.base);
         if let Some((segment, _)) = writer.end()
             && !repeated.is_empty()
         {
-            let new = self.index.spans.enter(segment.generation, &segment.path);
+            let new = self.index.areas.enter(segment.generation, &segment.path);
             self.index.relocate(|slot| {
                 // The slot lies in the last repeated frame that begins at or before it.
                 let count = repeated.partition_point(|(at, _)| *at <= slot.offset());
@@ -136,17 +136,17 @@ impl Groups {
 
     /// Gives the writer the state for its next segment, and the oldest segment that it must keep.
     fn publish(&mut self, writer: &mut Writer) {
-        self.index.spans.trim();
+        self.index.areas.trim();
         writer.state = self.index.state();
         // With nothing live, `u64::MAX` lets the writer free every closed segment.
-        let oldest = self.index.spans.oldest().map_or(u64::MAX, |span| span.generation);
+        let oldest = self.index.areas.oldest().map_or(u64::MAX, |area| area.generation);
         writer.pinned = oldest.saturating_add(zoo::has(Bug::FreeUncarried).into());
     }
 
     pub(super) fn usage(&self, writer: Option<&Writer>) -> Usage {
         let total = writer.map_or(self.loaded_size, |writer| size(writer, 0));
         let unreadable = self.stall.as_ref().map(|(_, unreadable)| unreadable.replica);
-        Usage { total, live: self.index.spans.live, carried: self.carried, unreadable }
+        Usage { total, live: self.index.areas.live, carried: self.carried, unreadable }
     }
 
     /// Takes the reserve for carrying from the free space of the log.
@@ -154,7 +154,7 @@ impl Groups {
         // The next write measures again.
         self.measured = 0;
         let reserve = self.segment_size.saturating_mul(RESERVED_SEGMENTS);
-        free.saturating_sub(self.index.spans.live.min(reserve))
+        free.saturating_sub(self.index.areas.live.min(reserve))
     }
 
     /// Makes the changes that `fill` adds to a draft durable.
@@ -267,9 +267,9 @@ impl Groups {
     /// How much may be carried beside `new` bytes. None if carrying is not due, or impossible.
     fn budget(&self, writer: &Writer, new: u64) -> Option<Budget> {
         // Nothing is carried if only the segment that is being written has live bytes.
-        let oldest = self.index.spans.oldest().filter(|span| span.generation < newest(writer))?;
+        let oldest = self.index.areas.oldest().filter(|area| area.generation < newest(writer))?;
         let total = size(writer, writer.dead());
-        let live = self.index.spans.live;
+        let live = self.index.areas.live;
         let is_due = match self.low_space {
             Some(free) => total > (live + live / 4).saturating_add(self.slack(writer, free)),
             None => total > self.segment_size.saturating_mul(MIN_SEGMENTS) && total / 2 > live,

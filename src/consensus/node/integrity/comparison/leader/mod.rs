@@ -8,8 +8,7 @@
 //!
 //! `Comparer` calls all three, and the parent module defines *round*, *origin* and *verdict*. A
 //! *report* says that a member's replay after a restart has changed a reply, and `replays` defines
-//! the *witnesses* against it. Only `trace_copies` deals with the other kind of witness: the
-//! members that count towards a majority (`verdict`).
+//! the *witnesses* against it.
 
 mod results;
 mod upgrades;
@@ -420,7 +419,7 @@ impl Leader {
             return;
         }
 
-        verdict.call_witnesses(core);
+        verdict.count_voters(core);
         core.soundness.copied.iter().for_each(|id| verdict.note_copy(*id));
         let trusted = self.trusted_through(core, verdict);
 

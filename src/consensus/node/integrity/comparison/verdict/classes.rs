@@ -167,7 +167,7 @@ impl Verdict {
             self.classes = Vec::new();
             self.since = 0;
             self.in_replies = false;
-            self.witnesses = Vec::new();
+            self.counted = Vec::new();
             self.is_unconfirmed = false;
             self.has_other_replies = false;
             self.isolates = false;

@@ -9,7 +9,7 @@
 //! there is still no majority. If the operator had ordered that copy with a resync, node 3 would
 //! count.
 //!
-//! `Verdict::witnesses` is stored and sent as a plain list. It is empty while no difference is
+//! `Verdict::counted` is stored and sent as a plain list. It is empty while no difference is
 //! known, and then all members count. It never becomes empty while the difference lasts.
 
 use crate::base::internal::Verdict;
@@ -23,27 +23,27 @@ const STRUCK_OUT: RaftId = 0;
 
 impl Verdict {
     pub(super) fn counts(&self, id: RaftId) -> bool {
-        self.witnesses.is_empty() || self.witnesses.contains(&id)
+        self.counted.is_empty() || self.counted.contains(&id)
     }
 
     /// Lets only the present voters count, if a difference has just been found.
-    pub(in crate::consensus::node) fn call_witnesses(&mut self, core: &Core) {
-        if self.has_difference() && self.witnesses.is_empty() {
+    pub(in crate::consensus::node) fn count_voters(&mut self, core: &Core) {
+        if self.has_difference() && self.counted.is_empty() {
             let members = core.members().iter().map(|member| member.raft_id);
-            self.witnesses = members.filter(|id| !core.is_learner(*id)).take(MAX_LISTED).collect();
+            self.counted = members.filter(|id| !core.is_learner(*id)).take(MAX_LISTED).collect();
         }
     }
 
     pub(super) fn stop_counting(&mut self, id: RaftId) {
-        for listed in self.witnesses.iter_mut().filter(|listed| **listed == id) {
+        for listed in self.counted.iter_mut().filter(|listed| **listed == id) {
             *listed = STRUCK_OUT;
         }
     }
 
     pub(super) fn start_counting(&mut self, id: RaftId) {
-        if !self.witnesses.contains(&id) && self.witnesses.len() < MAX_LISTED {
-            self.witnesses.retain(|listed| *listed != STRUCK_OUT);
-            self.witnesses.push(id);
+        if !self.counted.contains(&id) && self.counted.len() < MAX_LISTED {
+            self.counted.retain(|listed| *listed != STRUCK_OUT);
+            self.counted.push(id);
         }
     }
 }

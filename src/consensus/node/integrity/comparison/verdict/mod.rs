@@ -81,7 +81,7 @@ impl Verdict {
         // An empty class counts as one member, so that the number of classes is bounded too.
         let placed = self.classes.iter().map(|class| class.members.len().max(1)).sum::<usize>();
         let lists =
-            [placed, self.witnesses.len(), self.changed_replays.len(), self.opposed_nodes.len()];
+            [placed, self.counted.len(), self.changed_replays.len(), self.opposed_nodes.len()];
         let abstainers = self.changed_replays.iter().map(|report| report.abstainers.len());
         abstainers.chain(lists).all(|length| length <= MAX_LISTED)
     }
@@ -102,7 +102,7 @@ impl Verdict {
 
     /// Records that the state of a member is a copy of the leader's, so that it no longer counts.
     pub(super) fn note_copy(&mut self, id: RaftId) {
-        if !zoo::has(Bug::CopyIsWitness) {
+        if !zoo::has(Bug::CopyCounts) {
             self.stop_counting(id);
         }
     }

@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use super::super::super::operations::File;
 use super::super::ledger::Ledger;
 use super::account::{Account, NAMES, Write, kind_of, rows_in};
-use super::history::{Answer, Call, History, OPEN, Span};
+use super::history::{Answer, Call, History, Interval, OPEN};
 use crate::base::lock::lock;
 use crate::error::{Error, Outcome, Result};
 use crate::groups::{Group, Kind};
@@ -36,10 +36,10 @@ impl Client {
     }
 
     /// Ends a call, and adds it to the counts and the trace.
-    fn end(&self, began: u64, what: &'static str, detail: impl std::fmt::Debug) -> Span {
-        let span = Span(began, self.now());
-        lock(&self.ledger).results.push((what, format!("{} {span:?}: {detail:?}", self.label)));
-        span
+    fn end(&self, began: u64, what: &'static str, detail: impl std::fmt::Debug) -> Interval {
+        let interval = Interval(began, self.now());
+        lock(&self.ledger).results.push((what, format!("{} {interval:?}: {detail:?}", self.label)));
+        interval
     }
 
     fn require(&self, holds: bool, otherwise: &str) {
@@ -49,13 +49,13 @@ impl Client {
     }
 
     fn answered(&self, began: u64, what: &'static str, call: Call, group: GroupId, rows: String) {
-        let span = self.end(began, what, (group, rows.lines().next_back()));
-        lock(&self.history).of(self.name).answers.push(Answer { span, call, group, rows });
+        let interval = self.end(began, what, (group, rows.lines().next_back()));
+        lock(&self.history).of(self.name).answers.push(Answer { interval, call, group, rows });
     }
 
     fn missed(&self, began: u64, group: Option<GroupId>) {
-        let span = self.end(began, "misses", group);
-        lock(&self.history).of(self.name).misses.push((span, group));
+        let interval = self.end(began, "misses", group);
+        lock(&self.history).of(self.name).misses.push((interval, group));
     }
 
     /// Makes a write, or else a query. Returns false for `NoSuchGroup`.
@@ -113,8 +113,8 @@ impl Client {
         {
             return Ok(Some(group));
         }
-        let span = Span(began, self.now());
-        lock(&self.history).of(self.name).vain_opens.extend(creates.then_some(span));
+        let interval = Interval(began, self.now());
+        lock(&self.history).of(self.name).vain_opens.extend(creates.then_some(interval));
         self.missed(began, None);
         Ok(None)
     }
@@ -134,10 +134,10 @@ impl Client {
 
     pub(super) async fn list(self) -> Result<()> {
         let (began, listed) = (self.now(), self.kind.list().await?);
-        let span = self.end(began, "lists", &listed);
+        let interval = self.end(began, "lists", &listed);
         for name in NAMES.into_iter().filter(|name| kind_of(name) == kind_of(self.name)) {
             if !listed.iter().any(|listed| listed == name) {
-                lock(&self.history).of(name).misses.push((span, None));
+                lock(&self.history).of(name).misses.push((interval, None));
             }
         }
         Ok(())
@@ -146,11 +146,11 @@ impl Client {
     pub(super) async fn delete(self) -> Result<()> {
         let (began, result) = (self.now(), self.kind.delete(self.name).await);
         let what = if result.is_ok() { "deletes" } else { "failed deletes" };
-        let span = self.end(began, what, &result);
+        let interval = self.end(began, what, &result);
         let mut history = lock(&self.history);
-        history.of(self.name).deletes.extend(effect(span, &result));
+        history.of(self.name).deletes.extend(effect(interval, &result));
         if let Ok(()) | Err(Error::NoSuchGroup { .. }) = result {
-            history.of(self.name).misses.push((span, None));
+            history.of(self.name).misses.push((interval, None));
             return Ok(());
         }
         result
@@ -176,16 +176,18 @@ impl Client {
             Ok(group) => self.answered(began, "restores", Call::Restore, *group, rows.clone()),
             Err(error) => _ = self.end(began, "failed restores", error),
         }
-        let restore = effect(Span(began, self.now()), &result).map(|span| (span, rows));
+        let restore = effect(Interval(began, self.now()), &result).map(|interval| (interval, rows));
         lock(&self.history).of(self.name).restores.extend(restore);
         result
     }
 }
 
 /// When a call with this result may have taken effect.
-fn effect<T>(span: Span, result: &Result<T>) -> Option<Span> {
+fn effect<T>(interval: Interval, result: &Result<T>) -> Option<Interval> {
     match result {
-        Ok(_) => Some(span),
-        Err(error) => (error.outcome() != Outcome::NotApplied).then_some(Span(span.0, OPEN)),
+        Ok(_) => Some(interval),
+        Err(error) => {
+            (error.outcome() != Outcome::NotApplied).then_some(Interval(interval.0, OPEN))
+        }
     }
 }

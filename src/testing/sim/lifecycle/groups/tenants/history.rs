@@ -15,9 +15,9 @@ pub(super) const OPEN: u64 = u64::MAX;
 
 /// When a call began and ended, by [`History::now`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Span(pub(super) u64, pub(super) u64);
+pub(super) struct Interval(pub(super) u64, pub(super) u64);
 
-impl Span {
+impl Interval {
     fn precedes(self, other: Self) -> bool {
         self.1 < other.0
     }
@@ -40,7 +40,7 @@ pub(super) enum Call {
 /// A call that a group has answered, and the rows after it.
 #[derive(Debug)]
 pub(super) struct Answer {
-    pub(super) span: Span,
+    pub(super) interval: Interval,
     pub(super) call: Call,
     pub(super) group: GroupId,
     pub(super) rows: String,
@@ -51,12 +51,12 @@ pub(super) struct Answer {
 pub(super) struct Calls {
     pub(super) answers: Vec<Answer>,
     /// The calls that have found no group, or have not found the group of their handle.
-    pub(super) misses: Vec<(Span, Option<GroupId>)>,
+    pub(super) misses: Vec<(Interval, Option<GroupId>)>,
     /// The opens whose first call has found no group. A delete must have come between the two.
-    pub(super) vain_opens: Vec<Span>,
+    pub(super) vain_opens: Vec<Interval>,
     /// The deletes and the restores that were not refused.
-    pub(super) deletes: Vec<Span>,
-    pub(super) restores: Vec<(Span, String)>,
+    pub(super) deletes: Vec<Interval>,
+    pub(super) restores: Vec<(Interval, String)>,
 }
 
 #[derive(Debug, Default)]
@@ -109,8 +109,9 @@ impl History {
     pub(super) fn close(&mut self) {
         let now = self.now();
         for Calls { deletes, restores, .. } in self.names.values_mut() {
-            let spans = deletes.iter_mut().chain(restores.iter_mut().map(|(span, _)| span));
-            spans.for_each(|span| span.1 = span.1.min(now));
+            let intervals =
+                deletes.iter_mut().chain(restores.iter_mut().map(|(interval, _)| interval));
+            intervals.for_each(|interval| interval.1 = interval.1.min(now));
         }
     }
 
@@ -177,55 +178,59 @@ impl Calls {
         }
         // Each group has existed before the first of these times, and after the second.
         let mut lives: BTreeMap<GroupId, (u64, u64)> = BTreeMap::new();
-        for Answer { span, group, .. } in &self.answers {
+        for Answer { interval, group, .. } in &self.answers {
             let (from, until) = lives.entry(*group).or_insert((OPEN, 0));
-            (*from, *until) = (span.1.min(*from), span.0.max(*until));
+            (*from, *until) = (interval.1.min(*from), interval.0.max(*until));
         }
         let mut deletes = self.deletes.clone();
-        deletes.sort_by_key(|span| span.1);
+        deletes.sort_by_key(|interval| interval.1);
         for (&group, &(from, until)) in &lives {
             let misses = self.misses.iter();
-            let misses = misses.filter(|(span, of)| of.map_or(from < span.0, |id| id == group));
+            let misses =
+                misses.filter(|(interval, of)| of.map_or(from < interval.0, |id| id == group));
             let successors = lives.range(group + 1..).map(|(_, (from, _))| *from);
-            let Some(gone) = misses.map(|(span, _)| span.1).chain(successors).min() else {
+            let Some(gone) = misses.map(|(interval, _)| interval.1).chain(successors).min() else {
                 continue;
             };
             assert!(until < gone, "T1: {name} ({group}) is gone at {gone}, and answers at {until}");
-            let cause = deletes.iter().position(|span| span.0 < gone && until < span.1);
+            let cause = deletes.iter().position(|interval| interval.0 < gone && until < interval.1);
             let cause = cause.map(|at| deletes.remove(at));
             assert!(cause.is_some(), "T1: {name} ({group}) is gone at {gone} without a delete");
         }
     }
 
     /// For each restore that may explain the second answer after the first, the rows since then.
-    fn since_restores<'a>(&'a self, a: Span, b: &'a Answer) -> impl Iterator<Item = &'a str> {
-        let between = self.restores.iter().filter(move |(span, _)| span.fits(a, b.span));
+    fn since_restores<'a>(&'a self, a: Interval, b: &'a Answer) -> impl Iterator<Item = &'a str> {
+        let between =
+            self.restores.iter().filter(move |(interval, _)| interval.fits(a, b.interval));
         between.filter_map(|(_, backup)| b.rows.strip_prefix(backup.as_str()))
     }
 
     fn may_follow(&self, a: &Answer, b: &Answer) -> bool {
         let added = b.rows.strip_prefix(a.rows.as_str());
         let extends = added.is_some_and(|added| b.call != Call::Write || !added.is_empty());
-        !b.span.precedes(a.span) && (extends || self.since_restores(a.span, b).next().is_some())
+        !b.interval.precedes(a.interval)
+            && (extends || self.since_restores(a.interval, b).next().is_some())
     }
 
     /// T2 and T3.
     fn check_states(&self, name: &str) {
         for (at, b) in self.answers.iter().enumerate() {
             let is_own = |rows: &str| rows.lines().take(1).all(|row| Row::of(row).group == b.group);
-            let has_origin = is_own(&b.rows) || self.since_restores(Span(0, 0), b).any(is_own);
+            let has_origin = is_own(&b.rows) || self.since_restores(Interval(0, 0), b).any(is_own);
             assert!(has_origin, "T2: {name} has the rows of another group: {b:?}");
             for a in self.answers[..at].iter().filter(|a| a.group == b.group) {
                 let has_order = self.may_follow(a, b) || self.may_follow(b, a);
                 assert!(has_order, "T2: no order of {name} explains both\n{a:?}\n{b:?}");
-                if a.call == Call::Restore && a.span.precedes(b.span) {
-                    let earlier = || self.answers.iter().filter(|old| old.span.precedes(a.span));
+                if a.call == Call::Restore && a.interval.precedes(b.interval) {
+                    let earlier =
+                        || self.answers.iter().filter(|old| old.interval.precedes(a.interval));
                     let is_new = |rows: &str| {
                         let start = b.rows.len() - rows.len();
                         let Some(end) = rows.find('\n') else { return true };
                         !earlier().any(|old| old.rows.starts_with(&b.rows[..start + end]))
                     };
-                    let is_replaced = self.since_restores(a.span, b).any(is_new);
+                    let is_replaced = self.since_restores(a.interval, b).any(is_new);
                     assert!(is_replaced, "T3: {name} keeps rows through a restore\n{a:?}\n{b:?}");
                 }
             }
@@ -236,11 +241,11 @@ impl Calls {
     fn check_tokens(&self, name: &str) {
         let last = |answer: &Answer| {
             let row = Row::of(answer.rows.lines().next_back()?);
-            Some((answer.span, answer.call, row.token))
+            Some((answer.interval, answer.call, row.token))
         };
         let seen: Vec<_> = self.answers.iter().filter_map(last).collect();
-        for (span, _, token) in seen.iter().filter(|(_, call, ..)| *call == Call::Write) {
-            for (_, _, old) in seen.iter().filter(|(earlier, ..)| earlier.precedes(*span)) {
+        for (interval, _, token) in seen.iter().filter(|(_, call, ..)| *call == Call::Write) {
+            for (_, _, old) in seen.iter().filter(|(earlier, ..)| earlier.precedes(*interval)) {
                 assert!(old < token, "T4: {name} gives {token} after {old}");
             }
         }
@@ -258,7 +263,8 @@ pub fn verdict(script: &str) -> String {
     history.versions.insert(2, 1);
     let mut name = "a";
     for step in script.split("; ") {
-        let (span, words) = (Span(history.now(), history.now()), Vec::from_iter(step.split(' ')));
+        let (interval, words) =
+            (Interval(history.now(), history.now()), Vec::from_iter(step.split(' ')));
         let row = |word: &&str| {
             let parts = Vec::from_iter(word.split('/'));
             let token = Token { index: parts[2].parse().expect("a number"), ..Token::default() };
@@ -268,17 +274,17 @@ pub fn verdict(script: &str) -> String {
         let (rows, calls) = (String::from_iter(words.iter().skip(2).map(row)), history.of(name));
         let mut answer = |call| {
             let group = words[1].parse().expect("a number");
-            calls.answers.push(Answer { span, call, group, rows: rows.clone() });
+            calls.answers.push(Answer { interval, call, group, rows: rows.clone() });
         };
         match words[0] {
             "read" => answer(Call::Read),
             "write" => answer(Call::Write),
             "restore" => {
                 answer(Call::Restore);
-                calls.restores.push((span, rows));
+                calls.restores.push((interval, rows));
             }
-            "miss" => calls.misses.push((span, None)),
-            "delete" => calls.deletes.push(span),
+            "miss" => calls.misses.push((interval, None)),
+            "delete" => calls.deletes.push(interval),
             _ => name = "b",
         }
     }

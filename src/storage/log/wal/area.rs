@@ -1,14 +1,14 @@
 //! Where the live bytes of a shared log are, and how they are read again.
 //!
 //! A *shared* log holds the replicas of many groups. Bytes are *live* while a start would need
-//! them. A [`Span`] is a segment as the index sees it, and a [`Slot`] is the place of some live
-//! bytes within a span. The index counts the live bytes of each span, and the oldest segment is
+//! them. An [`Area`] is a segment as the index sees it, and a [`Slot`] is the place of some live
+//! bytes within an area. The index counts the live bytes of each area, and the oldest segment is
 //! freed once it has none. *Carrying* achieves that by copying its live bytes to the end of the
 //! log.
 //!
-//! The *address* of a slot is the `base` of its span plus the offset in the file. Consecutive spans
-//! have bases that are `1 << OFFSET_BITS` apart. So with the oldest span at `3 << 40`, the address
-//! `(5 << 40) + 200` is offset 200 in the third span.
+//! The *address* of a slot is the `base` of its area plus the offset in the file. Consecutive areas
+//! have bases that are `1 << OFFSET_BITS` apart. So with the oldest area at `3 << 40`, the address
+//! `(5 << 40) + 200` is offset 200 in the third area.
 //!
 //! A slot holds the checksum of its bytes, taken from memory when they were written or from a
 //! verified frame at a start. So a read needs no whole frame, and detects both damage and a file
@@ -25,7 +25,7 @@ use crate::storage::log::shared::ReplicaId;
 use crate::storage::vfs::{OpenMode, Vfs, VfsFile, read_full};
 
 /// The number of low bits of an address that hold the offset in a file. The high bits number the
-/// span, and wrap around.
+/// area, and wrap around.
 const OFFSET_BITS: u32 = 40;
 /// What a slot weighs besides its bytes: its share of the header of an item. Without it, a log of
 /// empty entries would seem to be mostly garbage right after it was carried.
@@ -52,7 +52,7 @@ impl Slot {
         self.offset() + u64::from(self.length)
     }
 
-    /// The address at which its span begins.
+    /// The address at which its area begins.
     pub(super) fn base(self) -> u64 {
         self.address - self.offset()
     }
@@ -65,7 +65,7 @@ impl Slot {
 
 /// A segment that holds items.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Span {
+pub(super) struct Area {
     /// The address of its first byte.
     pub(super) base: u64,
     pub(super) generation: u64,
@@ -76,16 +76,16 @@ pub(super) struct Span {
     pub(super) replicas: VecDeque<ReplicaId>,
 }
 
-/// The spans of a log, oldest first.
+/// The areas of a log, oldest first.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Spans {
-    pub(super) all: VecDeque<Span>,
+pub(super) struct Areas {
+    pub(super) all: VecDeque<Area>,
     /// The weight of all slots.
     pub(super) live: u64,
 }
 
-impl Spans {
-    /// Makes this segment the newest span, unless it is already. Returns its base.
+impl Areas {
+    /// Makes this segment the newest area, unless it is already. Returns its base.
     pub(super) fn enter(&mut self, generation: u64, path: &Path) -> u64 {
         let base = match self.all.back_mut() {
             Some(last) if last.generation == generation => return last.base,
@@ -97,30 +97,30 @@ impl Spans {
         };
         let path = path.into();
         let replicas = VecDeque::new();
-        self.all.push_back(Span { base, generation, path, live: 0, replicas });
+        self.all.push_back(Area { base, generation, path, live: 0, replicas });
         base
     }
 
-    /// The position in `all` of the span that a slot points into.
+    /// The position in `all` of the area that a slot points into.
     fn position(&self, slot: Slot) -> usize {
-        let first = self.all.front().map_or(0, |span| span.base);
+        let first = self.all.front().map_or(0, |area| area.base);
         (slot.base().wrapping_sub(first) >> OFFSET_BITS) as usize
     }
 
-    /// Counts a slot as live, and returns its span.
-    pub(super) fn add(&mut self, slot: Slot) -> Option<&mut Span> {
+    /// Counts a slot as live, and returns its area.
+    pub(super) fn add(&mut self, slot: Slot) -> Option<&mut Area> {
         let position = self.position(slot);
-        let span = self.all.get_mut(position)?;
-        span.live += slot.weight();
+        let area = self.all.get_mut(position)?;
+        area.live += slot.weight();
         self.live += slot.weight();
-        Some(span)
+        Some(area)
     }
 
     /// Stops counting a slot as live.
     pub(super) fn remove(&mut self, slot: Slot) {
         let position = self.position(slot);
-        if let Some(span) = self.all.get_mut(position) {
-            span.live -= slot.weight();
+        if let Some(area) = self.all.get_mut(position) {
+            area.live -= slot.weight();
             self.live -= slot.weight();
         }
     }
@@ -135,25 +135,25 @@ impl Spans {
         }
     }
 
-    /// Forgets the oldest spans as long as nothing in them is live.
+    /// Forgets the oldest areas as long as nothing in them is live.
     pub(super) fn trim(&mut self) {
-        while self.all.len() > 1 && self.all.front().is_some_and(|span| span.live == 0) {
+        while self.all.len() > 1 && self.all.front().is_some_and(|area| area.live == 0) {
             self.all.pop_front();
         }
     }
 
-    /// The oldest span with live bytes. Valid after [`Spans::trim`].
-    pub(super) fn oldest(&self) -> Option<&Span> {
-        self.all.front().filter(|span| span.live > 0)
+    /// The oldest area with live bytes. Valid after [`Areas::trim`].
+    pub(super) fn oldest(&self) -> Option<&Area> {
+        self.all.front().filter(|area| area.live > 0)
     }
 
-    pub(super) fn of(&self, slot: Slot) -> Option<&Span> {
+    pub(super) fn of(&self, slot: Slot) -> Option<&Area> {
         self.all.get(self.position(slot))
     }
 
-    /// A copy of the spans without their lists of replicas, for a read on another thread.
+    /// A copy of the areas without their lists of replicas, for a read on another thread.
     pub(super) fn paths(&self) -> Self {
-        let copy = |s: &Span| Span { path: s.path.clone(), replicas: VecDeque::new(), ..*s };
+        let copy = |s: &Area| Area { path: s.path.clone(), replicas: VecDeque::new(), ..*s };
         Self { all: self.all.iter().map(copy).collect(), live: self.live }
     }
 }
@@ -162,8 +162,8 @@ impl Spans {
 #[derive(Debug)]
 pub(super) struct Reader<'a> {
     vfs: &'a dyn Vfs,
-    spans: &'a Spans,
-    /// The open file, and the base of its span.
+    areas: &'a Areas,
+    /// The open file, and the base of its area.
     open: Option<(u64, Box<dyn VfsFile>)>,
     scratch: Vec<u8>,
     /// How many slots the last call of [`Reader::read`] has verified.
@@ -171,8 +171,8 @@ pub(super) struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(vfs: &'a dyn Vfs, spans: &'a Spans) -> Self {
-        Self { vfs, spans, open: None, scratch: Vec::new(), verified: 0 }
+    pub(super) fn new(vfs: &'a dyn Vfs, areas: &'a Areas) -> Self {
+        Self { vfs, areas, open: None, scratch: Vec::new(), verified: 0 }
     }
 
     /// Appends the bytes of these slots to `out`. After an error, it has appended those of the
@@ -206,32 +206,32 @@ impl<'a> Reader<'a> {
         Ok(Some(bytes))
     }
 
-    /// Asks the system to bring a whole span into its cache. Otherwise each slot in it might wait
+    /// Asks the system to bring a whole area into its cache. Otherwise each slot in it might wait
     /// for the disk.
-    pub(super) fn prefetch(&mut self, span: &Span) {
-        if let Ok(file) = Self::file(&mut self.open, self.vfs, span) {
+    pub(super) fn prefetch(&mut self, area: &Area) {
+        if let Ok(file) = Self::file(&mut self.open, self.vfs, area) {
             file.prefetch(0..file.len().unwrap_or(0));
         }
     }
 
-    /// Returns the file of a span. Reuses the file in `open` if it is the same, or else replaces
+    /// Returns the file of an area. Reuses the file in `open` if it is the same, or else replaces
     /// it.
     fn file<'f>(
         open: &'f mut Option<(u64, Box<dyn VfsFile>)>,
         vfs: &dyn Vfs,
-        span: &Span,
+        area: &Area,
     ) -> Result<&'f dyn VfsFile, StorageError> {
-        let kept = open.take().filter(|(base, _)| *base == span.base);
+        let kept = open.take().filter(|(base, _)| *base == area.base);
         let file = match kept {
             Some((_, file)) => file,
             None => vfs
-                .open(&span.path, OpenMode::Read)
-                .map_err(|e| io_error("open segment", &span.path)(e))?,
+                .open(&area.path, OpenMode::Read)
+                .map_err(|e| io_error("open segment", &area.path)(e))?,
         };
-        Ok(&*open.insert((span.base, file)).1)
+        Ok(&*open.insert((area.base, file)).1)
     }
 
-    /// Reads neighbouring slots of one span with one call, and appends those that are intact, up to
+    /// Reads neighbouring slots of one area with one call, and appends those that are intact, up to
     /// the first damaged one.
     fn read_near(
         &mut self,
@@ -239,16 +239,16 @@ impl<'a> Reader<'a> {
         slots: &[Slot],
         out: &mut Vec<u8>,
     ) -> Result<(), StorageError> {
-        let span = self.spans.of(first);
-        let span =
-            span.ok_or_else(|| crate::storage::log::contract("a live record has no segment"))?;
-        let file = Self::file(&mut self.open, self.vfs, span)?;
+        let area = self.areas.of(first);
+        let area =
+            area.ok_or_else(|| crate::storage::log::contract("a live record has no segment"))?;
+        let file = Self::file(&mut self.open, self.vfs, area)?;
 
         let start = first.offset();
         let end = slots.last().map_or(start, |last| last.end());
         self.scratch.resize((end - start) as usize, 0);
         let count = read_full(file, &mut self.scratch, start)
-            .map_err(|e| io_error("read segment", &span.path)(e))?;
+            .map_err(|e| io_error("read segment", &area.path)(e))?;
 
         for slot in slots {
             let range = (slot.offset() - start) as usize..(slot.end() - start) as usize;
@@ -257,7 +257,7 @@ impl<'a> Reader<'a> {
             };
             let Some(bytes) = self.scratch[..count].get(range).filter(is_intact) else {
                 return Err(corrupt(
-                    &span.path,
+                    &area.path,
                     slot.offset(),
                     "the checksum of a record is wrong",
                 ));

@@ -1,28 +1,28 @@
 //! Stores the digests of many replies in little space, for the check of a replay (R57).
 //!
 //! The parent module writes these digests into one record of the log, so it cannot keep one for
-//! each entry. A *span* is the sum of the digests of the entries `first..=last`. Each entry begins
-//! as a span of its own, and `merge` joins old neighbours. So the newest spans are single entries,
-//! and older ones are ever longer.
+//! each entry. A *stretch* is the sum of the digests of the entries `first..=last`. Each entry
+//! begins as a stretch of its own, and `merge` joins old neighbours. So the newest stretches are
+//! single entries, and older ones are ever longer.
 //!
 //! After a restart, the parent module sums the new replies over the same ranges. `matches` detects
-//! that a span has changed, and `locate` tries to name the entry.
+//! that a stretch has changed, and `locate` tries to name the entry.
 //!
-//! For that, a span has a second sum, `weighted`, in which each digest is multiplied by the index
-//! of its entry. Suppose only entry 12 of the span 10..=13 has changed, and its digest by 5. The
-//! plain sum then changes by 5, and the weighted sum by 60 = 12 * 5, which reveals the index. All
-//! this arithmetic wraps at 32 bits.
+//! For that, a stretch has a second sum, `weighted`, in which each digest is multiplied by the
+//! index of its entry. Suppose only entry 12 of the stretch 10..=13 has changed, by 5 in its
+//! digest. The plain sum then changes by 5, and the weighted sum by 60 = 12 * 5, which reveals the
+//! index. All this arithmetic wraps at 32 bits.
 
-use crate::base::internal::ReplySpan;
+use crate::base::internal::ReplyStretch;
 use crate::types::Index;
 use crate::types::digest::ReplyDigest;
 
-/// `merge` never reduces the list below this many spans. Beyond that, their number grows with the
-/// logarithm of the number of entries.
+/// `merge` never reduces the list below this many stretches. Beyond that, their number grows with
+/// the logarithm of the number of entries.
 const UNMERGED: usize = 16;
 
-impl ReplySpan {
-    /// The span of one entry. `self` supplies only the version, the format and the build.
+impl ReplyStretch {
+    /// The stretch of one entry. `self` supplies only the version, the format and the build.
     #[inline]
     pub(super) fn for_entry(self, index: Index, digest: ReplyDigest) -> Self {
         let weighted = digest.content.wrapping_mul(index as u32);
@@ -38,7 +38,7 @@ impl ReplySpan {
         ReplyDigest::from_bits(self.sum)
     }
 
-    /// Extends this span by later entries.
+    /// Extends this stretch by later entries.
     #[inline]
     pub(super) fn absorb(&mut self, later: Self) {
         self.last = later.last;
@@ -56,7 +56,7 @@ impl ReplySpan {
         }
     }
 
-    /// The entry whose replies differ in `replayed`. None unless exactly one index of the span
+    /// The entry whose replies differ in `replayed`. None unless exactly one index of the stretch
     /// explains both sums, which usually means that several entries have changed.
     ///
     /// The module doc has an example. A wrapped product cannot simply be divided, so each index is
@@ -72,21 +72,23 @@ impl ReplySpan {
     }
 }
 
-/// Merges neighbouring spans, the oldest first, until `UNMERGED` are left or no pair may merge.
+/// Merges neighbouring stretches, the oldest first, until `UNMERGED` are left or no pair may merge.
 ///
-/// A replay begins at a snapshot or where a database has stopped. If that is inside a span, the
-/// span cannot be checked, because only a part of its sum is replayed. Two rules limit that loss:
-/// - A merged span is no longer than the range of entries after it. So at least half of any replay
-///   is checked. If the last entry is 100, the span 61..=80 is allowed, and 61..=81 is not.
-/// - No span has entries on both sides of a *cut*, an index at which a replay is likely to begin.
-///   So a replay that begins there is checked completely.
+/// A replay begins at a snapshot or where a database has stopped. If that is inside a stretch, the
+/// stretch cannot be checked, because only a part of its sum is replayed. Two rules limit that
+/// loss:
+/// - A merged stretch is no longer than the range of entries after it. So at least half of any
+///   replay is checked. If the last entry is 100, the stretch 61..=80 is allowed, and 61..=81 is
+///   not.
+/// - No stretch has entries on both sides of a *cut*, an index at which a replay is likely to
+///   begin. So a replay that begins there is checked completely.
 ///
-/// Spans of different programs are never merged.
-pub(super) fn merge(spans: &mut Vec<ReplySpan>, cuts: &[Index]) {
-    let end = spans.last().map_or(0, |span| span.last);
-    let mut excess = spans.len().saturating_sub(UNMERGED);
+/// Stretches of different programs are never merged.
+pub(super) fn merge(stretches: &mut Vec<ReplyStretch>, cuts: &[Index]) {
+    let end = stretches.last().map_or(0, |stretch| stretch.last);
+    let mut excess = stretches.len().saturating_sub(UNMERGED);
     // `dedup_by` passes the later element first, and removes it if the closure returns true.
-    spans.dedup_by(|later, earlier| {
+    stretches.dedup_by(|later, earlier| {
         let merges = excess > 0
             && later.last - earlier.first < end - later.last
             && (later.version, later.format) == (earlier.version, earlier.format)
@@ -104,25 +106,25 @@ pub(super) fn merge(spans: &mut Vec<ReplySpan>, cuts: &[Index]) {
 mod tests {
     use super::*;
 
-    /// The spans of a million entries, merged as they come.
-    fn spans(changed: &[Index]) -> Vec<ReplySpan> {
-        let mut spans = Vec::new();
+    /// The stretches of a million entries, merged as they come.
+    fn stretches(changed: &[Index]) -> Vec<ReplyStretch> {
+        let mut stretches = Vec::new();
         for index in 1..=1_000_000 {
             let digest = ReplyDigest::start(index).then(Some(changed.contains(&index).into()));
-            spans.push(ReplySpan::default().for_entry(index, digest));
+            stretches.push(ReplyStretch::default().for_entry(index, digest));
             if index % 100 == 0 {
-                merge(&mut spans, &[777]);
+                merge(&mut stretches, &[777]);
             }
         }
-        spans
+        stretches
     }
 
     #[test]
-    fn r57_a_long_log_has_few_spans_and_they_locate_a_single_change() {
-        let given = spans(&[]);
+    fn r57_a_long_log_has_few_stretches_and_they_locate_a_single_change() {
+        let given = stretches(&[]);
         assert!(given.len() <= 40, "{}", given.len());
-        assert!(given.iter().any(|span| span.first == 778));
-        let both = given.into_iter().zip(spans(&[5, 6, 123_456]));
+        assert!(given.iter().any(|stretch| stretch.first == 778));
+        let both = given.into_iter().zip(stretches(&[5, 6, 123_456]));
         let found = both.filter(|(a, b)| !a.matches(*b)).map(|(a, b)| a.locate(b));
         assert_eq!(Vec::from_iter(found), [None, Some(123_456)]);
     }
