@@ -161,12 +161,13 @@ fn the_journal_of_a_command_of_many_statements_takes_no_disk() {
     let schema = "CREATE TABLE u(key UNIQUE, a, b); CREATE INDEX a ON u(a); CREATE INDEX b ON u(b);
         CREATE TRIGGER audit AFTER INSERT ON u BEGIN INSERT INTO t VALUES(new.key); END";
     writer.db.execute_batch(schema).unwrap();
-    let row = "hex(randomblob(16)), random(), random()";
+    // Both commands draw the same random values, so the length of a key tells them apart.
+    let row = |bytes| format!("hex(randomblob({bytes})), random(), random()");
     let fill = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 20000)";
-    apply(&mut writer, &format!("{fill} INSERT INTO u SELECT {row} FROM n")).unwrap();
+    apply(&mut writer, &format!("{fill} INSERT INTO u SELECT {} FROM n", row(16))).unwrap();
     set_free(dir.path(), KEEP);
     let mut batch = typed(&mut writer).begin().unwrap();
-    batch.apply(format!("INSERT INTO u VALUES({row});").repeat(500), &context()).unwrap();
+    batch.apply(format!("INSERT INTO u VALUES({});", row(17)).repeat(500), &context()).unwrap();
 }
 
 #[test]
