@@ -23,6 +23,9 @@ struct Cli {
     /// This client's certificate and key, and the CA of the nodes.
     #[arg(long, num_args = 3, value_names = ["CERT", "KEY", "CA"])]
     tls: Vec<PathBuf>,
+    /// This client's secret, from `raftctl secret --client`, if the nodes use one.
+    #[arg(long, conflicts_with = "tls")]
+    secret_file: Option<PathBuf>,
     #[command(subcommand)]
     action: Action,
 }
@@ -51,9 +54,10 @@ async fn main() -> ExitCode {
     }
 }
 
-async fn run(Cli { nodes, tls, action }: Cli) -> Result<()> {
+async fn run(Cli { nodes, tls, secret_file, action }: Cli) -> Result<()> {
     let tls = <[PathBuf; 3]>::try_from(tls).ok().map(|[cert, key, ca]| Tls::new(cert, key, ca));
-    let client = Client::<Sqlite<Locks>>::new(nodes, tls)?;
+    let client =
+        Client::<Sqlite<Locks>>::new(nodes, tls.or(secret_file.map(Tls::from_secret_file)))?;
     match action {
         Action::Write(command) => {
             if let Reply::Acquired(token) = client.propose(command).await? {
