@@ -16,6 +16,9 @@ use super::nodes::{Node, Seat, await_voters};
 use super::records::{self, InMemory, InSqlite, Keys, NOTE_BYTES, Record, Sort};
 use super::{ensure, expect_count, plain};
 
+/// A node has settled after its start if it appends nothing for so many heartbeats.
+const QUIET_HEARTBEATS: u32 = 3;
+
 /// What asks for a backup or a restore.
 #[derive(Clone, Copy)]
 pub enum Via {
@@ -52,7 +55,15 @@ async fn serve<S: Sort>(seat: &Seat, first: Option<&Seat>) -> Result<Node<Handle
 async fn filled<S: Sort>(cell: &Cell, keys: Keys) -> Result<Node<Handle<S>>> {
     let node = serve::<S>(&restored_seat(cell, &source::<S>(cell, keys).await?)?, None).await?;
     node.handle.propose(vec![Record::new(S::count(cell), keys, NOTE_BYTES)]).await?;
-    Ok(node)
+
+    // The leader soon raises the protocol version, which would make it refuse a running restore.
+    loop {
+        let before = node.mailbox.status().await?.last_index;
+        tokio::time::sleep(QUIET_HEARTBEATS * node.seat.config().heartbeat).await;
+        if node.mailbox.status().await?.applied == before {
+            return Ok(node);
+        }
+    }
 }
 
 /// Checks that the state has exactly the first `count` records.
@@ -74,7 +85,11 @@ pub async fn snapshot(cell: &Cell) -> Result<Cost> {
 }
 
 pub async fn restart(cell: &Cell) -> Result<Cost> {
-    let seat = filled::<InMemory>(cell, Keys::Random).await?.stop().await?;
+    let node = filled::<InMemory>(cell, Keys::Random).await?;
+    // The allocator would defer the work of freeing the old state into the measurement.
+    let _old_state = node.handle.clone();
+    let seat = node.stop().await?;
+
     let meter = Meter::start();
     let node = serve::<InMemory>(&seat, None).await?;
     let cost = meter.stop();

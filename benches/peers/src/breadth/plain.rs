@@ -106,8 +106,9 @@ pub async fn fill_redb(cell: &Cell) -> Result<Cost> {
     Ok(meter.stop())
 }
 
-/// Writes the state in memory to a synced file. Returns the cost and the file.
-fn save(cell: &Cell) -> Result<(Cost, PathBuf)> {
+/// Writes the state in memory to a synced file. Returns the cost, the file and the state. Keep the
+/// state while you measure: the allocator defers the work of freeing it to a later allocation.
+fn save(cell: &Cell) -> Result<(Cost, PathBuf, InMemory)> {
     let path = cell.dir.join("state");
     let state = InMemory(records(cell.size, Keys::Random).map(|r| (r.id, r)).collect());
 
@@ -115,7 +116,7 @@ fn save(cell: &Cell) -> Result<(Cost, PathBuf)> {
     let mut file = BufWriter::with_capacity(1 << 20, File::create(&path)?);
     rmp_serde::encode::write_named(&mut file, &state)?;
     file.into_inner()?.sync_all()?;
-    Ok((meter.stop(), path))
+    Ok((meter.stop(), path, state))
 }
 
 pub async fn encode(cell: &Cell) -> Result<Cost> {
@@ -123,7 +124,7 @@ pub async fn encode(cell: &Cell) -> Result<Cost> {
 }
 
 pub async fn decode(cell: &Cell) -> Result<Cost> {
-    let (_, path) = save(cell)?;
+    let (_, path, _state) = save(cell)?;
     let meter = Meter::start();
     let state: InMemory = rmp_serde::from_slice(&fs::read(path)?)?;
     expect_count("records", state.0.len() as u64, cell.size)?;
@@ -131,7 +132,7 @@ pub async fn decode(cell: &Cell) -> Result<Cost> {
 }
 
 pub async fn read(cell: &Cell) -> Result<Cost> {
-    let (_, path) = save(cell)?;
+    let (_, path, _state) = save(cell)?;
     let meter = Meter::start();
     let bytes = std::io::copy(&mut File::open(&path)?, &mut std::io::sink())?;
     expect_count("bytes", bytes, path.metadata()?.len())?;

@@ -82,7 +82,8 @@ fn filling(cell: &Cell) -> [String; 2] {
     [insert("t00", parents, "NULL"), insert("t01", children, &format!("id * 104729 % {parents}"))]
 }
 
-/// A restart with three new migrations, up to the first write.
+/// Three new migrations and the first write. They count from the election, because a start reads
+/// the log whether or not there is a migration.
 pub async fn upgrade(cell: &Cell) -> Result<Cost> {
     let seat = Seat::new(cell, 1)?;
     let old = seat.start(Raft::sqlite(&seat.addr, Schema::<FEW>, logger(), seat.config())?, None);
@@ -91,9 +92,10 @@ pub async fn upgrade(cell: &Cell) -> Result<Cost> {
     }
     old.stop().await?;
 
-    let meter = Meter::start();
     let opened = Raft::sqlite(&seat.addr, Schema::<UPGRADED>, logger(), seat.config())?;
     let new = seat.start(opened, None);
+    new.mailbox.wait_for(|status| status.is_leader()).await?;
+    let meter = Meter::start();
     new.handle.propose(WRITE.into()).await?;
     let cost = meter.stop();
 
