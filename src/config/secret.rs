@@ -266,7 +266,9 @@ mod tests {
         let wide: Vec<u8> = line.encode_utf16().flat_map(u16::to_le_bytes).collect();
         let marked = [&[0xff, 0xfe], &wide[..]].concat();
         for bytes in [[plain, &marked].concat(), [&marked, plain].concat(), wide] {
-            assert!(Secret::parse(&bytes).unwrap_err().contains("save all of it as UTF-8"));
+            assert!(
+                Secret::parse(&bytes).is_err_and(|why| why.contains("save all of it as UTF-8"))
+            );
         }
     }
 

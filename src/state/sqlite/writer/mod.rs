@@ -370,7 +370,7 @@ fn scratch(space: Option<&Arc<Space>>, extend: Extend) -> rusqlite::Result<Conne
 pub(super) fn read_mark(db: &Connection) -> Result<Option<Mark>, BoxError> {
     let mark: Option<Vec<u8>> =
         db.query_row("SELECT mark FROM raftline_mark", [], |row| row.get(0))?;
-    Ok(mark.as_deref().map(Mark::from_bytes).transpose()?)
+    mark.as_deref().map(Mark::from_bytes).transpose()
 }
 
 /// Stores the mark. The counter `commits` changes the page even if the mark is the same, because
