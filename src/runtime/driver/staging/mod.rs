@@ -31,8 +31,7 @@ use trial::Trial;
 const SILENCE: Duration = Duration::from_secs(60);
 
 /// Why a backup is refused that was sent to an earlier membership.
-pub(crate) const LATE: &str =
-    "the members have changed while the backup was sent: restore it again";
+pub(crate) const LATE: &str = "the members have changed, or their protocol version, while the backup was sent: restore it again";
 
 /// The backup that this member is receiving, or has received.
 #[derive(Debug, Default)]
