@@ -233,7 +233,7 @@ impl Mailbox {
     /// Posts a linearizable read without a query. Its answer is an index that the cluster has
     /// reached.
     fn post_barrier(&self) -> Result<Waiter<Applied>> {
-        self.post_read(None, Freshness::Linearizable)
+        self.post_read(None, Freshness::Linearizable, self.timeout)
     }
 
     /// Waits for the barrier, and returns its index. Every index that the cluster has given to a

@@ -110,7 +110,7 @@ pub(super) fn split_item<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
 }
 
 /// As [`split_item`], together with the [`values_after`] the item.
-#[inline]
+#[inline(always)]
 pub(super) fn split_counting<'a>(bytes: &mut &'a [u8]) -> Option<(&'a [u8], u64)> {
     let all = *bytes;
     let values = match next(bytes)? {

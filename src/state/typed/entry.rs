@@ -21,6 +21,7 @@ use crate::store::skipping::Handling;
 use crate::store::{Command, Panicked, SKIP_REMEDY, panic_text, progress};
 
 impl<M: StateMachine, C: Codec> Machine<M, C> {
+    #[inline(always)]
     fn decode_unless_no_op(
         command: &Command<'_>,
     ) -> Result<(Option<M::Command>, Option<Dropping>)> {

@@ -42,6 +42,7 @@ pub(crate) fn new_key() -> crate::error::Result<[u8; generated_key::LENGTH]> {
 /// For a command of a chain, the key of its predecessor, which must be known before this command is
 /// applied. If it is unknown, the command is refused like one whose key may be forgotten, and its
 /// own key stays unused.
+#[inline]
 pub(crate) fn required_key(command: &Command<'_>) -> Option<Vec<u8>> {
     let key = command.key.filter(|_| command.context.protocol >= GENERATED_KEYS)?;
     generated_key::previous(key, command.since)

@@ -159,14 +159,6 @@ impl Served {
         self.mailbox.with_timeout(deadline.saturating_duration_since(Instant::now()))
     }
 
-    /// Waits until every member runs this version of the program. 0 stands for any version.
-    async fn await_program(&self, program: u32, deadline: Instant) -> Result<()> {
-        if program != 0 {
-            self.until(deadline).await_program(program).await?;
-        }
-        Ok(())
-    }
-
     async fn read_index(&self, deadline: Instant) -> Result<Index> {
         // Boxed, so that it does not enlarge the future of every command.
         Box::pin(self.barrier.read_index(&self.until(deadline))).await
@@ -200,10 +192,14 @@ impl Served {
         let typed = self.state.one()?;
         self.mailbox.replica.check_sound()?;
         // Until every member runs the client's version, this node may misread the command.
-        self.await_program(request.required_version, deadline).await?;
+        if request.required_version != 0 {
+            self.until(deadline).await_program(request.required_version).await?;
+        }
         let command =
             callbacks::command(call, &typed.types(), &request.command, typed.lists_defaults())?;
-        self.await_program(command.program, deadline).await?;
+        if command.program != 0 {
+            self.until(deadline).await_program(command.program).await?;
+        }
         // This comes after the wait for the versions, so that a command follows the migration that
         // it needs.
         self.migrate(deadline).await?;

@@ -142,7 +142,7 @@ impl Call {
     };
 
     /// Runs `work` with these options.
-    #[inline]
+    #[inline(always)]
     fn run<R>(self, work: impl FnOnce() -> R) -> R {
         struct Restore(Call);
         impl Drop for Restore {
@@ -441,7 +441,7 @@ impl Unchecked {
     }
 
     /// Writes the value as `call` says, and then its other candidates.
-    #[inline]
+    #[inline(always)]
     fn written<T: Serialize, C: Codec>(
         call: Call,
         value: &T,
