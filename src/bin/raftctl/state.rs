@@ -136,7 +136,9 @@ async fn accept_replay(node: &Connection, group: Option<&GroupStatus>) -> Output
     // The connected node relays the other requests, and may stop once it has accepted.
     ids.sort_by_key(|id| *id == node.id());
 
-    let (mut lines, mut accepted, mut code) = (Vec::new(), Vec::new(), 0);
+    let mut lines = Vec::new();
+    let mut accepted = Vec::new();
+    let mut code = 0;
     for id in ids {
         let answer = match group {
             Some(group) => send_to(id, OnState::AcceptReplay, node, group).await.map(|(_, a)| a),

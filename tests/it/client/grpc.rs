@@ -360,7 +360,8 @@ async fn replies_and_answers_are_packed_except_for_other_languages() {
     assert_eq!(client.query(()).await.unwrap(), bytes);
 
     for (format, expected) in [("plain", plain.clone()), ("2", packed)] {
-        let (command, key) = (plain.clone(), format.into());
+        let command = plain.clone();
+        let key = format.into();
         let propose = wire::ProposeRequest { command, key, ..Default::default() };
         let mut propose = tonic::Request::new(propose);
         propose.metadata_mut().insert("raftline-format", format.parse().unwrap());

@@ -55,7 +55,7 @@ impl Seat {
         }
     }
 
-    /// Starts a node that joins `first`, or that leads if there is none.
+    /// Starts a node that joins `first`. Without `first`, it founds the cluster.
     pub fn start<S: Store, H>(
         &self,
         (raft, handle): (Raft<S>, H),

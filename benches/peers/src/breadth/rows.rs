@@ -1,4 +1,4 @@
-//! The rows: what is measured, at which size, and beside which floor.
+//! The list of rows, each with its work, its size and its floor.
 
 use futures::future::LocalBoxFuture;
 use peers::Result;

@@ -89,7 +89,8 @@ fn r72_a_leader_that_gets_no_large_command_finds_out_that_its_entries_get_lost()
 #[test]
 fn r72_a_leader_with_sound_links_stays_and_its_tests_change_no_state() {
     let mut c = with_failing_calls(|_| {});
-    let (term, last) = (c.core(1).term(), c.core(1).last_index());
+    let term = c.core(1).term();
+    let last = c.core(1).last_index();
     c.tick_all(150);
     assert_eq!((c.leader(), c.core(1).term()), (Some(1), term));
     assert_eq!(c.core(1).commit(), last + 2, "one test in ten election timeouts");

@@ -642,7 +642,8 @@ pub(super) fn encode_reply<T: Serialize + DeserializeOwned, C: Codec>(
     }
 
     // If neither of two formats passes the check, the reply keeps the compact one.
-    let (call, shape) = (encoded.call, encoded.shape);
+    let call = encoded.call;
+    let shape = encoded.shape;
     let chosen = encoded.check::<T, C>().map(|checked| checked.bytes);
     (chosen.or_else(|_| Ok(call.encode::<T, C>(reply, shape)?.bytes)), digest)
 }
