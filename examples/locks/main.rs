@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use raftline::service::{self, Service, Settings};
 use raftline::sqlite::Sqlite;
 use raftline::typed::Change;
-use raftline::{BoxError, Config, NodeId, ServeOptions};
+use raftline::{BoxError, Config, Error, NodeId, ServeOptions};
 
 #[derive(serde::Deserialize)]
 struct File {
@@ -43,7 +43,14 @@ async fn run() -> Result<(), BoxError> {
 
     let service = Service::new(settings)?;
     let (node, locks) = service.sqlite(|| machine::Locks)?;
-    locks.serve_clients(clients, options)?;
+    locks.serve_clients(&clients, options).map_err(|error| match error {
+        // The library's advice is for a programmer, and an operator can only change the settings.
+        Error::Config { field: "serve_clients", .. } => format!(
+            "{clients} is not on loopback: set raft.tls, or raft.insecure if the network is safe"
+        )
+        .into(),
+        other => BoxError::from(other),
+    })?;
     let routes = service::routes(node.mailbox());
     service.run(node, routes).await
 }
