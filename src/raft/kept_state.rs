@@ -19,6 +19,7 @@ use futures::FutureExt;
 use slog::{Logger, debug, warn};
 
 use super::fingerprint::{self, Fingerprint};
+use crate::base::text::one_line;
 use crate::consensus::node::Boot;
 use crate::consensus::replica::batch::{panicked, reason_of};
 use crate::consensus::replica::whole_state::check_restore;
@@ -84,7 +85,7 @@ pub(crate) async fn prepare<S: Store>(store: &mut S, start: Start) -> Result<()>
     let asked = AssertUnwindSafe(async { store.belongs_to(start.directory).await }).catch_unwind();
     let refused = match asked.await {
         Ok(Ok(())) => None,
-        Ok(Err(Error::Rejected(reason))) => Some(reason),
+        Ok(Err(Error::Rejected(reason))) => Some(one_line(&reason)),
         // The program is at fault, and not the files.
         Ok(Err(error @ Error::Config { .. })) => return Err(error),
         Ok(Err(e)) => Some(reason_of(e)),

@@ -1,6 +1,7 @@
 //! Many groups in one process, over real sockets and files. `prove groups` covers faults and sleep.
 
 mod changes;
+mod failed_deletes;
 mod files;
 pub(crate) mod identity;
 mod initial;

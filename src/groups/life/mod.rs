@@ -416,6 +416,7 @@ impl Life {
         let hub = &self.shared().hub;
         let mut retry = Retry::with_backoff();
         while let Err(error) = self.erase().await {
+            let error = one_line(&error.to_string());
             warn!(hub.host.logger, "the data of a dropped replica cannot be removed; it will be \
                 tried again"; "group" => self.name(), "error" => %error);
             let cause =

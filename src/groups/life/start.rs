@@ -13,6 +13,7 @@ use super::{Life, founder, recovery};
 use crate::admin::remote::Remote;
 use crate::base::lock::lock;
 use crate::base::logger;
+use crate::base::text::one_line;
 use crate::consensus::node::Boot;
 use crate::consensus::node::hosting::Initial;
 use crate::consensus::replica::batch::panicked;
@@ -56,7 +57,7 @@ pub(super) async fn start(
             started => return started,
         };
 
-        let cause = format!("it starts once its disk has space ({error})");
+        let cause = format!("it starts once its disk has space ({})", one_line(&error.to_string()));
         shared.hub.census.report(life.id.group, Level::Unavailable, cause);
         sleep(shared.config.election_timeout()).await;
         if shared.hub.host.phase() >= Phase::Stopping || is_dropped() {
