@@ -65,8 +65,11 @@ pub(super) fn read(vfs: &dyn Vfs, dir: &Path) -> Result<Vec<Moved>, StorageError
     let n = read_full(&*file, &mut bytes, 0).map_err(StorageError::io("read", &path))?;
     bytes.truncate(n);
 
-    let text = str::from_utf8(&bytes).map_err(|_| "it is not valid UTF-8".to_owned());
-    text.and_then(parse).map_err(|reason| unreadable(path, reason))
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(&bytes);
+    if is_malformed {
+        return Err(unreadable(path, "it is not valid UTF-8".to_owned()));
+    }
+    parse(&text).map_err(|reason| unreadable(path, reason))
 }
 
 fn unreadable(path: PathBuf, reason: String) -> StorageError {

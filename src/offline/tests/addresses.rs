@@ -70,11 +70,16 @@ fn a_note_that_cannot_be_read_stops_the_start_and_names_the_line() {
         has(live_addresses(&disk, &dir(1), Some(&m)).unwrap_err(), &[words, "set_addresses"]);
         assert!(report_of(&disk, 1).to_string().contains(words));
     }
-    disk.set_contents(&path, vec![0xff, 0xfe]);
+    disk.set_contents(&path, vec![0xff]);
     assert!(live_addresses(&disk, &dir(1), Some(&m)).is_err());
     // Edited by hand, with comments and blank lines.
-    disk.set_contents(&path, b"# mine\n\n  2   old-2:1 new-2:1\n".to_vec());
-    assert_eq!(live(&disk, &m), [(2, "new-2:1".to_owned())]);
+    let clean = "# mine\n\n  2   old-2:1 new-2:1\n";
+    let marked = format!("\u{feff}{}", clean.replace('\n', "\r\n"));
+    let utf_16 = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for bytes in [clean.into(), marked.into_bytes(), utf_16] {
+        disk.set_contents(&path, bytes);
+        assert_eq!(live(&disk, &m), [(2, "new-2:1".to_owned())]);
+    }
 }
 
 #[test]

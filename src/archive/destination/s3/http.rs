@@ -16,6 +16,7 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto::ring};
 
 use super::answers::{Refusal, without_foreign_keys};
 use crate::archive::destination::silence;
+use crate::config::ascii;
 use crate::store::stream::BoxError;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -55,7 +56,9 @@ impl Connector {
 }
 
 fn read_bundle(path: &str) -> Result<RootCertStore, BoxError> {
-    let certificates: Vec<_> = CertificateDer::pem_file_iter(path)?.collect::<Result<_, _>>()?;
+    let text = ascii::decode(&std::fs::read(path)?, "-----BEGIN")?;
+    let certificates: Vec<_> =
+        CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<_, _>>()?;
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(certificates);
     if roots.is_empty() { Err("it has no certificate".into()) } else { Ok(roots) }
@@ -167,6 +170,18 @@ mod tests {
     impl HttpConnector for IgnoresRanges {
         fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
             Ok(HttpClient::new(Filter(HttpClient::new(*self))))
+        }
+    }
+
+    #[test]
+    fn a_bundle_with_a_byte_order_mark_keeps_its_first_certificate() {
+        let pem = || rcgen::generate_simple_self_signed([]).unwrap().cert.pem();
+        let marked = format!("\u{feff}{}{}", pem(), pem());
+        let utf_16 = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [marked.into_bytes(), utf_16] {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, bytes).unwrap();
+            assert_eq!(read_bundle(file.path().to_str().unwrap()).unwrap().len(), 2);
         }
     }
 
