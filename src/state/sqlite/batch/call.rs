@@ -134,7 +134,9 @@ impl Batch<'_> {
             // A migration may rename tables, so all rows of the tables that it writes are checked.
             Rules::Current if kind == Work::Migration => {
                 call.writes = Some(Writes::default());
-                call.checks_constraints = self.protocol >= AGREED_CONSTRAINTS;
+                // A migration that has run can no longer be edited, and must build a new database.
+                call.checks_constraints =
+                    self.protocol >= AGREED_CONSTRAINTS && !self.lacks_schema();
             }
             Rules::Current => call.changed.extend(dates.map(|d| (d.table.clone(), Vec::new()))),
         }

@@ -321,4 +321,8 @@ fn a_new_constraint_tests_no_row_against_the_clock_of_a_node() {
     let reason = run::<Notes>(&mut writer, 4, AGREED_CONSTRAINTS).unwrap_err().to_string();
     assert!(reason.contains("rows of notes with each node's own current_date"), "{reason}");
     run::<Notes>(&mut writer, 4, AGREED_CONSTRAINTS - 1).unwrap();
+
+    // The migrations that this database has run still build a new one.
+    let mut new = open_writer(&dir.path().join("new"), Machine::new(Notes)).unwrap();
+    run::<Notes>(&mut new, 4, AGREED_CONSTRAINTS).unwrap();
 }
