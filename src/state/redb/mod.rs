@@ -216,7 +216,8 @@ pub fn open_with_codec<M: StateMachine, C: Codec>(
 ) -> Result<Store<M, C>> {
     let directory = directory.as_ref();
     database::create_directory(directory)?;
-    let path = directory.join(M::PREDECESSOR.map_or("state.redb", Predecessor::file_name));
+    let path = database::absolute(directory)
+        .join(M::PREDECESSOR.map_or("state.redb", Predecessor::file_name));
 
     let (shared, writer) =
         backend::open(&path, machine).map_err(|error| match OutOfSpace::find(&*error) {

@@ -316,7 +316,7 @@ pub(crate) fn version() -> u32 {
 fn open_writer(directory: &Path, machine: Machine) -> Result<Writer> {
     schema::check_order(machine.migrations).map_err(Error::Invalid)?;
     database::create_directory(directory)?;
-    let shared = readers::new(machine, directory.join(FILE));
+    let shared = readers::new(machine, database::absolute(directory).join(FILE));
     shared.progress.known.get_or_init(|| shared.machine.migrations);
 
     Writer::open(shared).map_err(|reason| match OutOfSpace::find(&*reason) {

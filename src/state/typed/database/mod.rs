@@ -96,6 +96,11 @@ pub struct Database<T: Backend, C = MessagePack> {
     codec: PhantomData<C>,
 }
 
+/// The path that a database keeps, because the program may change its working directory later.
+pub(crate) fn absolute(path: &Path) -> PathBuf {
+    std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
+}
+
 /// Creates the directory of a database and its parents, for their owner only.
 pub(crate) fn create_directory(directory: &Path) -> Result<()> {
     RealVfs.create_dir_all(directory).map_err(|error| {
@@ -119,7 +124,7 @@ pub(crate) fn store<T: Backend, C: Codec>(
 
     Durable::new(Database {
         files,
-        directory: directory.to_owned(),
+        directory: absolute(directory),
         progress,
         hasher: T::REFUSES_REUSED_KEYS.then(retries::hasher::<T, C>),
         reserve: OnceLock::new(),
@@ -162,9 +167,8 @@ pub(crate) fn node<T: Backend>(
         return Err(invalid("data_dir", "set it, because the database is opened inside it"));
     };
 
-    // The program may change its working directory later, even before the start opens the log.
-    let path = directory.join(name);
-    let path = std::path::absolute(&path).unwrap_or(path);
+    // The working directory may change even before the start opens the log.
+    let path = absolute(&directory.join(name));
     *directory = path.parent().unwrap_or(&path).to_owned();
     let store = open(&path)?;
     let reader = store.reader();
