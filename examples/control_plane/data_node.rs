@@ -11,7 +11,7 @@ use raftline::{BoxError, ChangesError, Client, Consistency, Error, Tls, Token};
 
 use state::{Command, HEARTBEAT, Plane};
 
-/// Returns if another cluster answers, as after a recovery or a bootstrap from a backup.
+/// Returns if another cluster answers: a recovered one, one from a backup, or an empty one.
 async fn send_heartbeats(plane: &Client<Plane>) {
     // A late heartbeat is useless, so it must not hold up the next one.
     let plane = plane.with_timeout(HEARTBEAT);
@@ -63,7 +63,7 @@ async fn main() -> Result<(), BoxError> {
     let mut arguments = std::env::args().skip(1);
     let secret = arguments.next().ok_or("usage: data_node SECRET_FILE ADDRESS..")?;
     let addrs = Vec::from_iter(arguments);
-    let boot = format!("{}-{}", std::process::id(), UNIX_EPOCH.elapsed()?.as_nanos());
+    let boot = format!("{:020}-{}", UNIX_EPOCH.elapsed()?.as_nanos(), std::process::id());
     // A client stays with the first cluster that it has reached, so another one needs a new client.
     loop {
         let plane = Client::<Plane>::new(&addrs, Some(Tls::from_secret_file(&secret)))?;

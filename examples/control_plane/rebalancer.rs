@@ -37,8 +37,13 @@ async fn round(plane: &Handle<Plane>, newest: Option<Token>) -> Result<Option<To
 }
 
 fn plan(state: &Plane) -> Vec<(u32, String)> {
-    let mut loads: BTreeMap<&String, u32> = state.leases.keys().map(|node| (node, 0)).collect();
-    state.owners.values().for_each(|(node, _)| *loads.entry(node).or_default() += 1);
+    // Only the youngest process of each name gets shards. Its boot id sorts last.
+    let by_name = state.leases.keys().map(|node| (node.split('/').next(), node));
+    let youngest = by_name.collect::<BTreeMap<_, _>>().into_values();
+    let mut loads: BTreeMap<&String, u32> = youngest.map(|node| (node, 0)).collect();
+    for (node, _) in state.owners.values() {
+        loads.entry(node).and_modify(|load| *load += 1);
+    }
 
     let mut shards = Vec::new();
     for shard in 0..SHARDS {

@@ -10,7 +10,7 @@ pub(crate) const SHARDS: u32 = 64;
 pub(crate) const HEARTBEAT: Duration = Duration::from_secs(3);
 pub(crate) const LEASE: Duration = Duration::from_secs(15);
 
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Plane {
     /// When the lease of each live data node ends.
     pub(crate) leases: BTreeMap<String, SystemTime>,

@@ -52,9 +52,13 @@ fn shards_follow_the_leases_and_tokens_keep_growing() -> Result<()> {
         assert!(third.keys().eq(first[0].keys()));
         assert!(third.iter().all(|(shard, new)| *new > second[shard]));
 
+        // The processes of a data node that keeps restarting take nothing from the others.
+        let fourth = live(&plane, &["a", "b/1", "b/2", "b/3"]).await?;
+        assert_eq!(Vec::from_iter(fourth.iter().map(BTreeMap::len)), [32, 0, 0, 32]);
+
         // A jump of the clock is an outage, which ends no lease. Time that passes does.
         cluster.advance(100 * LEASE).await?;
-        assert_eq!(plane.read(|state| state.leases.len()).await?, 2);
+        assert_eq!(plane.read(|state| state.leases.len()).await?, 4);
         cluster.pass_time(LEASE).await?;
         assert_eq!(plane.read(|state| state.owners.len()).await?, 0);
         cluster.check().await
