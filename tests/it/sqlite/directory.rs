@@ -33,7 +33,8 @@ async fn an_opened_database_is_read_after_a_change_of_the_working_directory() {
 
     std::env::set_current_dir(second.path()).unwrap();
     let reader = store.reader();
-    let config = Config { data_dir: Some(first.path().join("log")), ..Config::default() };
+    let data_dir = Some(first.path().join("log"));
+    let config = Config { data_dir, program_version: 1, ..Config::default() };
     let raft = Raft::new(ANY_PORT, store, logger(), config).unwrap();
     let handle = reader.handle(raft.mailbox());
     let work = async {
