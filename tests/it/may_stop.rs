@@ -90,8 +90,9 @@ async fn r62_both_remedies_for_a_withheld_snapshot_work() {
             true => others.push(fresh(3)),
             false => drop(one.resync_from(2, 1).await.unwrap()),
         }
-        others[0].put("c").await;
+        // The read waits for the snapshot. A write that the snapshot includes would lose its reply.
         others[0].count().await;
+        others[0].put("c").await;
         crash_all(others.into_iter().chain([one])).await;
     }
 }
