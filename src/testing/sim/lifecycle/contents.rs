@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::machine::Call;
+use super::machine::{Call, Restore};
 use super::operations::{CONTENTS, FAULT_SECONDS};
 use super::world::World;
 use crate::config::Durability;
@@ -17,6 +17,8 @@ use crate::types::NodeId;
 
 /// Nodes start together if they start within this time. `lead` looks for peers for longer.
 const TOGETHER_MILLIS: u64 = 500;
+/// A node that joins without faults has received its first snapshot after this time.
+const JOIN_SECONDS: u64 = 4;
 
 impl World {
     /// Up to three writes. Contents of one length are equal, and share no write with others.
@@ -59,9 +61,23 @@ impl World {
         self.at(id).contents = self.some_contents();
         self.at(id).call = Call::Join(members);
         let is_calm = self.config.durability == Durability::Volatile || self.rng.one_in(2);
+        if !is_calm && self.rng.one_in(2) {
+            self.kill_in_first_restore(id).await;
+        }
         self.begin("joins with contents", id, if is_calm { 0 } else { FAULT_SECONDS });
         self.converge().await;
         self.check_kept(id, is_calm);
+    }
+
+    /// Kills a new node after it has received its first snapshot, and before it has restored it.
+    async fn kill_in_first_restore(&mut self, id: NodeId) {
+        self.at(id).restore = Restore::Takes(Duration::from_secs(2 * JOIN_SECONDS));
+        self.begin_calm("interrupted first restores", id, JOIN_SECONDS);
+        while self.has_faults() {
+            self.tick().await;
+        }
+        self.power_off(id).await;
+        self.at(id).restore = Restore::Works;
     }
 
     fn initial_contents(&self) -> Vec<u64> {
