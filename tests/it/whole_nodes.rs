@@ -27,11 +27,11 @@ const REGRESSIONS: &[(Check, u64, &[&str])] = &[
     // Restores run at the same time, and their order must repeat.
     (archive::check, 3_596_022_448_048, &[]),
     // An undo meets a group whose replacement was neither reported nor archived (R60).
-    (archive::check, 410, &["undone behind a gap"]),
+    (archive::check, 170, &["undone behind a gap"]),
     // One group lags into the gap of another, which a restore extends (R59).
     (archive::check, 1_607_750_339_094, &[]),
     // A node with contents is killed between receiving its first snapshot and restoring it (R48).
-    (plain::check, 11_722, &["contents kept twice"]),
+    (plain::check, 43, &["contents kept twice"]),
     // An injected IO error hits a read of the scrub (R36).
     (lifecycle::check, 7_027_230_300_003_000, &["disk faults"]),
     // A node that only joins sees a claim. The claimant bootstraps, and is killed at once (R47).
