@@ -10,11 +10,12 @@ use bincode::Options;
 use raftline::{DigestView, Error, Result, Snapshot, Store};
 use serde::{Deserialize, Serialize};
 
-/// A replicated command.
+/// A replicated command. `serde_bytes` lets bincode copy a value at once, and not byte by byte.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Command {
     Put {
         key: String,
+        #[serde(with = "serde_bytes")]
         value: Vec<u8>,
     },
     Delete {
@@ -23,12 +24,15 @@ pub(crate) enum Command {
     /// Adds to the end of the value; a missing key counts as empty.
     Append {
         key: String,
+        #[serde(with = "serde_bytes")]
         value: Vec<u8>,
     },
     /// Puts, if the key holds `expected` (None: if there is no such key).
     CompareAndSet {
         key: String,
+        #[serde(with = "serde_bytes")]
         expected: Option<Vec<u8>>,
+        #[serde(with = "serde_bytes")]
         value: Vec<u8>,
     },
 }
