@@ -339,6 +339,7 @@ step_s3() {
   install openssl openssl
   install python3 python3
   install curl curl
+  cargo test --locked -p raftline --features cli,s3 --lib destination::s3
   cargo build --locked -p raftline --features cli,s3 --example tenants --bin raftctl
   .ci/s3 "$unoptimised/tenants" "$target/debug/raftctl"
 }
