@@ -65,7 +65,9 @@ pub(crate) fn in_namespaces(nodes: u64, program: &Program, dir: &Path) -> Result
         Place { prefix: spaces.prefix(id), ..place(id, dir, raft, http) }
     };
     let (places, kind) = ((1..=nodes).map(place).collect(), Kind::Namespaces(spaces));
-    Ok(Cluster::new(places, program, dir, kind, Pids::default(), SETTINGS)?.with_mixed_runtimes())
+    let cluster = Cluster::new(places, program, dir, kind, Pids::default(), SETTINGS)?;
+    // The addresses are not on loopback, but only the nodes and this program can reach them.
+    Ok(cluster.with_flag("--insecure").with_mixed_runtimes())
 }
 
 /// Nodes on loopback without proxies. `elsewhere` moves the data directory of one node.
