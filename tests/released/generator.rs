@@ -34,6 +34,11 @@ const MANIFEST: &str = "manifest";
 
 pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
 
+/// The version at which `make` holds all clusters, if it does.
+pub(crate) fn held_version() -> Option<u32> {
+    std::env::var("RELEASED_MAX_PROTOCOL").ok()?.parse().ok()
+}
+
 /// Keeps every command, in order. A query gives all of them.
 #[derive(Debug, Default)]
 pub(crate) struct Lines {
@@ -176,6 +181,7 @@ impl Nodes {
             heartbeat: Duration::from_millis(10),
             snapshot_entries: self.snapshot_entries,
             snapshot_trailing_entries: 3,
+            max_protocol: config.max_protocol.or(held_version()),
             ..config
         };
         // Short segments: a log of a few kilobytes has several of them.

@@ -1,9 +1,9 @@
 # shellcheck shell=bash
 # Puts the sources of a released commit into the target folder. The scripts beside this file source it.
 
-# The commit of the last release, 0.8.0.
+# The commit of the last release, 0.9.0.
 # shellcheck disable=SC2034 # The scripts read it.
-release=2bdfc0178a524dec552a10cd3b5adead61bc50f4
+release=9b2cd9d3fdd4ef914b74a116aacb811b911e3f77
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 target=${CARGO_TARGET_DIR:-$root/target}

@@ -12,7 +12,7 @@ use std::time::Duration;
 use raftline::{Config, Raft};
 
 use crate::books::{self, Book, Sql, Task, WAKE, logger, sets_timer};
-use crate::generator::{COMMANDS, Failure, READY};
+use crate::generator::{COMMANDS, Failure, READY, held_version};
 use crate::shelves::{self, Node};
 use crate::stores::BACKED_UP;
 
@@ -23,6 +23,7 @@ pub(crate) fn config() -> Config {
         log_segment_size: 64 << 10,
         snapshot_trailing_entries: 3,
         request_timeout: Duration::from_secs(30),
+        max_protocol: held_version(),
         ..Config::default()
     }
 }

@@ -73,9 +73,8 @@ async fn changed_replay(root: &Path) -> Result<(), Failure> {
     stop(task).await?;
     lose_commits()?;
 
-    let (task, handle) = seats::lead(Rule::New, root, whole_log())?;
+    let (task, _) = seats::lead(Rule::New, root, whole_log())?;
     task.0.wait_for(|status| status.health.contains("replay-differs")).await?;
-    assert_eq!(handle.query(()).await?, seats::after_replay());
     stop(task).await
 }
 

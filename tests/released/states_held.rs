@@ -1,39 +1,22 @@
 //! The states in which `Config::max_protocol` has held a cluster at an old protocol version, whose
-//! number ends their names. README.md describes each. No release after 0.8.0 can write them.
+//! number ends their names. README.md describes each.
 
 use std::fs::{self, File};
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
-use raftline::sqlite::{self, Transaction};
 use raftline::transport::memory::MemoryNetwork;
-use raftline::{Config, Context, Mailbox, Status};
+use raftline::{Config, Mailbox, Status};
 
+use crate::books::Task;
 use crate::generator::{COMMANDS, Failure, Lines, Nodes, READY, addr};
-use crate::held::{self, DAYS, POSTS, Script, UNIQUE_DAYS, VOTERS};
-use crate::states_5::stop;
+use crate::held::{self, VOTERS};
 use crate::stores::BACKED_UP;
 
-pub(crate) const STATES: [&str; 18] = [
-    "voters-1",
-    "voters-2",
-    "voters-3",
-    "voters-4",
-    "voters-5",
-    "voters-6",
-    "voters-7",
-    "groups-3",
-    "groups-4",
-    "groups-5",
-    "groups-6",
-    "groups-7",
-    "words-2",
-    "words-4",
-    "failed-migration-3",
-    "large-migration-4",
-    "large-row-4",
-    "cascaded-5",
-];
+/// Those of 0.9.0, the last release that writes version 7.
+pub(crate) const STATES: [&str; 6] =
+    ["voters-7", "voters-8", "groups-7", "groups-8", "young-group-7", "later-variant-7"];
 
 fn config(protocol: u32) -> Config {
     Config { max_protocol: Some(protocol), ..crate::states_3::config() }
@@ -115,114 +98,27 @@ async fn groups(root: &Path, protocol: u32) -> Result<(), Failure> {
     Ok(second.0.crash().await?)
 }
 
-async fn words(root: &Path, protocol: u32) -> Result<(), Failure> {
-    let nodes = Nodes::new(root, false);
-    let transport = std::sync::Arc::new(nodes.network.endpoint(addr(1)));
-    let raft = nodes.build_with(1, transport, Lines::default(), config(protocol))?;
-    let task = crate::books::Task(raft.mailbox(), tokio::spawn(raft.lead(1)));
-    await_voters(&task.0, 1, protocol).await?;
-    task.0.propose("0").await?;
-    for reply in task.0.propose_many(["a", "boom", "c"]).await {
-        reply?;
-    }
-    stop(task).await
-}
-
-async fn failed_migration(root: &Path, protocol: u32) -> Result<(), Failure> {
-    let (task, handle) = held::lead(Script::<DAYS>, root, config(protocol))?;
-    handle.propose("INSERT INTO days VALUES(1), (1)".to_owned()).await?;
-    drop(handle);
-    stop(task).await?;
-
-    let (task, handle) = held::lead(Script::<UNIQUE_DAYS>, root, config(protocol))?;
-    task.0.wait_for(|status| status.health.contains("migration-failed")).await?;
-    handle.propose("DELETE FROM days WHERE rowid = 2".to_owned()).await?;
-    drop(handle);
-    stop(task).await
-}
-
-/// The migrations and the commands of the program in `tests/it/no_space/rows.rs`.
-struct Rows<const VERSION: usize>;
-
-impl<const VERSION: usize> sqlite::StateMachine for Rows<VERSION> {
-    type Command = (String, u32);
-    type Reply = String;
-    const MIGRATIONS: &[(u32, &str)] = [
-        (1, "CREATE TABLE rows(name TEXT PRIMARY KEY, data BLOB)"),
-        (2, "INSERT INTO rows VALUES('migrated', zeroblob(12000000))"),
-    ]
-    .split_at(VERSION)
-    .0;
-
-    fn apply(
-        &self,
-        tx: &Transaction<'_>,
-        (name, size): Self::Command,
-        _: &Context,
-    ) -> raftline::Result<String> {
-        tx.execute("REPLACE INTO rows VALUES(?, zeroblob(?))", (&name, size))?;
-        Ok(name)
-    }
-}
-
-impl<const VERSION: usize> sqlite::Queries for Rows<VERSION> {
-    type Query = ();
-    type Answer = ();
-
-    fn query(&self, _: &Transaction<'_>, (): ()) -> raftline::Result<()> {
-        Ok(())
-    }
-}
-
-/// Deletes the databases below a path, so that the next start replays the logs.
-fn lose_databases(path: &Path) -> std::io::Result<()> {
-    if path.ends_with("sqlite") || path.ends_with("store") {
-        return fs::remove_dir_all(path);
-    }
-    path.read_dir().into_iter().flatten().try_for_each(|entry| lose_databases(&entry?.path()))
-}
-
-/// Keeps the log from its beginning.
-fn whole_log(protocol: u32) -> Config {
-    Config { snapshot_trailing_entries: 100, ..config(protocol) }
-}
-
-async fn large_migration(root: &Path, protocol: u32) -> Result<(), Failure> {
-    let (task, handle) = held::lead(Rows::<1>, root, whole_log(protocol))?;
-    handle.propose(("a".to_owned(), 1)).await?;
-    drop(handle);
-    stop(task).await?;
-
-    let (task, handle) = held::lead(Rows::<2>, root, whole_log(protocol))?;
-    task.0.wait_for(|status| status.program_version == 2).await?;
-    drop(handle);
-    stop(task).await?;
-    Ok(lose_databases(root)?)
-}
-
-async fn large_row(root: &Path, protocol: u32) -> Result<(), Failure> {
+async fn young_group(root: &Path, protocol: u32) -> Result<(), Failure> {
     let network = MemoryNetwork::new(1);
-    let start = |id| {
-        held::host(&network, root, id, whole_log(protocol), |node| node.sqlite("k", |_| Rows::<1>))
-    };
+    let start = |id| held::host(&network, root, id, config(protocol), held::stamps);
     let nodes = [start(1)?, start(2)?, start(3)?];
     await_voters(&nodes[0].0.0, VOTERS.len(), protocol).await?;
-    let group = nodes[0].1.open("g").await?;
-    group.propose(("a".to_owned(), 1)).await?;
-    group.propose(("large".to_owned(), 2_000_000)).await?;
-    drop(group);
+    nodes[0].1.open("main").await?.propose(0).await?;
+    println!("0");
     for (task, _) in nodes {
         task.crash().await?;
     }
-    Ok(lose_databases(root)?)
+    Ok(())
 }
 
-async fn cascaded(root: &Path, protocol: u32) -> Result<(), Failure> {
-    let (task, handle) = held::lead(Script::<POSTS>, root, whole_log(protocol))?;
-    assert_eq!(handle.query("SELECT count(*) FROM posts".to_owned()).await?, 0);
-    drop(handle);
-    stop(task).await?;
-    Ok(lose_databases(root)?)
+async fn later_variant(root: &Path, protocol: u32) -> Result<(), Failure> {
+    let nodes = Nodes::new(root, false);
+    let transport = Arc::new(nodes.network.endpoint(addr(1)));
+    let raft = nodes.build_with(1, transport, Lines::default(), config(protocol))?;
+    let task = Task(raft.mailbox(), tokio::spawn(raft.lead(1)));
+    task.0.propose([1, 0, 0, 0, 7].to_vec()).await?;
+    task.crash().await?;
+    Ok(())
 }
 
 pub(crate) async fn reach(state: &str, root: &Path) -> Result<(), Failure> {
@@ -234,11 +130,8 @@ pub(crate) async fn reach(state: &str, root: &Path) -> Result<(), Failure> {
     match name {
         "voters" => voters(root, protocol).await?,
         "groups" => groups(root, protocol).await?,
-        "words" => words(root, protocol).await?,
-        "failed-migration" => failed_migration(root, protocol).await?,
-        "large-migration" => large_migration(root, protocol).await?,
-        "large-row" => large_row(root, protocol).await?,
-        _ => cascaded(root, protocol).await?,
+        "young-group" => young_group(root, protocol).await?,
+        _ => later_variant(root, protocol).await?,
     }
     println!("{READY}");
     std::future::pending().await

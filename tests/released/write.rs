@@ -7,6 +7,7 @@ mod books;
 #[path = "../../examples/jobs/first.rs"]
 mod first;
 mod generator;
+#[expect(dead_code, reason = "only the tests go on from the states of 0.8.0")]
 mod held;
 mod notes;
 mod pins;
@@ -14,6 +15,7 @@ mod pins_4;
 mod posts;
 #[path = "../../examples/jobs/queue.rs"]
 mod queue;
+#[expect(dead_code, reason = "only the tests read the seats")]
 mod seats;
 #[expect(dead_code, reason = "only the tests list groups")]
 mod shelves;
@@ -54,7 +56,7 @@ async fn main() -> Result<(), Failure> {
                 &archives::STATES,
                 &[notes::STATE, seats::STATE, posts::STATE],
                 &states_6::SHORT_KEYS,
-                if env!("CARGO_PKG_VERSION").starts_with("0.8.") { &states_held::STATES } else { &[] },
+                &states_held::STATES,
             ]
             .concat();
             generator::run(&states, states_held::reach).await

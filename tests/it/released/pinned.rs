@@ -56,7 +56,10 @@ async fn tokens_seeds_and_databases_are_those_of_a_release() {
             "0.4.0" => pins::stores::pins(dir.path(), |c| c.with_protocol(4), |_| ()).await,
             "0.5.0" => pins::stores::pins(dir.path(), |c| c.with_protocol(5), |_| ()).await,
             "0.6.0" => pins::stores::pins(dir.path(), |c| c.with_protocol(6), |_| ()).await,
-            _ => pins::stores::pins(dir.path(), |c| c.with_protocol(7), |_| ()).await,
+            "0.7.0" | "0.8.0" => {
+                pins::stores::pins(dir.path(), |c| c.with_protocol(7), |_| ()).await
+            }
+            _ => pins::stores::pins(dir.path(), |c| c.with_protocol(8), |_| ()).await,
         };
         assert_kept_from(release, "stores", &today);
     }

@@ -3,13 +3,16 @@
 
 use raftline::transport::PROTOCOL;
 
-use super::seats::{self, Rule};
+use super::seats::{self, Rule, SOLD};
 use super::third::small_segments;
-use super::{Released, books, each, posts};
+use super::{Released, books, each, posts, release};
 use crate::support::Calls;
 
 /// The releases before 0.6.0.
 const EARLIER: &[&str] = &["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"];
+
+/// The releases since then that commit a changed replay. Later ones hold the node instead.
+const COMMITTING: [&str; 3] = ["0.6.0", "0.7.0", "0.8.0"];
 
 /// The log repeats each key before and after its 15 minutes, so another lifetime gives other rows.
 #[simulated(multi_thread)]
@@ -36,11 +39,28 @@ async fn a_replay_has_the_program_versions_of_a_release_and_its_rebuild_keeps_th
 
 #[simulated(multi_thread)]
 async fn a_changed_replay_that_a_release_has_committed_is_still_reported() {
-    each(Released::without(EARLIER, seats::STATE), async |released| {
+    let copy = |name| Released::copy(release(name), seats::STATE);
+    each(COMMITTING.map(copy), async |released| {
         let root = released.root();
         let (node, handle) = seats::lead(Rule::New, root, small_segments()).unwrap();
         assert_eq!(handle.query(()).await.unwrap(), seats::after_replay());
         node.0.until(|s| s.protocol == PROTOCOL && s.health.contains("[replay-differs 1]")).await;
+        node.crash().await.unwrap();
+    })
+    .await;
+}
+
+#[simulated(multi_thread)]
+async fn a_node_that_a_release_has_held_stays_held_until_the_old_program_is_back() {
+    let earlier = [EARLIER, &COMMITTING].concat();
+    each(Released::without(&earlier, seats::STATE), async |released| {
+        let (node, handle) = seats::lead(Rule::New, released.root(), small_segments()).unwrap();
+        node.0.until(|status| status.health.contains("[replay-differs 1]")).await;
+        assert!(handle.query(()).await.is_err());
+        node.crash().await.unwrap();
+
+        let (node, handle) = seats::lead(Rule::Old, released.root(), small_segments()).unwrap();
+        assert_eq!(handle.query(()).await.unwrap(), Vec::from_iter(0..SOLD));
         node.crash().await.unwrap();
     })
     .await;
