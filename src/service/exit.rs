@@ -4,11 +4,8 @@ use std::process::ExitCode;
 
 use super::{SettingsError, log};
 use crate::error::Error;
+use crate::error::causes::{causes, with_causes};
 use crate::store::stream::BoxError;
-
-/// How many sources of an error are read. Further ones are ignored, so a cycle cannot prevent the
-/// exit.
-const MAX_SOURCES: usize = 64;
 
 type Failure = dyn std::error::Error + 'static;
 
@@ -28,28 +25,11 @@ type Failure = dyn std::error::Error + 'static;
 /// `#[error(transparent)]` do.
 pub fn exit_code(ended: Result<(), BoxError>) -> ExitCode {
     if let Err(failure) = &ended {
-        log::print(&format!("error: {}\n", describe(&**failure)));
+        log::print(&format!("error: {}\n", with_causes(&**failure)));
     }
     log::flush();
 
     ended.map_or_else(|failure| code(&*failure).into(), |()| ExitCode::SUCCESS)
-}
-
-/// The error and its causes, outermost first.
-fn with_sources(failure: &Failure) -> impl Iterator<Item = &Failure> {
-    std::iter::successors(Some(failure), |&error| error.source()).take(MAX_SOURCES)
-}
-
-/// The text of the error, followed by those of its causes.
-fn describe(failure: &Failure) -> String {
-    let mut text = failure.to_string();
-    for cause in with_sources(failure).skip(1).map(ToString::to_string) {
-        // Many errors, also those of this crate, both print their source and return it.
-        if !text.contains(&cause) {
-            text = format!("{text}: {cause}");
-        }
-    }
-    text
 }
 
 fn code(failure: &Failure) -> u8 {
@@ -59,7 +39,7 @@ fn code(failure: &Failure) -> u8 {
         Some(_) => Some(1),
         None => error.is::<SettingsError>().then_some(2),
     };
-    with_sources(failure).find_map(decide).unwrap_or(1)
+    causes(failure).find_map(decide).unwrap_or(1)
 }
 
 #[cfg(test)]
@@ -74,13 +54,13 @@ mod tests {
     #[test]
     fn the_causes_follow_the_context() {
         let failure = with_context(SettingsError::new("id is not set"));
-        assert_eq!(describe(&*failure), "starting: reading: id is not set");
+        assert_eq!(with_causes(&*failure), "starting: reading: id is not set");
     }
 
     #[test]
     fn a_cause_that_the_text_contains_is_not_repeated() {
         let failure = with_context(Error::fatal("the disk is gone"));
-        assert_eq!(describe(&*failure), "starting: reading: the store failed: the disk is gone");
+        assert_eq!(with_causes(&*failure), "starting: reading: the store failed: the disk is gone");
     }
 
     #[test]
@@ -105,6 +85,6 @@ mod tests {
     #[test]
     fn anyhow_without_context_hides_the_code_but_not_the_text() {
         let failure: BoxError = anyhow::Error::new(SettingsError::new("id is not set")).into();
-        assert_eq!((code(&*failure), describe(&*failure)), (1, "id is not set".to_owned()));
+        assert_eq!((code(&*failure), with_causes(&*failure)), (1, "id is not set".to_owned()));
     }
 }

@@ -1,9 +1,9 @@
 //! [`OutOfSpace`], the one error of a database that does not stop its node (R58).
 
 use std::error::Error as StdError;
-use std::iter;
 
 use crate::error::Error;
+use crate::error::causes::causes;
 use crate::storage::vfs::is_full;
 
 /// Return this from a [`DurableStore`](crate::DurableStore) if a write did not fit on its disk, and
@@ -33,15 +33,13 @@ impl OutOfSpace {
 
     /// Finds an `OutOfSpace` in an error and its sources.
     pub(crate) fn find<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a Self> {
-        iter::successors(Some(error), |&error| error.source())
-            .find_map(|error| error.downcast_ref())
+        causes(error).find_map(|error| error.downcast_ref())
     }
 }
 
 /// Whether a full disk has caused this error.
 pub(crate) fn lacks_space(error: &(dyn StdError + 'static)) -> bool {
-    iter::successors(Some(error), |&error| error.source())
-        .any(|cause| cause.is::<OutOfSpace>() || cause.downcast_ref().is_some_and(is_full))
+    causes(error).any(|cause| cause.is::<OutOfSpace>() || cause.downcast_ref().is_some_and(is_full))
 }
 
 /// How a database treats the space on its disk for a command.

@@ -280,7 +280,7 @@ pub enum RecordingError {
         /// The file.
         path: PathBuf,
         /// The error of the operating system.
-        source: io::Error,
+        r#source: io::Error,
     },
 }
 

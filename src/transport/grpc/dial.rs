@@ -21,12 +21,12 @@ use tonic::transport::{Channel, Endpoint, Uri};
 use super::answers::{DialError, RecordingChannel};
 use super::lookup::IfSlow;
 use super::state::{Observed, State};
-use super::status::chain;
 use super::{GrpcOptions, names};
 use crate::base::lock::lock;
 use crate::base::pb::raft_client::RaftClient;
 use crate::base::tasks;
 use crate::config::LONGEST_TIMEOUT;
+use crate::error::causes::with_causes;
 use crate::transport::{Peer, TransportError};
 use crate::types::NodeId;
 
@@ -206,7 +206,7 @@ async fn connect_to(
     // `Endpoint::connect_with_connector` would make the compiler build the whole client twice.
     let made = Channel::connect(SingleUseConnector(Some(io)), endpoint).await;
     let channel = made.map_err(|error| DialError {
-        reason: state.failure().map_or_else(|| chain(&error), str::to_owned),
+        reason: state.failure().map_or_else(|| with_causes(&error), str::to_owned),
         heard: state.answer(),
     })?;
 
@@ -248,7 +248,9 @@ fn endpoint(at: SocketAddr, to: Target<'_>, options: &GrpcOptions) -> Result<End
     let named = name.and_then(|name| format!("http://{name}:{}", at.port()).parse::<Uri>().ok());
     let endpoint = match named {
         Some(uri) => Endpoint::from(uri),
-        None => Endpoint::from_shared(format!("http://{at}")).map_err(|error| chain(&error))?,
+        None => {
+            Endpoint::from_shared(format!("http://{at}")).map_err(|error| with_causes(&error))?
+        }
     };
 
     Ok(endpoint

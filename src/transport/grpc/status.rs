@@ -11,6 +11,7 @@ use tonic::{Code, Status};
 use super::socket::causes;
 use super::tls;
 use crate::base::pb;
+use crate::error::causes::append;
 use crate::transport::convert::{self, clip};
 use crate::transport::{Refusal, TransportError};
 
@@ -99,21 +100,7 @@ pub(super) fn describe(status: &Status) -> String {
     if text.is_empty() {
         text = status.code().description().to_owned();
     }
-    append_causes(text, status.source())
-}
-
-/// Joins an error and its causes into one line, without repetitions.
-pub(super) fn chain(error: &dyn Error) -> String {
-    append_causes(error.to_string(), error.source())
-}
-
-fn append_causes(mut text: String, cause: Option<&(dyn Error + 'static)>) -> String {
-    for more in causes(cause).map(ToString::to_string) {
-        if !text.contains(&more) {
-            text = format!("{text}: {more}");
-        }
-    }
-    text
+    status.source().into_iter().fold(text, append)
 }
 
 #[cfg(test)]
