@@ -5,7 +5,7 @@
 declare -A lanes=(
   [quick]='format scripts build kv-cluster tests real-tests clients lints'
   [faults]='optimised clusters found life operations statefulset autoscaling gate porcupine growth deploys full-disks released-build upgrades simulations pauses guard'
-  [matrix]='main-job dependencies alerts workflows generated features docs interface lowest oldest-rust oldest-sqlite dependent peers platforms s3 real-time full-sizes more-seeds short-simulations short-chaos manual'
+  [matrix]='main-job dependencies alerts workflows generated features providers docs interface lowest oldest-rust oldest-sqlite dependent peers platforms s3 real-time full-sizes more-seeds short-simulations short-chaos manual'
   [long]='shared-runtime all-sqlites fresh-dependencies fuzzers wine'
 )
 
@@ -24,7 +24,7 @@ schedule_quick() {
 schedule_full() {
   beside optimised platforms
   run format scripts dependencies alerts workflows main-job build kv-cluster clients short-chaos manual tests
-  run real-tests real-time short-simulations lints full-sizes more-seeds generated features docs interface
+  run real-tests real-time short-simulations lints full-sizes more-seeds generated features providers docs interface
   run lowest oldest-rust oldest-sqlite dependent peers s3 released-build
   await
   beside simulations
@@ -186,7 +186,7 @@ step_upgrades() {
     chaos upgrade --example "$example" --old "$old"
   done
   old=$(tests/released/example kv)
-  chaos upgrade --old "$old" --held 4
+  chaos upgrade --old "$old" --held 7
 }
 
 step_simulations() {
@@ -221,7 +221,7 @@ step_guard() {
 
 # The lane `matrix`: other features, versions and platforms.
 
-# With RAFTLINE_FETCH_ADVISORIES=1, it downloads the advisory database.
+# It fails without the advisory database, which it downloads with RAFTLINE_FETCH_ADVISORIES=1.
 step_dependencies() { .ci/dependencies ${RAFTLINE_FETCH_ADVISORIES:+--fetch}; }
 
 step_alerts() { .ci/alerts; }
@@ -294,14 +294,25 @@ step_generated() {
 }
 
 step_features() {
-  local clippy=(cargo clippy --locked -p raftline) feature
+  local clippy=(cargo clippy --locked -p raftline) feature output
   "${clippy[@]}" --no-default-features -- -D warnings
   "${clippy[@]}" --features testing -- -D warnings
-  for feature in sqlite redb client groups s3 service; do
+  for feature in sqlite redb client groups s3,ring service,ring; do
     "${clippy[@]}" --no-default-features --features "$feature" -- -D warnings
   done
+  output=$("${clippy[@]}" --no-default-features --features tls 2>&1) && { echo 'TLS builds without a provider' && return 1; }
+  grep -F 'add "ring" or "aws-lc-rs"' <<<"$output"
   # An example that needs more than the default features and `service` must require them.
   "${clippy[@]}" --all-targets -- -D warnings
+}
+
+step_providers() {
+  install curl curl
+  install openssl openssl
+  cargo build --locked -p raftline --features aws-lc-rs --example kv
+  cp "$unoptimised/kv" "$unoptimised/kv-with-both"
+  cargo build --locked --example kv --bin raftctl-tested
+  .ci/providers "$unoptimised/kv" "$unoptimised/kv-with-both" "$target/debug/raftctl-tested"
 }
 
 step_docs() {

@@ -17,7 +17,6 @@ use std::fs::{self, File};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Write};
 use std::path::PathBuf;
-use std::time::Duration;
 
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
@@ -45,9 +44,9 @@ struct Flags {
     /// The file with the cluster's secret, from `raftctl secret`.
     #[arg(long)]
     secret_file: PathBuf,
-    /// For how long a voter may be silent before the leader removes it.
-    #[arg(long, default_value = "5m", value_parser = humantime::parse_duration)]
-    remove_dead_after: Duration,
+    /// For how long a voter may be silent before the leader removes it, such as 5m.
+    #[arg(long, default_value = "5m")]
+    remove_dead_after: String,
     /// Creates the cluster. Never put this flag into the template of the machines.
     #[arg(long)]
     first: bool,
@@ -108,6 +107,8 @@ async fn terminated() -> io::Result<()> {
 
 async fn run(flags: Flags) -> Result<(), BoxError> {
     let id = node_id(&flags.data_dir)?;
+    // `Config` reads its durations as a settings file has them.
+    let settings = serde_json::json!({ "remove_dead_after": flags.remove_dead_after });
     let config = Config {
         data_dir: Some(flags.data_dir.join("raft")),
         // Otherwise the node advertises the common name while that resolves only to this machine,
@@ -115,10 +116,9 @@ async fn run(flags: Flags) -> Result<(), BoxError> {
         advertise_addr: Some(flags.raft_addr.clone()),
         // With these, `lead` refuses to create a cluster beside one that it can reach.
         peers: vec![flags.peers.clone()],
-        remove_dead_after: Some(flags.remove_dead_after),
         rejoin: true,
         tls: Some(Tls::from_secret_file(flags.secret_file)),
-        ..Config::default()
+        ..Config::deserialize(settings)?
     };
     let lines = slog_term::FullFormat::new(slog_term::PlainSyncDecorator::new(io::stderr()));
     let logger = Logger::root(lines.build().filter_level(slog::Level::Info).ignore_res(), o!());

@@ -130,6 +130,8 @@ pub use import::import;
 pub use mailbox::listing::{Members, Versions};
 pub use mailbox::{Answer, Consistency, Mailbox};
 pub use raft::Raft;
+#[doc(no_inline)]
+pub use slog::Logger;
 #[cfg(feature = "typed")]
 pub use state::typed::{Handle, Locator, Queries, StateMachine, TypedHandle};
 pub use status::comparison::{Comparison, Difference, LeftOut};

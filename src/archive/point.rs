@@ -7,7 +7,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::{Duration, SystemTime};
 
-use chrono::DateTime;
+use chrono::{DateTime, SecondsFormat};
 
 use crate::base::system::wall_clock;
 use crate::config::units::parse_duration;
@@ -73,8 +73,10 @@ impl fmt::Display for Point {
             Self::Latest => f.write_str("latest"),
             Self::Index(index) => index.fmt(f),
             Self::Undo(time) => write!(f, "undo@{}", Self::Time(time)),
-            // humantime fails outside the years to which this clamps the time.
-            Self::Time(time) => humantime::format_rfc3339_millis(time_at(millis_of(time))).fmt(f),
+            Self::Time(time) => {
+                let time = DateTime::UNIX_EPOCH + Duration::from_millis(millis_of(time));
+                f.write_str(&time.to_rfc3339_opts(SecondsFormat::Millis, true))
+            }
         }
     }
 }

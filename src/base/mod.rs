@@ -2,6 +2,8 @@
 
 #[cfg(any(feature = "client", feature = "groups"))]
 pub(crate) mod client_wire;
+#[cfg(any(feature = "tls", feature = "s3"))]
+pub(crate) mod crypto;
 pub(crate) mod internal;
 #[cfg(feature = "cli")]
 pub(crate) mod known;

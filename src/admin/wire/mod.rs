@@ -11,6 +11,7 @@ mod tests;
 
 pub use super::facts::{GroupStatus, NodeStatus, ReplicaState, ReplicaStatus, Selection};
 pub use crate::base::text::escaped;
+pub use crate::config::units::parse_duration;
 pub use crate::types::commands::{
     Action, ArchiveTask, Command, FORGOTTEN, NOT_UNDERSTOOD, Name, OnArchive, OnGroups, OnRestore,
     OnState, PROGRESS, RESULT,

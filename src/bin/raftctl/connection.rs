@@ -83,8 +83,9 @@ fn seconds(text: &str) -> Result<u32, BoxError> {
     if let Ok(seconds) = text.parse() {
         return Ok(seconds);
     }
-    let nanos = humantime::parse_duration(text)?.as_nanos();
-    Ok(nanos.div_ceil(1_000_000_000).try_into()?)
+    let duration = raftline::admin_wire::parse_duration(text);
+    let duration = duration.ok_or("expected a value such as 90s, with one of ms, s, m, h, d")?;
+    Ok(duration.as_nanos().div_ceil(1_000_000_000).try_into()?)
 }
 
 /// The error for a request whose outcome is unknown: it may still take effect.

@@ -79,21 +79,19 @@ mod tests {
     use tokio::net::TcpStream;
     use tokio_rustls::TlsConnector;
     use tokio_rustls::rustls::version::{TLS12, TLS13};
-    use tokio_rustls::rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion, crypto};
+    use tokio_rustls::rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};
 
     use super::*;
     use crate::service::server::serve;
     use crate::service::server::tests::{GET, ask, assert_closed, port, router, skip};
 
     /// Writes a new certificate with its key, and returns a client that trusts only that one.
-    #[allow(deprecated, reason = "the crate uses ring, which some versions of rustls deprecate")]
     fn issue(path: &Path, version: &'static SupportedProtocolVersion) -> TlsConnector {
         let issued = rcgen::generate_simple_self_signed(["api".to_owned()]).unwrap();
         std::fs::write(path, issued.cert.pem() + &issued.signing_key.serialize_pem()).unwrap();
         let mut roots = RootCertStore::empty();
         roots.add(issued.cert.der().clone()).unwrap();
-        let config =
-            ClientConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()));
+        let config = ClientConfig::builder_with_provider(crate::base::crypto::provider());
         let config = config.with_protocol_versions(&[version]).unwrap();
         Arc::new(config.with_root_certificates(roots).with_no_client_auth()).into()
     }

@@ -12,10 +12,11 @@ use reqwest::StatusCode;
 use reqwest::header::{CONTENT_LENGTH, CONTENT_RANGE, HeaderValue, RANGE};
 use rustls_platform_verifier::BuilderVerifierExt;
 use tokio_rustls::rustls::pki_types::{CertificateDer, pem::PemObject};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto::ring};
+use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 use super::answers::{Refusal, without_foreign_keys};
 use crate::archive::destination::silence;
+use crate::base::crypto::provider;
 use crate::config::ascii;
 use crate::store::stream::BoxError;
 
@@ -32,9 +33,8 @@ pub(super) struct Connector(ClientConfig);
 
 impl Connector {
     /// Trusts the certificates in `AWS_CA_BUNDLE`, or else those of the system.
-    #[allow(deprecated, reason = "the crate uses ring, which some versions of rustls deprecate")]
     pub(super) fn new(needs_tls: bool) -> Result<Self, String> {
-        let tls = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+        let tls = ClientConfig::builder_with_provider(provider());
         let tls = tls.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;
 
         let trusting = match std::env::var("AWS_CA_BUNDLE").ok().filter(|path| !path.is_empty()) {

@@ -5,9 +5,11 @@
 
 mod answers;
 mod http;
+mod signing;
 
 use std::error::Error;
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::{fmt, io, iter};
 
@@ -70,6 +72,7 @@ impl Bucket {
             .with_bucket_name(bucket)
             .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
             .with_disable_bulk_delete(true)
+            .with_crypto_provider(Arc::new(signing::Signing))
             .with_http_connector(Connector::new(needs_tls)?);
 
         let client = builder.clone().build().map_err(|error| describe(&error))?;

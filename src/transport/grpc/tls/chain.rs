@@ -9,24 +9,18 @@ use std::time::Duration;
 use tokio_rustls::rustls::client::{
     WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor,
 };
-use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
 use tokio_rustls::rustls::server::danger::ClientCertVerifier;
 use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use tokio_rustls::rustls::{Error, RootCertStore};
 
 use super::x509::{Certificate, Time};
+use crate::base::crypto::provider;
 
 /// The clock of this machine.
 pub(super) fn now() -> Time {
     let since = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
     Time::try_from(since.as_secs()).unwrap_or(Time::MAX)
-}
-
-/// The cryptography of rustls: ring, because other providers need more than a C compiler to build.
-#[allow(deprecated, reason = "some versions of rustls deprecate ring; nodes need nothing newer")]
-pub(super) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
 }
 
 /// The end of a connection that presents a certificate.

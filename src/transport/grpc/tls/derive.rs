@@ -15,9 +15,9 @@ use std::sync::Arc;
 
 use tokio_rustls::rustls::pki_types::{PrivateKeyDer, TrustAnchor};
 use tokio_rustls::rustls::sign::{CertifiedKey, SigningKey};
-use tokio_rustls::rustls::{CipherSuite, Error, RootCertStore, SignatureScheme};
+use tokio_rustls::rustls::{Error, RootCertStore, SignatureScheme};
 
-use super::chain::provider;
+use crate::base::crypto::{provider, sha256_suite};
 use crate::config::{Credential, Secret};
 
 /// The name in the certificate of every node. It cannot be that of a host (RFC 2606).
@@ -137,11 +137,7 @@ impl KeyPair {
 
     /// Derives the key with this label from the secret.
     fn derive(secret: &[u8; 32], label: &[u8]) -> Result<Self, Error> {
-        // rustls offers HKDF-SHA256 only as a part of a cipher suite.
-        let provider = provider();
-        let mut suites = provider.cipher_suites.iter();
-        let suite = suites.find(|suite| suite.suite() == CipherSuite::TLS13_AES_128_GCM_SHA256);
-        let hkdf = suite.and_then(|suite| suite.tls13()).ok_or_else(unsupported)?.hkdf_provider;
+        let hkdf = sha256_suite().ok_or_else(unsupported)?.hkdf_provider;
         Self::new(hkdf.extract_from_secret(Some(SALT), secret).expand_block(&[label]).as_ref())
     }
 

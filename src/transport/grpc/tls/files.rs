@@ -28,12 +28,13 @@ use tokio_rustls::rustls::{
     ClientConfig, DEFAULT_VERSIONS, Error, ServerConfig, SupportedProtocolVersion,
 };
 
-use super::chain::{Role, Trust, provider};
+use super::chain::{Role, Trust};
 use super::messages::ALGORITHMS;
 use super::names;
 use super::own::{self, Validity};
 use super::pem::Pem;
 use super::x509::{Certificate, Names, Time};
+use crate::base::crypto::provider;
 use crate::config::{Secret, Tls};
 use crate::storage::vfs::is_out_of_files;
 use crate::types::NodeId;

@@ -12,6 +12,7 @@ use tokio_rustls::rustls::sign::CertifiedKey;
 
 use super::files::{Files, Identity};
 use super::{RECHECK, chain};
+use crate::base::crypto::provider;
 use crate::base::lock::lock;
 use crate::base::tasks;
 use crate::config::Tls;
@@ -39,7 +40,7 @@ impl ServerCertificate {
     }
 
     pub(crate) fn acceptor(self: Arc<Self>) -> Result<TlsAcceptor, String> {
-        let mut config = ServerConfig::builder_with_provider(chain::provider())
+        let mut config = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .map_err(|e| format!("TLS cannot be set up: {e}"))?
             .with_no_client_auth()

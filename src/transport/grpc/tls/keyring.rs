@@ -15,10 +15,11 @@ use tokio_rustls::rustls::sign::CertifiedKey;
 use tokio_rustls::rustls::version::TLS13;
 use tokio_rustls::rustls::{ClientConfig, DistinguishedName, ServerConfig, SignatureScheme};
 
-use super::chain::{Role, provider};
+use super::chain::Role;
 use super::derive::{Derived, common_name};
 use super::files::{CLIENT_PORT, configs};
 use super::x509::Certificate;
+use crate::base::crypto::provider;
 use crate::config::{Credential, Secret};
 
 /// The keys of all secrets in their order. Empty without a secret.
