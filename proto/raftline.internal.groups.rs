@@ -610,9 +610,6 @@ pub struct Report {
     /// The groups whose replicas on this node are unhealthy.
     #[prost(uint64, repeated, tag = "4")]
     pub unhealthy: ::prost::alloc::vec::Vec<u64>,
-    /// Confirms `Question.lists_flaws`.
-    #[prost(bool, tag = "30")]
-    pub lists_flaws: bool,
     /// Entries per second.
     #[prost(btree_map = "uint64, uint64", tag = "5")]
     pub busiest: ::prost::alloc::collections::BTreeMap<u64, u64>,
@@ -627,7 +624,7 @@ pub struct Report {
     /// The nodes that this one does not hear.
     #[prost(uint64, repeated, tag = "8")]
     pub silent: ::prost::alloc::vec::Vec<u64>,
-    /// With `lists_flaws`: whether the replicas of the catalogue have caught up.
+    /// With `Question.lists_flaws`: whether the replicas of the catalogue have caught up.
     #[prost(message, optional, tag = "60")]
     pub catalogue: ::core::option::Option<Row>,
     #[prost(message, optional, tag = "9")]

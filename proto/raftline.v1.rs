@@ -3,7 +3,7 @@
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Hello {
     /// The protocol version that the cluster uses, as far as the sender has applied. The peer must
-    /// speak it. A sender whose data is below version 7 names 7 here (R22).
+    /// speak it. A sender whose data is below version 8 names 8 here (R22).
     #[prost(uint32, tag = "1")]
     pub protocol: u32,
     /// 16 bytes

@@ -158,7 +158,7 @@ impl Calls {
         wire::ProposeRequest {
             command: command.bytes.clone(),
             key: Bytes::copy_from_slice(&key.bytes),
-            since: key.since(attempt.since, self.timeout, self.nodes.takes_short_keys()),
+            since: key.since(attempt.since, self.timeout),
             required_version: command.program,
             cluster_id: String::new(),
             timeout_ms: attempt.timeout_ms,

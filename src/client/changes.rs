@@ -265,10 +265,8 @@ async fn receive(
 /// Why a node has not opened a stream.
 fn refusal(node: &Node, items: Items, status: &Status) -> Failure {
     if items == Items::Events && status.code() == Code::Unimplemented {
-        let reason = format!(
-            "{} does not serve events: upgrade its node to 0.9.0, or let its proxy pass WatchEvents",
-            node.addr()
-        );
+        let reason =
+            format!("{} does not serve events: let its proxy pass WatchEvents", node.addr());
         return Error::NotReady { reason }.into();
     }
     node.failure(status)

@@ -11,7 +11,7 @@ use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 
 use super::wire::{self, failure::Kind};
-use crate::error::{Error, legacy};
+use crate::error::Error;
 use crate::store::feed::Missed;
 use crate::store::idempotency::horizon::KEY_FORGOTTEN;
 use crate::store::skipping::FITS_NOWHERE;
@@ -139,10 +139,7 @@ impl Failure {
                 let error = Error::DiskFull { node: 0, free: 0, reserve: 0 };
                 return Some(Self::Applied(error, index));
             }
-            // A node of 0.8.0 sends a reply that it cannot encode as a rejection.
-            Kind::Rejected => {
-                return Some(Self::Applied(legacy::for_caller(Error::Rejected(reason)), index));
-            }
+            Kind::Rejected => return Some(Self::Applied(Error::Rejected(reason), index)),
             Kind::ReplyLost => return Some(Self::Applied(Error::ReplyLost { reason }, index)),
             Kind::KeyExpired => return Some(Self::KeyExpired(index)),
             Kind::Missed if node != 0 => {

@@ -40,8 +40,8 @@ impl<'a> Key<'a> {
 
     /// The field `since` for an attempt of a call with this timeout: `index`, which was committed
     /// before the attempt (R39), and the mark of a short-lived key.
-    pub(super) fn since(&self, index: Index, timeout: Duration, takes_short_keys: bool) -> u64 {
-        let decide = || takes_short_keys && timeout <= MAX_SHORT_TIMEOUT;
+    pub(super) fn since(&self, index: Index, timeout: Duration) -> u64 {
+        let decide = || timeout <= MAX_SHORT_TIMEOUT;
         let mark = if *self.is_short_lived.get_or_init(decide) { SHORT_LIVED } else { 0 };
         // With a `since` of 0, the replicas would not check whether they may have forgotten the
         // key.
@@ -55,9 +55,10 @@ mod tests {
 
     #[test]
     fn r65_the_first_attempt_decides_whether_a_key_is_short_lived() {
-        for (first, expected) in [(false, 7), (true, 7 | SHORT_LIVED)] {
+        let (short, long) = (Duration::ZERO, Duration::MAX);
+        for (timeouts, expected) in [([long, short], 7), ([short, long], 7 | SHORT_LIVED)] {
             let key = Key::generated(b"key");
-            let attempts = [first, !first].map(|takes| key.since(7, Duration::ZERO, takes));
+            let attempts = timeouts.map(|timeout| key.since(7, timeout));
             assert_eq!(attempts, [expected; 2]);
         }
     }

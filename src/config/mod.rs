@@ -253,7 +253,7 @@ pub struct Config {
     pub skip_apply: Vec<Index>,
     /// The highest protocol version that this node allows its cluster to use. While one member
     /// holds the version back, every member can be downgraded to the release that reads it. It is at
-    /// least 7. Default: the newest that this release supports. [`manual::upgrading`](crate::manual::upgrading) lists the versions.
+    /// least 8. Default: the newest that this release supports. [`manual::upgrading`](crate::manual::upgrading) lists the versions.
     pub max_protocol: Option<u32>,
     /// The version of your program. To change a rule, raise it above
     /// [`Status::program_version`](crate::Status::program_version), and put the rule behind
@@ -409,7 +409,7 @@ mod tests {
         refuses("request_timeout", |c| c.request_timeout = Duration::MAX);
         refuses("bootstrap_expect", |c| c.bootstrap_expect = Some(0));
         refuses("min_members", |c| (c.bootstrap_expect, c.min_members) = (Some(2), 3));
-        refuses("max_protocol", |c| c.max_protocol = Some(6));
+        refuses("max_protocol", |c| c.max_protocol = Some(7));
         refuses("election_tick", |c| c.election_tick = 1);
         refuses("max_entry_size", |c| c.max_entry_size = 0);
         refuses("max_apply_lag", |c| c.max_apply_lag = 5);

@@ -79,9 +79,10 @@ impl Config {
         } else if self.snapshot_entries == 0 {
             Some(("snapshot_entries", "must be at least 1"))
         } else if self.max_protocol.is_some_and(|most| most < protocol::FLOOR) {
-            let reason = "must be at least 7, because this release writes no older version. With 7, \
-                the cluster can go back to raftline 0.7 or 0.8. Leave it out to use the newest \
-                version that all members speak";
+            let reason = "must be at least 8, because this release writes no older version. To upgrade \
+                a running cluster that is held at 7, first remove max_protocol in a rolling restart \
+                under raftline 0.9.0. Or remove it now, and restart all nodes at once: see \
+                docs/upgrading.md. With 8, the cluster can go back to 0.9.0";
             Some(("max_protocol", reason))
         } else if !(1..=MAX_CONNECTIONS).contains(&self.max_connections) {
             Some(("max_connections", "must be between 1 and 1048576"))

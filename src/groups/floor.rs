@@ -150,7 +150,7 @@ impl GroupsState {
     /// the catalogue records the term of each recovery before the group uses it.
     pub(super) fn date_of(&self, group: GroupId) -> Date {
         let term = self.catalogue.read().group(group).map_or(0, |entry| entry.term.max(1));
-        Date::new(term, self.hub.host.view().protocol())
+        Date::of(term)
     }
 
     /// Records the term with which a group continues from one replica.

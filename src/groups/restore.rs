@@ -197,7 +197,7 @@ impl Untyped {
             // A group of an older version might forget this restore. The read wakes the group, and
             // its leader then raises the version.
             target.read(None, Consistency::Linearizable).await?;
-            return Err(not_ready("the group has not risen to protocol version 7 yet: try again"));
+            return Err(not_ready("the group still uses an old protocol version: try again"));
         }
 
         if let Some(run) = run {

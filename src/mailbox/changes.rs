@@ -56,16 +56,14 @@ impl Mailbox {
 
     /// The position after the entry with this index, such as that of a read. Unlike for the index,
     /// a feed reports [`Missed`] for it after a disaster recovery, and in a later group of the same
-    /// name. The former needs protocol version 8.
+    /// name.
     pub fn cursor(&self, index: Index) -> Cursor {
         Cursor::in_group(self.replica.group_id, index, self.date())
     }
 
     /// The date for the cursors of the entries that this replica has applied (R81).
     pub(crate) fn date(&self) -> Date {
-        let term = self.replica.status.borrow().term;
-        // A sleeping group may lag behind the version of its nodes, which are what must read a date.
-        Date::new(term, self.replica.host.view().protocol())
+        Date::of(self.replica.status.borrow().term)
     }
 
     /// Keeps the last 16 MiB of changes from now on, although nobody has subscribed yet. Call it

@@ -21,7 +21,6 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use super::token::{self, Token};
-use crate::base::protocol::DATED_CURSORS;
 use crate::error::{Error, Result};
 use crate::types::{Index, Term};
 
@@ -36,12 +35,7 @@ const NO_TERM: Term = u32::MAX as Term;
 pub(crate) struct Date(pub(crate) u32);
 
 impl Date {
-    /// Unknown if a cluster of this protocol version may have a node that cannot read a date.
-    pub(crate) fn new(term: Term, protocol: u32) -> Self {
-        if protocol >= DATED_CURSORS { Self::of(term) } else { Self::default() }
-    }
-
-    fn of(term: Term) -> Self {
+    pub(crate) fn of(term: Term) -> Self {
         Self(u32::try_from(term).ok().filter(|term| *term != END).unwrap_or(0))
     }
 }
@@ -229,18 +223,18 @@ impl TryFrom<String> for Cursor {
 }
 
 #[test]
-fn r81_a_date_survives_the_encodings_and_appears_only_in_version_8() {
-    for (group, protocol, text) in [
-        (0, 7, "0000000000000000-0000000000000009-ffffffff"),
-        (5, 7, "ffffffff00000005-0000000000000009-ffffffff"),
-        (0, 8, "ffffffff00000000-0000000000000009-00000003"),
-        (5, 8, "ffffffff00000005-0000000000000009-00000003"),
+fn r81_a_cursor_survives_the_encodings_with_and_without_a_date() {
+    for (group, term, text) in [
+        (0, 0, "0000000000000000-0000000000000009-ffffffff"),
+        (5, 0, "ffffffff00000005-0000000000000009-ffffffff"),
+        (0, 3, "ffffffff00000000-0000000000000009-00000003"),
+        (5, 3, "ffffffff00000005-0000000000000009-00000003"),
     ] {
-        let cursor = Cursor::in_group(group, 9, Date::new(3, protocol));
+        let cursor = Cursor::in_group(group, 9, Date::of(term));
         assert_eq!(cursor.to_string(), text);
         for read in text.parse().into_iter().chain([Cursor::from_bytes(cursor.to_bytes())]) {
             assert_eq!((read, read.to_string()), (Cursor::from(9), text.to_owned()));
-            assert_eq!([3, 4].map(|term| read.is_older_than(term)), [false, protocol == 8]);
+            assert_eq!([3, 4].map(|later| read.is_older_than(later)), [false, term > 0]);
         }
     }
 }

@@ -34,7 +34,7 @@ pub mod wire;
 pub(crate) use crate::testing::transport_suite::recorder;
 
 /// The newest protocol version that this release supports. Two nodes are compatible if both support
-/// the version that their cluster uses, and at least version 7.
+/// the version that their cluster uses, and at least version 8.
 pub const PROTOCOL: u32 = protocol::NEWEST;
 
 /// The identity and address of another member.

@@ -24,8 +24,8 @@ use crate::types::{Index, NodeId};
 /// The maximum length of the line of a command, in bytes. A longer one is not understood.
 const MAX_LINE: usize = 4096;
 
-/// The end of the refusal of an unknown command. The raftctl of the last release recognises it by
-/// this text.
+/// The end of the refusal of an unknown command. raftctl recognises it by this text, so the text
+/// never changes.
 pub const NOT_UNDERSTOOD: &str =
     "this node does not understand the command: check it, or use the raftctl of its release";
 

@@ -37,7 +37,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// The advice in the error about a newer log.
 const REMEDY: &str = "start this node with raftline";
 /// The protocol version that a rolling upgrade needs.
-const FLOOR: u64 = 7;
+const FLOOR: u64 = 8;
 
 /// Runs the scenario and returns a summary. With `held`, the old cluster uses that protocol version.
 ///

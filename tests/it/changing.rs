@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use raftline::{Config, Context, Level, Raft, StateMachine};
+use raftline::{Checks, Context, Level, Raft, StateMachine};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
@@ -41,9 +41,9 @@ async fn start<M>(dir: &Path, log: &Lines, state: M, number: u64) -> Running
 where
     M: StateMachine<Command = (), Reply = u64>,
 {
-    let config = Config { max_protocol: Some(7), ..on_disk(dir) };
-    let (raft, handle) = Raft::typed(ANY_PORT, state, log.logger(), config).unwrap();
-    let node = raft.spawn_lead(1);
+    let (raft, handle) = Raft::typed(ANY_PORT, state, log.logger(), on_disk(dir)).unwrap();
+    // Without consent, a node that drops a field would be held.
+    let node = raft.with_checks(Checks::default().accept_changed_replay(0)).spawn_lead(1);
     assert_eq!(handle.propose(()).await.unwrap(), number);
     node
 }
@@ -58,7 +58,6 @@ async fn assert_drops_nothing(node: Running) {
 async fn a_dropped_field_of_the_snapshot_shows_in_health_until_a_snapshot_lacks_it() {
     let dir = tempfile::tempdir().unwrap();
     let (dir, log) = (dir.path(), &Lines::default());
-    // From protocol version 8 on, the node would be held.
     let old = start(dir, log, First { count: 0, owner: "alice".into() }, 1).await;
     old.snapshot_now().await.unwrap();
     old.stop().await;

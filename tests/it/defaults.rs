@@ -116,18 +116,12 @@ fn add(item: u8) -> Vec<u8> {
 }
 
 #[simulated]
-async fn r76_an_unknown_variant_stops_the_node_and_only_in_an_entry_of_version_8() {
-    let dir = tempfile::tempdir().unwrap();
-    let start = |max_protocol| {
-        isolated(Sum::default(), Config { max_protocol, ..on_disk(&dir) }).spawn_lead(1)
-    };
+async fn r76_an_unknown_variant_stops_the_node_and_only_in_an_entry_from_version_8_on() {
+    // Its log has the bytes of `newer` in an entry of version 7.
+    let dir = crate::released::held_state("later-variant-7");
+    let start = || isolated(Sum::default(), on_disk(dir.path().join("1"))).spawn_lead(1);
     let newer = [1, 0, 0, 0, 7];
-    let node = start(Some(7));
-    assert_err!(node.propose(newer.to_vec()).await, Error::Rejected(_));
-    node.stop().await;
-
-    let node = start(None);
-    node.until(|status| status.protocol == 8).await;
+    let node = start();
     assert_err!(node.propose("junk").await, Error::Rejected(_));
     node.put(add(1)).await;
     assert!(node.propose(newer.to_vec()).await.is_err());
@@ -135,7 +129,7 @@ async fn r76_an_unknown_variant_stops_the_node_and_only_in_an_entry_of_version_8
     assert_contains(&first, &["unknown variant", "upgrade this node"]);
 
     // The replay meets both entries.
-    assert_contains(start(None).error().await, &["unknown variant"]);
+    assert_contains(start().error().await, &["unknown variant"]);
 }
 
 #[simulated]

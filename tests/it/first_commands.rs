@@ -39,7 +39,7 @@ async fn r22_a_backup_bootstraps_an_older_or_a_newer_program_at_its_own_version(
         let dir = root.path().join(program_version.to_string());
         raft(&MemoryNetwork::new(1), 1, 1, Config { program_version, max_protocol, ..on_disk(dir) })
     };
-    let (node, stamps) = start(2, Some(7));
+    let (node, stamps) = start(2, Some(8));
     assert_eq!(stamps.propose(0).await.unwrap().version, 2);
     node.backup(File::create(&backup).unwrap()).await.unwrap();
     node.stop().await;

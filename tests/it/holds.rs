@@ -2,14 +2,14 @@
 //! the text of the error (R77). The simulation of deploys covers clusters of several nodes.
 
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use raftline::groups::Kind;
 use raftline::sqlite::{self, Transaction};
-use raftline::typed::Handle;
+use raftline::typed::{Codec, Handle, Machine, MessagePack};
 use raftline::{
-    Cause, Checks, Client, Config, Context, Error, Groups, Queries, Raft, Result, ServeOptions,
-    StateMachine,
+    Cause, Checks, Client, Command, Config, Context, Error, Groups, Queries, Raft, Result,
+    ServeOptions, StateMachine, Store,
 };
 use serde::{Deserialize, Serialize};
 
@@ -126,7 +126,7 @@ async fn r77_a_node_outlives_its_program_until_the_operator_has_accepted_the_rep
 /// Writes one entry of three commands, of which the second has a fee.
 async fn charge(dir: &Path) {
     let (node, charging) = start::<Charging>(version(2, dir), Checks::default());
-    node.until(|status| status.protocol == 8).await;
+    node.until(|status| status.protocol >= 8).await;
     let commands = [None, Some(7), None].map(|fee| WithFee { amount: 1, fee });
     assert!(charging.propose_many(commands).await.iter().all(Result::is_ok));
     node.stop().await;
@@ -166,14 +166,11 @@ async fn r77_the_setting_consents_to_a_dropped_field_and_an_old_entry_needs_no_c
     assert_eq!(sum.query(SOME).await.unwrap(), 3);
     node.stop().await;
 
-    let dir = tempfile::tempdir().unwrap();
-    let held_back = Config { max_protocol: Some(7), ..on_disk(&dir) };
-    let (node, charging) = start::<Charging>(held_back, Checks::default());
-    charging.propose(WithFee { amount: 1, fee: Some(7) }).await.unwrap();
-    node.stop().await;
-    let (node, sum) = start::<Sum<99>>(on_disk(&dir), Checks::default());
-    assert_eq!(sum.query(SOME).await.unwrap(), 1);
-    node.stop().await;
+    let command = MessagePack::encode(&WithFee { amount: 1, fee: Some(7) }).unwrap();
+    let context = Context::new(1, UNIX_EPOCH).with_protocol(7);
+    let mut sum = Machine::<Sum<99>>::new(Sum::default());
+    let reply = sum.apply_commands(&[Command::new(&command, context)]).await.remove(0);
+    assert_eq!(reply.unwrap(), MessagePack::encode(&1).unwrap());
 }
 
 struct Draws;
@@ -216,7 +213,7 @@ async fn r77_a_database_commits_no_command_without_its_field() {
     }
     let dir = tempfile::tempdir().unwrap();
     let (node, fees) = open(dir.path(), "first", Fees);
-    node.until(|status| status.protocol == 8).await;
+    node.until(|status| status.protocol >= 8).await;
     assert_eq!(fees.propose(WithFee { amount: 1, fee: Some(7) }).await.unwrap(), 0);
     node.stop().await;
 

@@ -84,9 +84,11 @@ impl Released {
         releases(earlier).iter().map(|release| Self::copy(release, state)).collect()
     }
 
-    /// The directories of a cluster that release 0.8.0 has held at an old protocol version.
+    /// The directories of a cluster that was held at an old protocol version, from the last release
+    /// that has written them.
     fn held(state: &str) -> Self {
-        Self::copy(release("0.8.0"), state)
+        let has_state = |release: &&Release| release.noted("acknowledged", state).is_some();
+        Self::copy(releases(&[]).into_iter().rfind(has_state).expect(state), state)
     }
 
     fn root(&self) -> &Path {

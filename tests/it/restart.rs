@@ -246,7 +246,7 @@ async fn a_directory_lets_one_node_in_at_a_time_from_the_start() {
 /// An older release must refuse newer data, so segment headers record the version.
 #[simulated(multi_thread)]
 async fn the_files_record_which_protocol_version_a_reader_needs() {
-    for (max_protocol, version) in [(None, raftline::transport::PROTOCOL), (Some(7), 7)] {
+    for (max_protocol, version) in [(None, raftline::transport::PROTOCOL), (Some(8), 8)] {
         let root = tempfile::tempdir().unwrap();
         let dir = root.path().join("1");
         let config = Config { max_protocol, ..on_disk(&dir) };

@@ -134,18 +134,14 @@ async fn refuses(
     is_refused
 }
 
-/// Takes a database through restarts: with protocol version 7, with 8, and with another program.
-macro_rules! assert_compares_from_version_8 {
+/// Takes a database through restarts: with the same program, and with another one.
+macro_rules! assert_compares_across_restarts {
     ($open:path) => {
         let dir = tempfile::tempdir().unwrap();
-        for (protocol, key, is_refused) in
-            [(7, "old", false), (8, "old", false), (8, "new", true), (8, "new", true)]
-        {
-            let config = Config { max_protocol: Some(protocol), ..on_disk(&dir) };
-            let (raft, handle) = $open(ANY_PORT, Indices::<true>, logger(), config).unwrap();
+        for _ in 0..2 {
+            let (raft, handle) = $open(ANY_PORT, Indices::<true>, logger(), on_disk(&dir)).unwrap();
             let node = raft.spawn_lead(1);
-            node.wait_for(|status| status.protocol == protocol).await.unwrap();
-            assert_eq!(refuses(&handle, key).await, is_refused, "{key} in version {protocol}");
+            assert!(refuses(&handle, "new").await);
             node.stop().await;
         }
 
@@ -157,13 +153,13 @@ macro_rules! assert_compares_from_version_8 {
 }
 
 #[simulated]
-async fn sqlite_compares_the_keys_that_it_got_from_version_8_on() {
-    assert_compares_from_version_8!(Raft::sqlite);
+async fn sqlite_compares_its_keys_across_restarts() {
+    assert_compares_across_restarts!(Raft::sqlite);
 }
 
 #[simulated]
-async fn redb_compares_the_keys_that_it_got_from_version_8_on() {
-    assert_compares_from_version_8!(Raft::redb);
+async fn redb_compares_its_keys_across_restarts() {
+    assert_compares_across_restarts!(Raft::redb);
 }
 
 fn evicts_early(status: &Status) -> bool {

@@ -110,7 +110,7 @@ async fn a_stopped_node_reports_that_it_has_stopped() {
 
 #[simulated(multi_thread)]
 async fn the_members_are_listed_with_their_protocol_versions() {
-    for (max_protocol, version) in [(Some(7), 7), (None, raftline::transport::PROTOCOL)] {
+    for (max_protocol, version) in [(Some(8), 8), (None, raftline::transport::PROTOCOL)] {
         let dir = tempfile::tempdir().unwrap();
         let config = Config { max_protocol, ..config() };
         let node = alone(dir.path(), Journal::default(), config);

@@ -14,11 +14,11 @@
 use std::time::Duration;
 
 /// The newest version that this release reads and writes.
-pub(crate) const NEWEST: u32 = 8;
+pub(crate) const NEWEST: u32 = 9;
 
 /// The lowest version that a peer must speak, and in which commands are written. Data of a lower
 /// version is raised to this one before the first new command (R22).
-pub(crate) const FLOOR: u32 = 7;
+pub(crate) const FLOOR: u32 = 8;
 
 /// The oldest protocol version. It is assumed when data or a peer specifies no version.
 pub(crate) const OLDEST: u32 = 1;
@@ -129,14 +129,6 @@ pub(crate) const DATABASE_DIGESTS: u32 = 8;
 /// The first protocol version in which an entry can carry random bytes of its leader (R80).
 pub(crate) const ENTROPY: u32 = 8;
 
-/// The first protocol version in which the cursor of an index holds a term, which 0.8.0 would take
-/// for an offset (R81). It is compared with the version of the cluster.
-pub(crate) const DATED_CURSORS: u32 = 8;
-
-/// The first protocol version in which a comparison hashes the long lists of bytes of a state in
-/// blocks (R33). It is compared with the version of the cluster, when the leader begins a round.
-pub(crate) const BLOCK_DIGESTS: u32 = 8;
-
 /// The first release that reads version 1, version 2, and so on. Not every release adds a version.
 const RELEASES: [Release; NEWEST as usize] = [
     Release(0x0001_0000),
@@ -147,6 +139,7 @@ const RELEASES: [Release; NEWEST as usize] = [
     Release(0x0006_0000),
     Release(0x0007_0000),
     Release(0x0009_0000),
+    Release(0x000a_0000),
 ];
 
 /// A release number: one byte each for major and minor, then two for the patch. So `0x0003_0001` is

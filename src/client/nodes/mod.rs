@@ -21,7 +21,6 @@ mod probe;
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
@@ -161,8 +160,6 @@ pub(super) struct Nodes {
     pub(super) index: KnownIndex,
     /// The known index of each group, if the nodes run many.
     pub(super) indices: Indices,
-    /// Whether any node has reported that the cluster takes short-lived keys (R65).
-    takes_short_keys: AtomicBool,
     /// Until when commands, and queries, are sent without batches, because a batch was refused.
     command_pause: Pause,
     query_pause: Pause,
@@ -207,7 +204,6 @@ impl Nodes {
             permits: Permits::new(),
             index: KnownIndex::default(),
             indices: Indices::default(),
-            takes_short_keys: AtomicBool::new(false),
             command_pause: Pause::default(),
             query_pause: Pause::default(),
             known: Mutex::default(),
@@ -221,10 +217,6 @@ impl Nodes {
         nodes.metadata = self.metadata.copy();
         lock(&nodes.known).cluster_id = Some(id);
         nodes
-    }
-
-    pub(super) fn takes_short_keys(&self) -> bool {
-        self.takes_short_keys.load(Ordering::Acquire)
     }
 
     pub(super) fn max_chain(&self) -> usize {
@@ -467,7 +459,6 @@ impl Nodes {
         }
 
         self.index.renew(described.index, requested);
-        self.takes_short_keys.fetch_or(described.takes_short_keys, Ordering::AcqRel);
         known.max_chain = described.max_chain as usize;
         known.spared = described.spared_intervals.min(MAX_SPARED);
 

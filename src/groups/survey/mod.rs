@@ -155,7 +155,6 @@ pub(super) async fn answer(shared: &GroupsState, question: Bytes) -> Result<Byte
     }
 
     if question.lists_flaws {
-        report.lists_flaws = true;
         report.rows = flawed_rows(shared, &failed, &report.unhealthy);
         report.catalogue = Some(catalogue_row(shared));
     }

@@ -40,7 +40,6 @@ fn a_report_has_the_released_bytes() {
         leaders: 3,
         unhealthy: vec![BIG],
         busiest: [(5, BIG)].into(),
-        lists_flaws: false,
         newer: [(6, "k/n".into())].into(),
         rows: [(7, row)].into(),
         ..Report::default()

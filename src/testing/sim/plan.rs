@@ -103,7 +103,7 @@ knobs! {
     InboxBytes "inbox_bytes" 0 "0: no limit; n: bytes of peers' messages that may wait for a node.";
     Syncs "syncs" 0 "1: a durable Store is synced in place of periodic snapshots; 0: it is copied.";
     Restore "restore" 0 "Mean milliseconds between backups that replace the state. Your Store gets them only if it is durable and its `restores_at_any_index` is true.";
-    Oldest "oldest" 1 "The protocol version at which the cluster begins, if `old` is not 0. At most 7.";
+    Oldest "oldest" 1 "The protocol version at which the cluster begins, if `old` is not 0. At most 8.";
     StayMixed "stay_mixed" 0 "1: every second machine is never upgraded; 0: all are, at the latest when the faults end.";
     WrongClock "wrong_clock" 0 "0: all clocks are right; n: the clock of node n jumps an hour ahead and behind.";
     Weights "weights" 0 "1: the founding members have different leader weights; 0: none has one.";

@@ -159,27 +159,6 @@ async fn r85_an_initial_state_that_fits_no_entry_is_kept_in_snapshots() {
     assert_eq!(shop.credits("a").await, [7; 3]);
 }
 
-#[simulated(multi_thread)]
-async fn r85_a_group_of_protocol_version_7_takes_one_snapshot_at_the_rise() {
-    let mut shop = Shop::start(Config { max_protocol: Some(7), ..config() }, 0).await;
-    shop.open(1, "a").await.propose(3).await.unwrap();
-    assert_eq!(shop.newest_snapshot("a").await, 0);
-    for id in 1..=3 {
-        shop.nodes.stop(id).await.unwrap();
-    }
-
-    shop.nodes.config_mut().max_protocol = None;
-    for id in 1..=3 {
-        shop.nodes.restart(id).unwrap();
-    }
-    shop.until_snapshots("a").await;
-    let taken = shop.newest_snapshot("a").await;
-
-    shop.deploy(&[1, 2, 3], 20).await;
-    assert_eq!(shop.credits("a").await, [7; 3]);
-    assert_eq!(shop.newest_snapshot("a").await, taken);
-}
-
 /// [`Credits`] after a field was renamed by mistake.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]

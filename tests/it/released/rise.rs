@@ -16,7 +16,7 @@ use super::{Released, addr, each};
 use crate::support::{Calls, assert_fails, pause, within_limit};
 
 /// The lowest protocol version that this release writes.
-const FLOOR: u32 = 7;
+const FLOOR: u32 = 8;
 
 /// What keeps the members from agreeing on a newer version.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -116,7 +116,7 @@ async fn r22_groups_of_every_version_rise_and_write_despite_a_fault() {
 async fn r22_groups_rise_despite_crashes_and_a_successor_gets_higher_tokens() {
     for seed in 0..12 {
         let rng = &mut Rng::new(seed);
-        let released = Released::held(&format!("groups-{}", 3 + seed % 4));
+        let released = Released::held(&format!("groups-{}", 3 + seed % 5));
         let start = |id| held::host(&released.network, released.root(), id, config(), held::stamps);
         let mut nodes = Vec::from(VOTERS.map(|id| start(id).unwrap()));
         for _ in 0..6 {
@@ -139,6 +139,20 @@ async fn r22_groups_rise_despite_crashes_and_a_successor_gets_higher_tokens() {
         assert!(next > last, "seed {seed}: {next} follows {last}");
         crash(nodes).await;
     }
+}
+
+/// Its first entry does not hold its initial state.
+#[simulated(multi_thread)]
+async fn r85_a_group_of_version_7_takes_a_snapshot_at_the_rise() {
+    let released = Released::held("young-group-7");
+    let start = |id| held::host(&released.network, released.root(), id, config(), held::stamps);
+    let nodes = Vec::from(VOTERS.map(|id| start(id).unwrap()));
+    for (_, kind) in &nodes {
+        let group = kind.open("main").await.unwrap();
+        assert_eq!(group.query(()).await.unwrap().len(), released.acknowledged);
+        group.mailbox().unwrap().until(|status| status.snapshot > 1).await;
+    }
+    crash(nodes).await;
 }
 
 /// Otherwise the commands that free space would wait for ever.

@@ -66,19 +66,18 @@ async fn write_and_compare<const VIEW: bool>(cluster: &Files<VIEW>, number: u8) 
 
 async fn roll_out<const VIEW: bool>() {
     let config = Config { request_timeout: DEADLINE, own_thread: false, ..Config::default() };
-    let config = Config { max_protocol: Some(7), ..config };
+    let config = Config { max_protocol: Some(8), ..config };
     let checks = Checks::default().isolate_minority(true);
     let mut cluster = Cluster::typed(1, config, |_| File::<VIEW>::default()).with_checks(checks);
     cluster.start(3).await.unwrap();
     let stored = write_and_compare(&cluster, 1).await;
-    assert_eq!(stored[0], 0xdc, "an array");
 
     // The last three restarts replay entries of both versions.
     cluster.config_mut().max_protocol = None;
     for (number, id) in (2..).zip([3, 2, 1, 3, 2, 1]) {
         cluster.stop(id).await.unwrap();
         let node = cluster.restart(id).unwrap();
-        node.until(|status| status.protocol == if number < 4 { 7 } else { 8 }).await;
+        node.until(|status| status.protocol == if number < 4 { 8 } else { 9 }).await;
         assert_eq!(write_and_compare(&cluster, number).await, stored);
     }
 

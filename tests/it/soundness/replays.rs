@@ -1,13 +1,49 @@
 //! A changed replay stops a rollout, and nothing else (R57).
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
+use raftline::groups::{Replica, StoreFactory};
 use raftline::testing::cluster::Cluster;
-use raftline::{Config, Mailbox};
+use raftline::{Config, Error, Mailbox, NodeId, Result, Store, async_trait};
 
-use super::Tally;
 use crate::support::{DEADLINE, assert_contains, within_limit};
+
+/// A Store without a state. The new program rejects the commands of the group that is named after
+/// its node.
+struct Gate {
+    node: NodeId,
+    is_new: bool,
+    rejects: bool,
+}
+
+#[async_trait]
+impl Store for Gate {
+    async fn apply(&mut self, _: &[u8]) -> Result<Vec<u8>> {
+        if self.rejects { Err(Error::rejected("closed")) } else { Ok(Vec::new()) }
+    }
+
+    async fn query(&self, _: &[u8]) -> Result<Vec<u8>> {
+        Ok(Vec::new())
+    }
+
+    async fn snapshot(&self) -> Result<Vec<u8>> {
+        Ok(Vec::new())
+    }
+
+    async fn restore(&mut self, _: &[u8]) -> Result<()> {
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl StoreFactory for Gate {
+    type Store = Self;
+
+    async fn open(&self, replica: &Replica) -> Result<Self> {
+        Ok(Self { rejects: self.is_new && replica.name() == self.node.to_string(), ..*self })
+    }
+}
 
 fn config() -> Config {
     Config { request_timeout: DEADLINE, own_thread: false, ..Config::default() }
@@ -25,30 +61,24 @@ async fn until_ready(node: &Mailbox) {
 
 #[simulated]
 async fn r57_only_a_minority_of_the_nodes_turns_unready_for_its_groups() {
-    // In version 1, each node replays the group with its own id differently.
-    let start = Arc::new(AtomicU64::new(0));
-    let of_version = start.clone();
-    // With this protocol version, the groups do not store their initial states.
-    let config = Config { max_protocol: Some(7), ..config() };
-    let mut cluster = Cluster::groups(1, config, move |id, mut node| {
-        let start = of_version.load(Relaxed);
-        let kind = node.typed("tally", move |name| {
-            let count = if name == id.to_string() { start } else { 0 };
-            Tally { count: count.into(), ..Tally::default() }
-        });
+    let is_new = Arc::new(AtomicBool::new(false));
+    let program = is_new.clone();
+    let mut cluster = Cluster::groups(1, config(), move |id, mut node| {
+        let gate = Gate { node: id, is_new: program.load(Relaxed), rejects: false };
+        let kind = node.stores("gate", gate);
         (node, kind)
     });
     cluster.start(3).await.unwrap();
     for id in [2, 3] {
         let group = cluster.handle(id).unwrap().open(&id.to_string()).await.unwrap();
-        group.propose_once("key", ()).await.unwrap();
+        group.propose_once("key", "pass").await.unwrap();
         // Only a replica that has applied the entry before its upgrade is a witness.
         for node in 1..=3 {
             let group = cluster.handle(node).unwrap().open(&id.to_string()).await.unwrap();
             group.mailbox().unwrap().read_index().await.unwrap();
         }
     }
-    start.store(100, Relaxed);
+    is_new.store(true, Relaxed);
     cluster.config_mut().program_version = 1;
 
     cluster.stop(3).await.unwrap();

@@ -61,40 +61,32 @@ async fn is_predictable(change: Change<Sqlite<Keys>>) -> bool {
     MessagePack::decode::<String>(&guess.unwrap()).unwrap() == change.reply.unwrap()
 }
 
-fn member(
-    on: &MemoryNetwork,
-    root: &Path,
-    id: u64,
-    max_protocol: Option<u32>,
-) -> (Running, Handle<Sqlite<Keys>>) {
+fn member(on: &MemoryNetwork, root: &Path, id: u64) -> (Running, Handle<Sqlite<Keys>>) {
     let dir = root.join(id.to_string());
     let store = sqlite::open(dir.join("sqlite"), Keys).unwrap();
     let reader = store.reader();
-    let raft =
-        in_memory(on, id, store, Config { max_protocol, program_version: 1, ..on_disk(dir) });
+    let raft = in_memory(on, id, store, Config { program_version: 1, ..on_disk(dir) });
     let handle = reader.handle(raft.mailbox());
     (raft.spawn_start(id, &addrs(3)), handle)
 }
 
 #[simulated(multi_thread)]
-async fn r80_replicas_agree_on_keys_that_a_watcher_can_compute_only_in_version_7() {
-    for max_protocol in [Some(7), None] {
-        let (network, root) = (MemoryNetwork::new(1), tempfile::tempdir().unwrap());
-        let nodes = [1, 2, 3].map(|id| member(&network, root.path(), id, max_protocol));
-        let mut changes = nodes[0].1.changes(0);
-        nodes[0].1.propose("timer".to_owned()).await.unwrap();
-        for is_wake in [false, true] {
-            let change = changes.next().await.unwrap().unwrap();
-            assert_eq!(change.command.is_none(), is_wake);
-            assert_eq!(is_predictable(change).await, max_protocol.is_some(), "wake: {is_wake}");
-        }
-
-        let keys = nodes[0].1.query(()).await.unwrap();
-        for (_, handle) in &nodes {
-            assert_eq!(handle.query(()).await.unwrap(), keys);
-        }
-        stop_all(nodes.map(|(node, _)| node)).await;
+async fn r80_replicas_agree_on_keys_that_a_watcher_cannot_compute() {
+    let (network, root) = (MemoryNetwork::new(1), tempfile::tempdir().unwrap());
+    let nodes = [1, 2, 3].map(|id| member(&network, root.path(), id));
+    let mut changes = nodes[0].1.changes(0);
+    nodes[0].1.propose("timer".to_owned()).await.unwrap();
+    for is_wake in [false, true] {
+        let change = changes.next().await.unwrap().unwrap();
+        assert_eq!(change.command.is_none(), is_wake);
+        assert!(!is_predictable(change).await, "wake: {is_wake}");
     }
+
+    let keys = nodes[0].1.query(()).await.unwrap();
+    for (_, handle) in &nodes {
+        assert_eq!(handle.query(()).await.unwrap(), keys);
+    }
+    stop_all(nodes.map(|(node, _)| node)).await;
 }
 
 #[simulated(multi_thread)]

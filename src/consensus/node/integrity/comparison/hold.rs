@@ -33,7 +33,7 @@ impl Core {
 
     #[cold]
     fn has_hold(&self, id: RaftId) -> bool {
-        // The own report decides, because a leader of release 0.8 does not pass `holds` on.
+        // The own report decides, because the verdict of the leader has it only later.
         let known = &self.soundness;
         let report = if id == self.raft_id() {
             known.replies.current()

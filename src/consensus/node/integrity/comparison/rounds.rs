@@ -14,7 +14,6 @@
 use litemap::LiteMap;
 
 use super::verdict::{self, Groups, Sample};
-use crate::base::protocol::BLOCK_DIGESTS;
 use crate::base::zoo::{self, Bug};
 use crate::call::reply::Reply;
 use crate::consensus::node::core::Core;
@@ -89,10 +88,8 @@ pub(super) struct Round {
 
 impl Round {
     pub(super) fn new(core: &Core, number: u32, callers: Vec<Reply<Comparison>>) -> Self {
-        // The leader chooses the format, because the members learn of a new version at different
-        // times.
-        let hashes_blocks = core.protocol() >= BLOCK_DIGESTS;
-        let id = RoundId { term: core.term(), number, index: core.last_index(), hashes_blocks };
+        let id =
+            RoundId { term: core.term(), number, index: core.last_index(), hashes_blocks: true };
         let deadline = core.after_timeouts(LONGEST_TIMEOUTS);
         Self {
             id,

@@ -360,7 +360,7 @@ fn r22_a_founder_that_speaks_an_old_version_is_an_obstacle_and_not_silent() {
         round.obstacle
     };
     assert_eq!(obstacle(FLOOR), None);
-    assert!(obstacle(FLOOR - 1).is_some_and(|text| text.contains("raftline 0.7.0 or newer")));
+    assert!(obstacle(FLOOR - 1).is_some_and(|text| text.contains("raftline 0.9.0 or newer")));
 }
 
 #[test]

@@ -18,7 +18,7 @@ fn in_items<T: Serialize>(value: T) -> StateDigest {
 #[serde(transparent)]
 struct Item(u8);
 
-/// Stored digests have this format, and so has a comparison with a member of release 0.8.
+/// Stored digests have this format.
 #[test]
 fn the_first_format_has_the_digests_of_a_walk_item_by_item() {
     for list in [63, 64, 1024, 1025, 5000].map(noise).into_iter().chain([vec![0; 99], vec![7; 99]])
