@@ -82,7 +82,8 @@ impl Config {
             let reason = "must be at least 8, because this release writes no older version. To upgrade \
                 a running cluster that is held at 7, first remove max_protocol in a rolling restart \
                 under raftline 0.9.0. Or remove it now, and restart all nodes at once: see \
-                docs/upgrading.md. With 8, the cluster can go back to 0.9.0";
+                docs/upgrading.md#upgrade-by-a-restart-of-all-nodes. With 8, the cluster can go \
+                back to 0.9.0";
             Some(("max_protocol", reason))
         } else if !(1..=MAX_CONNECTIONS).contains(&self.max_connections) {
             Some(("max_connections", "must be between 1 and 1048576"))

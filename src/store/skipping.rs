@@ -91,8 +91,8 @@ impl Handling {
 
 /// The failure of a call that held only one command of a split entry.
 #[derive(Debug, thiserror::Error)]
-#[error(transparent)]
-pub(crate) struct Isolated(pub(crate) Error);
+#[error("{0}")]
+pub(crate) struct Isolated(#[source] pub(crate) Error);
 
 /// Whether the Store holds a part of the next entry, which an earlier run has split.
 pub(crate) fn resumes<S: Store + ?Sized>(store: &S) -> bool {

@@ -19,6 +19,14 @@ fn name(line: &str) -> &str {
     line.split_once(" = ").map_or(line, |(name, _)| name)
 }
 
+/// Removes the id of the program from the keys in the snapshot of a database, where protocol
+/// version 8 has added it. `Order` cannot be traced, so the id depends on the executable.
+fn without_program(line: &str) -> String {
+    const FINGERPRINT_OF_FIRST_KEY: &str = "4a40e82cb55241cf";
+    let id = line.split_once(FINGERPRINT_OF_FIRST_KEY).and_then(|(_, rest)| rest.get(..16));
+    id.map_or_else(|| line.to_owned(), |id| line.replace(id, "<program>"))
+}
+
 /// Asserts that today's lines include those of a release. Further lines are no break.
 fn assert_kept_from(release: &Release, file: &str, today: &Pins) {
     let pinned = release.text(&format!("pins/{file}"));
@@ -27,7 +35,11 @@ fn assert_kept_from(release: &Release, file: &str, today: &Pins) {
     let is_changed = |line| release.name == "0.3.0" && CHANGED_SINCE_0_3_0.contains(&name(line));
     for line in pinned.lines() {
         let found: Vec<_> = today.0.iter().filter(|own| name(own) == name(line)).collect();
-        let is_kept = found.iter().any(|own| *own == line || name(line) == line);
+        let is_same = |own: &str| match &*release.name {
+            "0.9.0" => without_program(own) == without_program(line),
+            _ => own == line,
+        };
+        let is_kept = found.iter().any(|own| is_same(own) || name(line) == line);
         if found.is_empty() || is_kept == is_changed(line) {
             broken += &format!("\n  released: {line}\n  today:    {found:?}");
         }

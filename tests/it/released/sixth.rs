@@ -2,11 +2,12 @@
 //! that cascade only where their tool does, and a changed replay without an undo copy.
 
 use raftline::transport::PROTOCOL;
+use raftline::{Checks, Config, Raft};
 
-use super::seats::{self, Rule, SOLD};
+use super::seats::{self, Rule};
 use super::third::small_segments;
 use super::{Released, books, each, posts, release};
-use crate::support::Calls;
+use crate::support::{Calls, Spawn};
 
 /// The releases before 0.6.0.
 const EARLIER: &[&str] = &["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"];
@@ -51,7 +52,7 @@ async fn a_changed_replay_that_a_release_has_committed_is_still_reported() {
 }
 
 #[simulated(multi_thread)]
-async fn a_node_that_a_release_has_held_stays_held_until_the_old_program_is_back() {
+async fn a_node_that_a_release_has_held_stays_held_until_the_replay_is_accepted() {
     let earlier = [EARLIER, &COMMITTING].concat();
     each(Released::without(&earlier, seats::STATE), async |released| {
         let (node, handle) = seats::lead(Rule::New, released.root(), small_segments()).unwrap();
@@ -59,9 +60,13 @@ async fn a_node_that_a_release_has_held_stays_held_until_the_old_program_is_back
         assert!(handle.query(()).await.is_err());
         node.crash().await.unwrap();
 
-        let (node, handle) = seats::lead(Rule::Old, released.root(), small_segments()).unwrap();
-        assert_eq!(handle.query(()).await.unwrap(), Vec::from_iter(0..SOLD));
-        node.crash().await.unwrap();
+        let data_dir = Some(released.root().join("1"));
+        let config = Config { data_dir, program_version: Rule::New as u32, ..small_segments() };
+        let (raft, handle) = Raft::redb("127.0.0.1:0", Rule::New, books::logger(), config).unwrap();
+        let node = raft.with_checks(Checks::default().accept_changed_replay(1)).spawn_lead(1);
+        node.until(|status| status.is_leader()).await;
+        assert_eq!(handle.query(()).await.unwrap(), seats::after_replay());
+        node.stop().await;
     })
     .await;
 }

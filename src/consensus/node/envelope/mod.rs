@@ -531,7 +531,7 @@ mod tests {
     fn newer_and_torn_payloads_are_refused_with_a_reason() {
         assert_eq!(open(&Bytes::new()), Ok(Envelope::Empty));
         for (bytes, complaint) in [
-            (&[9, 1][..], "version 9, and this program reads versions up to 8"),
+            (&[10, 1][..], "version 10, and this program reads versions up to 9"),
             (&[0, 1], "has no kind"),
             (&[2, 2], "has no kind 2"),
             (&[1, 3, 0, 0, 0, 0], "has no kind 3"),

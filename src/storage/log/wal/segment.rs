@@ -148,11 +148,11 @@ mod tests {
     #[test]
     fn a_header_of_a_newer_version_is_told_apart_and_names_the_release() {
         let (mut bytes, _) = header().encode();
-        bytes[8] = 9;
+        bytes[8] = 10;
         bytes[12..16].copy_from_slice(&[0, 0, 7, 0]);
         let checksum = crc32fast::hash(&bytes[..76]);
         bytes[76..].copy_from_slice(&checksum.to_le_bytes());
-        assert_eq!(SegmentHeader::parse(&bytes), Start::Newer(9, Release(0x0007_0000)));
+        assert_eq!(SegmentHeader::parse(&bytes), Start::Newer(10, Release(0x0007_0000)));
     }
 
     /// Release 0.1 wrote zeros there, and reads only version 1.

@@ -193,14 +193,14 @@ fn a_newer_format_is_refused_in_words() {
     let (disk, dir) = FakeDisk::with_snapshots();
     write(&dir, 9, b"some state");
     let mut image = disk.bytes(NAME_9);
-    image[8] = 9;
+    image[8] = 10;
     let end = image.len() - b"some state".len() - 4;
     let crc = crc32fast::hash(&image[..end]);
     image[end..end + 4].copy_from_slice(&crc.to_le_bytes());
     disk.put(format!("/snap/{NAME_9}"), image);
     let error = dir.meta(at(9)).unwrap_err();
     assert!(matches!(error, StorageError::Foreign { .. }), "{error}");
-    assert!(error.to_string().contains("protocol version 9"), "{error}");
+    assert!(error.to_string().contains("protocol version 10"), "{error}");
 }
 
 #[test]
