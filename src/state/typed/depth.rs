@@ -135,6 +135,15 @@ enum Item {
 #[inline(always)]
 fn next(bytes: &mut &[u8]) -> Option<Item> {
     let marker = *bytes.split_off_first()?;
+    // Small numbers and short texts are most items, and are faster outside of the table.
+    if marker < 0x80 {
+        return Some(Item::Plain);
+    }
+    if marker & 0xe0 == 0xa0 {
+        *bytes = bytes.get(usize::from(marker & 0x1f)..)?;
+        return Some(Item::Plain);
+    }
+
     // Reads a big-endian length of `size` bytes. Below, consecutive markers stand for sizes that
     // double, which the shifts compute: 0xc4, 0xc5 and 0xc6 have lengths of 1, 2 and 4 bytes.
     let mut length = |size: usize| {
