@@ -77,6 +77,10 @@ pub(crate) const KEY_HORIZON: u32 = 3;
 /// The first protocol version in which no program drops a stored field without consent (R77).
 pub(crate) const STRICT_FIELDS: u32 = 8;
 
+/// The first protocol version in which that also holds inside a field that is read by an alias.
+#[cfg(feature = "typed")]
+pub(crate) const FIELDS_UNDER_ALIASES: u32 = 9;
+
 /// The first protocol version with groups.
 #[cfg(all(feature = "groups", feature = "typed"))]
 pub(crate) const GROUPS: u32 = 3;

@@ -1,7 +1,7 @@
 //! Writes a 128-bit number as an ordinary integer if it fits into 64 bits.
 //!
 //! rmp-serde writes 16 bytes otherwise, which an untagged enum may take for a string. It reads both
-//! forms. The same wrapper applies the [`Style`] of a format.
+//! forms. The same wrapper applies the [`Style`] of a format, and takes the notes of a `layout`.
 //!
 //! `MessagePack::encode` serializes every value through `Narrow`. A *nil* is MessagePack's value
 //! for `None` and `()`, and `bin` is its type for bytes.
@@ -10,6 +10,7 @@ use std::any::type_name;
 
 use serde::ser::{self, Serialize, SerializeSeq as _, Serializer};
 
+use super::fields::layout::{Notes, Role};
 use super::nils::{self, MAX_SOMES, TOO_MANY_SOMES};
 use super::scalar::packed_length;
 use super::shape::{copy_bytes, somes_around_nil};
@@ -36,6 +37,10 @@ impl Style {
     pub(super) const NOTING_NILS: Self = Self(4);
     /// A unit struct becomes a nil, and not an empty array.
     pub(super) const NIL_UNITS: Self = Self(8);
+    /// Each entry is reported to [`Notes`].
+    pub(super) const NOTING_FIELDS: Self = Self(16);
+    /// The innermost map has no known length, as which serde writes a struct with `flatten`.
+    const FLAT: Self = Self(32);
 
     pub(super) fn with(self, other: Self) -> Self {
         Self(self.0 | other.0)
@@ -45,10 +50,24 @@ impl Style {
     pub(super) fn has(self, other: Self) -> bool {
         self.0 & other.0 != 0
     }
+
+    #[inline]
+    fn without(self, other: Self) -> Self {
+        Self(self.0 & !other.0)
+    }
+
+    /// Runs `note` if this style takes notes.
+    #[inline(always)]
+    pub(super) fn note(self, note: impl FnOnce(Notes)) {
+        if self.has(Self::NOTING_FIELDS) {
+            note(Notes { is_readable: self.has(Self::READABLE) });
+        }
+    }
 }
 
 impl<T: Serialize + ?Sized> Serialize for Narrow<&T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.style.note(|notes| notes.enter(type_name::<T>()));
         self.wrapped.serialize(Narrow { wrapped: serializer, style: self.style })
     }
 }
@@ -62,37 +81,72 @@ macro_rules! plain {
     )*};
 }
 
-/// Forwards the serializer methods for newtypes.
+/// Forwards the serializer methods for newtypes. The closure takes their notes.
 macro_rules! around {
-    ($($name:ident($($arg:ident: $type:ty),*))*) => {$(
+    ($($name:ident($($arg:ident: $type:ty),*) $(=> $note:expr)?;)*) => {$(
         fn $name<T: Serialize + ?Sized>(self, $($arg: $type,)* value: &T) -> Result<S::Ok, S::Error> {
+            $(self.style.note($note);)?
             self.wrapped.$name($($arg,)* &Narrow { wrapped: value, style: self.style })
         }
     )*};
 }
 
-/// Forwards the serializer methods that begin a compound value.
+/// Forwards the serializer methods that begin a compound value. The closure takes their notes.
 macro_rules! begin {
-    ($($kind:ident $name:ident($($arg:ident: $type:ty),*))*) => {$(
+    ($($kind:ident $name:ident($($arg:ident: $type:ty),*) $(=> $note:expr)?;)*) => {$(
         type $kind = Narrow<S::$kind>;
         fn $name(self, $($arg: $type),*) -> Result<Self::$kind, S::Error> {
+            $(self.style.note($note);)?
             Ok(Narrow { wrapped: self.wrapped.$name($($arg),*)?, style: self.style })
         }
     )*};
 }
 
-/// Implements a compound serializer that wraps each element.
+/// Implements the compound serializers whose elements have positions.
 macro_rules! parts {
-    ($($kind:ident { $($name:ident($($field:ident)?))* })*) => {$(
+    ($($kind:ident $name:ident)*) => {$(
         impl<S: ser::$kind> ser::$kind for Narrow<S> {
             type Ok = S::Ok;
             type Error = S::Error;
-            $(fn $name<T: Serialize + ?Sized>(&mut self, $($field: Name,)? part: &T) -> Result<(), S::Error> {
-                self.wrapped.$name($($field,)? &Narrow { wrapped: part, style: self.style })
-            })*
+            fn $name<T: Serialize + ?Sized>(&mut self, part: &T) -> Result<(), S::Error> {
+                self.wrapped.$name(&Narrow { wrapped: part, style: self.style })
+            }
             fn end(self) -> Result<S::Ok, S::Error> { self.wrapped.end() }
         }
     )*};
+}
+
+/// Implements the compound serializers whose fields have names.
+macro_rules! structs {
+    ($($kind:ident)*) => {$(
+        impl<S: ser::$kind> ser::$kind for Narrow<S> {
+            type Ok = S::Ok;
+            type Error = S::Error;
+            fn serialize_field<T: Serialize + ?Sized>(&mut self, name: Name, part: &T) -> Result<(), S::Error> {
+                self.style.note(|notes| notes.field(type_name::<T>(), role_of::<T>()));
+                self.wrapped.serialize_field(name, &Narrow { wrapped: part, style: self.style })
+            }
+            fn skip_field(&mut self, name: Name) -> Result<(), S::Error> {
+                self.style.note(|notes| notes.skip(name));
+                Ok(())
+            }
+            fn end(self) -> Result<S::Ok, S::Error> {
+                self.style.note(Notes::close);
+                self.wrapped.end()
+            }
+        }
+    )*};
+}
+
+/// The compiler decides this condition.
+#[inline]
+fn is_str<T: ?Sized>() -> bool {
+    type_name::<T>() == type_name::<str>()
+}
+
+#[inline]
+fn role_of<T: ?Sized>() -> Role {
+    if is_str::<T>() { Role::Tag } else { Role::Plain }
 }
 
 impl<S: Serializer> Serializer for Narrow<S> {
@@ -108,18 +162,30 @@ impl<S: Serializer> Serializer for Narrow<S> {
     }
 
     around! {
-        serialize_newtype_struct(name: Name)
-        serialize_newtype_variant(name: Name, at: u32, variant: Name)
+        serialize_newtype_struct(name: Name);
+        serialize_newtype_variant(name: Name, at: u32, variant: Name) => Notes::key;
     }
 
     begin! {
-        SerializeSeq serialize_seq(len: Option<usize>)
-        SerializeTuple serialize_tuple(len: usize)
-        SerializeTupleStruct serialize_tuple_struct(name: Name, len: usize)
+        SerializeSeq serialize_seq(len: Option<usize>);
+        SerializeTuple serialize_tuple(len: usize);
+        SerializeTupleStruct serialize_tuple_struct(name: Name, len: usize);
         SerializeTupleVariant serialize_tuple_variant(name: Name, at: u32, variant: Name, len: usize)
-        SerializeMap serialize_map(len: Option<usize>)
-        SerializeStruct serialize_struct(name: Name, len: usize)
+            => Notes::key;
+        SerializeStruct serialize_struct(name: Name, len: usize) => |notes| notes.open(name);
         SerializeStructVariant serialize_struct_variant(name: Name, at: u32, variant: Name, len: usize)
+            => |notes| { notes.key(); notes.open(variant) };
+    }
+
+    type SerializeMap = Narrow<S::SerializeMap>;
+
+    fn serialize_map(self, len: Option<usize>) -> Result<Self::SerializeMap, S::Error> {
+        self.style.note(|notes| notes.open(""));
+        let style = match len {
+            Some(_) => self.style.without(Style::FLAT),
+            None => self.style.with(Style::FLAT),
+        };
+        Ok(Narrow { wrapped: self.wrapped.serialize_map(len)?, style })
     }
 
     fn serialize_none(self) -> Result<S::Ok, S::Error> {
@@ -196,11 +262,51 @@ impl<S: Serializer> Serializer for Narrow<S> {
 }
 
 parts! {
-    SerializeSeq { serialize_element() }
-    SerializeTuple { serialize_element() }
-    SerializeTupleStruct { serialize_field() }
-    SerializeTupleVariant { serialize_field() }
-    SerializeMap { serialize_key() serialize_value() }
-    SerializeStruct { serialize_field(field) }
-    SerializeStructVariant { serialize_field(field) }
+    SerializeSeq serialize_element
+    SerializeTuple serialize_element
+    SerializeTupleStruct serialize_field
+    SerializeTupleVariant serialize_field
+}
+
+structs! { SerializeStruct SerializeStructVariant }
+
+impl<S: ser::SerializeMap> ser::SerializeMap for Narrow<S> {
+    type Ok = S::Ok;
+    type Error = S::Error;
+
+    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), S::Error> {
+        let is_flat = self.style.has(Style::FLAT);
+        self.style
+            .note(|notes| if is_flat { notes.field("", Role::Flattened) } else { notes.key() });
+        let style = self.style.without(Style::NOTING_FIELDS);
+        self.wrapped.serialize_key(&Narrow { wrapped: key, style })
+    }
+
+    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), S::Error> {
+        self.wrapped.serialize_value(&Narrow { wrapped: value, style: self.style })
+    }
+
+    fn serialize_entry<K, V>(&mut self, key: &K, value: &V) -> Result<(), S::Error>
+    where
+        K: Serialize + ?Sized,
+        V: Serialize + ?Sized,
+    {
+        // serde writes the fields beside `flatten` with such a key, and no collection has one.
+        if is_str::<K>() {
+            self.style.note(|notes| {
+                let of = type_name::<V>();
+                let is_option = of.starts_with("core::option::");
+                notes.field(of, if is_option { Role::Optional } else { role_of::<V>() });
+            });
+            self.wrapped.serialize_key(&Narrow { wrapped: key, style: self.style })?;
+        } else {
+            self.serialize_key(key)?;
+        }
+        self.serialize_value(value)
+    }
+
+    fn end(self) -> Result<S::Ok, S::Error> {
+        self.style.note(Notes::close);
+        self.wrapped.end()
+    }
 }

@@ -8,7 +8,7 @@
 
 use super::codec::decode_stored;
 use super::fields::defaults;
-use super::remote::encode_command;
+use super::remote::encode_command_again;
 use super::shape::state_digest;
 use super::{Codec, Replicated, schema};
 use crate::store::digest::CommandHasher;
@@ -28,7 +28,7 @@ fn digest<M: Replicated, C: Codec>(bytes: &[u8]) -> Option<u64> {
     // A node with another program may have dropped a field that the other attempt still has. So the
     // command is encoded again, with and without packed lists of bytes, and one of these must have
     // the original length. Unlike the bytes, the length does not depend on the order in a map.
-    let own = encode_command::<M, C>(command, false).ok()?;
+    let own = encode_command_again::<M, C>(command, false).ok()?;
     let has_same_fields = own.bytes.len() == bytes.len() || own.unpacked().len() == bytes.len();
     has_same_fields.then_some(digest.value)
 }

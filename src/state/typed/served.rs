@@ -6,7 +6,7 @@
 
 use std::any::{Any, TypeId};
 
-use super::remote::{Encoded, decode_request, encode_command, encode_query};
+use super::remote::{Encoded, decode_request, encode_command_again, encode_query_again};
 use super::{Change, Codec, MessagePack, Queryable};
 use crate::error::{Error, Result};
 use crate::store::feed::Record;
@@ -24,7 +24,7 @@ pub(crate) struct ValueTypes {
     pub(crate) query: TypeId,
     pub(crate) change: TypeId,
     /// Decodes the command of a client, has it inspected, and encodes it for the log. The flag is
-    /// `lists_defaults` of [`encode_command`].
+    /// `lists_defaults` of [`encode_command_again`].
     pub(crate) transcode_command: fn(&[u8], Inspect<'_>, bool) -> Result<Encoded>,
     /// The same for a query.
     pub(crate) transcode_query: fn(&[u8], Inspect<'_>) -> Result<Vec<u8>>,
@@ -42,12 +42,12 @@ impl ValueTypes {
             transcode_command: |bytes, inspect, lists_defaults| {
                 let mut command = decode_request::<M::Command, C>("command", bytes)?;
                 inspect(&mut command)?;
-                encode_command::<M, C>(command, lists_defaults)
+                encode_command_again::<M, C>(command, lists_defaults)
             },
             transcode_query: |bytes, inspect| {
                 let mut query = decode_request::<M::Query, C>("query", bytes)?;
                 inspect(&mut query)?;
-                encode_query::<M::Query, C>(query)
+                encode_query_again::<M::Query, C>(query)
             },
             inspect_change: |record, observe| {
                 observe(&mut Change::<M>::decode::<C>(record).map_err(undecodable)?);

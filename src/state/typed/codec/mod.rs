@@ -68,6 +68,8 @@ struct Call {
     formats: Formats,
     subject: Subject,
     notes: Notes,
+    /// Whether an encoding notes its fields for `fields::layout`.
+    notes_fields: bool,
     /// Whether a packed value must decode without being unpacked first. The round-trip check sets
     /// it, so that a value is packed only if it decodes in one pass.
     is_strict: bool,
@@ -135,6 +137,7 @@ impl Call {
         formats: Formats::Both,
         subject: Subject::Own,
         notes: Notes::None,
+        notes_fields: false,
         is_strict: false,
         names_path: false,
         has_nil_units: false,
@@ -159,6 +162,23 @@ impl Call {
         self.run(|| C::decode(bytes)).map_err(explain::without_value)
     }
 
+    /// As [`Call::decode`], for bytes that were just written. If they have no prefix or suffix,
+    /// their `shape` saves the time to measure their depth.
+    fn decode_own<T: DeserializeOwned, C: Codec>(
+        self,
+        bytes: &[u8],
+        shape: Option<Shape>,
+    ) -> Result<T, String> {
+        let is_bare = !bytes.starts_with(&[LATER_FORMAT]) && !bytes.ends_with(&PACKED_SUFFIX);
+        match shape {
+            Some(Shape { depth, .. }) if is_bare && is_default::<C>() => {
+                let located = Located { value: bytes, depth, style: Style::COMPACT, counts: &[] };
+                self.run(|| read(bytes, located)).map_err(explain::without_value)
+            }
+            Some(_) | None => self.decode::<T, C>(bytes),
+        }
+    }
+
     /// Encodes a value in the formats of this call. `known` is its shape, if it was walked before.
     #[inline]
     fn encode<T: Serialize, C: Codec>(
@@ -168,8 +188,9 @@ impl Call {
     ) -> Result<Encoding, String> {
         // A `Serialize` impl may call the codec itself. The bytes of that inner call become a part
         // of the value, so they must not be packed. Nor may those for a codec that wraps this one.
+        // The fields of an inner call are no entries of the value.
         let formats = if self.formats == Formats::Packed { Formats::Compact } else { self.formats };
-        Self { formats, ..self }.run(|| {
+        Self { formats, notes_fields: false, ..self }.run(|| {
             let (bytes, shape) = if is_default::<C>() {
                 let (bytes, shape) = self.write(value, known)?;
                 (bytes, Some(shape))
@@ -188,6 +209,8 @@ impl Call {
         known: Option<Shape>,
     ) -> Result<(Vec<u8>, Shape), String> {
         let write: Writer<'_> = &|bytes, style| {
+            let style = if self.notes_fields { style.with(Style::NOTING_FIELDS) } else { style };
+            style.note(|notes| notes.begin(type_name::<T>()));
             let mut serializer = Serializer::new(bytes).with_struct_map();
             value.serialize(Narrow { wrapped: &mut serializer, style })
         };
@@ -230,21 +253,26 @@ impl Codec for MessagePack {
     }
 
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-        let Call { subject, notes, is_strict, names_path, .. } = CALL.get();
-        let Located { value, depth, style, counts } = locate(bytes, subject)?;
-        let mut reader = Deserializer::from_read_ref(value);
-        reader.set_max_depth(MAX_STORED_DEPTH);
+        read(bytes, locate(bytes, CALL.get().subject)?)
+    }
+}
 
-        match with_stack(depth, || dropped::deserialize(&mut reader, notes, style, counts)) {
-            Ok(value) => Ok(value),
-            Err(error) => {
-                // The type may have changed into one that reads only an array, not a packed list.
-                let unpacked = if is_strict { None } else { unpack(bytes) };
-                match unpacked {
-                    Some(plain) => Self::decode(&plain),
-                    None if names_path => Err(explain::undecoded(&error, value, &mut reader)),
-                    None => Err(error.to_string()),
-                }
+/// Decodes the value that was located in these bytes.
+fn read<T: DeserializeOwned>(bytes: &[u8], located: Located<'_>) -> Result<T, String> {
+    let Call { notes, is_strict, names_path, .. } = CALL.get();
+    let Located { value, depth, style, counts } = located;
+    let mut reader = Deserializer::from_read_ref(value);
+    reader.set_max_depth(MAX_STORED_DEPTH);
+
+    match with_stack(depth, || dropped::deserialize(&mut reader, notes, style, counts)) {
+        Ok(value) => Ok(value),
+        Err(error) => {
+            // The type may have changed into one that reads only an array, not a packed list.
+            let unpacked = if is_strict { None } else { unpack(bytes) };
+            match unpacked {
+                Some(plain) => MessagePack::decode(&plain),
+                None if names_path => Err(explain::undecoded(&error, value, &mut reader)),
+                None => Err(error.to_string()),
             }
         }
     }
@@ -435,9 +463,18 @@ impl Unchecked {
     /// # Errors
     /// If the codec fails.
     pub(super) fn new<T: Serialize, C: Codec>(subject: Subject, value: &T) -> Result<Self, String> {
+        Self::noting::<T, C>(subject, value, false)
+    }
+
+    /// As [`Unchecked::new`], with the option [`Call::notes_fields`].
+    fn noting<T: Serialize, C: Codec>(
+        subject: Subject,
+        value: &T,
+        notes_fields: bool,
+    ) -> Result<Self, String> {
         let packs = is_default::<C>() && matches!(subject, Subject::Packable | Subject::State);
         let formats = if packs { Formats::Packed } else { Formats::Compact };
-        Self::written::<T, C>(Call { formats, subject, ..Call::OWN }, value, None)
+        Self::written::<T, C>(Call { formats, subject, notes_fields, ..Call::OWN }, value, None)
     }
 
     /// Writes the value as `call` says, and then its other candidates.
@@ -504,12 +541,20 @@ impl Unchecked {
     pub(super) fn check<T: Serialize + DeserializeOwned, C: Codec>(
         self,
     ) -> Result<Checked, String> {
+        let notes = if self.call.subject == Subject::State { Notes::Structs } else { Notes::None };
+        self.check_noting::<T, C>(notes)
+    }
+
+    /// As [`Unchecked::check`]. Its decodings take these notes.
+    fn check_noting<T: Serialize + DeserializeOwned, C: Codec>(
+        self,
+        notes: Notes,
+    ) -> Result<Checked, String> {
         let subject = self.call.subject;
         let shape = self.shape;
         self.choose(&|bytes, written @ Call { names_path, .. }| {
-            let notes = if subject == Subject::State { Notes::Structs } else { Notes::None };
             let call = Call { subject, notes, is_strict: true, names_path, ..Call::OWN };
-            let decode = || call.decode::<T, C>(bytes);
+            let decode = || call.decode_own::<T, C>(bytes, shape);
             let (back, structs) = if notes == Notes::Structs {
                 unwritten::collect(decode)
             } else {
@@ -590,7 +635,7 @@ impl Unchecked {
 }
 
 /// Encodes a value without packing, and checks that it survives a round trip.
-#[cfg(any(test, feature = "testing"))]
+#[cfg(test)]
 pub(super) fn encode_checked<T: Serialize + DeserializeOwned, C: Codec>(
     value: &T,
 ) -> Result<Checked, String> {

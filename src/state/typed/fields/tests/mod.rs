@@ -8,12 +8,19 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
 use super::defaults;
-use crate::state::typed::MessagePack;
-use crate::state::typed::codec::{self, Subject, Unchecked, strict};
+use super::unknown::Search;
+use crate::base::rng::Rng;
+use crate::state::typed::codec::strict::{self, Author};
+use crate::state::typed::codec::{self, Subject, Unchecked};
+use crate::state::typed::{Codec, MessagePack};
 
 macro_rules! types {
     ($($item:item)*) => { $(#[derive(Clone, Default, Serialize, Deserialize)] $item)* }
 }
+
+mod oracle;
+mod pairs;
+mod unwritten;
 
 fn checked<T: Serialize + DeserializeOwned>(
     subject: Subject,
@@ -24,13 +31,12 @@ fn checked<T: Serialize + DeserializeOwned>(
 
 /// A command as a node writes it during a rollout.
 fn listed<T: Serialize + DeserializeOwned>(value: &T) -> Vec<u8> {
-    let mut bytes = checked(Subject::Packable, value).unwrap();
-    strict::list_defaults::<T, MessagePack>(&mut bytes);
-    bytes
+    strict::encode::<T, MessagePack>(Subject::Packable, value, Author::Caller, true).unwrap().bytes
 }
 
 fn lost_in<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> String {
-    strict::decode::<T, MessagePack>(Subject::Stored, bytes).unwrap().1.unwrap_or_default()
+    let decoded = strict::decode::<T, MessagePack>(Subject::Stored, bytes, Search::LostAnywhere);
+    decoded.unwrap().1.unwrap_or_default()
 }
 
 fn lost<T: Serialize + DeserializeOwned>(value: impl Serialize + DeserializeOwned) -> String {
@@ -169,7 +175,7 @@ fn r77_a_field_that_has_moved_is_lost() {
 #[test]
 fn the_list_of_defaults_is_rare_and_can_be_taken_off() {
     types! { struct Usual { amount: u64, note: Option<String>, blob: Vec<u8> } }
-    let usual = Usual { note: Some("a".into()), ..Usual::default() };
+    let usual = Usual { amount: 1, note: Some("a".into()), blob: vec![1] };
     assert_eq!(listed(&usual), checked(Subject::Packable, &usual).unwrap());
 
     let value = (vec![200_u8; 999], news()[0].0.clone());
@@ -191,7 +197,11 @@ fn damaged_bytes_cause_no_panic() {
         damaged[at] = byte;
         for bytes in [&damaged[..], &damaged[..=at]] {
             defaults::strip(bytes);
-            let result = strict::decode::<Tagged<Old>, MessagePack>(Subject::Message, bytes);
+            let result = strict::decode::<Tagged<Old>, MessagePack>(
+                Subject::Message,
+                bytes,
+                Search::LostAnywhere,
+            );
             decoded += usize::from(result.is_ok());
         }
     }
@@ -199,54 +209,33 @@ fn damaged_bytes_cause_no_panic() {
 }
 
 #[test]
-#[expect(dead_code, reason = "the fields only have to exist")]
-fn r77_a_state_with_a_field_that_is_never_written_gets_no_snapshot() {
+fn r77_nothing_inside_a_retired_field_is_lost() {
     types! {
-        struct Hash { name: u8, #[serde(skip_serializing)] hash: Option<String> }
-        struct Only { #[serde(skip_serializing)] hash: Option<String> }
-        struct Aliased { #[serde(alias = "n")] name: u8, #[serde(default, skip_serializing)] hash: String }
-        #[serde(deny_unknown_fields)]
-        struct Denying { name: u8, #[serde(default, skip_serializing)] hash: String }
-        #[serde(tag = "type")]
-        struct WithTag { name: u8, #[serde(default, skip_serializing)] hash: String }
-        enum Variant { #[default] None, User { #[serde(default, skip_serializing)] hash: String } }
+        struct Stored { retired: New, #[serde(rename = "new")] moved: Inner }
+        struct Inner { owner: New }
+        struct Reader {
+            #[serde(default, skip_serializing)]
+            #[expect(dead_code, reason = "it only names the field")]
+            retired: IgnoredAny,
+            #[serde(alias = "new")]
+            moved: Retiring,
+            // It makes up for the missing name, so that only a test tells that nothing reads it.
+            #[serde(default)]
+            added: [Old; 3],
+        }
+        struct Retiring {
+            #[serde(default, skip_serializing)]
+            #[expect(dead_code, reason = "it only names the field")]
+            owner: IgnoredAny,
+        }
     }
-    fn refusal<T: Serialize + DeserializeOwned>(value: T) -> String {
-        checked(Subject::State, &(1, vec![value])).unwrap_err()
-    }
-    for reason in [
-        refusal(Hash::default()),
-        refusal(Only::default()),
-        refusal(Aliased::default()),
-        refusal(Denying::default()),
-        refusal(WithTag::default()),
-        refusal(Variant::User { hash: String::new() }),
-    ] {
-        assert!(
-            crate::state::typed::unwritten::is_cause_of(&reason) && reason.contains("hash"),
-            "{reason}"
-        );
-    }
+    let new = New { limit: Some(7), ..New::default() };
+    assert_eq!(lost::<Reader>(Stored { retired: new.clone(), moved: Inner { owner: new } }), "");
 }
 
 #[test]
-#[expect(dead_code, reason = "the fields only have to exist")]
-fn r77_a_field_that_is_left_out_on_purpose_passes() {
-    types! {
-        struct Skipped { name: u8, #[serde(skip)] cache: u8 }
-        struct Sparse { #[serde(default, alias = "a", skip_serializing_if = "Option::is_none")] note: Option<u8> }
-        #[serde(deny_unknown_fields)]
-        struct Aliased { #[serde(alias = "a", alias = "b")] name: u8 }
-        struct Retired { #[serde(default, skip_serializing)] owner: IgnoredAny, name: u8 }
-        struct Legacy { name: u8, #[serde(default, skip_serializing)] old_name: Option<u8> }
-        #[serde(from = "Legacy")]
-        struct Converted { name: u8 }
-    }
-    impl From<Legacy> for Converted {
-        fn from(old: Legacy) -> Self {
-            Self { name: old.old_name.unwrap_or(old.name) }
-        }
-    }
-    let state = <(Skipped, Sparse, Aliased, Retired, Converted, Duration)>::default();
-    checked(Subject::State, &state).unwrap();
+fn r77_a_value_behind_many_unknown_blanks_is_lost() {
+    let mut fields = BTreeMap::from_iter((0..200).map(|n| (format!("f{n}"), "")));
+    fields.extend([("owner".to_owned(), ""), ("z".to_owned(), "value")]);
+    assert_eq!(lost_in::<Old>(&MessagePack::encode(&fields).unwrap()), "z");
 }
