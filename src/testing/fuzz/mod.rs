@@ -5,6 +5,8 @@
 //! libFuzzer. Each function is deterministic, without clocks, threads or randomness, so an input
 //! always gives the same run.
 
+#[cfg(feature = "typed")]
+mod fields;
 mod gate;
 mod input;
 mod log;
@@ -14,6 +16,8 @@ mod snapshot;
 mod tests;
 mod wire;
 
+#[cfg(feature = "typed")]
+pub use fields::fields;
 pub use gate::gate;
 pub use log::{identity, log_open};
 pub use records::records;
@@ -62,11 +66,13 @@ fn runtime() -> &'static tokio::runtime::Runtime {
 pub type Target = fn(&[u8]);
 
 /// Every fuzz function by name. `fuzz/run` and the tests use this list.
-pub const TARGETS: [(&str, Target); 6] = [
+pub const TARGETS: &[(&str, Target)] = &[
     ("wire", wire),
     ("gate", gate),
     ("log_open", log_open),
     ("snapshot_stream", snapshot_stream),
     ("identity", identity),
     ("records", records),
+    #[cfg(feature = "typed")]
+    ("fields", fields),
 ];

@@ -37,7 +37,7 @@ fn run(target: Target, data: &[u8]) -> Result<(), String> {
 
 #[test]
 fn every_stored_input_is_survived() {
-    for (name, target) in TARGETS {
+    for &(name, target) in TARGETS {
         for (file, data) in inputs(name) {
             run(target, &data).unwrap_or_else(|e| panic!("tests/fuzz/{name}/{file}: {e}"));
         }
@@ -46,7 +46,7 @@ fn every_stored_input_is_survived() {
 
 #[test]
 fn the_stored_seeds_are_those_that_the_generator_writes() {
-    for (name, _) in TARGETS {
+    for &(name, _) in TARGETS {
         let seeds = seeds::of(name);
         assert!(!seeds.is_empty(), "{name} has no seeds");
         if std::env::var_os("RAFTLINE_BLESS").is_some() {
@@ -100,7 +100,7 @@ fn random_inputs_are_survived() {
         None => 0..count.unwrap_or(RANDOM),
     };
     for seed in seeds {
-        for (name, target) in TARGETS {
+        for &(name, target) in TARGETS {
             let data = random(seed);
             run(target, &data)
                 .unwrap_or_else(|e| panic!("{name} with RAFTLINE_SEED={seed}: {e}\n{data:?}"));

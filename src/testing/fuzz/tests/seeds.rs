@@ -23,9 +23,43 @@ pub(super) fn of(target: &str) -> BTreeMap<String, Vec<u8>> {
         "snapshot_stream" => snapshot_stream(),
         "identity" => identity(),
         "records" => records(),
+        #[cfg(feature = "typed")]
+        "fields" => fields(),
         other => panic!("no seeds for {other}"),
     };
     all.into_iter().enumerate().map(|(n, data)| (format!("seed-{n:02}"), data)).collect()
+}
+
+/// Commands with their lists of defaults, and the inputs that take the most tests.
+#[cfg(feature = "typed")]
+fn fields() -> Vec<Vec<u8>> {
+    use serde_json::{Value, json};
+
+    use crate::state::typed::{Codec as _, MessagePack};
+    use crate::testing::fuzz::fields::listed;
+
+    let job = |tries: u8| json!({"Job": {"id": 1, "tries": tries}});
+    let tagged = |op: &str, tries: u8| json!({"Tagged": {"op": op, "tries": tries}});
+    let nested = |around: &dyn Fn(Value) -> Value| (0..20).fold(job(0), |term, _| around(term));
+    let names = |count| Value::from_iter((0..count).map(|n| (format!("f{n}"), n % 2)));
+    let sets = Value::from_iter((1..12).rev().map(|count| names(6 * count)));
+    let commands = [
+        job(3),
+        json!({"All": [job(3), job(0), tagged("Put", 3), tagged("Get", 3), tagged("Get", 0)]}),
+        nested(&|term| json!({"Not": {"term": term, "tries": null}})),
+        nested(&|term| json!({"Moved": {"old": term}})),
+        json!({"Flat": {"id": null, "tries": 3, "sets": sets, "unknown": 1}}),
+        json!({"Job": {"retired": names(70)}}),
+        json!({"Job": names(200)}),
+        json!({"Bytes": [vec![200; 300], {}]}),
+    ];
+    let with_list = |bytes: &[u8]| listed(&MessagePack::decode(bytes)?);
+    let both = |command| {
+        let plain = MessagePack::encode(&command)?;
+        Ok([with_list(&plain)?, plain])
+    };
+    let seeds: Result<Vec<_>, String> = commands.into_iter().map(both).collect();
+    seeds.unwrap_or_else(|reason| panic!("{reason}")).concat()
 }
 
 fn tagged(kind: u8, message: &impl prost::Message) -> Vec<u8> {
