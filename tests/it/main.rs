@@ -23,6 +23,7 @@ mod election;
 mod ends;
 mod example_access;
 mod failover;
+mod fields;
 mod first_commands;
 mod full_disk;
 mod groups;
