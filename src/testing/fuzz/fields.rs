@@ -50,7 +50,7 @@ macro_rules! program { ($name:ident, $new:meta) => { pub(super) mod $name {
             Job(Job),
             All(Vec<Term>),
             Not { term: Box<Term>, #[cfg($new)] tries: Option<u8> },
-            Moved { #[cfg_attr($new, serde(rename = "new"))] #[serde(alias = "old", alias = "new")] term: Box<Term> },
+            Moved { #[cfg_attr($new, serde(rename = "new"))] #[serde(alias = "old", alias = "new", alias = "term")] term: Box<Term> },
             Tagged(Tagged),
             Flat { #[serde(flatten)] job: Job, sets: BTreeSet<BTreeMap<String, u8>> },
             Bytes(Vec<u8>, Job),

@@ -40,7 +40,7 @@ fn fields() -> Vec<Vec<u8>> {
 
     let job = |tries: u8| json!({"Job": {"id": 1, "tries": tries}});
     let tagged = |op: &str, tries: u8| json!({"Tagged": {"op": op, "tries": tries}});
-    let nested = |around: &dyn Fn(Value) -> Value| (0..20).fold(job(0), |term, _| around(term));
+    let nested = |around: &dyn Fn(Value) -> Value| (0..20).fold(job(3), |term, _| around(term));
     let names = |count| Value::from_iter((0..count).map(|n| (format!("f{n}"), n % 2)));
     let sets = Value::from_iter((1..12).rev().map(|count| names(6 * count)));
     let commands = [

@@ -211,7 +211,7 @@ fn damaged_bytes_cause_no_panic() {
 #[test]
 fn r77_nothing_inside_a_retired_field_is_lost() {
     types! {
-        struct Stored { retired: New, #[serde(rename = "new")] moved: Inner }
+        struct Stored { retired: New, #[serde(rename = "new")] moved: Inner, #[serde(default)] unknown: u8 }
         struct Inner { owner: New }
         struct Reader {
             #[serde(default, skip_serializing)]
@@ -230,7 +230,9 @@ fn r77_nothing_inside_a_retired_field_is_lost() {
         }
     }
     let new = New { limit: Some(7), ..New::default() };
-    assert_eq!(lost::<Reader>(Stored { retired: new.clone(), moved: Inner { owner: new } }), "");
+    // Only an unknown field starts a search.
+    let stored = Stored { retired: new.clone(), moved: Inner { owner: new }, unknown: 0 };
+    assert_eq!(lost::<Reader>(stored), "");
 }
 
 #[test]
@@ -238,4 +240,29 @@ fn r77_a_value_behind_many_unknown_blanks_is_lost() {
     let mut fields = BTreeMap::from_iter((0..200).map(|n| (format!("f{n}"), "")));
     fields.extend([("owner".to_owned(), ""), ("z".to_owned(), "value")]);
     assert_eq!(lost_in::<Old>(&MessagePack::encode(&fields).unwrap()), "z");
+}
+
+#[test]
+fn r77_a_value_that_hides_a_default_does_not_spoil_later_ones() {
+    types! {
+        #[derive(PartialEq)]
+        struct Range { least: u8, #[serde(default = "three")] most: u8 }
+        struct OldRange { least: u8 }
+        struct Checked(#[serde(deserialize_with = "ordered")] Range);
+        struct Omitting { #[serde(default, skip_serializing_if = "is_usual")] range: Range }
+        struct OldOmitting { range: OldRange }
+    }
+    fn ordered<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Range, D::Error> {
+        let range = Range::deserialize(from)?;
+        (range.least <= range.most).then_some(range).ok_or(serde::de::Error::custom("reversed"))
+    }
+    fn is_usual(range: &Range) -> bool {
+        *range == Range { least: 0, most: 3 }
+    }
+    assert_eq!(lost::<OldRange>(Checked(Range { least: 5, most: 9 })), "OldRange.most");
+    assert_eq!(
+        lost::<OldOmitting>(Omitting { range: Range { least: 0, most: 9 } }),
+        "OldRange.most"
+    );
+    assert_eq!(lost::<OldRange>(Checked(Range { least: 1, most: 3 })), "");
 }

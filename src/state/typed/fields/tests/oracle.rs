@@ -9,9 +9,9 @@ use serde::de::DeserializeOwned;
 use super::pairs::{self, OTHERS, Pair, USUAL, new, old};
 use super::{listed, lost_in};
 use crate::base::rng::seed_count;
-use crate::state::typed::MessagePack;
 use crate::state::typed::codec::{Subject, strict};
 use crate::state::typed::fields::unknown::Search;
+use crate::state::typed::{Codec as _, MessagePack};
 
 /// Returns the pairs whose values all had the same verdict.
 fn judge<Old, New>(pairs: &[Pair]) -> Vec<&'static str>
@@ -64,4 +64,17 @@ fn r77_an_entry_of_protocol_8_keeps_its_verdict_under_an_alias() {
     };
     let missed = lossy.filter(|(_, value)| passes(value)).map(|(name, _)| *name);
     assert_eq!(BTreeSet::from_iter(missed), ["UnderAlias"].into());
+}
+
+#[test]
+fn r77_a_text_that_looks_like_a_tag_keeps_its_default_beyond_the_bound_on_tags() {
+    let lost = |name: &str, mode: &str| {
+        let bytes = MessagePack::encode(&BTreeMap::from([("name", name), ("mode", mode)])).unwrap();
+        let value = MessagePack::decode::<new::ByHand<false>>(&bytes).unwrap();
+        lost_in::<old::ByHand<false>>(&listed(&value))
+    };
+    for name in 0..300 {
+        assert_eq!(lost(&name.to_string(), "slow"), "ByHand.mode");
+    }
+    assert_eq!(lost("another", "fast"), "");
 }
