@@ -242,7 +242,7 @@ step_more_seeds() {
   RAFTLINE_SEEDS=300 cargo test --locked --lib --test it -- random_walk regressions_hold random_inputs_are_survived \
     random_migrations_get_the_verdict
   RAFTLINE_SEEDS=20 cargo test --locked --lib -- good_stores_pass engine_survives_whatever \
-    every_loss_of_power_leaves a_loss_of_power_while_a_thread explanations_are_small
+    every_loss_of_power_leaves a_loss_of_power_while_a_thread explanations_are_small the_values_that_survive_it
   RAFTLINE_SEEDS=12 cargo test --locked --lib -- seeds_hold flaws_of_durable_user_stores
   RAFTLINE_SEEDS=8 cargo test --locked --lib every_crash_state_of_a_sample
   RAFTLINE_SEEDS=6 cargo test --locked --lib flaws_of_user_stores

@@ -4,6 +4,7 @@
 //! The unit tests of the codec judge all pairs of types.
 
 #[path = "../../src/state/typed/fields/tests/pairs.rs"]
+#[allow(dead_code, reason = "only the usual pairs are used here")]
 mod pairs;
 
 use std::fmt::Debug;
