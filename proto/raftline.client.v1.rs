@@ -384,7 +384,7 @@ pub struct ReadIndexResponse {
     pub index: u64,
 }
 /// Why a call failed. It describes this attempt alone.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Failure {
     #[prost(enumeration = "failure::Kind", tag = "1")]
     pub kind: i32,
@@ -400,6 +400,12 @@ pub struct Failure {
     /// DISK_FULL: the leader. MISSED: this node, if its state has differed
     #[prost(uint64, tag = "5")]
     pub node: u64,
+    /// NOT_READY: the code of the state that refuses the call, such as "held", or empty
+    #[prost(string, tag = "6")]
+    pub cause: ::prost::alloc::string::String,
+    /// NOT_READY: only an operator can end that state on this node
+    #[prost(bool, tag = "7")]
+    pub needs_operator: bool,
 }
 /// Nested message and enum types in `Failure`.
 pub mod failure {

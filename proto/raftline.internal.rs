@@ -137,6 +137,9 @@ pub struct Report {
     /// Of a member with a database: its free bytes or those of the log, if below the reserve.
     #[prost(uint64, optional, tag = "8")]
     pub store_free: ::core::option::Option<u64>,
+    /// The member's Store is not typed, and would stop at a wake.
+    #[prost(bool, tag = "9")]
+    pub lacks_wakes: bool,
     /// Some of the many groups of the member are not healthy.
     #[prost(bool, tag = "60")]
     pub has_unwell_groups: bool,
@@ -329,6 +332,9 @@ pub struct RoundId {
     /// names another round, so two formats are never compared.
     #[prost(bool, tag = "4")]
     pub hashes_blocks: bool,
+    /// They have `StateFormat::Bare` instead.
+    #[prost(bool, tag = "5")]
+    pub is_bare: bool,
 }
 /// Where the state of a member comes from.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -724,6 +724,11 @@ pub struct Refused {
     /// TOO_LARGE: what the leader takes, in bytes; OVERLOADED: its bound; 0: not sent
     #[prost(uint64, tag = "6")]
     pub limit: u64,
+    /// NO_LEADER: the code of the state that refuses the call, or empty
+    #[prost(string, tag = "7")]
+    pub cause: ::prost::alloc::string::String,
+    #[prost(bool, tag = "8")]
+    pub needs_operator: bool,
 }
 /// Nested message and enum types in `Refused`.
 pub mod refused {

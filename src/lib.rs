@@ -246,6 +246,7 @@ pub mod manual {
         timers: "../docs/timers.md",
         tls: "../docs/tls.md",
         troubleshooting: "../docs/troubleshooting.md",
+        not_serving: "../docs/not-serving.md",
         tutorial: "../docs/tutorial.md",
         upgrading: "../docs/upgrading.md",
         watching: "../docs/watching.md",

@@ -16,6 +16,7 @@ use crate::consensus::node::event::{Event, Purpose, ResyncStep, SnapshotEvent};
 use crate::error::{Error, Result};
 use crate::mailbox::{Call, Mailbox};
 use crate::offline::Backup;
+use crate::status::gate;
 use crate::storage::snapshot::SnapshotReader;
 use crate::types::{Index, SnapshotMeta};
 
@@ -138,7 +139,7 @@ impl Mailbox {
             let reader = reader.into_inner().unwrap_or_else(PoisonError::into_inner);
 
             // The replica may have turned out to differ while the snapshot was taken.
-            self.replica.check_sound()?;
+            self.replica.admit(gate::Call::Source)?;
             Ok(reader.with_label(label))
         })
     }
@@ -149,10 +150,12 @@ impl Mailbox {
         let own = self.replica.status.borrow().id;
         let mut retry = Retry::on_any_executor(self.replica.config.heartbeat).within(self.timeout);
         while let Some(difference) = self.difference().filter(|d| d.is_in_minority(own)) {
-            // `check_sound` fails once the difference counts as established (R49).
-            if self.replica.check_sound().is_err() || !retry.wait().await {
-                let reason = format!("{difference}: take the backup on a node of the quorum");
-                return Err(Error::NotReady { reason });
+            // The gate refuses once the difference counts as established (R49).
+            let reason = format!("{difference}: take the backup on a node of the quorum");
+            if let Some(refusal) = self.replica.find(gate::Call::Source, gate::Verdict::Refuses) {
+                return Err(gate::Refusal { reason, ..refusal }.into());
+            } else if !retry.wait().await {
+                return Err(Error::not_ready(reason));
             }
         }
         Ok(())

@@ -81,7 +81,7 @@ pub(crate) async fn on_thread<T: Send + 'static>(
 }
 
 fn spawn(work: impl FnOnce() + Send + 'static) -> Result<()> {
-    tasks::thread("raftline-backup", work).map(drop).map_err(|error| Error::NotReady {
-        reason: format!("no thread can be started for the backup: {error}"),
+    tasks::thread("raftline-backup", work).map(drop).map_err(|error| {
+        Error::not_ready(format!("no thread can be started for the backup: {error}"))
     })
 }

@@ -69,8 +69,11 @@ impl Mailbox {
                 Answer::Refused(refused) => return Err(outcomes::error(&refused, 0, 0)),
                 other => reply_in(other),
             };
-            report.and_then(|report| wire::decode(&report)).ok_or_else(|| Error::NotReady {
-                reason: format!("the leader, node {}, has sent an unexpected response", leader.id),
+            report.and_then(|report| wire::decode(&report)).ok_or_else(|| {
+                Error::not_ready(format!(
+                    "the leader, node {}, has sent an unexpected response",
+                    leader.id
+                ))
             })
         })
     }

@@ -19,8 +19,10 @@ use crate::error::{Error, Leader, Result};
 use crate::mailbox::Mailbox;
 use crate::runtime::host::peer_request::{PeerRequest, reply_in};
 use crate::status::comparison::Replicas;
+use crate::status::fitness::unfit;
+use crate::status::gate::REPLAY;
 use crate::status::quorum::{Fitness, Stop};
-use crate::status::{MemberStatus, Status, StoreState, has_caught_up, is_fit, quorum_of};
+use crate::status::{MemberStatus, Status, StoreState, has_caught_up, quorum_of};
 use crate::types::{NodeId, Term};
 
 /// The answers to [`Command::Fitness`].
@@ -35,8 +37,8 @@ const UNREADY: &[u8] = b"unready";
 const LEADER_TIMEOUTS: u32 = 3;
 
 impl Mailbox {
-    /// Succeeds if this node may be stopped or wiped now: without it, a quorum of sound voters is
-    /// left that have caught up, reach each other and have free disk space. With many groups, that
+    /// Succeeds if this node may be stopped or wiped now: without it, a quorum of
+    /// [fit voters](crate::manual::operations#fit-voters) is left that reach each other. With many groups, that
     /// holds for each of them. Call it on any member, before each node: it reserves nothing.
     ///
     /// # Errors
@@ -74,7 +76,7 @@ impl Mailbox {
             self.check_stop(node, stop).await
         };
         match answer {
-            Err(Error::NotReady { reason }) => Ok(reason.into()),
+            Err(Error::NotReady { reason, .. }) => Ok(reason.into()),
             answer => answer.map(|()| Bytes::new()),
         }
     }
@@ -82,14 +84,13 @@ impl Mailbox {
     /// Answers [`Command::Fitness`]: whether the leader of `term` can count on this voter.
     pub(super) fn own_fitness(&self, term: Term) -> Bytes {
         let status = self.replica.status.borrow().clone();
-        let Replicas { is_catching_up, replay_hold, .. } = *lock(&self.replica.replicas);
-        // `replay_hold` is set while the check of a replay keeps this node from being ready (R57).
-        let is_current = status.term == term && !is_catching_up && replay_hold.is_none();
+        let is_current = status.term == term && !lock(&self.replica.replicas).is_catching_up;
 
         Bytes::from_static(match status.store {
             StoreState::Hanging => HANGING,
             StoreState::Current if is_current => match self.ready() {
                 Ok(()) => FIT,
+                Err(_) if self.replica.gate.has(&REPLAY) => DOUBTFUL,
                 Err(Error::NotReady { .. }) if !status.disk_stalled => UNREADY,
                 Err(_) => DOUBTFUL,
             },
@@ -216,6 +217,7 @@ fn judge(
     // A held node serves nothing, and its cure is a restart. The other held nodes still vote (R77).
     let cures_hold = stop == Stop::Restart && known.held.contains(&node);
 
+    let why = |m: &MemberStatus| unfit(status, m, known.differs(m.id));
     // `Fitness` is ordered from best to worst, so `max` takes the worse of two.
     let fitness = |m: &MemberStatus| {
         let answer = answers.iter().find(|(id, _)| *id == m.id);
@@ -227,7 +229,7 @@ fn judge(
             }
             _ if answer == Fitness::Hanging && m.acknowledges == Some(false) => Fitness::Down,
             _ if lacks_space && has_caught_up(m) && !differs(m.id) => answer.max(space(m)),
-            _ if answer == Fitness::Fit && is_fit(status, m) && !differs(m.id) => answer,
+            _ if answer == Fitness::Fit && why(m).is_none() => answer,
             _ => answer.max(Fitness::Doubtful),
         }
     };
@@ -237,8 +239,12 @@ fn judge(
     }
 
     let others = status.members.iter().filter(|m| m.voter && m.id != node);
-    let unfit = others.filter(|m| fitness(m) != Fitness::Fit);
-    let mut causes: Vec<String> = unfit.map(|m| format!("node {} does not count", m.id)).collect();
+    let cause = |m: &MemberStatus| {
+        let why = why(m).map(|why| format!(", because it {}", why.text())).unwrap_or_default();
+        format!("node {} does not count{why}", m.id)
+    };
+    let mut causes: Vec<String> =
+        others.filter(|m| fitness(m) != Fitness::Fit).map(cause).collect();
     let links = known.unproven_links.iter();
     causes.extend(links.map(|(a, b)| format!("nodes {a} and {b} have not reached each other")));
 
@@ -250,11 +256,10 @@ fn judge(
         format!("Now {}: wait, or see `raftctl status`", causes.join(", and "))
     };
     refuse(format!(
-        "without node {node}, there would be no quorum of sound voters that have caught up, reach \
-         each other and have disk space. {advice}"
+        "without node {node}, there would be no quorum of fit voters that reach each other. {advice}"
     ))
 }
 
 fn refuse<T>(reason: impl Into<String>) -> Result<T> {
-    Err(Error::NotReady { reason: reason.into() })
+    Err(Error::not_ready(reason))
 }

@@ -77,7 +77,7 @@ pub(super) fn damaged(name: &str, reason: impl fmt::Display) -> Error {
 /// that `Display` adds for the caller of a node.
 pub(super) fn reason(error: Error) -> String {
     match error {
-        Error::Invalid(reason) | Error::NotReady { reason } => reason,
+        Error::Invalid(reason) | Error::NotReady { reason, .. } => reason,
         other => other.to_string(),
     }
 }

@@ -240,7 +240,7 @@ impl Objects {
 
         let Ok(Some(control)) = self.readable_beside(name).boxed().await else { return first };
         let second = self.patient().read_slices(name, range).boxed().await;
-        let Err(Error::NotReady { reason }) = second else {
+        let Err(Error::NotReady { reason, .. }) = second else {
             return second.map_err(Failure::Failed);
         };
 
@@ -249,7 +249,7 @@ impl Objects {
                 let reason = format!("it stays unreadable, while others can be read ({reason})");
                 Err(Failure::Unreadable(format::reason(format::damaged(&self.path(name), reason))))
             }
-            Err(_) => Err(Error::NotReady { reason }.into()),
+            Err(_) => Err(Error::not_ready(reason).into()),
         }
     }
 

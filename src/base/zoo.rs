@@ -102,10 +102,12 @@ bugs! {
     ResyncDropsJobs "resync-drops-jobs" "R34" Lean(200, "nodes=3 resync=2000"), "an abandoned resync never gives the Store the entries that it has held back";
     BrokenLinkCounts "broken-link-counts" "R62" Lifecycle(500), "voters that do not reach each other count as a quorum";
     LaggardCounts "laggard-counts" "R62" Groups(500), "a replica that has not caught up counts towards a quorum";
+    StoppingCounts "stopping-counts" "R62" Lifecycle(500), "a voter that is about to stop counts towards the quorum that a removal leaves";
     MoveUnannounced "move-unannounced" "L3" Lifecycle(100), "a node does not announce its new address";
     CopyDisplaces "copy-displaces" "R56" Plain(200), "a copy of a directory takes the place of a member that still answers";
     JoinsAnyCaller "joins-any-caller" "R56" Plain(200), "an empty node joins a cluster that calls it, although its own peers are outside that one";
     StrayServes "stray-serves" "R56" Plain(300), "a node that has bootstrapped alone serves beside the cluster that has it as a member";
+    ForkServes "fork-serves" "R92" Plain(300), "the gate lets the calls to a fork pass, so only the core refuses them";
     RestartedForkServes "restarted-fork-serves" "R56" Plain(500), "the only voter of a fork with a read replica takes writes after a restart";
     ForkConfirmsReads "fork-confirms-reads" "R56" Plain(500), "a node that refuses calls still gives the read index to its read replica";
     AheadServesReads "ahead-serves-reads" "R74" Plain(500), "a node that has committed other entries than its leader answers linearizable reads";

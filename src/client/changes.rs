@@ -267,7 +267,7 @@ fn refusal(node: &Node, items: Items, status: &Status) -> Failure {
     if items == Items::Events && status.code() == Code::Unimplemented {
         let reason =
             format!("{} does not serve events: let its proxy pass WatchEvents", node.addr());
-        return Error::NotReady { reason }.into();
+        return Error::not_ready(reason).into();
     }
     node.failure(status)
 }

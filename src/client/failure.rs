@@ -12,6 +12,7 @@ use tonic::{Code, Status};
 
 use super::wire::{self, failure::Kind};
 use crate::error::Error;
+use crate::status::Cause;
 use crate::store::feed::Missed;
 use crate::store::idempotency::horizon::KEY_FORGOTTEN;
 use crate::store::skipping::FITS_NOWHERE;
@@ -47,9 +48,9 @@ impl From<Failure> for Error {
     fn from(failure: Failure) -> Self {
         match failure {
             Failure::Error(error) | Failure::Applied(error, _) => error,
-            Failure::KeyExpired(_) => Self::NotReady { reason: KEY_FORGOTTEN.to_owned() },
+            Failure::KeyExpired(_) => Self::not_ready(KEY_FORGOTTEN.to_owned()),
             Failure::Missed(missed) | Failure::Retracted(missed, _) => {
-                Self::NotReady { reason: missed.to_string() }
+                Self::not_ready(missed.to_string())
             }
         }
     }
@@ -89,10 +90,12 @@ impl From<Failure> for wire::Refusal {
             Error::WrongCluster(_) => Code::FailedPrecondition,
             _ => error.grpc_code(),
         });
+        let (cause, needs_operator) = error.encode_cause();
         let (own, text, [size, limit, node]) = describe(error);
 
         let node = retracts.unwrap_or(node);
-        let sent = wire::Failure { kind: kind.unwrap_or(own).into(), index, size, limit, node };
+        let kind = kind.unwrap_or(own).into();
+        let sent = wire::Failure { kind, index, size, limit, node, cause, needs_operator };
         let message = text.chars().take(MAX_TEXT).collect();
         Self { code: code.into(), message, failure: Some(sent) }
     }
@@ -106,7 +109,7 @@ fn describe(error: Error) -> (Kind, String, [u64; 3]) {
         Error::Rejected(reason) => (Kind::Rejected, reason, [0; 3]),
         // `PermissionDenied` has no kind of its own on the wire.
         Error::Invalid(reason) | Error::PermissionDenied(reason) => (Kind::Invalid, reason, [0; 3]),
-        Error::NotReady { reason } => (Kind::NotReady, reason, [0; 3]),
+        Error::NotReady { reason, .. } => (Kind::NotReady, reason, [0; 3]),
         Error::WrongCluster(reason) => (Kind::WrongCluster, reason, [0; 3]),
         Error::Unknown { reason } => (Kind::Unknown, reason, [0; 3]),
         Error::NoSuchGroup { name } => (Kind::NoSuchGroup, name, [0; 3]),
@@ -129,7 +132,7 @@ impl Failure {
     pub(super) fn of(status: &Status) -> Option<Self> {
         let bytes = status.metadata().get_bin(TRAILER)?.to_bytes().ok()?;
         let sent = wire::Failure::decode(bytes).ok()?;
-        let wire::Failure { index, size, limit, node, .. } = sent;
+        let wire::Failure { index, size, limit, node, needs_operator, .. } = sent;
         let reason = status.message().to_owned();
 
         Some(Self::Error(match sent.kind() {
@@ -153,7 +156,9 @@ impl Failure {
             Kind::Invalid => Error::Invalid(reason),
             Kind::TooLarge => Error::TooLarge { size, limit },
             Kind::NoLeader => Error::NoLeader,
-            Kind::NotReady => Error::NotReady { reason },
+            Kind::NotReady => {
+                Error::NotReady { reason, cause: Cause::from_code(&sent.cause), needs_operator }
+            }
             Kind::Timeout => Error::Timeout,
             Kind::Overloaded => Error::decode_overloaded("the node", limit),
             Kind::DiskFull => Error::DiskFull { node, free: size, reserve: limit },

@@ -26,7 +26,7 @@ use super::deadline::ready_by;
 use crate::base::lock::lock;
 use crate::error::{Error, Result};
 
-/// The most attempts in flight. A node allows a connection 768 concurrent streams. This is less, so
+/// The most attempts in flight. A node allows a connection 768 concurrent calls. This is less, so
 /// that the node still answers `Describe`.
 const MAX_ATTEMPTS: usize = 720;
 /// A command of more bytes needs room. Smaller ones are bounded by their number.

@@ -159,7 +159,7 @@ fn failures_have_the_released_codes_and_trailers() {
         F::Error(Error::Invalid(String::new())),
         F::Error(Error::TooLarge { size: 3, limit: 4 }),
         F::Error(Error::NoLeader),
-        F::Error(Error::NotReady { reason: String::new() }),
+        F::Error(Error::not_ready(String::new())),
         F::Error(Error::Timeout),
         F::Error(Error::Overloaded { what: "", bound: 4 }),
         F::Error(Error::DiskFull { node: 5, free: 3, reserve: 4 }),

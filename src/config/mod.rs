@@ -369,10 +369,14 @@ impl Config {
         u64::try_from(time.as_nanos().div_ceil(tick)).unwrap_or(u64::MAX)
     }
 
+    /// Whether raftctl may change the cluster through this node.
+    pub(crate) fn admits_raftctl(&self) -> bool {
+        self.admin_without_tls || self.tls.as_ref().is_some_and(|tls| !tls.allow_plain)
+    }
+
     /// What an error adds to its advice to run raftctl, if this node would refuse that.
     pub(crate) fn raftctl_hint(&self) -> &'static str {
-        let is_certified = self.tls.as_ref().is_some_and(|tls| !tls.allow_plain);
-        if is_certified || self.admin_without_tls {
+        if self.admits_raftctl() {
             return "";
         }
         " (without TLS, raftctl needs Config::admin_without_tls)"

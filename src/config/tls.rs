@@ -42,6 +42,8 @@ use crate::types::NodeId;
 ///
 /// # Algorithms and file formats
 ///
+/// The table holds for the feature `ring`. With `aws-lc-rs`, P-521 is supported too.
+///
 /// | | supported | not supported |
 /// | --- | --- | --- |
 /// | key of a node | ECDSA on P-256 or P-384, Ed25519, RSA of 2048 to 4096 bits | P-521, secp256k1, Ed448, DSA |

@@ -67,7 +67,7 @@ impl Error {
             Self::fatal("broken"),
             Self::NotLeader { leader: None },
             Self::NoLeader,
-            Self::NotReady { reason: "waits".to_owned() },
+            Self::not_ready("waits"),
             Self::Dropped,
             Self::Overloaded { what: "x", bound: 1 },
             Self::TooLarge { size: 2, limit: 1 },

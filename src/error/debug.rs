@@ -44,7 +44,7 @@ fn write_variant(error: &Error, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         tuples: Rejected, Invalid, Fatal, Membership, WrongCluster, Storage, PermissionDenied;
         structs:
             NotLeader { leader },
-            NotReady { reason },
+            NotReady { reason, cause, needs_operator },
             Overloaded { what, bound },
             TooLarge { size, limit },
             DiskFull { node, free, reserve },

@@ -63,7 +63,7 @@ impl Directory<'_> {
             || catalogue.read().group(id).is_some() && !zoo::has(Bug::GoneWhileDeleting);
         let gone = async { while is_listed() && versions.changed().await.is_ok() {} };
         clock::timeout(self.timeout, gone).await;
-        if is_listed() { Err(not_ready(BEING_DELETED)) } else { Ok(()) }
+        if is_listed() { Err(Error::not_ready(BEING_DELETED)) } else { Ok(()) }
     }
 
     /// Creates the group with this name unless it exists, and returns its id. It retries until the
@@ -94,7 +94,7 @@ impl Directory<'_> {
             let root = self.shared.root.with_timeout(retry.remaining());
             // The members are known once this node has caught up.
             match (root.read_index().await, last_reason) {
-                (Err(Error::Timeout), Some(reason)) => return Err(not_ready(reason)),
+                (Err(Error::Timeout), Some(reason)) => return Err(Error::not_ready(reason)),
                 (read, _) => read?,
             };
 
@@ -145,7 +145,7 @@ impl Directory<'_> {
             let reason = objection.unwrap_or_else(|| reason.to_owned());
             last_reason = Some(reason.clone());
             if !retry.wait().await {
-                return Err(not_ready(reason));
+                return Err(Error::not_ready(reason));
             }
         }
     }
@@ -222,8 +222,4 @@ impl Directory<'_> {
         );
         Error::Config { field: "shards", reason }
     }
-}
-
-pub(super) fn not_ready(reason: impl Into<String>) -> Error {
-    Error::NotReady { reason: reason.into() }
 }

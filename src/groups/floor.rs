@@ -209,7 +209,7 @@ fn unrecorded(error: Error) -> Error {
     if error.outcome() == Outcome::NotApplied {
         return error;
     }
-    Error::NotReady { reason: format!("the new term is unconfirmed ({error}): try again") }
+    Error::not_ready(format!("the new term is unconfirmed ({error}): try again"))
 }
 
 /// Waits until the clock is above the first election after a jump to this term.

@@ -15,7 +15,7 @@ use std::time::Duration;
 use super::catalogue::propose;
 use super::drafts::{Backup, Founding, unreadable};
 use super::group::{Group, Target};
-use super::kind::{Kind, Untyped, not_ready};
+use super::kind::{Kind, Untyped};
 use super::names;
 use crate::admin::chunks::on_thread;
 use crate::base::protocol::GROUP_IDENTITY;
@@ -255,7 +255,7 @@ impl Untyped {
             } else if now > last_reachable_at.min(allowed) + self.timeout {
                 let members = shared.catalogue.read().members(&lacking);
                 let nodes: Vec<_> = members.iter().map(|member| member.node_id).collect();
-                return Err(not_ready(format!(
+                return Err(Error::not_ready(format!(
                     "the nodes {nodes:?} have not restored the backup, so no group was created: \
                      start them or read their logs, and call create_from again"
                 )));
@@ -284,7 +284,7 @@ impl Untyped {
 }
 
 fn discarded() -> Error {
-    not_ready(
+    Error::not_ready(
         "the unfinished group was removed, because the other nodes did not hear this one: call \
          create_from again",
     )

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use super::catalogue::propose;
 use super::directory::Directory;
-pub(super) use super::directory::not_ready;
 use super::group::{Group, Target};
 use super::names;
 use super::shared::GroupsState;

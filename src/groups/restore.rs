@@ -19,7 +19,7 @@ use futures::FutureExt;
 use super::catalogue::propose;
 use super::drafts::{Backup, Founding, unreadable};
 use super::group::{Group, Target};
-use super::kind::{Kind, Untyped, not_ready};
+use super::kind::{Kind, Untyped};
 use super::names;
 use super::restoring::replicas::members;
 use super::restoring::{Record, Run};
@@ -138,7 +138,8 @@ impl Untyped {
         consent: Consent,
     ) -> Result<Target> {
         let target = self.restore_once(name, backup, consent, None).await?;
-        let target = target.ok_or_else(|| not_ready("the group was not restored: try again"))?;
+        let target =
+            target.ok_or_else(|| Error::not_ready("the group was not restored: try again"))?;
 
         let record = Record { shared: self.shared.clone(), root: self.root() };
         record.keep(names::full(&self.name, name)).await?;
@@ -181,7 +182,7 @@ impl Untyped {
             let raced = "another call has created the group meanwhile, and nothing was replaced: \
                          restore the backup again";
             let created = self.try_create(name, backup).await?;
-            return created.ok_or_else(|| not_ready(raced)).map(Some);
+            return created.ok_or_else(|| Error::not_ready(raced)).map(Some);
         };
 
         let target = self.target(entry.id, name).await;
@@ -197,7 +198,9 @@ impl Untyped {
             // A group of an older version might forget this restore. The read wakes the group, and
             // its leader then raises the version.
             target.read(None, Consistency::Linearizable).await?;
-            return Err(not_ready("the group still uses an old protocol version: try again"));
+            return Err(Error::not_ready(
+                "the group still uses an old protocol version: try again",
+            ));
         }
 
         if let Some(run) = run {
@@ -236,7 +239,7 @@ impl Untyped {
     }
 
     async fn stage(&self, backup: Backup) -> Result<Arc<Staged>> {
-        let check = self.shared.kind(&self.name)?.check_backup();
+        let check = self.root().replica.backup_check(self.shared.kind(&self.name)?.check_backup());
         let (vfs, folder) = self.shared.staging_folder().await?;
         Staged::write(vfs, folder, self.shared.config.disk_reserve, backup, check).await
     }
@@ -334,7 +337,7 @@ impl Untyped {
         };
         tokio::select! {
             biased;
-            () = replaced => Err(not_ready("the replicas of the group have changed: try again")),
+            () = replaced => Err(Error::not_ready("the replicas of the group have changed: try again")),
             error = self.failure(group, &mut founding) => {
                 Err(if matches!(error, Error::ShuttingDown) { unconfirmed(error) } else { error })
             }

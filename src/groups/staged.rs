@@ -22,7 +22,6 @@ use crate::error::{Error, Result, StorageError};
 use crate::runtime::driver::data_dir::{blocking, random_number};
 use crate::storage::snapshot::dir::SnapshotDir;
 use crate::storage::vfs::{Vfs, remove_all};
-use crate::store::SnapshotCheck;
 use crate::store::stream::Snapshot;
 use crate::types::{Position, SnapshotMeta};
 
@@ -89,7 +88,7 @@ impl Staged {
         folder: PathBuf,
         reserve: u64,
         backup: Backup,
-        check: SnapshotCheck,
+        check: impl FnOnce(Snapshot) -> Result<()> + Send + 'static,
     ) -> Result<Arc<Self>> {
         let staged = Arc::new(Self {
             files: SnapshotDir::peek(vfs.clone(), &folder).with_reserve(reserve),
@@ -107,15 +106,15 @@ impl Staged {
 
         let written = on_thread("copy", write).await?.unwrap_or_else(|error| Err(error.into()));
         written.map_err(|error| match error {
-            Error::Storage(error) => Error::NotReady {
-                reason: format!("this node cannot keep a copy of the backup: {error}"),
-            },
+            Error::Storage(error) => {
+                Error::not_ready(format!("this node cannot keep a copy of the backup: {error}"))
+            }
             other => other,
         })
     }
 
     /// Copies the backup into the file, which is finished only if `check` can read it back.
-    fn fill(&self, backup: Backup, check: SnapshotCheck) -> Result<()> {
+    fn fill(&self, backup: Backup, check: impl FnOnce(Snapshot) -> Result<()>) -> Result<()> {
         let mut writer = self.files.create(self.place, self.meta.membership.clone())?;
         writer.require_space(self.meta.size)?;
         for chunk in backup.into_chunks() {
@@ -124,7 +123,7 @@ impl Staged {
 
         let body = writer.read_back()?.into_body();
         let snapshot = Snapshot::new(self.place.index, self.meta.size, body);
-        check(&mut snapshot.beside(&self.files.path(self.place))).map_err(|error| {
+        check(snapshot.beside(&self.files.path(self.place))).map_err(|error| {
             let reason = reason_of(error);
             Error::Invalid(format!("the Store of this kind cannot read the backup: {reason}"))
         })?;

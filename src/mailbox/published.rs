@@ -138,7 +138,7 @@ impl Mailbox {
             let member = view.membership.as_ref()?.by_node(view.identity?.node_id)?;
             (member.raft_id == view.cluster()?.1).then(|| member.clone())
         };
-        find().ok_or_else(|| Error::NotReady { reason: "this node is not a member".to_owned() })
+        find().ok_or_else(|| Error::not_ready("this node is not a member"))
     }
 }
 

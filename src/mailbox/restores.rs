@@ -7,6 +7,7 @@ use super::{Call, Mailbox, await_status};
 use crate::call::reply::clock::{self, Time};
 use crate::error::Error;
 use crate::runtime::host::Phase;
+use crate::status::gate::{self, Sort, Verdict};
 
 impl Mailbox {
     /// On group 0, waits until the cluster is known to await no restore. Returns what is left of the
@@ -16,19 +17,23 @@ impl Mailbox {
             let began = Time::now();
             let mut status = self.replica.status.subscribe();
             let mut limit = pin!(clock::sleep(self.timeout));
-            while self.replica.may_await_restore() {
-                self.replica.host.former_history.check()?;
+            let gate = &self.replica.host.gate;
+            loop {
+                let Some(waiting) = gate.find(Sort::Single, gate::Call::Read, Verdict::Waits)
+                else {
+                    gate.admit(Sort::Single, gate::Call::Read)?;
+                    return Ok(self.timeout.saturating_sub(began.elapsed()));
+                };
                 if self.replica.host.phase() >= Phase::Stopping {
                     return Err(Error::ShuttingDown);
                 }
                 match await_status(&mut status, limit.as_mut()).await {
                     Err(Error::Timeout) if status.borrow().has_leader() => {
-                        return Err(self.replica.awaited_restore());
+                        return Err(waiting.into());
                     }
                     changed => self.explain(changed)?,
                 }
             }
-            Ok(self.timeout.saturating_sub(began.elapsed()))
         })
     }
 

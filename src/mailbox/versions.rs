@@ -54,8 +54,9 @@ impl Mailbox {
         #[cfg(feature = "sqlite")]
         if let Some(migrated) = self.replica.database.gate(program, self.timeout) {
             // A replica that refuses calls explains why it has not migrated.
-            let left =
-                migrated.await.or_else(|error| self.replica.check_serves().and(Err(error)))?;
+            let left = migrated.await.or_else(|error| {
+                self.replica.admit(crate::status::gate::Call::Peek).and(Err(error))
+            })?;
             return self.with_timeout(left).wait_for_program(program).await;
         }
 
@@ -73,13 +74,11 @@ impl Mailbox {
                 Ok(_) => {
                     Ok(self.timeout.saturating_sub(Time::now().saturating_duration_since(begin)))
                 }
-                Err(Error::Timeout) => Err(Error::NotReady {
-                    reason: format!(
-                        "the command needs version {program} of the program \
+                Err(Error::Timeout) => Err(Error::not_ready(format!(
+                    "the command needs version {program} of the program \
                          (Config::program_version) on every member, and some run version {}",
-                        self.replica.status.borrow().program_version
-                    ),
-                }),
+                    self.replica.status.borrow().program_version
+                ))),
                 Err(error) => Err(error),
             }
         })
@@ -91,13 +90,11 @@ impl Mailbox {
         self.check_caller()?;
         let needed = of_backup.max(FLOOR);
         match self.explain(self.wait_for(|status| status.protocol >= needed).await) {
-            Err(Error::Timeout) => Err(Error::NotReady {
-                reason: format!(
-                    "a member of the cluster runs an older release, or Config::max_protocol holds \
+            Err(Error::Timeout) => Err(Error::not_ready(format!(
+                "a member of the cluster runs an older release, or Config::max_protocol holds \
                      the cluster back: this call needs release {} on every node",
-                    Release::of(needed).series()
-                ),
-            }),
+                Release::of(needed).series()
+            ))),
             reached => reached.map(drop),
         }
     }

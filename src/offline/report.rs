@@ -365,7 +365,7 @@ impl fmt::Display for Report {
                 f,
                 "  ITS STATE DIFFERS from what callers were told: a replay has changed replies of \
                  program version {version}. See \
-                 docs/troubleshooting.md#a-node-is-held"
+                 docs/not-serving.md#a-node-is-held"
             )?;
         } else if self.differs {
             writeln!(

@@ -10,8 +10,10 @@ use std::fmt;
 
 use serde::Serialize;
 
+use super::fitness::unfit;
+use super::gate::{Call, Refusal};
 use super::quorum::{Fitness, Link};
-use super::{MemberStatus, Status, Uncompared, is_fit, quorum_of};
+use super::{MemberStatus, Status, Uncompared, quorum_of};
 use crate::base::protocol::Release;
 use crate::types::{Index, NodeId, RaftId};
 
@@ -153,7 +155,7 @@ impl fmt::Display for FaultyUpgrade {
             f,
             "the replies and the state of node {node} with program version {version} differ from \
              those of version {old_version} on {}. Stop the rollout, and before any resync see \
-             docs/troubleshooting.md#a-node-is-held",
+             docs/not-serving.md#a-node-is-held",
             nodes(old_nodes)
         )
     }
@@ -180,7 +182,7 @@ impl ReplayHold {
             Self::Checking => "this node is checking the replay of its log",
             Self::Opposed => {
                 "this program changes results that callers got (replay-differs). If this \
-                 persists, stop the rollout. See docs/troubleshooting.md#a-node-is-held"
+                 persists, stop the rollout. See docs/not-serving.md#a-node-is-held"
             }
         }
     }
@@ -192,8 +194,6 @@ pub(crate) struct Replicas {
     pub(crate) difference: Option<Difference>,
     /// Whether nothing but a changed replay shows that difference, so the states may be equal.
     pub(crate) is_only_in_replay: bool,
-    /// Why the replay keeps this node from being ready. None if it does not.
-    pub(crate) replay_hold: Option<ReplayHold>,
     /// Only a leader knows of a faulty upgrade.
     pub(crate) faulty_upgrade: Option<FaultyUpgrade>,
     /// The index of the last comparison in which two or more members took part; 0 if this node
@@ -213,18 +213,10 @@ pub(crate) struct Replicas {
     pub(crate) has_unwell_groups: bool,
     /// The members that differ from the majority.
     pub(crate) minority: Vec<RaftId>,
-    /// Whether calls that can go to another replica must not use this one (R49).
-    pub(crate) is_avoided: bool,
-    /// Whether this replica answers no call at all, because it is isolated or held.
-    pub(crate) refuses_calls: bool,
-    /// The error for the calls that one of those two fields refuses.
-    pub(crate) refusal: String,
-    /// Whether watchers must get no change of this replica now.
-    pub(crate) withholds_changes: bool,
+    /// The states that keep this replica from serving some calls.
+    pub(crate) refusals: Vec<Refusal>,
     /// The members that are held (R77).
     pub(crate) held: Vec<NodeId>,
-    /// In a catalogue: whether another replica of this node is held.
-    pub(crate) has_held_groups: bool,
     /// The index at which this run has last replaced a state that may have been wrong; 0: never.
     pub(crate) discarded_at: Index,
     /// The log index at which a backup has last replaced the state; 0 if none is known.
@@ -234,6 +226,16 @@ pub(crate) struct Replicas {
 }
 
 impl Replicas {
+    /// Whether such a call waits or is refused.
+    pub(crate) fn stops(&self, call: Call) -> bool {
+        self.refusals.iter().any(|refusal| refusal.stops(call))
+    }
+
+    /// Whether a member is known to differ from the majority, or is held.
+    pub(crate) fn differs(&self, id: NodeId) -> bool {
+        self.held.contains(&id) || self.difference.iter().any(|known| known.is_in_minority(id))
+    }
+
     /// The difference that the metrics report. It is None if only a changed replay shows it: the
     /// alert on that metric is critical, and a reply that was merely reworded must not raise it.
     pub(crate) fn alerting_difference(&self) -> Option<&Difference> {
@@ -243,10 +245,9 @@ impl Replicas {
     /// How many voters may fail if each of the `unproven_links` is taken to be broken (R62).
     /// `status` must be that of a leader.
     pub(crate) fn spare(&self, status: &Status) -> usize {
-        let differs = |id| self.difference.iter().any(|known| known.is_in_minority(id));
-        let fitness = |member: &MemberStatus| {
-            let counts = is_fit(status, member) && !differs(member.id);
-            if counts { Fitness::Fit } else { Fitness::Doubtful }
+        let fitness = |member: &MemberStatus| match unfit(status, member, self.differs(member.id)) {
+            None => Fitness::Fit,
+            Some(_) => Fitness::Doubtful,
         };
         quorum_of(status, &self.unproven_links, fitness).spare()
     }

@@ -4,9 +4,10 @@
 //! (`caveats`). From these, `health` computes a `HealthReport`: a level, problems and remedies.
 
 pub(crate) mod alarm;
-mod cause;
 mod caveats;
 pub(crate) mod comparison;
+pub(crate) mod fitness;
+pub(crate) mod gate;
 pub(crate) mod health;
 pub(crate) mod quorum;
 mod remedy;
@@ -16,14 +17,14 @@ use std::fmt;
 
 use serde::Serialize;
 
+pub use crate::types::cause::Cause;
 use crate::types::{Index, NodeId, Term};
 use alarm::Alarm;
-pub use cause::Cause;
 pub(crate) use caveats::{Caveats, Uncompared};
 pub use health::Level;
 pub(crate) use health::{
-    BRIEF_OUTAGE, NO_FIRST_SNAPSHOT, has_caught_up, is_fit, lacks_quorum, may_have_lost_quorum,
-    quorum_of, time as duration_text,
+    BRIEF_OUTAGE, NO_FIRST_SNAPSHOT, has_caught_up, lacks_quorum, may_have_lost_quorum, quorum_of,
+    time as duration_text,
 };
 pub(crate) use remedy::Audience;
 pub(crate) use report::Condition;
@@ -159,11 +160,16 @@ pub struct MemberStatus {
     pub store_lags: bool,
     /// Whether it has reported that its disk is nearly full; on the leader only.
     pub disk_short: bool,
+    /// Whether it has reported that it is about to stop; on the leader only.
+    pub is_stopping: bool,
     /// How the leader replicates to it; on the leader only.
     pub replication: Option<Replication>,
     /// How much of its snapshot has been sent, 0 to 100; on the leader only, and only in
     /// [`Replication::Snapshot`].
     pub snapshot_percent: Option<u8>,
+    /// Why the last attempt to send it a snapshot has failed, or still waits; on the leader only.
+    /// Empty once it needs none.
+    pub snapshot_obstacle: String,
     /// Milliseconds since the last message from the member. None if there was none yet, or the
     /// member is this node. Followers exchange messages only in elections, so it is also None if
     /// the member fell silent while both it and this node were followers.

@@ -46,8 +46,8 @@ pub(crate) trait Consent: Send + Sync {
     fn ask(&self, dropping: Dropping) -> BoxFuture<'_, Result<()>>;
 }
 
-/// An answer that was given in advance, for a Store without a node.
-#[cfg(any(feature = "archive", all(feature = "typed", any(test, feature = "testing"))))]
+/// An answer that was given in advance, for a Store without a node, and for the check of a backup.
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct Standing {
     pub(crate) accepts: bool,
     /// The version of the program.
@@ -56,14 +56,21 @@ pub(crate) struct Standing {
     pub(crate) advice: &'static str,
 }
 
-#[cfg(any(feature = "archive", all(feature = "typed", any(test, feature = "testing"))))]
+impl Standing {
+    pub(super) fn answer(self, dropping: Dropping) -> Result<()> {
+        if self.accepts || dropping.is_of_newer_snapshot(self.version) {
+            return Ok(());
+        }
+        Err(Error::Invalid(format!(
+            "{dropping} at index {}. {REMEDY}. Or {}",
+            dropping.index, self.advice
+        )))
+    }
+}
+
 impl Consent for Standing {
     fn ask(&self, dropping: Dropping) -> BoxFuture<'_, Result<()>> {
-        let answer = match self.accepts || dropping.is_of_newer_snapshot(self.version) {
-            true => Ok(()),
-            false => Err(Error::Invalid(format!("{}. Or {}", dropping.refusal(), self.advice))),
-        };
-        Box::pin(std::future::ready(answer))
+        Box::pin(std::future::ready(self.answer(dropping)))
     }
 }
 

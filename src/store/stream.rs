@@ -5,6 +5,7 @@
 use std::fmt;
 use std::io::{self, Read, Write};
 
+use super::consent::{Dropping, Standing};
 use crate::base::large_buffer::LargeBuffer;
 use crate::base::tasks;
 use crate::error::{Error, Result};
@@ -169,8 +170,18 @@ pub struct Snapshot {
     /// For the check of a backup: a directory for temporary files.
     #[cfg_attr(not(feature = "sqlite"), allow(dead_code, reason = "only SQLite needs it"))]
     pub(crate) scratch: Option<std::path::PathBuf>,
+    /// Set by the check of a typed state: the fields that a restore would drop (R77).
+    pub(crate) dropping: Option<Dropping>,
     /// The first read error.
     failure: Option<String>,
+}
+
+impl Standing {
+    /// Runs the Store's check of a backup, which also fails if its restore would wait for consent.
+    pub(crate) fn check(self, check: super::SnapshotCheck, mut backup: Snapshot) -> Result<()> {
+        check(&mut backup)?;
+        backup.dropping.map_or(Ok(()), |dropping| self.answer(dropping))
+    }
 }
 
 impl Snapshot {
@@ -184,6 +195,7 @@ impl Snapshot {
             is_of_replica: false,
             is_in_memory: false,
             scratch: None,
+            dropping: None,
             failure: None,
         }
     }

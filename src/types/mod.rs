@@ -6,6 +6,7 @@
 //! messages and votes use raft ids.
 
 mod addr;
+pub(crate) mod cause;
 #[doc(hidden)]
 pub(crate) mod commands;
 pub(crate) mod deadline;

@@ -16,6 +16,8 @@ const MAX_DEPTH: usize = 100;
 const FORMAT_2: [u8; 2] = [0xc1, 2];
 /// These begin the header of format 4. It counts the `Some`s around each nil, which JSON omits.
 const FORMAT_4: [u8; 2] = [0xc1, 4];
+/// These enclose the defaults of fields behind a value, which JSON omits too.
+const DEFAULTS: [u8; 2] = [0xc1, 5];
 
 /// How bytes are shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -140,7 +142,8 @@ impl Output {
             bytes = readable;
             self.value(&mut bytes, 0)?;
         }
-        bytes.is_empty().then_some(())
+        (bytes.is_empty() || (bytes.starts_with(&DEFAULTS) && bytes.ends_with(&DEFAULTS)))
+            .then_some(())
     }
 
     /// Writes the MessagePack value at the start of `rest`. serde writes no extension types.
@@ -233,6 +236,11 @@ mod tests {
 
     fn shown(bytes: &[u8]) -> String {
         Preview::of_command(bytes, usize::MAX).to_string()
+    }
+
+    #[test]
+    fn a_list_of_defaults_is_not_shown() {
+        assert_eq!(shown(b"\x81\xa2id\x00\xc1\x05\xa2id\xc1\xc1\x05"), r#"{"id":0}"#);
     }
 
     #[cfg(feature = "typed")]

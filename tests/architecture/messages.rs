@@ -40,7 +40,7 @@ fn citation_faults(name: &str, text: &str) -> Vec<String> {
 
 /// The variants of `Cause`, in lower case. A macro declares it, with one variant on each line.
 fn causes() -> Vec<String> {
-    let file = read("src/status/cause.rs");
+    let file = read("src/types/cause.rs");
     let (_, lists) = file.split_once("\ncauses! {").expect("the call of the macro");
     let names = lists.lines().filter_map(|line| line.trim().strip_suffix(','));
     names.filter(|name| name.chars().all(char::is_alphanumeric)).map(str::to_lowercase).collect()

@@ -133,16 +133,6 @@ async fn start<const STRICT: bool>(
     (node, words)
 }
 
-async fn until(mut holds: impl FnMut() -> bool) {
-    let mut polls = tokio::time::interval(Duration::from_millis(50));
-    within_limit(async {
-        while !holds() {
-            polls.tick().await;
-        }
-    })
-    .await;
-}
-
 async fn flush(node: &Mailbox) -> Point {
     Point::Time(node.history().flush().await.unwrap())
 }

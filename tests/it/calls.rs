@@ -77,7 +77,10 @@ async fn a_follower_whose_calls_fail_is_unavailable_and_gives_the_reason() {
     let status = until(&follower, |s| s.health().level == Level::Unavailable).await;
     assert!(status.health.contains("blocked by the firewall"), "{}", status.health);
     let error = follower.with_timeout(Duration::from_secs(1)).propose("a").await.unwrap_err();
-    assert!(matches!(&error, Error::NotReady { reason } if reason.contains("firewall")), "{error}");
+    assert!(
+        matches!(&error, Error::NotReady { reason, .. } if reason.contains("firewall")),
+        "{error}"
+    );
     let status = until(&leader, |s| s.health.contains("cannot forward calls")).await;
     assert_eq!((status.health().level, status.leader_id), (Level::Degraded, 1));
     blocked.lock().unwrap().clear();

@@ -88,3 +88,18 @@ async fn the_error_for_a_changed_state_names_the_fix_and_the_shortcut_for_develo
     let error = raft.spawn_lead(1).error().await;
     assert_contains(error, &["#[serde(rename", "In development", "delete the data directories"]);
 }
+
+/// Only a node names itself as the writer of a snapshot, and it did not before protocol version 8.
+#[simulated]
+async fn a_snapshot_without_a_writer_drops_a_field_without_consent() {
+    use raftline::typed::Machine;
+    use raftline::{Snapshot, Store as _};
+
+    let old = Machine::<First>::new(First { count: 1, owner: "ada".to_owned() });
+    let bytes = old.snapshot().await.unwrap();
+    assert!(!bytes.windows(6).any(|word| word == b"writer"));
+    let mut snapshot =
+        Snapshot::new(1, bytes.len() as u64, std::io::Cursor::new(bytes)).of_replica();
+    let mut new = Machine::<Renamed>::new(Renamed::default());
+    new.restore_from(&mut snapshot).await.unwrap();
+}

@@ -324,6 +324,6 @@ mod typed {
         let network = MemoryNetwork::new(1);
         let old = [1, 2].map(|id| start::<Waiters>(&network, id));
         let _new = start::<Upgraded>(&network, 3);
-        assert_eq!(fill(&old[0]).await.left_out, [(3, LeftOut::OtherProgram)]);
+        assert_eq!(fill(&old[0]).await.groups, [[1, 2, 3]]);
     }
 }

@@ -303,3 +303,90 @@ async fn r77_health_names_a_field_that_is_never_written_after_the_first_command(
         node.stop().await;
     }
 }
+
+/// A counter with these further fields, under this name.
+macro_rules! ledger {
+    ($name:ident $number:ty { $($field:ident: $value:expr)? }) => {
+        #[derive(Default, Serialize, Deserialize)]
+        struct $name { total: $number, $($field: String)? }
+
+        impl StateMachine for $name {
+            type Command = Draw;
+            type Reply = Self;
+
+            fn apply(&mut self, Draw { amount }: Draw, _: &Context) -> Self {
+                self.total += amount as $number;
+                $(self.$field = $value.to_owned();)?
+                Self { total: self.total, $($field: String::new())? }
+            }
+        }
+
+        impl Queries for $name {
+            type Query = ();
+            type Answer = $number;
+
+            fn query(&self, (): ()) -> $number {
+                self.total
+            }
+        }
+    };
+}
+ledger!(Noted u32 { note: "paid" });
+ledger!(Narrow u32 {});
+ledger!(Wide i64 {});
+
+#[simulated]
+async fn r33_a_renamed_type_and_a_wider_integer_hold_no_node() {
+    let dir = tempfile::tempdir().unwrap();
+    let (node, narrow) = start::<Narrow>(version(1, dir.path()), Checks::default());
+    narrow.propose(SOME).await.unwrap();
+    node.stop().await;
+
+    let (node, wide) = start::<Wide>(version(2, dir.path()), Checks::default());
+    assert_eq!(wide.propose(SOME).await.unwrap().total, 80);
+    node.stop().await;
+}
+
+/// Returns a backup whose state has a field that [`Narrow`] lacks.
+async fn noted_backup(dir: &Path) -> std::path::PathBuf {
+    let backup = dir.join("backup");
+    let (node, noted) = start::<Noted>(version(1, &dir.join("noted")), Checks::default());
+    noted.propose(SOME).await.unwrap();
+    node.backup(std::fs::File::create(&backup).unwrap()).await.unwrap();
+    node.stop().await;
+    backup
+}
+
+#[simulated(multi_thread)]
+async fn r77_a_backup_that_would_hold_the_nodes_is_refused_until_they_consent() {
+    let dir = tempfile::tempdir().unwrap();
+    let backup = noted_backup(dir.path()).await;
+    let config = version(3, &dir.path().join("narrow"));
+
+    let (node, narrow) = start::<Narrow>(config.clone(), Checks::default());
+    narrow.propose(Draw { amount: 1 }).await.unwrap();
+    let error = node.restore_foreign(&backup).await.unwrap_err();
+    assert_contains(&error, &["Narrow.note", "IgnoredAny", "Checks::accept_changed_replay"]);
+    assert_eq!(narrow.query(()).await.unwrap(), 1);
+    node.stop().await;
+
+    let (node, narrow) = start::<Narrow>(config, Checks::default().accept_changed_replay(3));
+    narrow.propose(Draw { amount: 1 }).await.unwrap();
+    node.restore_foreign(&backup).await.unwrap();
+    assert_eq!(narrow.query(()).await.unwrap(), 40);
+    node.stop().await;
+}
+
+#[simulated(multi_thread)]
+async fn r77_a_backup_that_would_hold_its_replicas_becomes_no_group() {
+    let dir = tempfile::tempdir().unwrap();
+    let backup = noted_backup(dir.path()).await;
+    let mut node = Groups::new(ANY_PORT, logger(), version(3, &dir.path().join("host"))).unwrap();
+    let kind = node.typed("narrow", |_| Narrow::default());
+    let addr = node.listen_addr().unwrap().to_owned();
+    let program = async {
+        assert_fails(kind.create_from("copy", &backup).await.map(drop), "Narrow.note");
+        kind.list().await
+    };
+    assert!(node.start_with(1, [addr], program).await.unwrap().is_empty());
+}

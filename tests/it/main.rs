@@ -45,6 +45,7 @@ mod monitoring;
 mod mounted;
 mod moving_in;
 mod no_space;
+mod not_serving;
 mod offline;
 mod overload;
 mod own_transport;

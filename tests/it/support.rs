@@ -161,6 +161,17 @@ pub(crate) async fn insist<F: Future<Output = Result<()>>>(ask: impl Fn() -> F) 
     within_limit(asked).await.unwrap();
 }
 
+/// Polls a condition, because nothing announces its change.
+pub(crate) async fn until(mut holds: impl FnMut() -> bool) {
+    let mut polls = tokio::time::interval(Duration::from_millis(50));
+    within_limit(async {
+        while !holds() {
+            polls.tick().await;
+        }
+    })
+    .await;
+}
+
 /// A configuration with short ticks and a long request timeout. If `RAFTLINE_SHARED_RUNTIME` is
 /// set, the nodes run in the runtime of the test.
 pub(crate) fn config() -> Config {

@@ -2,6 +2,7 @@
 
 mod outages;
 mod watching;
+mod wrapped;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

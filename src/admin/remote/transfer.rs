@@ -72,7 +72,7 @@ impl Transfers {
                  node. One whose raftctl was stopped ends after {} s",
                 IDLE_TIMEOUT.as_secs()
             );
-            return Err(Error::NotReady { reason });
+            return Err(Error::not_ready(reason));
         }
         self.add(running, node, serve)
     }

@@ -274,7 +274,7 @@ fn refused(member: &Member, error: Error) -> Error {
         }
         other => other.to_string(),
     };
-    Error::NotReady {
-        reason: format!("every member needs the backup, and node {node} did not take it: {why}"),
-    }
+    Error::not_ready(format!(
+        "every member needs the backup, and node {node} did not take it: {why}"
+    ))
 }

@@ -49,9 +49,9 @@ pub(super) async fn on_disk<T: Send + 'static>(
 pub(super) async fn require_space(replica: &Arc<ReplicaHandle>, needed: u64) -> Result<()> {
     let needed = needed.saturating_add(replica.config.disk_reserve);
     match on_disk(replica, |dir| Ok(dir.free_space())).await? {
-        Some(free) if free < needed => Err(Error::NotReady {
-            reason: format!("its disk has {free} bytes free, and needs {needed}: free some space"),
-        }),
+        Some(free) if free < needed => Err(Error::not_ready(format!(
+            "its disk has {free} bytes free, and needs {needed}: free some space"
+        ))),
         _ => Ok(()),
     }
 }

@@ -149,7 +149,7 @@ async fn coordinate(
                 "node {node} does not answer ({reason}): start it, and try again. If its Store fails \
                  at every start while the others work, move its data aside and start it empty"
             );
-            return Err(Error::NotReady { reason });
+            return Err(Error::not_ready(reason));
         }
         response => response?,
     };
@@ -249,7 +249,7 @@ impl Service {
 }
 
 fn offer_gone() -> Result<Response> {
-    Err(Error::NotReady { reason: "the source no longer offers its snapshot".to_owned() })
+    Err(Error::not_ready("the source no longer offers its snapshot"))
 }
 
 /// Runs a resync of this node for as long as its coordinator polls, and reports the result.
@@ -275,11 +275,9 @@ async fn await_applied(mailbox: &Mailbox, index: Index) -> Result<()> {
             return Ok(());
         }
         if !retry.wait().await {
-            return Err(Error::NotReady {
-                reason: format!(
-                    "node {id} has not applied entry {index} in time: check its health"
-                ),
-            });
+            return Err(Error::not_ready(format!(
+                "node {id} has not applied entry {index} in time: check its health"
+            )));
         }
     }
 }

@@ -41,7 +41,7 @@ pub(super) async fn serve(mailbox: Mailbox, open: Open, mut polls: Polls) {
                 Err(error) => {
                     let reason = format!("the source cannot read its snapshot: {error}");
                     drop(reply);
-                    return polls.finish(Err(Error::NotReady { reason })).await;
+                    return polls.finish(Err(Error::not_ready(reason))).await;
                 }
             };
             next_offset += last_chunk.len() as u64;
@@ -53,9 +53,9 @@ pub(super) async fn serve(mailbox: Mailbox, open: Open, mut polls: Polls) {
             Some(offset) if offset == last_offset => {
                 Ok(Response { data: last_chunk.clone(), ..Response::default() })
             }
-            Some(offset) => Err(Error::NotReady {
-                reason: format!("the source has no chunk at offset {offset}"),
-            }),
+            Some(offset) => {
+                Err(Error::not_ready(format!("the source has no chunk at offset {offset}")))
+            }
         };
         // The send fails only if the target has timed out, and then it polls again.
         drop(reply.send(response));
@@ -73,7 +73,7 @@ async fn prepare(mailbox: &Mailbox, open: Open) -> Result<(SnapshotReader, Respo
     let difference = lock(&mailbox.replica.replicas).difference.clone();
     if let Some(difference) = difference.filter(|d| !open.is_named && !d.majority.contains(&own)) {
         let reason = format!("the source is not in the majority: {difference}");
-        return Err(Error::NotReady { reason });
+        return Err(Error::not_ready(reason));
     }
 
     let meta = reader.meta();

@@ -94,7 +94,7 @@ async fn replace(
             let why = wire::reason(error);
             warn!(logger, "a resync has failed, and the state is unchanged"; "reason" => &why);
             let reason = format!("the state of node {id} was not replaced: {why}");
-            return Err(if is_final { Error::Invalid(reason) } else { Error::NotReady { reason } });
+            return Err(if is_final { Error::Invalid(reason) } else { Error::not_ready(reason) });
         }
     };
 
@@ -142,7 +142,7 @@ impl Target {
         tokio::select! {
             biased;
             _ = self.cancelled.clone() => {
-                Err(Error::NotReady { reason: "the resync was cancelled".to_owned() })
+                Err(Error::not_ready("the resync was cancelled"))
             }
             ended = work => ended,
         }
@@ -208,9 +208,10 @@ impl Target {
             let download = self.unless_cancelled(self.download(source, ticket, above));
             index = download.await.map_err(|error| match error {
                 Error::Invalid(_) | Error::ShuttingDown => error,
-                error => Error::NotReady {
-                    reason: format!("no snapshot from node {source}: {}", wire::reason(error)),
-                },
+                error => Error::not_ready(format!(
+                    "no snapshot from node {source}: {}",
+                    wire::reason(error)
+                )),
             })?;
             std::future::pending::<Result<Infallible>>().await
         };
@@ -251,7 +252,7 @@ impl Target {
         }
         let silent = silent.join("; ");
         let reason = format!("the source does not answer ({silent}): start it, and try again");
-        Err(Error::NotReady { reason })
+        Err(Error::not_ready(reason))
     }
 
     /// Returns an index above `above` that the leader's log has reached.
@@ -262,7 +263,7 @@ impl Target {
             let answer = match replica.leader() {
                 None => Err(Error::NoLeader),
                 Some(leader) if leader.id == self.id => {
-                    Err(Error::NotReady { reason: "that node is the leader again".to_owned() })
+                    Err(Error::not_ready("that node is the leader again"))
                 }
                 Some(leader) => wire::send(replica, leader.id, 0, Step::Advance(above)).await,
             };
@@ -284,7 +285,7 @@ impl Target {
 
         let mut file = Partial::create(replica, reader.meta().clone()).await?;
         let mut body = files::chunks(reader, CHUNK);
-        let unreadable = |error: std::io::Error| Error::NotReady { reason: error.to_string() };
+        let unreadable = |error: std::io::Error| Error::not_ready(error.to_string());
         while let Some(chunk) = body.try_next().await.map_err(unreadable)? {
             file.write(chunk).await?;
         }
@@ -317,7 +318,7 @@ impl Target {
             }
         };
 
-        let not_ready = |reason| Error::NotReady { reason };
+        let not_ready = |reason| Error::not_ready(reason);
         let meta = SnapshotMeta::from_pb(header).map_err(not_ready)?;
         // A file at a lower index could replace a local snapshot.
         if meta.position.index < index {
@@ -356,7 +357,7 @@ impl Target {
     async fn check(&self, file: &mut Partial, meta: &SnapshotMeta, source: NodeId) -> Result<()> {
         let reader = file.read_back().await?;
         if (reader.meta().size, reader.meta().crc32) != (meta.size, meta.crc32) {
-            return Err(Error::NotReady { reason: "it was damaged in transit".to_owned() });
+            return Err(Error::not_ready("it was damaged in transit"));
         }
 
         let check = self.mailbox.replica.check_snapshot;
@@ -371,7 +372,7 @@ impl Target {
         // An error of reading the file comes first, because it says nothing about the program, and
         // another attempt may succeed.
         match on_thread("check", read).await?? {
-            (_, Some(reason)) => Err(Error::NotReady { reason }),
+            (_, Some(reason)) => Err(Error::not_ready(reason)),
             (Err(why), None) => Err(Error::Invalid(format!(
                 "its program cannot read the snapshot of node {source} ({why}): run the same \
                  version of the program on both"
@@ -391,5 +392,5 @@ fn no_backup(error: Error, is_in_group: bool) -> Error {
         "its old state cannot be kept as a backup: {}. If that cannot be fixed, {otherwise}",
         wire::reason(error)
     );
-    Error::NotReady { reason }
+    Error::not_ready(reason)
 }

@@ -91,7 +91,7 @@ pub(super) fn taken_over(term: Term) -> Error {
          in term {term}. Give this cluster another destination; or stop the copy, and move the \
          folder of this cluster out of the archive, so that a new history begins"
     );
-    Error::NotReady { reason }
+    Error::not_ready(reason)
 }
 
 /// Fails unless the leader of `term` may continue a history that was last written in the term
@@ -108,7 +108,7 @@ fn check_succession(written: Term, is_own: bool, term: Term, begun: Term) -> Res
         "the archive is ahead of this cluster, in term {written}. Its data directories are older \
          copies, or a copy of them has written there: give it another destination"
     );
-    Err(Error::NotReady { reason })
+    Err(Error::not_ready(reason))
 }
 
 /// Fails if the current term, whose first entry is `start`, reuses an index that the archive has
@@ -124,7 +124,7 @@ fn check_log(archived: Mark, start: Mark) -> Result<()> {
          give this cluster another destination",
         archived.index, archived.term, start.term, start.index
     );
-    Err(Error::NotReady { reason })
+    Err(Error::not_ready(reason))
 }
 
 #[test]

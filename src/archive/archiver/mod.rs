@@ -193,7 +193,7 @@ impl Archiver {
         if let Some(cause) = unreadable {
             let advice = "Let this node read it, or let another node lead. If no node can read it, \
                 move it away, which gives up the times that need it";
-            return Err(Error::NotReady { reason: format!("{cause}. {advice}") });
+            return Err(Error::not_ready(format!("{cause}. {advice}")));
         }
 
         let mut archiver = Self {
@@ -229,7 +229,7 @@ impl Archiver {
             let reason = reason(error);
             member.notice.send_modify(|notice| notice.cause.clone_from(&reason));
             sleep(REFUSED_PAUSE).await;
-            return Err(Error::NotReady { reason });
+            return Err(Error::not_ready(reason));
         }
         begun.store(term, SeqCst);
 

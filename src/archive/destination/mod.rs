@@ -157,7 +157,5 @@ impl Objects {
 }
 
 fn failed(verb: &str, path: &str) -> impl FnOnce(io::Error) -> Error {
-    move |error| Error::NotReady {
-        reason: format!("cannot {verb} ./{path} in the archive: {error}"),
-    }
+    move |error| Error::not_ready(format!("cannot {verb} ./{path} in the archive: {error}"))
 }

@@ -21,6 +21,7 @@ use crate::consensus::node::event::{Event, RestoreEvent};
 use crate::error::{Error, Result};
 use crate::mailbox::Mailbox;
 use crate::status::alarm::Kind;
+use crate::status::gate::{EMPTY_START, State};
 
 /// A destination that has not answered after this many election timeouts is reported. The leader of
 /// a cluster that may serve waits as long for a first command, which makes its own record needless.
@@ -66,7 +67,7 @@ async fn check(member: &Member, root: &Mailbox) {
             "this cluster has begun empty, and serves no calls until it has looked for the history \
              of a former one in its archive: {cause}. Fix the destination. {NEW_CLUSTER}{hint}"
         );
-        replica.set_alarm(Kind::AwaitsRestore, Some(text));
+        advance(root, State::ArchiveUnread, text);
     };
 
     // A node that has restarted or joined may not know the first command yet.
@@ -97,12 +98,20 @@ async fn check(member: &Member, root: &Mailbox) {
         "no call is served, because {note}{hint}. {NEW_CLUSTER}, or restart it with a destination \
          of its own"
     );
-    replica.host.former_history.set(Some(text.clone()));
-    replica.set_alarm(Kind::AwaitsRestore, Some(text));
+    advance(root, State::FormerHistory, text);
     while replica.is_catalogue() && !mark(member, root, Some(&cluster)).await {
         sleep(pause).await;
     }
     pending().await
+}
+
+/// Publishes why the cluster still waits, unless the wait has ended meanwhile.
+fn advance(root: &Mailbox, state: State, text: String) {
+    root.replica.host.gate.change(|refusals| {
+        let current = refusals.iter_mut().filter(|refusal| EMPTY_START.contains(&refusal.state));
+        current.for_each(|refusal| *refusal = state.because(&text));
+    });
+    root.replica.set_alarm(Kind::AwaitsRestore, Some(text));
 }
 
 async fn find(member: &Member) -> Result<Option<Former>> {

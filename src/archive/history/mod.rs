@@ -291,7 +291,7 @@ async fn await_notice(
     timeout(limit + POLLS, found).await.ok().flatten().ok_or_else(|| {
         let Notice { cause, alarm, .. } = &*member.notice.borrow();
         let cause = if cause.is_empty() { alarm } else { cause };
-        Error::NotReady { reason: format!("the archive is behind. {cause}") }
+        Error::not_ready(format!("the archive is behind. {cause}"))
     })
 }
 

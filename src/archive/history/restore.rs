@@ -228,7 +228,7 @@ impl Reading {
             unfit.len(),
             groups.len()
         );
-        Err(Error::NotReady { reason })
+        Err(Error::not_ready(reason))
     }
 
     /// Returns the lineages that can be restored. A forced restore of all groups leaves the others

@@ -129,12 +129,10 @@ impl Scratch {
             scratch.vfs.create_dir_all(dir).map_err(StorageError::io("create directory", dir))?;
             match scratch.files.free_space().filter(|free| free.saturating_sub(reserve) < space) {
                 None => Ok(scratch),
-                Some(free) => Err(Error::NotReady {
-                    reason: format!(
-                        "the replay needs {space} bytes beyond disk_reserve, and {free} are free: \
+                Some(free) => Err(Error::not_ready(format!(
+                    "the replay needs {space} bytes beyond disk_reserve, and {free} are free: \
                          free some space, or use another node"
-                    ),
-                }),
+                ))),
             }
         })
         .await

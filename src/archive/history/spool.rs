@@ -115,7 +115,7 @@ impl Spool {
         while last.size > 0 {
             let run: Run = format::unframe("", &self.read(last).await?).map_err(|_| {
                 let path = self.path.display();
-                Error::NotReady { reason: format!("{path} is damaged: use another node") }
+                Error::not_ready(format!("{path} is damaged: use another node"))
             })?;
             last = run.previous;
             runs.push(run);

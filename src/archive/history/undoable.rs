@@ -65,8 +65,6 @@ impl Reading {
         };
 
         let advice = "Retry later, or use --force, or History::force";
-        Err(Error::NotReady {
-            reason: format!("this restore could not be undone: {cause}. {advice}"),
-        })
+        Err(Error::not_ready(format!("this restore could not be undone: {cause}. {advice}")))
     }
 }

@@ -197,7 +197,7 @@ impl History {
                 return self.undo_record(member, record, handover).boxed().await;
             }
             (_, Some(record)) if record.is_running => {
-                return Err(Error::NotReady { reason: record.text.clone() });
+                return Err(Error::not_ready(record.text.clone()));
             }
             (RestoreAction::Restore(point), _) => point,
             // An empty cluster id marks a restore from backup files, which the archive cannot
@@ -230,7 +230,7 @@ impl History {
         match journal.fence(id).await {
             Err(error) if !self.is_forced => {
                 let advice = "To go on without it, use --force, or History::force";
-                Err(Error::NotReady { reason: format!("{}. {advice}", reason(error)) })
+                Err(Error::not_ready(format!("{}. {advice}", reason(error))))
             }
             _ => Ok(()),
         }
@@ -257,7 +257,7 @@ impl History {
         {
             let advice = "Retry later. With --force, or History::force, it may miss some groups";
             let reason = format!("the undo needs a current archive: {}. {advice}", reason(error));
-            return Err(Error::NotReady { reason });
+            return Err(Error::not_ready(reason));
         }
 
         self.source = Source::Cluster(member.cluster()?);

@@ -16,6 +16,7 @@ use crate::base::lock::lock;
 use crate::error::{Error, Result, StorageError};
 use crate::mailbox::Mailbox;
 use crate::runtime::driver::data_dir::blocking;
+use crate::status::gate;
 use crate::types::Position;
 
 /// A node takes this many bases at a time. The others wait.
@@ -72,7 +73,7 @@ impl Member {
                 Error::Invalid(_) => {
                     let reason = "the destination of this node lacks what the leader has written: \
                         all nodes need the same bucket, or a directory that they share";
-                    Error::NotReady { reason: reason.to_owned() }
+                    Error::not_ready(reason)
                 }
                 other => other,
             })?;
@@ -124,7 +125,7 @@ impl Member {
         }
 
         // The replica may have turned out to differ from the majority during the upload.
-        mailbox.replica.check_sound()?;
+        mailbox.replica.admit(gate::Call::Source)?;
         let mark = Mark { term, index };
         let status = mailbox.replica.status.borrow();
         let node = status.id;

@@ -16,6 +16,7 @@ use crate::archive::format::{Entry, Mark, Offer, Piece, Want};
 use crate::base::lock::lock;
 use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::status::Role;
+use crate::status::gate;
 use crate::types::Index;
 
 /// Once all tails together exceed three quarters of the limit, a tail may keep only the limit
@@ -61,7 +62,7 @@ impl Tail {
     pub(super) fn offer(&self) -> Offer {
         let offer = Offer { last: self.last, ..Offer::default() };
         let Some(replica) = self.replica.upgrade() else { return offer };
-        let differs = replica.check_sound().is_err();
+        let differs = replica.admit(gate::Call::Source).is_err();
         let status = replica.status.borrow();
         let leads = status.role == Role::Leader && status.term == self.last.term;
         Offer { leads, differs, is_running: status.role != Role::Stopped, ..offer }

@@ -133,6 +133,15 @@ pub(crate) const DATABASE_DIGESTS: u32 = 8;
 /// The first protocol version in which an entry can carry random bytes of its leader (R80).
 pub(crate) const ENTROPY: u32 = 8;
 
+/// The first protocol version in which the digests of replies and of compared states ignore the
+/// names of types and the widths of integers (R33). For a comparison, the leader decides by the
+/// version of the cluster.
+pub(crate) const BARE_DIGESTS: u32 = 9;
+
+/// The first protocol version in which every member reports whether its Store takes wakes (R38). It
+/// is compared with the version of the cluster.
+pub(crate) const WAKE_REPORTS: u32 = 9;
+
 /// The first release that reads version 1, version 2, and so on. Not every release adds a version.
 const RELEASES: [Release; NEWEST as usize] = [
     Release(0x0001_0000),

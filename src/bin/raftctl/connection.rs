@@ -114,8 +114,7 @@ struct Peer {
 pub(crate) struct Connection {
     transport: Arc<GrpcTransport>,
     addr: String,
-    /// The other nodes of a cluster with many groups. Empty for a single Raft, and in a connection
-    /// that was derived from another one.
+    /// The other nodes. Empty in a connection that was derived from another one.
     peers: BTreeMap<NodeId, Arc<Peer>>,
     /// The node that gets the requests. None: the connected node gets them.
     receiver: Option<Arc<Peer>>,
@@ -339,8 +338,10 @@ impl Connection {
         self.overview = reply.answer;
         self.facts = reply.facts;
 
-        let peer = |node: &NodeStatus| (node.id, self.peer(node.id, &node.addr));
-        self.peers = self.nodes().filter(|node| node.id != self.id()).map(peer).collect();
+        let members = self.overview.node.status.members.iter().map(|m| (m.id, &m.addr));
+        let all = members.chain(self.nodes().map(|node| (node.id, &node.addr)));
+        let others = all.filter(|(id, _)| *id != self.id());
+        self.peers = others.map(|(id, addr)| (id, self.peer(id, addr))).collect();
         Ok(())
     }
 
@@ -382,11 +383,13 @@ impl Connection {
 
     /// A connection whose requests go to the node `id`, and which has no overview.
     ///
-    /// If `id` is not among `peers`, the requests go where those of `self` go. That is how the id
-    /// of the connected node is handled. It also happens for an unknown id, which causes no error
-    /// here.
+    /// They never reach another node. If the address of that one is unknown, the connected node is
+    /// asked to relay them.
     pub(crate) fn to(&self, id: NodeId) -> Self {
-        self.with_receiver(self.peers.get(&id).or(self.receiver.as_ref()).cloned())
+        if id == self.id() {
+            return self.with_receiver(self.receiver.clone());
+        }
+        self.with_receiver(Some(self.peers.get(&id).cloned().unwrap_or_else(|| self.peer(id, ""))))
     }
 
     /// A connection to a voter other than the connected node, for a request that removes the

@@ -126,7 +126,7 @@ fn include(Absent { id, reason, .. }: &Absent) -> String {
         Some(LeftOut::OlderRelease) => "check its log and its transport, then compare again",
         Some(LeftOut::OtherProgram) => {
             "unless the new version only represents the same state differently, the replicas have \
-            diverged: stop the rollout (docs/troubleshooting.md#a-node-is-held)"
+            diverged: stop the rollout (docs/not-serving.md#a-node-is-held)"
         }
         Some(LeftOut::NoDigest) => {
             "implement digest in the Store \

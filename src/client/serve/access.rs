@@ -203,9 +203,8 @@ pub(super) async fn authorize(
 async fn ask(limits: &Limits, caller: &ClientCall, deadline: Instant) -> Result<()> {
     let Some(Callback(check)) = &limits.options.authorizer else { return Ok(()) };
     let checking = AssertUnwindSafe(async { check(caller.clone()).await }).catch_unwind();
-    let late = |_| Error::NotReady {
-        reason: "the callback of ServeOptions::authorize has not returned in time".to_owned(),
-    };
+    let late =
+        |_| Error::not_ready("the callback of ServeOptions::authorize has not returned in time");
     verdict(limits, timeout_at(deadline, checking).await.map_err(late)?)
 }
 
@@ -268,7 +267,7 @@ fn rechecked<T: Send + 'static>(
 /// token meanwhile, so this is `NotReady`, after which clients resume the watch.
 fn expired(cause: Error) -> Status {
     let reason = format!("resume the watch with current credentials: {cause}");
-    Failure::from(Error::NotReady { reason }).into()
+    Failure::from(Error::not_ready(reason)).into()
 }
 
 #[cfg(test)]

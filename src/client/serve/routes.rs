@@ -70,6 +70,10 @@ impl Routes {
 impl Responder for Routes {
     type Peer = Arc<Peer>;
 
+    fn max_watchers(&self) -> usize {
+        self.limits.options.max_watchers
+    }
+
     fn connect(&self, identity: Option<ClientIdentity>) -> Arc<Peer> {
         Arc::new(Peer::new(identity))
     }

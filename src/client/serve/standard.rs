@@ -17,6 +17,7 @@ use super::access::{ClientOperation, admit};
 use crate::client::failure::Failure;
 use crate::client::wire::cluster_server::SERVICE_NAME as CLUSTER;
 use crate::mailbox::Mailbox;
+use crate::status::gate;
 use wire::health_check_response::ServingStatus;
 use wire::server_reflection_request::MessageRequest;
 use wire::server_reflection_response::MessageResponse;
@@ -44,7 +45,7 @@ pub(super) struct Standard;
 /// The health of the service with this name. The empty name stands for the whole server.
 fn health(mailbox: &Mailbox, service: &str) -> wire::HealthCheckResponse {
     let status = match service {
-        "" | CLUSTER if mailbox.ready().and(mailbox.replica.check_sound()).is_ok() => {
+        "" | CLUSTER if mailbox.ready().and(mailbox.replica.admit(gate::Call::Source)).is_ok() => {
             ServingStatus::Serving
         }
         "" | CLUSTER => ServingStatus::NotServing,

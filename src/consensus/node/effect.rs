@@ -35,7 +35,8 @@ pub(crate) enum Effect {
     /// Work for the Store. It is done in order.
     Store(Job),
     /// Stream this `MsgSnapshot` and the file that it names, then report `SnapshotEvent::Sent`.
-    SendSnapshot { to: RaftId, message: Box<Message> },
+    /// A repair must not wait behind other transfers.
+    SendSnapshot { to: RaftId, message: Box<Message>, is_repair: bool },
     /// Drop the log up to `through`, and all snapshots older than `keep_snapshot`.
     Compact { through: Position, keep_snapshot: Index },
     /// Remove these snapshot files, before any later `Capture` writes one.

@@ -342,7 +342,7 @@ fn full_disk(node: NodeId) -> String {
 
 fn refuse(reads: impl Iterator<Item = Read>, reason: impl Fn() -> String) {
     for read in reads {
-        read.reply.send(Err(Error::NotReady { reason: reason() }));
+        read.reply.send(Err(Error::not_ready(reason())));
     }
 }
 

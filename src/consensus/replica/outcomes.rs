@@ -70,7 +70,17 @@ pub(crate) fn refuse(error: &Error, leader: Option<Leader>) -> pb::Refused {
 
     let leader = error.leader().cloned().or(leader);
     let (leader_id, leader_addr) = leader.map_or((0, String::new()), |l| (l.id, l.addr));
-    pb::Refused { code: code.into(), message, leader_id, leader_addr, disk, limit }
+    let (cause, needs_operator) = error.encode_cause();
+    pb::Refused {
+        code: code.into(),
+        message,
+        leader_id,
+        leader_addr,
+        disk,
+        limit,
+        cause,
+        needs_operator,
+    }
 }
 
 /// A refusal as the response to a whole request.
@@ -173,7 +183,7 @@ pub(crate) fn applied(outcome: pb::Outcome, size: u64, limit: u64) -> Result<App
         // The leader has removed this node from the cluster. The caller can send the command
         // through any remaining member.
         Some(Kind::Refused(r)) if r.code() == Code::Membership => {
-            Err(Error::NotReady { reason: format!("{}: ask another node", r.message) })
+            Err(Error::not_ready(format!("{}: ask another node", r.message)))
         }
         Some(Kind::Refused(r)) if r.code == i32::from(Code::Invalid) => {
             Err(Error::Invalid(format!("the peer refused: {}", r.message)))

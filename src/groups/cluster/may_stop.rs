@@ -7,8 +7,7 @@
 use super::Cluster;
 use crate::base::lock::lock;
 use crate::consensus::multi_raft::catalogue::records::Entry;
-use crate::error::Result;
-use crate::groups::kind::not_ready;
+use crate::error::{Error, Result};
 use crate::groups::names;
 use crate::groups::survey::{self, Quorums};
 use crate::status::quorum::Stop;
@@ -66,7 +65,7 @@ impl Cluster {
         let of_catalogue = catalogue_differs.then(|| "the catalogue".into());
         let irreplaceable = surveyed.irreplaceable_on(&catalogue, raft_id).or(of_catalogue);
         if let Some(group) = irreplaceable.filter(|_| stop == Stop::Wipe) {
-            return Err(not_ready(format!(
+            return Err(Error::not_ready(format!(
                 "the replicas of {group} differ, and node {node} may have the only right state: \
                  see `raftctl compare`, and resync before a wipe. {FOR_RESTART}"
             )));
@@ -100,7 +99,7 @@ impl Cluster {
                 format!("A group with fewer than three replicas needs `raftctl drain {node}` first")
             }
         };
-        Err(not_ready(format!(
+        Err(Error::not_ready(format!(
             "without node {node}, {what} would have no quorum of sound replicas that have caught \
              up, hear each other and have disk space: `raftctl groups --unhealthy` names the \
              replicas to repair. If it names none, wait for the other nodes, or see `raftctl \

@@ -15,7 +15,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::catalogue::propose;
-use super::kind::not_ready;
 use super::names;
 use super::shared::GroupsState;
 pub use crate::admin::facts::{GroupStatus, NodeStatus, ReplicaState, ReplicaStatus, Selection};
@@ -89,7 +88,7 @@ impl Cluster {
             }
             if !retry.wait().await {
                 let left = counted(left, "replica", "replicas");
-                return Err(not_ready(format!(
+                return Err(Error::not_ready(format!(
                     "node {node} still has {left}, and its drain goes on: repeat the call, \
                      or give it a longer timeout. `raftctl plan` shows what it waits for"
                 )));
@@ -195,7 +194,7 @@ impl Cluster {
             }
 
             if !retry.wait().await {
-                return Err(not_ready(format!(
+                return Err(Error::not_ready(format!(
                     "{group} is still moving: repeat the call to wait for it. `raftctl status --group` \
                      shows what it waits for"
                 )));

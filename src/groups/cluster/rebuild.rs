@@ -15,7 +15,6 @@ use crate::call::retry::Retry;
 use crate::consensus::multi_raft::catalogue::records::{Command, Entry, Order, Plan};
 use crate::consensus::multi_raft::node_of;
 use crate::error::{Error, Result};
-use crate::groups::kind::not_ready;
 use crate::groups::survey::{self, Question, Reports};
 use crate::storage::log::shared::GroupId;
 use crate::types::{Index, NodeId, RaftId};
@@ -66,7 +65,7 @@ impl Cluster {
                 break;
             }
         }
-        Err(not_ready(format!(
+        Err(Error::not_ready(format!(
             "node {node} does not report on its replica. Nothing was changed: start the node, and \
              try again"
         )))
@@ -83,7 +82,7 @@ impl Cluster {
                 return Ok(row.has_failed || row.is_damaged);
             }
             if !retry.wait().await {
-                return Err(not_ready(
+                return Err(Error::not_ready(
                     "the last snapshot of that replica has failed, and a new one has not ended \
                      yet. Nothing was changed: repeat the call with a longer timeout",
                 ));
@@ -118,13 +117,15 @@ impl Cluster {
         let surveyed = survey::flaws_in(&self.shared.catalogue.read(), reports);
         let others = || entry.staying().filter(|id| *id != old && !entry.awaits(*id));
         if others().any(|id| surveyed.flaws.is_irreplaceable(entry.id, id)) {
-            return Err(not_ready("the other replicas differ from each other: resync them first"));
+            return Err(Error::not_ready(
+                "the other replicas differ from each other: resync them first",
+            ));
         }
 
         let sound = others().filter(|id| surveyed.is_sound(entry.id, *id)).count();
         // The sound replicas must be a majority of the voters, which still include the old replica.
         if 2 * sound <= others().count() + 1 {
-            return Err(not_ready(
+            return Err(Error::not_ready(
                 "too few of the other replicas work to build a new one. Start their nodes, or see \
                  `raftctl retry` and `raftctl recover-groups`",
             ));

@@ -11,7 +11,6 @@ use crate::base::zoo::{self, Bug};
 use crate::consensus::multi_raft::catalogue::Catalogue;
 use crate::consensus::multi_raft::catalogue::records::{Command, Entry, Recover, Recovery};
 use crate::error::{Error, Result};
-use crate::groups::kind::not_ready;
 use crate::groups::survey::{Question, Reports, Row};
 use crate::types::{Index, NodeId, RaftId};
 
@@ -74,7 +73,9 @@ impl Cluster {
         let recovery = Recovery { survivor, next_raft_id: entry.next_raft_id() };
         match self.order(Command::Recover(Recover { group: entry.id, recovery })).await? {
             None => Ok(Some(self.shared.catalogue.read().node_id_of(survivor))),
-            Some(_) => Err(not_ready(format!("the replicas of {group} have changed: try again"))),
+            Some(_) => {
+                Err(Error::not_ready(format!("the replicas of {group} have changed: try again")))
+            }
         }
     }
 
@@ -127,7 +128,9 @@ fn survivor(catalogue: &Catalogue, entry: &Entry, reports: &Reports) -> Result<O
             )));
         }
         if row_of(reports, entry, id).is_none_or(|row| row.replica == 0 && !row.has_failed) {
-            return Err(not_ready(format!("the replica on node {node} is starting: try again")));
+            return Err(Error::not_ready(format!(
+                "the replica on node {node} is starting: try again"
+            )));
         }
     }
 

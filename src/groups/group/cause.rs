@@ -9,6 +9,7 @@ use super::Target;
 use crate::base::lock::lock;
 use crate::base::pb::{outcome, refused::Code, response::Kind as Answer};
 use crate::error::{Error, Result};
+use crate::status;
 use crate::types::RaftId;
 
 /// The refusals of one call.
@@ -19,6 +20,8 @@ pub(super) struct Cause(Mutex<Refusals>);
 struct Refusals {
     /// The last reason that a running replica has given.
     reason: Option<String>,
+    /// The state that it has named, and whether that needs an operator.
+    state: (Option<status::Cause>, bool),
     /// Whether the last follower that was asked knew no leader.
     lacks_leader: bool,
     /// Why the last node that could not serve the call has not passed it to a replica.
@@ -49,7 +52,12 @@ impl Cause {
         match refused.code() {
             Code::NotLeader => lock(&self.0).lacks_leader = refused.leader_id == 0,
             Code::Timeout | Code::UnknownOutcome => {}
-            _ => lock(&self.0).reason = describe(&refused.message),
+            _ => {
+                let reason = describe(&refused.message);
+                let mut refusals = lock(&self.0);
+                refusals.reason = reason;
+                refusals.state = (status::Cause::from_code(&refused.cause), refused.needs_operator);
+            }
         }
     }
 
@@ -58,9 +66,10 @@ impl Cause {
         let Err(Error::Timeout) = result else { return result };
         Err(match &*lock(&self.0) {
             Refusals { reason: None, lacks_leader: true, .. } => Error::NoLeader,
-            Refusals { reason: Some(reason), .. } | Refusals { absence: Some(reason), .. } => {
-                Error::NotReady { reason: reason.clone() }
+            &Refusals { reason: Some(ref reason), state: (cause, needs_operator), .. } => {
+                Error::NotReady { reason: reason.clone(), cause, needs_operator }
             }
+            Refusals { absence: Some(reason), .. } => Error::not_ready(reason),
             Refusals { .. } => Error::Timeout,
         })
     }

@@ -159,7 +159,7 @@ impl Poller {
                 None if began.elapsed() >= self.target.timeout => {
                     let why = failure.unwrap_or_else(|| "their nodes are silent".to_owned());
                     let reason = format!("no replica of the group serves its changes: {why}");
-                    return Err(Error::NotReady { reason }.into());
+                    return Err(Error::not_ready(reason).into());
                 }
                 Some(_) | None => clock::sleep(config.heartbeat).await,
             }

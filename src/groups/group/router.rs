@@ -33,6 +33,7 @@ use crate::mailbox::many::InOrder;
 use crate::runtime::driver::multi_raft_io::calls::{Attempts, Call, Gate};
 use crate::runtime::host::Phase;
 use crate::state::typed::remote::Replies;
+use crate::status::gate::{self, Sort};
 use crate::transport::wire::Frame;
 use crate::types::sessions::{Sender, SessionId};
 use crate::types::{Index, NodeId, RaftId};
@@ -121,7 +122,7 @@ impl Route {
         if size > limit {
             return Err(Error::TooLarge { size, limit });
         }
-        target.shared.hub.host.unfinished_restore.check()?;
+        target.shared.hub.host.gate.admit(Sort::Hosted, gate::Call::Write)?;
         Ok(reply(Some(self.admission.admit(size)?)))
     }
 
@@ -314,9 +315,9 @@ async fn send(
 
             // The node has refused the commands at the `Gate`, where they wait for the program
             // version that they need. So this attempt had no effect.
-            if let Err(Error::NotReady { reason }) = &response {
+            if let Err(Error::NotReady { reason, .. }) = &response {
                 proposals.iter().for_each(|proposal| proposal.reply.retract());
-                return fail(proposals, || Error::NotReady { reason: reason.clone() });
+                return fail(proposals, || Error::not_ready(reason.clone()));
             }
 
             cause.record(target, node, &response);
@@ -386,7 +387,7 @@ pub(super) async fn query(
 
     // A restore itself reads without a query.
     if query.is_some() {
-        target.shared.hub.host.unfinished_restore.check()?;
+        target.shared.hub.host.gate.admit(Sort::Hosted, gate::Call::Read)?;
     }
     let route = Route::of(target)?;
     let _permit = route.admission.admit_read(size)?;
@@ -474,7 +475,7 @@ async fn ask(
         Ok(Frame::Response(response)) => Ok(response),
         // The text says why the `Gate` of the call has stayed closed.
         Ok(Frame::Chunk(closed)) => {
-            return Err(Error::NotReady { reason: String::from_utf8_lossy(&closed).into_owned() });
+            return Err(Error::not_ready(String::from_utf8_lossy(&closed).into_owned()));
         }
         Ok(_) => return Err(Error::unknown("an unknown response")),
         Err(error) => Err(error),

@@ -32,6 +32,7 @@ use crate::mailbox::{Answer, Consistency, Mailbox};
 use crate::runtime::driver::multi_raft_io::hosted::Hosted;
 use crate::runtime::driver::replica_handle::Check;
 use crate::state::typed::remote::{self, Encoded, Replies};
+use crate::status::gate;
 use crate::storage::log::shared::GroupId;
 use crate::types::{Index, RaftId};
 
@@ -68,7 +69,8 @@ impl Target {
         let stays = |hosted: &Arc<Hosted>| !hosted.is_moving.load(Ordering::Relaxed);
         let is_full = self.shared.hub.disks.is_full();
         let keeps_up = |h: &Arc<Hosted>| !h.is_stuck() && (!is_full || h.replica.leads());
-        self.hosted().filter(|h| stays(h) && keeps_up(h) && h.replica.check_sound().is_ok())
+        self.hosted()
+            .filter(|h| stays(h) && keeps_up(h) && h.replica.admit(gate::Call::Source).is_ok())
     }
 
     /// As `serving`, for a read. None also if the local Store is behind, and the read would have to

@@ -69,8 +69,9 @@ pub(super) async fn fill(
         SnapshotDir::peek(files.clone(), files.path()).with_reserve(shared.config.disk_reserve);
     let path = dir.path(position);
     let waiting = caller.clone();
+    let check = shared.root.replica.backup_check(check);
     let write = move || {
-        let check = |snapshot: Snapshot| check(&mut snapshot.beside(&dir.path(position)));
+        let check = |snapshot: Snapshot| check(snapshot.beside(&dir.path(position)));
         Ok(copy(backup, dir.create(position, membership)?, position, check, &waiting))
     };
     tokio::select! {
@@ -114,7 +115,7 @@ fn copy(
 
     let snapshot = Snapshot::new(position.index, size, writer.read_back()?.into_body());
     check(snapshot).map_err(|error| match OutOfSpace::find(&error) {
-        Some(_) => Error::NotReady { reason: "the disk has no space to check the backup".into() },
+        Some(_) => Error::not_ready("the disk has no space to check the backup"),
         None => foreign(&reason_of(error)),
     })?;
     is_wanted()?;
@@ -122,7 +123,7 @@ fn copy(
 }
 
 fn given_up() -> Error {
-    Error::NotReady { reason: "the call of create_from has ended".to_owned() }
+    Error::not_ready("the call of create_from has ended")
 }
 
 fn foreign(reason: &str) -> Error {
@@ -144,9 +145,9 @@ pub(super) fn take_failure(shared: &GroupsState, replica: ReplicaId, error: &Err
     let error = match error {
         Error::Invalid(reason) => Error::Invalid(reason.clone()),
         Error::StoreFailed { reason, .. } => foreign(reason),
-        other => Error::NotReady {
-            reason: format!("no group was created, because its replica has failed: {other}"),
-        },
+        other => Error::not_ready(format!(
+            "no group was created, because its replica has failed: {other}"
+        )),
     };
     shared.drafts.fail(call, error);
     true

@@ -19,7 +19,7 @@ use crate::consensus::node::event::Freshness;
 use crate::error::{Error, Result};
 use crate::groups::cluster::{Cluster, Selection};
 use crate::groups::drafts::Backup;
-use crate::groups::kind::{Untyped, not_ready};
+use crate::groups::kind::Untyped;
 use crate::groups::names;
 use crate::groups::restoring::{Record, uploads};
 use crate::groups::staged::Consent;
@@ -73,7 +73,7 @@ pub(super) async fn execute(cluster: &Cluster, command: OnGroups) -> Result<Byte
         }
         C::Left(node) => json(&cluster.left_on(node)?),
         C::MayStop(node) => match cluster.may_stop(node).await {
-            Err(Error::NotReady { reason }) => json(&Some(reason)),
+            Err(Error::NotReady { reason, .. }) => json(&Some(reason)),
             answer => answer.map(|()| json(&None::<String>))?,
         },
         C::Piece(id) => return shared.transfers.next_piece(id).await,
@@ -98,7 +98,7 @@ pub(super) async fn execute(cluster: &Cluster, command: OnGroups) -> Result<Byte
         C::CommitLog(id) => {
             let mailbox = replica(cluster, id)?.with_timeout(cluster.timeout);
             let index = shared.hub.commit_log(id).await.ok_or_else(|| {
-                not_ready("a quorum of its nodes is heard: try again once it has a leader")
+                Error::not_ready("a quorum of its nodes is heard: try again once it has a leader")
             })?;
             mailbox.read_now(None, Freshness::AtLeast(index)).await.map(drop).map(done)?
         }
@@ -150,7 +150,9 @@ async fn newer(cluster: &Cluster) -> Result<Vec<Newer>> {
     // This returns once the node has replayed its log.
     shared.root.with_timeout(cluster.timeout).read(None, Freshness::QUEUED).await?;
     if !shared.catalogue.read().is_member(shared.node()) {
-        return Err(not_ready("this node has no catalogue: name one that has its data with --at"));
+        return Err(Error::not_ready(
+            "this node has no catalogue: name one that has its data with --at",
+        ));
     }
 
     let ask = async |question| {
@@ -160,7 +162,7 @@ async fn newer(cluster: &Cluster) -> Result<Vec<Newer>> {
         let mute = shared.catalogue.read().nodes().find(is_mute).map(|node| node.node_id);
         match mute {
             None => Ok(reports),
-            Some(id) => Err(not_ready(format!("node {id} is still starting: try again"))),
+            Some(id) => Err(Error::not_ready(format!("node {id} is still starting: try again"))),
         }
     };
 
@@ -203,7 +205,7 @@ async fn longest_log(cluster: &Cluster, group: GroupId) -> Result<NodeId> {
         .filter(|(_, row)| !row.voters.is_empty())
         .max_by_key(|(_, r)| (!differs(r.replica), r.last_term, r.last_index));
     let (node, _) =
-        best.ok_or_else(|| not_ready("none of its replicas runs on a node that answers"))?;
+        best.ok_or_else(|| Error::not_ready("none of its replicas runs on a node that answers"))?;
     Ok(cluster.shared.catalogue.read().node_id_of(node))
 }
 

@@ -22,7 +22,7 @@ use crate::base::tasks::join_all;
 use crate::consensus::multi_raft::catalogue::records::Entry;
 use crate::error::{Error, Result};
 use crate::groups::group::Target;
-use crate::groups::kind::{Untyped, not_ready};
+use crate::groups::kind::Untyped;
 use crate::groups::names;
 use crate::mailbox::Consistency;
 use crate::types::Membership;
@@ -34,7 +34,8 @@ impl Run {
     pub(in crate::groups) async fn claim(&self, claim: RestoreClaim) -> Result<bool> {
         let name = claim.name.clone();
         let claimed = self.record.step(self.id, Step::Claim(claim)).await;
-        claimed.map_err(|error| not_ready(format!("the catalogue does not answer: {error}")))?;
+        claimed
+            .map_err(|error| Error::not_ready(format!("the catalogue does not answer: {error}")))?;
         self.confirm().await?;
 
         let catalogue = self.record.shared.catalogue.read();
@@ -84,7 +85,7 @@ impl Record {
         for (name, claim) in claims.flatten().unwrap_or_default() {
             revocations.push(async move {
                 self.revoke(&claim).await.map_err(|error| {
-                    not_ready(format!(
+                    Error::not_ready(format!(
                         "the unfinished restore may still replace the group {name:?} ({error}): \
                          start its nodes, and try again. If they are lost, `raftctl restore --abandon`"
                     ))

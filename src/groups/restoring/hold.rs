@@ -1,7 +1,7 @@
 //! Refuses calls while a restore of all groups is unfinished, or an empty cluster awaits one (R86).
 //!
-//! The catalogue shows both states, and `refresh_hold` copies them into the `Host`, where each call
-//! of a replica checks them. A node needs no quorum of the catalogue to serve, so it relies on its
+//! The catalogue shows both states, and `refresh_hold` copies them into the gate of the node.
+//! A node needs no quorum of the catalogue to serve, so it relies on its
 //! own copy until that shows a restore. Before it refuses to open a group, it asks the quorum.
 
 use std::convert::Infallible;
@@ -18,22 +18,24 @@ use crate::consensus::node::event::Freshness;
 use crate::error::Result;
 use crate::groups::shared::GroupsState;
 use crate::runtime::driver::data_dir::random_number;
+use crate::status::gate::{Call, Sort, State};
 
 impl GroupsState {
     /// Makes the calls of this node follow its catalogue.
-    fn refresh_hold(&self) {
+    pub(super) fn refresh_hold(&self) {
         let root = &self.root.replica;
         // The catalogue stays locked, so that no older finding replaces a newer one.
         let catalogue = self.catalogue.read();
         let record = catalogue.unfinished_restore().filter(|_| !zoo::has(Bug::HalfRestoreServes));
-        root.host.unfinished_restore.set(record.map(|record| {
-            format!(
+        let refusal = record.map(|record| {
+            State::RestoreUnfinished.because(format!(
                 "no group serves calls, because {}. `raftctl restore --abandon --yes` leaves the groups \
                  as they are{}",
                 self.describe_restore(record),
                 root.config.raftctl_hint()
-            )
-        }));
+            ))
+        });
+        root.host.gate.replace(&[State::RestoreUnfinished], refusal);
 
         let is_in_service = catalogue.is_in_service();
         drop(catalogue);
@@ -45,14 +47,14 @@ impl GroupsState {
     /// Fails if this node's catalogue has an unfinished restore. Call it after a linearizable read.
     pub(in crate::groups) fn check_restored(&self) -> Result<()> {
         self.refresh_hold();
-        self.hub.host.unfinished_restore.check()
+        self.hub.host.gate.admit(Sort::Hosted, Call::Read)
     }
 
     /// Call it before a name is looked up in this node's catalogue. It needs the quorum only if that
     /// catalogue has an unfinished restore, which may have ended while the node was down.
     pub(in crate::groups) async fn await_restored(&self, limit: Duration) -> Result<()> {
         let has_replayed = self.restores.has_replayed.load(Ordering::Acquire);
-        if has_replayed && self.hub.host.unfinished_restore.check().is_ok() {
+        if has_replayed && self.hub.host.gate.admit(Sort::Hosted, Call::Read).is_ok() {
             return Ok(());
         }
 

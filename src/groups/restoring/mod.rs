@@ -24,7 +24,6 @@ use slog::{debug, warn};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::catalogue::propose;
-use super::kind::not_ready;
 use super::names;
 use super::shared::GroupsState;
 use crate::base::internal::groups::restore_step::Step;
@@ -79,7 +78,7 @@ impl Record {
 
         match self.shared.catalogue.read().last_restore() {
             Some(record) if record.id == id => Ok(()),
-            _ => Err(not_ready(
+            _ => Err(Error::not_ready(
                 "another restore has begun or ended meanwhile, so this one has replaced nothing: \
                  see `raftctl status`",
             )),
@@ -103,7 +102,7 @@ impl Record {
         };
         while self.read(is_busy).await? == Some(true) {
             if !retry.wait().await {
-                return Err(not_ready(
+                return Err(Error::not_ready(
                     "the restore begins no further group, and may still replace some: try again. If \
                      a node that ran it is down, start it, or `raftctl remove ID --force`",
                 ));
@@ -252,6 +251,7 @@ pub(super) async fn watch(shared: &Arc<GroupsState>) -> Infallible {
 async fn report(record: &Record, pause: Duration) -> Infallible {
     let Record { shared, root } = record;
     let update = || {
+        shared.refresh_hold();
         let detail =
             shared.catalogue.read().unfinished_restore().map(|r| shared.describe_restore(r));
         root.replica.set_alarm(Kind::RestoreUnfinished, detail);

@@ -18,7 +18,6 @@ use crate::consensus::multi_raft::catalogue::records::Entry;
 use crate::consensus::multi_raft::node_of;
 use crate::consensus::multi_raft::pulses::Readiness;
 use crate::error::{Error, Result};
-use crate::groups::kind::not_ready;
 use crate::groups::names;
 use crate::groups::shared::GroupsState;
 use crate::groups::survey::{self, Question, Reports};
@@ -38,7 +37,7 @@ pub(super) async fn check_replicas(
 ) -> Result<()> {
     let failed = unfit_groups(shared, root, groups, drop_failed).await?;
     let Some((name, why)) = failed.first() else { return Ok(()) };
-    Err(not_ready(format!(
+    Err(Error::not_ready(format!(
         "{} of {} groups cannot be restored now, such as {name:?}: {why}. Nothing was replaced",
         failed.len(),
         groups.len()
@@ -73,7 +72,7 @@ pub(in crate::groups) async fn unfit_groups(
             let is_full = |id: &_| shared.hub.readiness(node_of(*id)) == Some(Readiness::Full);
             let full = entry.replicas.iter().copied().find(is_full);
             let why = match (members(&catalogue, entry, &reports, drop_failed), full) {
-                (Err(Error::NotReady { reason }), _) => reason,
+                (Err(Error::NotReady { reason, .. }), _) => reason,
                 (Err(error), _) => return Err(error),
                 (Ok(_), Some(id)) => {
                     format!("free disk space on node {}", catalogue.node_id_of(id))
@@ -111,13 +110,13 @@ pub(in crate::groups) fn members(
         // this replica in neither, the replica has not started, or the row is about an earlier
         // replica on that node.
         let Some(row) = row.filter(|row| [row.replica, row.failed].contains(&id)) else {
-            return Err(not_ready(format!(
+            return Err(Error::not_ready(format!(
                 "every replica needs the backup, and the one on node {node} does not run: start that \
                  node, or `raftctl drain {node}`. If it is lost, `raftctl remove {node} --force`"
             )));
         };
         if row.refuses_backups {
-            return Err(not_ready(format!(
+            return Err(Error::not_ready(format!(
                 "its Store on node {node} does not support restoring a backup into a running \
                  cluster: see Store::restores_at_any_index"
             )));
@@ -139,7 +138,7 @@ pub(in crate::groups) fn members(
     let may_drop_failed = drop_failed && known.is_empty();
     if !may_drop_failed && let Some(node) = failed {
         let group = quoted(&names::full(&entry.kind, &entry.name));
-        return Err(not_ready(format!(
+        return Err(Error::not_ready(format!(
             "every replica needs the backup, and the one on node {node} has failed: `raftctl status \
              --group {group}` shows how to repair it. If all are beyond repair, `raftctl restore --replace \
              --drop-failed` replaces them"

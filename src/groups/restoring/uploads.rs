@@ -26,9 +26,9 @@ use crate::admin::wire::{LastRestore, OnRestore};
 use crate::base::internal::groups::{RestoreBegin, Restoring};
 use crate::base::lock::lock;
 use crate::call::reply::clock::Time;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::groups::drafts::{Backup, unreadable};
-use crate::groups::kind::{Untyped, not_ready};
+use crate::groups::kind::Untyped;
 use crate::groups::shared::GroupsState;
 use crate::groups::staged::{Batch, Consent, Staged};
 use crate::offline::STREAM;
@@ -70,7 +70,8 @@ pub(in crate::groups) async fn execute(record: Record, command: OnRestore) -> Re
             let raft_id = |id| record.shared.catalogue.read().node(id).map(|node| node.raft_id);
             let nodes: Option<Vec<_>> = nodes.into_iter().map(raft_id).collect();
             let new = Restoring {
-                nodes: nodes.ok_or_else(|| not_ready("a node has left: repeat the restore"))?,
+                nodes: nodes
+                    .ok_or_else(|| Error::not_ready("a node has left: repeat the restore"))?,
                 left,
                 point,
                 arguments: arguments.into(),
@@ -131,7 +132,11 @@ async fn confirm(record: &Record, id: u64, count: u64) -> Result<()> {
         Some(batch) if batch.backups.len() as u64 == count => {
             (Vec::from_iter(batch.backups.keys().cloned()), batch.replace)
         }
-        _ => return Err(not_ready("a node has lost the uploaded backups: repeat the restore")),
+        _ => {
+            return Err(Error::not_ready(
+                "a node has lost the uploaded backups: repeat the restore",
+            ));
+        }
     };
     let Some(Consent { drop_failed, .. }) = replace else { return Ok(()) };
     check_replicas(&record.shared, &record.root, &groups, drop_failed).await

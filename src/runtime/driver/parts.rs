@@ -22,6 +22,7 @@ use crate::config::Config;
 use crate::consensus::node::effect::{Effect, Obsolete};
 use crate::consensus::node::{Boot, Node};
 use crate::error::{Error, Result};
+use crate::status::gate::Call;
 use crate::storage::snapshot::dir::SnapshotDir;
 use crate::storage::vfs::Vfs;
 use crate::store::digest::Internals as _;
@@ -69,7 +70,9 @@ pub(super) fn node(
     // The archive then refuses a clone of this Store (R55). An earlier start may have claimed it.
     #[cfg(feature = "archive")]
     store.claim();
-    node.set_awaits_archive(replica.holds_calls());
+    node.set_awaits_archive(
+        replica.may_await_restore() && !replica.is_hosted() && !replica.is_catalogue(),
+    );
     #[cfg(feature = "groups")]
     if replica.is_catalogue() {
         node.set_catalogue();
@@ -122,7 +125,9 @@ impl Parts {
     pub(super) fn carry_out(&mut self, effect: Effect, log: &LogQueue) -> Result<()> {
         let replica = &self.replica;
         match effect {
-            Effect::SendSnapshot { to, message } => self.snapshotter.send(to, *message),
+            Effect::SendSnapshot { to, message, is_repair } => {
+                self.snapshotter.send(to, *message, is_repair)
+            }
             Effect::Compact { through, keep_snapshot } => {
                 lock(&replica.failures.log).on_compaction(through.index);
                 self.retain_snapshots(keep_snapshot);
@@ -146,9 +151,10 @@ impl Parts {
             }
             Effect::Publish(condition) => replica.publish(*condition),
             Effect::PublishReplicas(replicas) => {
-                replica.feed.hold(replicas.withholds_changes);
+                replica.feed.hold(replicas.stops(Call::Feed));
                 #[cfg(feature = "archive")]
                 replica.report_wrong_state(&replicas);
+                replica.gate.change(|refusals| refusals.clone_from(&replicas.refusals));
                 *lock(&replica.replicas) = *replicas;
             }
             Effect::Compared(reply, comparison) => reply.send(Ok(*comparison)),

@@ -13,7 +13,6 @@ pub(crate) mod introduction;
 pub(crate) mod peer_reports;
 pub(crate) mod peer_request;
 pub(crate) mod rates;
-mod refusal;
 mod scope;
 pub(crate) mod standing;
 mod view;
@@ -35,6 +34,7 @@ use crate::consensus::replica::changes;
 use crate::error::{Error, Result};
 use crate::offline::Moved;
 use crate::status::Status;
+use crate::status::gate::Gate;
 use crate::transport::{Peer, Transport};
 use crate::types::deadline::Deadline;
 use crate::types::{Member, Membership, RaftId, metadata};
@@ -42,7 +42,6 @@ use boot_counters::BootCounters;
 use bootstrap_inbox::BootstrapInbox;
 use caller::Caller;
 use peer_reports::PeerReports;
-use refusal::Refusal;
 pub(crate) use scope::{Phase, Scope};
 pub(crate) use view::View;
 
@@ -74,15 +73,8 @@ pub(crate) struct Host {
     pub(crate) published: watch::Sender<metadata::Values>,
     /// Weak, because handles outlive the node, and must not keep its port.
     pub(crate) transport: OnceLock<Weak<dyn Transport>>,
-    /// Why no replica of this node may serve calls (R56).
-    refusal: Refusal,
-    /// Whether this node has an archive, and its cluster may be an empty one that awaits a restore
-    /// (R86). Calls wait meanwhile.
-    pub(crate) may_await_restore: AtomicBool,
-    /// Why those calls fail instead: the archive has the history of a former cluster.
-    pub(crate) former_history: Refusal,
-    /// Why no hosted group may serve calls: a restore of all groups is unfinished (R86).
-    pub(crate) unfinished_restore: Refusal,
+    /// The states that concern every replica of this node.
+    pub(crate) gate: Gate,
     caller: RwLock<Option<Caller>>,
     reports: Mutex<PeerReports>,
     boot_counters: Mutex<BootCounters>,
@@ -111,10 +103,7 @@ impl Host {
             has_peer_header: AtomicBool::new(false),
             published: watch::Sender::new(metadata::Values::new()),
             transport: OnceLock::new(),
-            refusal: Refusal::default(),
-            may_await_restore: AtomicBool::new(false),
-            former_history: Refusal::default(),
-            unfinished_restore: Refusal::default(),
+            gate: Gate::default(),
             caller: RwLock::default(),
             reports: Mutex::default(),
             boot_counters: Mutex::default(),
@@ -178,19 +167,6 @@ impl Host {
         // Shorter than the timeout with which a member announces its address.
         let answers = caller.infos(&[old.to_owned()], self.config.election_timeout() / 2).await;
         answers.iter().any(|(_, info)| self.view().is_twin(member, new, info))
-    }
-
-    /// Makes all replicas refuse calls for this reason, or serve them again.
-    pub(crate) fn set_refusal(&self, reason: Option<String>) {
-        self.refusal.set(reason);
-    }
-
-    /// Checks that this node may serve calls.
-    ///
-    /// # Errors
-    /// `NotReady` while it must serve neither writes nor reads.
-    pub(crate) fn check_serving(&self) -> Result<()> {
-        self.refusal.check()
     }
 
     /// Whether this node asked to be removed, so that its removal is no failure.

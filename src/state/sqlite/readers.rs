@@ -183,7 +183,7 @@ impl View {
             return Err(wal::interrupted());
         }
         if let Some(reason) = native::take_io_failure().as_ref().and_then(shortage) {
-            return Err(Error::NotReady { reason: reason.to_owned() });
+            return Err(Error::not_ready(reason));
         }
         call.violation.map_or(result, |violation| Err(Error::Rejected(violation)))
     }

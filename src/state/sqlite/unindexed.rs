@@ -7,6 +7,9 @@
 //! `sqlite_master` are edited: the indexes are taken out, and each table gets a *bare* definition,
 //! which stores its rows in the same way, but has no constraints. The old rows are then put back.
 //!
+//! A table without an index becomes bare too, because the affinity of a column would convert its
+//! values a second time, and can turn a float into an integer.
+//!
 //! Invariants:
 //! - The schema ends as it was, in the same order, so snapshots and digests do not change.
 //! - No table or index is created or dropped in between, because that could move a root page.
@@ -38,10 +41,8 @@ pub(super) fn hide(db: &Connection) -> Result<Hidden, BoxError> {
     let mut hidden = Vec::new();
     let mut bare_tables = Vec::new();
     for table in schema::objects(db)?.iter().filter(|object| object.has_rows()) {
-        let definitions = definitions(db, &table.name)?;
-        let has_index = definitions.iter().any(|definition| definition.kind == "index");
-        if has_index && let Some(sql) = bare(db, &table.name)? {
-            hidden.extend(definitions);
+        if let Some(sql) = bare(db, &table.name)? {
+            hidden.extend(definitions(db, &table.name)?);
             bare_tables.push((table.name.clone(), sql));
         }
     }

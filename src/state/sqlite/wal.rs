@@ -180,5 +180,5 @@ pub(super) fn interrupted() -> Error {
          retry, or split it into shorter reads",
         (STEP >> 20) * u64::from(MAX_STEPS)
     );
-    Error::NotReady { reason }
+    Error::not_ready(reason)
 }

@@ -8,8 +8,10 @@ use std::time::SystemTime;
 
 use async_trait::async_trait;
 
-use super::codec::{Subject, decode_as, decode_stored, strict};
-use super::snapshot::{check_state, encode_state, split_writer, undecodable, write_state};
+use super::codec::{Subject, decode_as, strict};
+use super::snapshot::{
+    check_state, dropping, encode_state, split_writer, undecodable, write_state,
+};
 use super::unwritten;
 use super::{Codec, Machine, StateMachine, digest, extent, retries, schema};
 use crate::base::large_buffer::LargeBuffer;
@@ -114,7 +116,10 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
     fn check_snapshot(snapshot: &mut Snapshot) -> Result<()> {
         let mut bytes = Vec::new();
         snapshot.read_to_end(&mut bytes)?;
-        decode_stored::<M, C>(split_writer(&bytes).1).map(drop).map_err(undecodable)
+        let (writer, state) = split_writer(&bytes);
+        let (_, dropped) = strict::decode_state::<M, C>(state).map_err(undecodable)?;
+        snapshot.dropping = dropping(&dropped, snapshot.index(), writer);
+        Ok(())
     }
 
     fn repeats_are_equal(&self) -> bool {

@@ -20,6 +20,9 @@ static BYTE_HASHES: [u64; 256] = {
 };
 /// The kind of a `u8`.
 pub(super) const BYTE: u64 = 6;
+/// The kinds of an `i128` and a `u128`.
+const SIGNED: u64 = 5;
+const UNSIGNED: u64 = 10;
 /// What each `u8` adds to the digest of a sequence whose order does not count.
 pub(super) static BYTE_ITEMS: [u64; 256] = {
     let mut hashes = [0; 256];
@@ -46,6 +49,17 @@ pub(super) fn packed_length(item: &str, (least, most): (usize, Option<usize>)) -
 #[inline]
 pub(super) const fn number(kind: u64, bits: u64) -> u64 {
     if bits == 0 { kind } else { mix(kind, bits) }
+}
+
+/// The digest of an integer of any type. One that a `u64` can hold counts as a `u8`, whose lists
+/// have a faster path.
+#[inline]
+pub(super) fn integer<N: Copy + TryInto<u64> + TryInto<i128>>(value: N, bits: u128) -> u64 {
+    match (TryInto::<u64>::try_into(value), TryInto::<i128>::try_into(value)) {
+        (Ok(value), _) => number(BYTE, value),
+        (Err(_), Ok(_)) => wide_number(SIGNED, bits),
+        (Err(_), Err(_)) => wide_number(UNSIGNED, bits),
+    }
 }
 
 pub(super) fn wide_number(kind: u64, bits: u128) -> u64 {

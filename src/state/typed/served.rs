@@ -84,5 +84,5 @@ impl ValueTypes {
 fn undecodable(reason: String) -> Error {
     // The reason may quote a value that the filter would hide from the client.
     tracing::warn!(target: "raftline", %reason, "a change cannot be decoded for the watchers");
-    Error::NotReady { reason: "the program of this node cannot decode a change".to_owned() }
+    Error::not_ready("the program of this node cannot decode a change")
 }

@@ -13,12 +13,15 @@ use std::io::Write;
 
 use bytes::Bytes;
 
+use super::codec::strict::Dropped;
 use super::codec::{Checked, Subject, Unchecked};
 use super::scalar::unordered_bytes;
 use super::{Codec, StateMachine};
 use crate::base::large_buffer::LargeBuffer;
 use crate::error::Error;
+use crate::store::consent::Dropping;
 use crate::store::stream::BoxError;
+use crate::types::Index;
 
 /// It is long, because another codec may begin a state with any bytes.
 const WRITER: &[u8] = b"\xc1\x06writer";
@@ -29,6 +32,12 @@ pub(super) fn split_writer(bytes: &[u8]) -> (Option<u32>, &[u8]) {
         Some((version, state)) => (Some(u32::from_le_bytes(*version)), state),
         None => (None, bytes),
     }
+}
+
+/// What the restore of a snapshot may drop only with consent, if anything.
+pub(super) fn dropping(dropped: &Dropped, index: Index, writer: Option<u32>) -> Option<Dropping> {
+    let needs_consent = writer.is_some() && !dropped.lost.is_empty();
+    needs_consent.then(|| Dropping { index, fields: dropped.lost.to_string(), writer })
 }
 
 /// The error for a snapshot that fails a check, such as that of a backup. The data directory is not

@@ -7,9 +7,9 @@ mod wording;
 
 use serde::Serialize;
 
-pub(crate) use super::cause::Kind;
 use super::{Audience, Finding, HealthReport, Level};
 use crate::types::NodeId;
+pub(crate) use crate::types::cause::Kind;
 use wording::{WORDINGS, Wording};
 
 impl Kind {
@@ -19,6 +19,10 @@ impl Kind {
 
     pub(crate) fn summary(self) -> &'static str {
         self.wording().summary
+    }
+
+    pub(crate) fn remedy(self) -> &'static str {
+        self.wording().remedy
     }
 
     /// Whether this alarm reports a lost quorum for which the usual advice, to recover from a data

@@ -74,7 +74,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         summary: "this node was restored or recovered, and has found another cluster",
         remedy: "recover or restore on one node only; stop the other nodes, and start them with \
             empty data directories. If several nodes were restored, keep the one that has taken \
-            writes. See docs/troubleshooting.md#a-restored-or-recovered-node-refuses-calls",
+            writes. See docs/not-serving.md#a-node-is-a-fork",
         command: None,
     },
     Wording {
@@ -176,7 +176,8 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "held",
         level: Level::Unavailable,
         summary: "this program changes what callers were told, so this node refuses calls",
-        remedy: "stop the rollout. See docs/troubleshooting.md#a-node-is-held",
+        remedy: "if this node runs the old program and a newer one has written a field, upgrade \
+            it. Otherwise stop the rollout. See docs/not-serving.md#a-node-is-held",
         command: None,
     },
     Wording {
@@ -304,7 +305,7 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
     Wording {
         kind: Kind::RestoreUnfinished,
         code: "restore-unfinished",
-        level: Level::Degraded,
+        level: Level::Unavailable,
         summary: "a restore has not finished all its groups",
         remedy: "no group serves calls until then. If the restore \
             is still in progress, wait; otherwise fix the cause, and resume or undo it. `raftctl \
@@ -408,10 +409,11 @@ pub(super) static WORDINGS: [Wording; Kind::COUNT] = [
         code: "replay-differs",
         level: Level::AtRisk,
         summary: "a program has changed what callers were told",
-        remedy: "stop the rollout: start the old program on that node, resync the node if it has \
-            a database, and make the change depend on Context::program_version. To keep the new \
-            results instead, check the data, and run raftctl accept-replay or restart with \
-            Checks::accept_changed_replay. See docs/troubleshooting.md#a-node-is-held",
+        remedy: "if that node runs the old program and a newer one has written a field, upgrade \
+            it. Otherwise stop the rollout: start the old program on that node, resync the node if \
+            it has a database, and make the change depend on Context::program_version. To keep the \
+            new results instead, check the data, and run raftctl accept-replay or restart with \
+            Checks::accept_changed_replay. See docs/not-serving.md#a-node-is-held",
         command: None,
     },
     Wording {

@@ -24,6 +24,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::alarm::{Alarm, Kind};
+use super::fitness::{Unfit, unfit};
 use super::quorum::{Fitness, Link, Quorum, Voter};
 use super::remedy::Action;
 use super::{
@@ -204,13 +205,6 @@ pub(crate) fn has_caught_up(member: &MemberStatus) -> bool {
     takes_entries(member) && member.acknowledges == Some(true) && !member.store_lags
 }
 
-/// Whether a member has caught up and has a working disk, as this leader sees it.
-pub(crate) fn is_fit(status: &Status, member: &MemberStatus) -> bool {
-    has_caught_up(member)
-        && !member.disk_short
-        && !(member.id == status.id && (status.disk_short || status.disk_stalled))
-}
-
 /// Builds the `Quorum` of the voters in a leader's status. `broken` are the links between voters
 /// that do not count as working, by node ids, and `fitness` rates each voter.
 pub(crate) fn quorum_of<'a>(
@@ -249,7 +243,7 @@ pub(super) fn defer_resync(health: &mut HealthReport) {
             "solve snapshot-withheld first. See docs/comparing.md#when-replicas-differ"
                 .clone_into(&mut problem.remedy);
         } else if replayed_on == Some(problem.node) {
-            "solve replay-differs first. See docs/troubleshooting.md#a-node-is-held"
+            "solve replay-differs first. See docs/not-serving.md#a-node-is-held"
                 .clone_into(&mut problem.remedy);
         }
     }
@@ -263,10 +257,11 @@ fn leading(
     quorum_alarm: Option<Kind>,
     alarms: &[Alarm],
 ) -> HealthReport {
-    let fitness = |member: &MemberStatus| match member.reachable {
-        Some(false) => Fitness::Down,
-        _ if is_fit(status, member) && !is_ruled_out(member, alarms) => Fitness::Fit,
-        _ => Fitness::Doubtful,
+    let fitness = |member: &MemberStatus| match unfit(status, member, is_ruled_out(member, alarms))
+    {
+        None => Fitness::Fit,
+        Some(Unfit::Silent) => Fitness::Down,
+        Some(_) => Fitness::Doubtful,
     };
     // Without a quorum, `spare` is negative: that many voters are missing. A voter that has not yet
     // answered a new leader does not count as missing.

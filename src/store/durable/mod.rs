@@ -325,7 +325,7 @@ impl<D: DurableStore> Durable<D> {
 pub(crate) fn partly_applied() -> Error {
     let reason = "the database holds only a part of an entry: retry when this node has applied the \
         rest, or read through another node";
-    Error::NotReady { reason: reason.to_owned() }
+    Error::not_ready(reason)
 }
 
 /// Converts a database error to a fatal one, but keeps an [`Error`] of this crate unchanged.

@@ -34,7 +34,7 @@ pub(crate) const SHORT_TTL: Duration = Duration::from_secs(15 * 60);
 #[cfg(feature = "client")]
 pub(crate) fn new_key() -> crate::error::Result<[u8; generated_key::LENGTH]> {
     let mut random = [0; 12];
-    let failed = |e| crate::error::Error::NotReady { reason: format!("random generator: {e}") };
+    let failed = |e| crate::error::Error::not_ready(format!("random generator: {e}"));
     getrandom::fill(&mut random).map_err(failed)?;
     Ok(generated_key::key_at(crate::base::system::wall_clock().as_millis() as u32, random))
 }

@@ -56,8 +56,7 @@ impl<S, H> Cluster<S, H> {
     pub(super) async fn compare(&self, what: &str, one: &Mailbox, nodes: &[NodeId]) -> Result<()> {
         let mut retry = Retry::every(self.config.heartbeat).within(self.config.request_timeout);
         loop {
-            let not_compared =
-                |why| Error::NotReady { reason: format!("{what} cannot be compared: {why}") };
+            let not_compared = |why| Error::not_ready(format!("{what} cannot be compared: {why}"));
             let comparison = one.compare().await.map_err(|e| not_compared(e.to_string()))?;
             let Some(absence) = find_absent(what, &comparison, nodes)? else { return Ok(()) };
             if !retry.wait().await {

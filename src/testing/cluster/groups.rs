@@ -126,7 +126,7 @@ impl<S, H> Cluster<S, H> {
             let nodes = group.replicas.iter().filter(|r| stays(r.state)).map(|r| r.node);
             let nodes = Vec::from_iter(nodes.filter(|node| running.contains(node)));
             let replica = self.await_replica(group.id, &nodes).await.ok_or_else(|| {
-                Error::NotReady { reason: format!("no running node has a replica of {what}") }
+                Error::not_ready(format!("no running node has a replica of {what}"))
             })?;
             self.compare(&what, &replica, &nodes).await?;
         }

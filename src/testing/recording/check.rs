@@ -2,7 +2,7 @@
 //!
 //! 1. It decodes each command to the recorded value.
 //! 2. It restores each snapshot to the recorded state.
-//! 3. It replays the log, and gets the recorded replies and the states of step 2.
+//! 3. It replays the log, and gets the recorded replies, their digests, and the states of step 2.
 //! 4. An older program only: the fields that it drops in step 2 never change.
 //! 5. It does step 3 from each snapshot.
 //! 6. It does steps 2 to 4 for the wakes that follow the log, also from its last snapshot.
@@ -17,7 +17,7 @@ use std::sync::Arc;
 use super::compare::{Difference, Path, compare, compare_exactly};
 use super::file::{Checkpoint, Data, Entry, Log, Recorded, Reply, Wakes};
 use super::program::{Fault, Part, Program, Replica, Session, View};
-use super::remedy::{Direction, FILLED_EARLY, LOSSY_RESTORE};
+use super::remedy::{Direction, FILLED_EARLY, LOSSY_RESTORE, OTHER_FORM, UNDECLARED};
 use super::value::Value;
 use crate::testing::text::{Answer, shown};
 use crate::types::Index;
@@ -40,9 +40,10 @@ fn run_as(program: &Program, recorded: Arc<Recorded>, direction: Direction) -> R
         let mut snapshots = recorded.logs.iter().flat_map(|log| &log.snapshots);
         let has_types =
             session.program.types.is_some() && snapshots.any(|s| s.state.value.is_some());
+        let has_same_format = session.program.reply_format == recorded.reply_format;
         for version in versions(session.program, &recorded, direction) {
-            let check =
-                Check { session, queries: &recorded.queries, direction, version, has_types };
+            let queries = &recorded.queries;
+            let check = Check { session, queries, direction, version, has_types, has_same_format };
             let note = |f: Fault| f.and(format!("The cluster was at program version {version}"));
             // Before release 0.6 no program saw the version, so a log also stands for higher ones.
             let needs = recorded.version_up_to(version);
@@ -77,6 +78,8 @@ struct Check<'a> {
     version: u32,
     /// Whether both programs know their types. Only then are the replies of wakes compared.
     has_types: bool,
+    /// Whether both have the same format of replies, so that a node compares their contents.
+    has_same_format: bool,
 }
 
 /// A recorded snapshot, as this program sees it after a restore.
@@ -219,6 +222,7 @@ impl Check<'_> {
         let replica = self.session.restore(snapshot).await;
         let view = replica.map_err(|fault| self.unreadable(Part::State, fault))?.view().await?;
         let added = self.same_value(Part::State, index, &snapshot.state, view.value.as_ref())?;
+        self.keeps_fields(snapshot)?;
         for (query, ours) in self.session.program.queries.iter().zip(&view.answers) {
             let mut recorded = self.queries.iter().zip(&snapshot.answers);
             let recorded = recorded.find(|(asked, _)| *asked == query);
@@ -232,6 +236,17 @@ impl Check<'_> {
             }
         }
         Ok(Restored { index, view, added })
+    }
+
+    /// Checks that a snapshot would not hold this program, whatever the recording ignores (R77). An
+    /// older program may drop the fields of a newer snapshot.
+    fn keeps_fields(&self, snapshot: &Checkpoint) -> Result<(), Fault> {
+        let types = self.session.program.types.filter(|_| !self.is_older());
+        let Some(lost) = types.and_then(|types| (types.lost)(&snapshot.state.bytes)) else {
+            return Ok(());
+        };
+        let text = format!("a node would be held, because this program does not know {lost}");
+        Err(Fault::at(snapshot.index, text).and(fix(UNDECLARED)))
     }
 
     /// Applies the entries after the snapshot `from`, or all. A replay from a snapshot compares
@@ -275,6 +290,9 @@ impl Check<'_> {
     ) -> Result<(), Fault> {
         let index = entry.index;
         let with_command = |fault: Fault| fault.and(cause(entry));
+        // A node would list the defaults of a command for an older program. Without the types, the
+        // recording cannot do that.
+        replica.may_drop = self.is_older() && !self.has_types;
         let ours = replica.apply(entry, self.version).await.map_err(with_command);
         let ours = ours.map_err(|fault| match self.session.program.types {
             Some(_) => fault.and(fix(self.direction.changed_apply())),
@@ -287,18 +305,33 @@ impl Check<'_> {
             let decoded = self.decode(Part::Reply, index, recorded)?;
             self.same_value(Part::Reply, index, recorded, decoded.as_ref())?;
         }
+        let ignores_replies = self.session.program.ignored.iter().any(|f| f == Part::Reply.root());
         let fault = match (recorded, &ours) {
             (Ok(Data { value: Some(recorded), .. }), Ok(Data { value: Some(ours), .. })) => {
                 self.compare(Part::Reply, recorded, ours).err().map(|d| self.differs(index, d))
             }
-            _ if self.session.program.ignored.iter().any(|f| f == Part::Reply.root()) => None,
+            // A node compares which commands were rejected in any case.
+            _ if ignores_replies && recorded.is_ok() == ours.is_ok() => None,
             _ if entry.is_wake && !self.has_types => None,
             _ => unequal(recorded, &ours).map(|(recorded, ours)| {
                 let both = format!("recorded:     {recorded}\n  this program: {ours}");
                 Fault::at(index, "the reply differs").and(both)
             }),
         };
-        fault.map_or(Ok(()), |f| Err(with_command(f).and(fix(self.direction.changed_apply()))))
+        if let Some(fault) = fault {
+            return Err(with_command(fault).and(fix(self.direction.changed_apply())));
+        }
+
+        let digests = entry.digest.zip(replica.reply_digest()).filter(|_| self.has_same_format);
+        if digests.is_some_and(|(recorded, ours)| recorded != ours) {
+            let [recorded, ours] =
+                [recorded, &ours].map(|r| r.as_ref().map_or_else(Clone::clone, show));
+            let fault =
+                Fault::at(index, "a node would be held, because the reply has another form");
+            let fault = fault.and(format!("recorded:     {recorded}\n  this program: {ours}"));
+            return Err(with_command(fault).and(fix(OTHER_FORM)));
+        }
+        Ok(())
     }
 
     /// Checks that the log has led to the same state as the snapshot.

@@ -12,13 +12,15 @@
 //! The body of format 1 is a [`Recorded`] in bincode, which stores no names: a change of the types
 //! in this file or of [`Value`] needs a new format, and a reader for the old one.
 //!
-//! If a log has wakes, the body continues with the `wakes` of all logs. Releases before 0.8 ignore
-//! these bytes, so an old version of a program can still check a new file.
+//! The body continues with the `wakes` of all logs, and then with the [`Digests`]. A file may end
+//! before either. A reader ignores further bytes, so an old version of a program can still check a
+//! new file.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::Path;
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::value::Value;
@@ -38,6 +40,17 @@ pub(super) struct Recorded {
     pub(super) queries: Vec<Vec<u8>>,
     /// At least one of them needs no version.
     pub(super) logs: Vec<Log>,
+    /// The `Checks::reply_format` of the program.
+    #[serde(skip)]
+    pub(super) reply_format: u32,
+}
+
+/// What a node would compare the replies by.
+#[derive(Serialize, Deserialize)]
+struct Digests {
+    reply_format: u32,
+    /// The `digest` of each entry, in the order of the file.
+    replies: Vec<Option<u32>>,
 }
 
 impl Recorded {
@@ -85,6 +98,10 @@ pub(super) struct Entry {
     /// Whether it is a no-op, whose command has no bytes.
     #[serde(skip)]
     pub(super) is_wake: bool,
+    /// The digest of the content of its reply under protocol version 9. None if the Store is not
+    /// typed, or if the file has no digests.
+    #[serde(skip)]
+    pub(super) digest: Option<u32>,
 }
 
 /// Encoded bytes and, for a state machine, the value that they stand for.
@@ -127,27 +144,39 @@ pub(super) fn create(path: &Path, recorded: &Recorded) -> Result<(), RecordingEr
 
 fn encode_body(recorded: &Recorded) -> bincode::Result<Vec<u8>> {
     let wakes: Vec<_> = recorded.logs.iter().map(|log| &log.wakes).collect();
-    match wakes.iter().any(|wakes| wakes.is_some()) {
-        true => bincode::serialize(&(recorded, wakes)),
-        false => bincode::serialize(recorded),
-    }
+    let entries = recorded.logs.iter().flat_map(|log| {
+        log.entries.iter().chain(log.wakes.iter().flat_map(|wakes| &wakes.entries))
+    });
+    let replies = entries.map(|(entry, _)| entry.digest).collect();
+    bincode::serialize(&(recorded, wakes, Digests { reply_format: recorded.reply_format, replies }))
 }
 
-fn decode_body(body: &[u8]) -> bincode::Result<Recorded> {
-    let mut recorded: Recorded = bincode::deserialize(body)?;
-    let rest = body.get(bincode::serialized_size(&recorded)? as usize..).unwrap_or_default();
-    if rest.is_empty() {
-        return Ok(recorded);
-    }
+fn decode_body(mut body: &[u8]) -> bincode::Result<Recorded> {
+    let mut recorded: Recorded = take(&mut body)?;
+    let all_wakes: Vec<Option<Wakes>> = if body.is_empty() { Vec::new() } else { take(&mut body)? };
+    let digests: Option<Digests> = if body.is_empty() { None } else { Some(take(&mut body)?) };
 
-    let all: Vec<Option<Wakes>> = bincode::deserialize(rest)?;
-    for (log, wakes) in recorded.logs.iter_mut().zip(all) {
-        log.wakes = wakes;
+    recorded.reply_format = digests.as_ref().map_or(0, |digests| digests.reply_format);
+    let mut all_wakes = all_wakes.into_iter();
+    let mut digests = digests.into_iter().flat_map(|digests| digests.replies);
+    for log in &mut recorded.logs {
+        log.wakes = all_wakes.next().flatten();
+        for (entry, _) in &mut log.entries {
+            entry.digest = digests.next().flatten();
+        }
+        for (entry, _) in log.wakes.iter_mut().flat_map(|wakes| &mut wakes.entries) {
+            entry.digest = digests.next().flatten();
+            entry.is_wake = true;
+        }
     }
-    let entries =
-        recorded.logs.iter_mut().flat_map(|log| &mut log.wakes).flat_map(|w| &mut w.entries);
-    entries.for_each(|(entry, _)| entry.is_wake = true);
     Ok(recorded)
+}
+
+/// Decodes the value at the beginning of `bytes`, and leaves the rest.
+fn take<T: Serialize + DeserializeOwned>(bytes: &mut &[u8]) -> bincode::Result<T> {
+    let value = bincode::deserialize(bytes)?;
+    *bytes = bytes.get(bincode::serialized_size(&value)? as usize..).unwrap_or_default();
+    Ok(value)
 }
 
 pub(super) fn frame(format: u32, body: &[u8]) -> Vec<u8> {

@@ -7,7 +7,7 @@
 //!   hold while that program is a member.
 //! - The same check serves both directions. The two versions decide which side may have more
 //!   fields.
-//! - A digest is only compared with another digest of the same program, and is never stored.
+//! - The digest of a state is only compared with one of the same program, and is never stored.
 
 mod check;
 mod compare;
@@ -67,8 +67,9 @@ use program::Types;
 /// ```
 ///
 /// As in a comparison of replicas, the order in a map, a set or a list of a reply is ignored, and
-/// so is the text of a rejection. The newer program may have more fields. Those of the state must
-/// keep their defaults until the version rises. The check sees only what the recorded commands do,
+/// so is the text of a rejection. The newer program may have more fields. Until the version rises,
+/// those of the state must keep their defaults, and those of a reply must be zero, empty or `None`.
+/// The check sees only what the recorded commands do,
 /// so use every variant and every field.
 ///
 /// Both calls block, and run the Store on a thread of their own. A panic of the Store is returned
@@ -139,18 +140,27 @@ impl Recording<Vec<u8>> {
 
 fn describe<S: Store>(version: u32, new: impl Fn() -> S + Send + Sync + 'static) -> Program {
     let new = Arc::new(move || Box::new(new()) as Box<dyn Store>);
-    Program { version, new, types: None, queries: Vec::new(), ignored: Vec::new() }
+    Program { version, new, types: None, queries: Vec::new(), ignored: Vec::new(), reply_format: 0 }
 }
 
 impl<C> Recording<C> {
     /// Leaves a field or a variant out of the comparison, because it was removed on purpose. Data
-    /// that holds it must still decode.
+    /// that holds it must still decode, and must not hold a node.
     ///
     /// `field` is `state`, `command` or `reply`, followed by the stored names of fields and
     /// variants, without keys and positions: `state.locks.owner`, `command.Acquire.note`. A failure
     /// prints it. For a Store, `reply` leaves out all replies.
     pub fn ignore(mut self, field: impl Into<String>) -> Self {
         self.program.ignored.push(field.into());
+        self
+    }
+
+    /// The [`Checks::reply_format`](crate::Checks::reply_format) of the program. Default: 0.
+    ///
+    /// If the file has the same one, the replies of a typed state must have the digests that a node
+    /// would compare, whatever [`Recording::ignore`] leaves out.
+    pub fn reply_format(mut self, version: u32) -> Self {
+        self.program.reply_format = version;
         self
     }
 

@@ -12,6 +12,7 @@ use crate::error::Error;
 #[cfg(feature = "typed")]
 use crate::state::typed::{Codec, StateMachine};
 use crate::store::consent::{self, Standing};
+use crate::store::digest::of_last_batch;
 use crate::store::stream::Snapshot;
 use crate::store::{Command, Context, Store, wake};
 use crate::testing::contain::{contained, contained_future, last_place};
@@ -27,6 +28,7 @@ pub(super) struct Program {
     pub(super) types: Option<Types>,
     pub(super) queries: Vec<Vec<u8>>,
     pub(super) ignored: Vec<String>,
+    pub(super) reply_format: u32,
 }
 
 type Decode = fn(&[u8]) -> Result<Value, String>;
@@ -37,6 +39,8 @@ pub(super) struct Types {
     command: Decode,
     reply: Decode,
     state: Decode,
+    /// The fields with a value that the types do not know, in a state.
+    pub(super) lost: fn(&[u8]) -> Option<String>,
 }
 
 #[cfg(feature = "typed")]
@@ -47,6 +51,7 @@ impl Types {
             command: |bytes| to_value(&C::decode::<M::Command>(bytes)?),
             reply: |bytes| to_value(&C::decode::<M::Reply>(bytes)?),
             state: |bytes| to_value(&C::decode::<M>(bytes)?),
+            lost: crate::state::typed::lost_fields::<M, C>,
         }
     }
 }
@@ -157,7 +162,7 @@ impl<'a> Session<'a> {
             return Err(Fault::at(0, text));
         }
         self.call(0, "belongs_to", store.belongs_to(Incarnation::from_u128(1))).await?;
-        Ok(Replica { session: self, store, index: 0 })
+        Ok(Replica { session: self, store, index: 0, may_drop: false })
     }
 
     /// Creates a Store, and restores a snapshot.
@@ -195,6 +200,8 @@ pub(super) struct Replica<'a> {
     store: Box<dyn Store>,
     /// The last entry that is applied.
     index: Index,
+    /// Whether a command may lose a field.
+    pub(super) may_drop: bool,
 }
 
 /// All that can be seen of a state.
@@ -235,8 +242,8 @@ impl Replica<'_> {
         let command = Command::new(&entry.command.bytes, context);
         let batch = [Command { key: entry.key.as_deref(), is_no_op: entry.is_wake, ..command }];
         let applied = async {
-            // The recording names a dropped field itself, and knows which are ignored.
-            let consent = Arc::new(Standing { accepts: true, version, advice: "" });
+            let advice = "raise the version, and gate the command that sets it";
+            let consent = Arc::new(Standing { accepts: self.may_drop, version, advice });
             match consent::scope(consent, self.store.apply_commands(&batch)).await.pop() {
                 Some(Ok(bytes)) => Ok(Ok(bytes)),
                 Some(Err(Error::Rejected(reason))) => Ok(Err(reason)),
@@ -253,6 +260,12 @@ impl Replica<'_> {
             Ok(bytes) => self.session.own(Part::Reply, entry.index, bytes).map(Ok),
             Err(reason) => Ok(Err(reason)),
         }
+    }
+
+    /// The digest by which a node would compare the content of the reply to the last entry.
+    pub(super) fn reply_digest(&self) -> Option<u32> {
+        let (index, digest) = of_last_batch(&*self.store).last()?;
+        (*index == self.index).then_some(digest.content)
     }
 
     /// The reply of the wake in the last entry. Without the program's types it is left out, because

@@ -56,7 +56,7 @@ pub(super) fn run(
 
 async fn record(session: Session<'_>, proposals: &[Proposal]) -> Result<Recorded, Fault> {
     let takes_keys = session.open().await?.takes_keys();
-    let Program { version, queries, .. } = session.program;
+    let Program { version, queries, reply_format, .. } = session.program;
     let needed = proposals.iter().map(|p| p.needs);
     let versions: BTreeSet<u32> = needed.chain([0, version.saturating_sub(1), *version]).collect();
     let mut logs = Vec::new();
@@ -70,7 +70,7 @@ async fn record(session: Session<'_>, proposals: &[Proposal]) -> Result<Recorded
             logs.push(log(session, needs, true, twice.collect()).await?);
         }
     }
-    Ok(Recorded { version: *version, queries: queries.clone(), logs })
+    Ok(Recorded { version: *version, queries: queries.clone(), logs, reply_format: *reply_format })
 }
 
 async fn log(
@@ -93,9 +93,10 @@ async fn log(
             key: has_keys.then(|| format!("key-{}", proposal.index).into_bytes()),
             command: session.own(Part::Command, index, proposal.data.clone())?,
             is_wake: false,
+            digest: None,
         };
         let reply = replica.apply(&entry, needs).await?;
-        entries.push((entry, reply));
+        entries.push((Entry { digest: replica.reply_digest(), ..entry }, reply));
         if (proposals.len() - entries.len()).is_multiple_of(interval) {
             snapshots.push(checkpoint(&replica, index).await?);
         }
@@ -126,9 +127,10 @@ async fn wakes(
             key: None,
             command: Data::default(),
             is_wake: true,
+            digest: None,
         };
         let reply = replica.apply(&entry, version).await?;
-        wakes.entries.push((entry, reply));
+        wakes.entries.push((Entry { digest: replica.reply_digest(), ..entry }, reply));
 
         let count = wakes.entries.len();
         if late.is_jump || count < WAKES_PER_SNAPSHOT || count.is_multiple_of(WAKES_PER_SNAPSHOT) {

@@ -84,3 +84,13 @@ pub(super) const FILLED_EARLY: &str = "old nodes drop this new field, so the rep
 /// For a Store whose snapshot gives other answers than the Store that wrote it.
 pub(super) const LOSSY_RESTORE: &str = "restore must keep all that the snapshot holds, and a query \
     must keep its answer. If the answer has changed on purpose, leave this query out";
+
+/// For a reply whose digest differs, although the comparison of the values lets it pass.
+pub(super) const OTHER_FORM: &str = "a new field of a reply must be zero, empty or None until the \
+    version rises, so make it an Option, or give it #[serde(skip_serializing_if)] for its default, \
+    which it always needs beside flatten. For any other change of a reply, raise Checks::reply_format, and pass the same number to \
+    Recording::reply_format";
+
+/// For a field that is gone, and that only the recording ignores.
+pub(super) const UNDECLARED: &str = "declare the removed field as `#[serde(default, \
+    skip_serializing)] name: serde::de::IgnoredAny`";

@@ -374,7 +374,7 @@ impl World {
             }
             Effect::Store(Job::DropBackups { .. }) if self.oracle.backups.is_empty() => {}
             Effect::Store(job) => jobs.push(job),
-            Effect::SendSnapshot { to, message } => self.send_snapshot(id, to, *message),
+            Effect::SendSnapshot { to, message, .. } => self.send_snapshot(id, to, *message),
             Effect::Forward { leader, work } => self.forward(id, leader, work),
             Effect::SetPeers(membership) => self.set_peers(id, epoch, *membership),
             Effect::Publish(status) => self.publish(id, status.into_status()),

@@ -48,8 +48,9 @@ use crate::types::srv_name;
 const WINDOW: u32 = 8 << 20;
 /// A connection yields after it has read this many bytes, so that the service counts them first.
 const MAX_UNCOUNTED: usize = 256 << 10;
-/// The most concurrent calls on one connection. The client queues further ones.
-const MAX_STREAMS: u32 = 768;
+/// The concurrent calls that one connection may have beside its watches. The client queues further
+/// ones.
+const CALL_STREAMS: u32 = 768;
 /// A connection is closed if it is silent for this long, and then ignores a ping for as long.
 const KEEPALIVE: Duration = Duration::from_secs(10);
 
@@ -75,6 +76,9 @@ pub(crate) trait Responder: Send + Sync + 'static {
 
     /// Creates the state of a new connection. `identity` is None without TLS.
     fn connect(&self, identity: Option<ClientIdentity>) -> Self::Peer;
+
+    /// The most watches that it serves at once.
+    fn max_watchers(&self) -> usize;
 
     /// Answers one request. The connection counts as in use until `in_use` is dropped.
     fn respond(
@@ -202,6 +206,9 @@ async fn serve_client(
         ClientIdentity { common_names, dns_names, ip_addresses, uris }
     });
     let peer = responder.connect(identity);
+    // A watch keeps its stream. A client queues a call that finds no free one, and would wait for ever.
+    let watches = u32::try_from(responder.max_watchers()).unwrap_or(u32::MAX);
+    let streams = CALL_STREAMS.saturating_add(watches);
 
     let service = service_fn(move |request: http::Request<Incoming>| {
         if security.admit(&activity.shown, None).is_ok() {
@@ -221,7 +228,7 @@ async fn serve_client(
         .timer(TokioTimer::new())
         .initial_stream_window_size(WINDOW)
         .initial_connection_window_size(WINDOW)
-        .max_concurrent_streams(MAX_STREAMS)
+        .max_concurrent_streams(streams)
         .max_header_list_size(MAX_HEADERS)
         .keep_alive_interval(KEEPALIVE)
         .keep_alive_timeout(KEEPALIVE)
@@ -443,6 +450,10 @@ mod tests {
         type Peer = ();
 
         fn connect(&self, _: Option<ClientIdentity>) {}
+
+        fn max_watchers(&self) -> usize {
+            0
+        }
 
         fn respond(
             &self,

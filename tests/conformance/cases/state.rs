@@ -94,8 +94,8 @@ pub(super) async fn changed_replay(site: &mut Site) {
     let root = site.nodes.mailbox(site.home).wait_for(|s| s.has_leader()).await.unwrap().leader_id;
     let members = site.nodes.mailbox(root).status().await.unwrap().members;
     assert!(members.iter().all(|m| m.program_version < Some(2)), "it holds the version back");
-    let reason = || site.nodes.mailbox(id).ready().unwrap_err().to_string();
-    until(async || reason().contains("#a-node-is-held").then_some(())).await;
+    let is_lasting = |ready| matches!(ready, Err(Error::NotReady { needs_operator: true, .. }));
+    until(async || is_lasting(site.nodes.mailbox(id).ready()).then_some(())).await;
     let brief = site.replica(id).await.with_timeout(Duration::from_millis(200));
     assert!(brief.read_index().await.unwrap_err().to_string().contains("raftctl accept-replay"));
     let refused = site.replica(id).await.snapshot_now().await;

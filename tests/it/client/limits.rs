@@ -289,6 +289,22 @@ async fn r39_a_watcher_gets_every_change_beside_a_stalled_one() {
     }
 }
 
+/// An HTTP/2 client queues a stream above the limit of the connection, and the node never sees it.
+#[real(sockets)]
+async fn r39_each_watch_of_one_connection_is_served_or_refused_and_calls_still_pass() {
+    let node = limited(|options| options.max_watchers = 1200).await;
+    let mut raw = connect(&node.addr).await;
+    let mut watches = Vec::new();
+    let refusal = loop {
+        match within_limit(raw.watch(watch(0))).await {
+            Ok(served) => watches.push(served),
+            Err(status) => break status,
+        }
+    };
+    assert_eq!((kind(&refusal), watches.len() > 800), (Kind::Overloaded, true), "{refusal}");
+    within_limit(raw.propose(append(1))).await.unwrap();
+}
+
 #[real(sockets)]
 async fn r39_one_client_leaves_watchers_to_the_others() {
     let node = limited(|options| options.max_watchers = 8).await;

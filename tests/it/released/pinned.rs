@@ -36,7 +36,7 @@ fn assert_kept_from(release: &Release, file: &str, today: &Pins) {
     for line in pinned.lines() {
         let found: Vec<_> = today.0.iter().filter(|own| name(own) == name(line)).collect();
         let is_same = |own: &str| match &*release.name {
-            "0.9.0" => without_program(own) == without_program(line),
+            "0.9.0" | "0.9.0-held" => without_program(own) == without_program(line),
             _ => own == line,
         };
         let is_kept = found.iter().any(|own| is_same(own) || name(line) == line);

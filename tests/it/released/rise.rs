@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use raftline::testing::rng::Rng;
 use raftline::transport::PROTOCOL;
+use raftline::typed::{Codec as _, MessagePack};
 use raftline::vfs::{RealVfs, Vfs};
-use raftline::{Config, Mailbox, Token, TypedHandle};
+use raftline::{Config, Groups, Mailbox, Token, TypedHandle};
 use tokio::time::timeout;
 
 use super::books::Task;
@@ -151,6 +152,22 @@ async fn r85_a_group_of_version_7_takes_a_snapshot_at_the_rise() {
         let group = kind.open("main").await.unwrap();
         assert_eq!(group.query(()).await.unwrap().len(), released.acknowledged);
         group.mailbox().unwrap().until(|status| status.snapshot > 1).await;
+    }
+    let stamp = nodes[0].1.open("main").await.unwrap().query(()).await.unwrap()[0];
+    crash(nodes).await;
+
+    // A deploy with another initial state leaves the group as it is.
+    let initial = MessagePack::encode(&[stamp]).unwrap();
+    let start = |id| {
+        let initial = initial.clone();
+        let changed = move |_: &_| MessagePack::decode::<Stamps>(&initial).unwrap();
+        let kind = |node: &mut Groups| node.typed("stamps", changed);
+        held::host(&released.network, released.root(), id, config(), kind)
+    };
+    let nodes = Vec::from(VOTERS.map(|id| start(id).unwrap()));
+    for (_, kind) in &nodes {
+        let group = kind.open("main").await.unwrap();
+        assert_eq!(group.query(()).await.unwrap().len(), released.acknowledged);
     }
     crash(nodes).await;
 }

@@ -63,7 +63,7 @@ async fn a_node_that_a_release_has_held_stays_held_until_the_replay_is_accepted(
         let data_dir = Some(released.root().join("1"));
         let config = Config { data_dir, program_version: Rule::New as u32, ..small_segments() };
         let (raft, handle) = Raft::redb("127.0.0.1:0", Rule::New, books::logger(), config).unwrap();
-        let node = raft.with_checks(Checks::default().accept_changed_replay(1)).spawn_lead(1);
+        let node = raft.with_checks(Checks::default().accept_changed_replay(2)).spawn_lead(1);
         node.until(|status| status.is_leader()).await;
         assert_eq!(handle.query(()).await.unwrap(), seats::after_replay());
         node.stop().await;

@@ -1,4 +1,4 @@
-//! A rollout from protocol version 7 changes the bytes of replies and the format of digests, and
+//! A rollout from protocol version 8 changes the format of the digests of replies and states, and
 //! that is no difference (R33, R57).
 
 use std::sync::Mutex;

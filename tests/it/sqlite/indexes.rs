@@ -44,6 +44,22 @@ fn used_pages(dir: &Path) -> u32 {
     number(dir, "PRAGMA page_count") - number(dir, "PRAGMA freelist_count")
 }
 
+/// SQLite stores this text as a float, but would store that float as an integer.
+#[simulated]
+async fn a_restore_converts_no_value_by_the_affinity_of_its_column() {
+    const VALUES: &str = "SELECT typeof(a), quote(a), typeof(b), quote(b) FROM t";
+    for columns in ["(a INTEGER, b NUMERIC)", "(a INTEGER UNIQUE, b DECIMAL)", "(a INT, b REAL)"] {
+        let [from, to] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let mut source = Replica::with(from.path(), &format!("CREATE TABLE t{columns}")).await;
+        let insert = "INSERT INTO t VALUES('-9223372036854775809', '-9223372036854775809')";
+        source.apply(insert).await.unwrap();
+
+        let mut target = Replica::<BARE>::open(to.path()).await;
+        target.restore(5, &source.snapshot().await).await.unwrap();
+        assert_eq!(target.read(VALUES).await, source.read(VALUES).await, "{columns}");
+    }
+}
+
 #[simulated]
 async fn a_restore_keeps_the_schema_and_the_rows_and_sorts_each_index() {
     const SCHEMA: &str = "SELECT type, name, tbl_name, sql FROM sqlite_master ORDER BY rowid";

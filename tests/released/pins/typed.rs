@@ -163,7 +163,7 @@ async fn pin_store(pins: &mut Pins, name: &str, store: &mut dyn Store) {
     assert_eq!((&snapshot(store).await, digest(store).await), (&bytes, before), "{name}");
 
     // A command has the format of an equal state.
-    let command = Command::new(&bytes, Context::new(1, UNIX_EPOCH));
+    let command = Command::new(&bytes, Context::new(1, UNIX_EPOCH).with_protocol(8));
     let reply = store.apply_commands(&[command]).await.remove(0).unwrap();
     assert_eq!(reply, bytes, "{name}");
     pins.add(format!("{name}: digest of the reply"), reply_digests(store));

@@ -162,7 +162,7 @@ fn responses(pins: &mut Pins, founder: Founder, membership: Membership) {
     let disk = pin!(pins => DiskFull { node: 1, free: BIG, reserve: 3 });
     let refused = pin!(pins => Refused {
         code: 1, message: _, leader_id: 3, leader_addr: _, disk: {disk}, limit: BIG
-    });
+    } ..);
     let outcomes = [
         outcome::Kind::Reply("reply".into()),
         outcome::Kind::Rejected("rejected".into()),

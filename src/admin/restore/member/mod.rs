@@ -95,7 +95,7 @@ pub(crate) async fn serve(replica: &Arc<ReplicaHandle>, request: pb::Restore) ->
         {
             check_space(&held, &dir, header.size)?;
         }
-        let taken = state.take(&held, held.check_snapshot, &dir, backup, step);
+        let taken = state.take(&held, held.backup_check(held.check_snapshot), &dir, backup, step);
         taken.map_err(|e| Error::Membership(e.to_string()))?;
         Ok(state.finished.clone())
     });

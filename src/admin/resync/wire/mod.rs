@@ -135,7 +135,7 @@ pub(super) fn decode_result(answer: Answer) -> Result<Response> {
     match answer {
         Answer::Refused(refused) => Err(match Code::try_from(refused.code) {
             Ok(Code::Invalid) => Error::Invalid(refused.message),
-            Ok(Code::Dropped) => Error::NotReady { reason: refused.message },
+            Ok(Code::Dropped) => Error::not_ready(refused.message),
             // Also for a wrong receiver: an earlier request may have reached the right member.
             _ => Error::unknown(refused.message),
         }),
@@ -151,7 +151,7 @@ pub(super) fn reason(error: Error) -> String {
     match error {
         Error::Invalid(reason)
         | Error::Membership(reason)
-        | Error::NotReady { reason }
+        | Error::NotReady { reason, .. }
         | Error::Unknown { reason } => reason,
         other => other.to_string(),
     }

@@ -1,6 +1,5 @@
 //! The HTTP client under object_store: which certificates it trusts, and which answers it passes on.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;

@@ -132,7 +132,7 @@ impl<O: Message> Batch<O> {
         // The text names nothing, because the client is not authorized yet.
         self.served.check_cluster(cluster_id).map_err(|error| match error {
             Error::WrongCluster(_) => Error::WrongCluster("correct the address".to_owned()),
-            _ => Error::NotReady { reason: "this node is no member of a cluster".to_owned() },
+            _ => Error::not_ready("this node is no member of a cluster"),
         })?;
 
         let requests = decode::<R>(requests)?;

@@ -43,6 +43,7 @@ use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::driver::replica_handle::outcomes::Path;
 use crate::state::typed::remote;
 use crate::status::StoreState;
+use crate::status::gate;
 use crate::store::cursor::{Cursor, Date};
 use crate::store::idempotency::horizon::KEY_FORGOTTEN;
 use crate::types::Index;
@@ -143,7 +144,7 @@ impl Served {
     fn check_cluster(&self, expected: &str) -> Result<()> {
         let status = self.mailbox.replica.status.borrow();
         if status.cluster_id.is_empty() || status.removed {
-            return Err(Error::NotReady { reason: status.health.clone() });
+            return Err(Error::not_ready(status.health.clone()));
         }
         if !expected.is_empty() && expected != status.cluster_id {
             return Err(Error::WrongCluster(format!(
@@ -171,7 +172,7 @@ impl Served {
         let migrated = ready_by(deadline, self.state.one()?.migrate()).await;
         migrated.map_err(|_| Error::Timeout)?.map_err(|error| match error.outcome() {
             Outcome::NotApplied => error,
-            Outcome::Applied | Outcome::Unknown => Error::NotReady { reason: error.to_string() },
+            Outcome::Applied | Outcome::Unknown => Error::not_ready(error.to_string()),
         })
     }
 
@@ -190,7 +191,7 @@ impl Served {
         }
 
         let typed = self.state.one()?;
-        self.mailbox.replica.check_sound()?;
+        self.mailbox.replica.admit(gate::Call::Source)?;
         // Until every member runs the client's version, this node may misread the command.
         if request.required_version != 0 {
             self.until(deadline).await_program(request.required_version).await?;

@@ -18,6 +18,7 @@ use crate::client::serve::limits::Call;
 use crate::client::wire;
 use crate::error::{Error, Outcome, Result};
 use crate::mailbox::{Answer, Consistency};
+use crate::status::gate;
 use crate::store::cursor::Date;
 use crate::types::Index;
 
@@ -54,11 +55,11 @@ impl Served {
 
         let typed = self.state.one()?;
         // A replica that differs from the majority refuses, so that the client asks another (R49).
-        self.mailbox.replica.check_sound()?;
+        self.mailbox.replica.admit(gate::Call::Source)?;
         // A client cannot tell this wait from a slow query, so it would not try another node.
         if consistency != Consistency::Stale && hangs(&self.mailbox.replica.status.borrow()) {
             let reason = "the Store of this node hangs; ask another node".to_owned();
-            return Err(Error::NotReady { reason }.into());
+            return Err(Error::not_ready(reason).into());
         }
 
         // The answer will show at least this index. A read without a query only waits for the

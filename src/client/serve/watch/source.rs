@@ -22,6 +22,7 @@ use crate::error::{Error, Result};
 #[cfg(feature = "groups")]
 use crate::groups::served::Poller;
 use crate::mailbox::Mailbox;
+use crate::status::gate;
 use crate::store::cursor::Cursor;
 use crate::store::feed::batch::{BATCH_BYTES, Batch};
 use crate::store::feed::{Missed, Record};
@@ -137,7 +138,7 @@ impl Local {
         if !self.origins.is_empty() && replica.retracts(through) {
             return Err(Failure::Retracted(Missed { through }, replica.status.borrow().id));
         }
-        Ok(replica.check_sound()?)
+        Ok(replica.admit(gate::Call::Source)?)
     }
 
     /// Moves the position over entries without changes. Fails if this node does not follow the

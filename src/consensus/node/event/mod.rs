@@ -87,6 +87,9 @@ pub(crate) enum Event {
     Links(Links),
     /// This node has found that its cluster is the fork of another one, or that has ended (R56).
     Forked(bool),
+    /// The process has been asked to stop, and serves for a little longer (R62).
+    #[cfg(any(feature = "service", all(feature = "internal", not(test))))]
+    AboutToStop,
     /// The state is in SQLite, and its migrations have come this far.
     #[cfg_attr(not(any(test, feature = "sqlite")), expect(dead_code, reason = "only for SQLite"))]
     Database(Database),

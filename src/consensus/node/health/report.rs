@@ -7,7 +7,8 @@ use crate::consensus::node::core::Core;
 use crate::consensus::node::effect::Effect;
 use crate::consensus::node::{Node, versions};
 use crate::status::alarm::Alarm;
-use crate::status::comparison::{ReplayHold, Replicas};
+use crate::status::comparison::Replicas;
+use crate::status::fitness::{Unfit, unfit};
 use crate::status::{
     Audience, Condition, Level, MemberStatus, Replication, Role, Status, VotingRole,
 };
@@ -98,8 +99,6 @@ impl Node {
         Replicas {
             uncompared: self.comparer.why_uncompared(core, &compared),
             is_only_in_replay: core.differs_only_in_replay(),
-            replay_hold: core.replay_hold(),
-            has_held_groups: core.hosting.replays == Some(ReplayHold::Opposed),
             restored_at: core.sessions.current.restored_at,
             unproven_links: mesh.map(|mesh| mesh.unproven(core)).unwrap_or_default(),
             is_catching_up: !(self.vitals.has_caught_up
@@ -155,7 +154,8 @@ impl Node {
         let hides_role = core.is_leader() && !core.is_durable_leader();
         let leader = core.leader().filter(|_| !hides_role);
         let (store, store_ticks) = self.apply_progress.state(core);
-        let members = |m: &Membership| m.members.iter().map(|one| self.member(m, one)).collect();
+        let members =
+            |m: &Membership| m.members.iter().map(|one| core.member_status(m, one)).collect();
 
         Status {
             id: core.identity.node_id,
@@ -190,9 +190,33 @@ impl Node {
             ..Status::default()
         }
     }
+}
 
-    fn member(&self, m: &Membership, member: &Member) -> MemberStatus {
-        let core = &self.core;
+impl Core {
+    /// On a leader, why a quorum must not rely on a member (R62). None if it is fit.
+    pub(in crate::consensus::node) fn why_unfit(
+        &self,
+        m: &Membership,
+        member: &Member,
+    ) -> Option<Unfit> {
+        let own = Status {
+            id: self.identity.node_id,
+            disk_stalled: self.is_disk_stalled(),
+            disk_short: self.disk.space.is_low(),
+            ..Status::default()
+        };
+        let differs = self.is_in_minority(member.raft_id) || self.is_held(member.raft_id);
+        unfit(&own, &self.member_status(m, member), differs)
+    }
+
+    /// On a leader, whether a peer has reported that its disk is nearly full.
+    pub(in crate::consensus::node) fn has_short_disk(&self, id: RaftId) -> bool {
+        // Group 0 reports the disks. A leader that sleeps would not notice a recovery.
+        self.peers[id].disk_low && !(self.hosting.is_hosted() && self.keeps_up(id))
+    }
+
+    fn member_status(&self, m: &Membership, member: &Member) -> MemberStatus {
+        let core = self;
         let id = member.raft_id;
         let leads = core.is_leader();
         let peer = &core.peers[id];
@@ -215,8 +239,7 @@ impl Node {
             Some(matched) => matched,
         };
 
-        let lags =
-            if id == core.raft_id() { self.apply_progress.lags() } else { core.store_lags(id) };
+        let is_own = id == core.raft_id();
         let acknowledges = core.keeps_up(id);
         let sent = peer.transfer.and_then(|transfer| transfer.percent);
         let versions = versions::of(core, id);
@@ -234,9 +257,9 @@ impl Node {
             matched,
             lag: progress.map(|_| core.last_index().saturating_sub(held)),
             applied: core.applied_by(id),
-            store_lags: leads && lags,
-            // Group 0 reports the disks. A leader that sleeps would not notice a recovery.
-            disk_short: leads && peer.disk_low && !(core.hosting.is_hosted() && acknowledges),
+            store_lags: leads && if is_own { core.store.lags } else { core.store_lags(id) },
+            disk_short: leads && core.has_short_disk(id),
+            is_stopping: leads && if is_own { core.is_about_to_stop } else { peer.is_stopping },
             replication,
             snapshot_percent: sent.filter(|_| replication == Some(Replication::Snapshot)),
             last_contact_ms: core.last_contact(id).map(|ticks| core.limits.millis(ticks)),

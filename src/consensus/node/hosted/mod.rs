@@ -404,6 +404,7 @@ impl Node {
         self.comparer.shrink();
 
         self.apply_progress.tick(core);
+        core.store.lags = self.apply_progress.lags();
         core.status_changed = true;
         self.vitals.assume_current(core);
 

@@ -64,7 +64,7 @@ impl Resync {
             Step::Advance { above, reply } => reply.send(advance(core, above)),
             Step::Sessions { index, reply } => reply.send(sessions_at(core, index)),
             Step::Pause { reply, .. } if self.0.is_some() => {
-                reply.send(Err(not_ready("another resync of that node is in progress")));
+                reply.send(Err(Error::not_ready("another resync of that node is in progress")));
             }
             Step::Pause { ticket, outcome, reply } => {
                 let index = core.store.emitted.max(core.store.floor);
@@ -81,7 +81,7 @@ impl Resync {
             }
             Step::Confirm { ticket, reply } => {
                 let known = self.with_ticket(ticket).map(drop);
-                reply.send(known.ok_or_else(|| not_ready("that node expects no snapshot")));
+                reply.send(known.ok_or_else(|| Error::not_ready("that node expects no snapshot")));
             }
             Step::Name { source, target } => core.name_source(source, target),
             #[cfg(feature = "groups")]
@@ -136,14 +136,14 @@ impl Pause {
             return Err(Error::ShuttingDown);
         }
         if self.outcome.is_closed() {
-            return Err(not_ready("the download has failed or was cancelled"));
+            return Err(Error::not_ready("the download has failed or was cancelled"));
         }
         // A leader replies to a command only after its own Store has applied it (R3).
         if core.is_leader() {
-            return Err(not_ready("that node has become the leader"));
+            return Err(Error::not_ready("that node has become the leader"));
         }
         if core.store.installing.is_some() || snapshots.received_percent().is_some() {
-            return Err(not_ready("that node is catching up from a snapshot"));
+            return Err(Error::not_ready("that node is catching up from a snapshot"));
         }
         // Beyond this limit the node would drop appends, although a quorum may need it (R19).
         let bound = core.config.max_apply_lag;
@@ -155,12 +155,12 @@ impl Pause {
         let Some((meta, sessions, _)) = &self.received else { return Ok(()) };
         let index = meta.position.index;
         if index <= self.index {
-            return Err(not_ready("the snapshot of the source is too old"));
+            return Err(Error::not_ready("the snapshot of the source is too old"));
         }
         if index > core.store.emitted {
             let deadline = self.progress_tick + STALL_TIMEOUTS * core.limits.election_tick;
             if core.tick > deadline {
-                return Err(not_ready("the log of that node does not reach the snapshot"));
+                return Err(Error::not_ready("the log of that node does not reach the snapshot"));
             }
             return Ok(());
         }
@@ -173,7 +173,7 @@ impl Pause {
             || cluster != Some(meta.membership.cluster_id)
             || lacks_sessions
         {
-            return Err(not_ready("the snapshot of the source does not belong to this log"));
+            return Err(Error::not_ready("the snapshot of the source does not belong to this log"));
         }
         Ok(())
     }
@@ -214,7 +214,7 @@ fn advance(core: &mut Core, above: Index) -> Result<Index> {
     }
     if core.last_index() == above {
         if core.disk.refuses_commands() {
-            return Err(not_ready("the disk of the leader is nearly full: free some space"));
+            return Err(Error::not_ready("the disk of the leader is nearly full: free some space"));
         }
         core.propose_data(bytes::Bytes::new())?;
     }
@@ -225,7 +225,7 @@ fn advance(core: &mut Core, above: Index) -> Result<Index> {
 fn sessions_at(core: &Core, index: Index) -> Result<Sessions> {
     match core.sessions.at_snapshot(index) {
         Ok(sessions) if index >= core.compacted() => Ok(*sessions.unwrap_or_default()),
-        Ok(_) | Err(_) => Err(not_ready("the source has already replaced its snapshot")),
+        Ok(_) | Err(_) => Err(Error::not_ready("the source has already replaced its snapshot")),
     }
 }
 
@@ -299,8 +299,4 @@ fn compact(core: &mut Core, index: Index, mut batch: LogBatch) -> u64 {
     // The end of the installation deletes them.
     core.out.push(Effect::Compact { through, keep_snapshot: 0 });
     number
-}
-
-fn not_ready(reason: &str) -> Error {
-    Error::NotReady { reason: reason.to_owned() }
 }

@@ -24,6 +24,7 @@ use crate::consensus::node::conf_change;
 use crate::consensus::node::core::Core;
 use crate::consensus::node::event::Change;
 use crate::error::Error;
+use crate::status::fitness::Unfit;
 use crate::types::{
     Incarnation, Member, MemberRole, Membership, NodeId, Progress, RaftId, eraftpb,
 };
@@ -345,6 +346,10 @@ impl<'a> Planner<'a> {
             return Ok(Verdict::RollCall);
         }
 
+        if let Some(verdict) = self.guard_fit_quorum(&before, &target.voters) {
+            return Ok(verdict);
+        }
+
         let stay: Vec<RaftId> = target.voters.intersection(&before).copied().collect();
         let loses_vote = before.contains(&core.raft_id()) && !stay.contains(&core.raft_id());
         if loses_vote && !stay.is_empty() {
@@ -406,6 +411,43 @@ impl<'a> Planner<'a> {
             || zoo::has(Bug::QuorumIgnored)
     }
 
+    /// The verdict on a change that takes the vote of a fit voter, unless a quorum of fit ones is
+    /// left (R62). Any other change cannot make things worse, and may be the repair.
+    fn guard_fit_quorum(
+        &self,
+        before: &BTreeSet<RaftId>,
+        after: &BTreeSet<RaftId>,
+    ) -> Option<Verdict> {
+        let why_unfit = |id: RaftId| match self.membership.by_raft(id) {
+            Some(member) if self.is_alive(id) => self.core.why_unfit(self.membership, member),
+            _ => Some(Unfit::Silent),
+        };
+        let is_fit = |id: &&RaftId| why_unfit(**id).is_none();
+        let has_answered = |id: &&RaftId| self.roll_call.is_answered_by(self.core, **id);
+        let mut leaving = before.difference(after).filter(is_fit);
+        leaving.clone().next()?;
+
+        let staying = after.iter().filter(is_fit);
+        let counted = staying.clone().filter(has_answered).count();
+        // A swap for another fit voter costs nothing.
+        if counted > after.len() / 2 || counted >= before.iter().filter(is_fit).count() {
+            return None;
+        }
+        // Only its answer shows whether a voter is about to stop, as one that leaves often is.
+        if leaving.any(|id| !has_answered(&id)) || staying.clone().any(|id| !has_answered(&id)) {
+            return Some(Verdict::RollCall);
+        }
+
+        let cause = |id: &RaftId| {
+            Some(format!("node {} {}", self.core.node_of(*id), why_unfit(*id)?.text()))
+        };
+        Some(Verdict::Wait(Error::Membership(format!(
+            "this would leave no quorum of fit voters, because {}. Wait until that has ended, or \
+             remove that node first",
+            after.iter().filter_map(cause).collect::<Vec<_>>().join(", and ")
+        ))))
+    }
+
     fn is_alive(&self, id: RaftId) -> bool {
         self.core.answers(id) && !self.roll_call.is_missed_by(self.core, id)
     }
@@ -422,6 +464,12 @@ impl<'a> Planner<'a> {
             let node = learner.node_id;
             return refuse(format!(
                 "the state of node {node} differs from that of a quorum: resync it"
+            ));
+        }
+        if self.core.has_short_disk(learner.raft_id) {
+            let node = learner.node_id;
+            return refuse(format!(
+                "the disk of node {node} is nearly full: free some space there"
             ));
         }
         if !self.core.has_caught_up(learner.raft_id) {
@@ -513,5 +561,6 @@ pub(super) fn may_promote(core: &Core, learner: &Member) -> bool {
     let has_applied = core.has_applied(id) || zoo::has(Bug::PromoteUnrestored);
     learner.has_joined()
         && !core.is_in_minority(id)
+        && !core.has_short_disk(id)
         && (core.has_caught_up(id) && has_applied || zoo::has(Bug::PromoteUncaught))
 }

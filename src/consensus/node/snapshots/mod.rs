@@ -181,7 +181,7 @@ impl Snapshots {
     pub(super) fn refuse_requests(&mut self, reason: &str) {
         for (.., reply) in self.requests.drain(..) {
             let reason = format!("no snapshot could be taken: {reason}");
-            reply.send(Err(Error::NotReady { reason }));
+            reply.send(Err(Error::not_ready(reason)));
         }
     }
 

@@ -42,7 +42,8 @@ impl Snapshots {
         self.checkpoint.keep_file(core);
         slog::info!(core.logger, "sending snapshot"; "to" => core.node_of(to), "index" => index);
         message.snapshot = Some(Box::new(meta));
-        core.out.push(Effect::SendSnapshot { to, message: Box::new(message) });
+        let is_repair = is_repair(core, to);
+        core.out.push(Effect::SendSnapshot { to, message: Box::new(message), is_repair });
     }
 
     /// Records how a snapshot transfer to a peer ended, and reports that to the engine.
@@ -88,6 +89,23 @@ impl Snapshots {
         self.compaction_due |= core.cache().snapshot_meta().is_none();
         core.raw.report_snapshot(to, status);
     }
+}
+
+/// Whether the quorum or its margin needs this member. Otherwise it is a read replica, or the new
+/// replica of a move for balance.
+fn is_repair(core: &Core, to: RaftId) -> bool {
+    let Some(membership) = &core.membership else { return false };
+    if !core.is_learner(to) {
+        return true;
+    }
+    if !core.hosting.is_hosted() {
+        return membership.by_raft(to).is_some_and(|member| !member.learner_only);
+    }
+
+    let placement = &core.hosting.placement;
+    let mut voters = membership.members.iter().filter(|member| !core.is_learner(member.raft_id));
+    let replaces_a_voter = to == placement.to && core.incoming_voters().contains(&placement.from);
+    !replaces_a_voter || voters.any(|voter| core.why_unfit(membership, voter).is_some())
 }
 
 /// This percentage of a snapshot has been sent to a peer.

@@ -44,7 +44,7 @@ fn reports(c: &mut Cluster, id: NodeId) -> bool {
 
 /// The running nodes that a replay keeps from being ready.
 fn unready(c: &mut Cluster) -> Vec<NodeId> {
-    c.up().into_iter().filter(|id| c.node(*id).replicas().replay_hold.is_some()).collect()
+    c.up().into_iter().filter(|id| c.node(*id).core.replay_hold().is_some()).collect()
 }
 
 fn snapshot(c: &mut Cluster, id: NodeId) -> Result<()> {
@@ -95,7 +95,10 @@ fn r57_a_held_node_does_not_count_as_wrong_before_the_leader_knows_of_its_replay
     c.crash(2);
     run(&mut c, 3, 1, "delete");
     let replicas = c.node(3).replicas();
-    assert!(replicas.is_avoided && replicas.is_only_in_replay, "the archive would doubt its bases");
+    assert!(
+        replicas.stops(crate::status::gate::Call::Source) && replicas.is_only_in_replay,
+        "the archive would doubt its bases"
+    );
 }
 
 #[test]
@@ -104,7 +107,7 @@ fn r57_a_node_is_not_ready_during_its_check() {
     c.crash(1);
     let config = c.config.clone();
     c.at(1).start(&config, 7, None).expect("a start");
-    assert_eq!(c.node(1).replicas().replay_hold, Some(ReplayHold::Checking));
+    assert_eq!(c.node(1).core.replay_hold(), Some(ReplayHold::Checking));
     c.restart(1);
     assert!(unready(&mut c).is_empty());
 }

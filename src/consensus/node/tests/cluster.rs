@@ -219,7 +219,7 @@ impl Cluster {
         for effect in step(self.at(id)) {
             match effect {
                 Effect::Send(messages) => messages.into_iter().for_each(|m| self.send(id, m)),
-                Effect::SendSnapshot { to, message } => self.send_snapshot(id, to, *message),
+                Effect::SendSnapshot { to, message, .. } => self.send_snapshot(id, to, *message),
                 Effect::Forward { leader, work } => {
                     let all = Forwarding::plan(&leader, work, u64::MAX);
                     all.into_iter().for_each(|forwarding| self.forward(id, forwarding));

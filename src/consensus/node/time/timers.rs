@@ -13,12 +13,13 @@
 //! - A deadline that stays overdue raises an alarm, whatever the cause.
 
 use super::clocks;
+use crate::base::protocol::WAKE_REPORTS;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::envelope;
 use crate::consensus::node::flow::backpressure;
 use crate::status::alarm::{Alarm, Kind};
-use crate::types::Index;
+use crate::types::{Index, Member};
 
 /// The longest pause between two no-ops for the same deadline, in election timeouts.
 const MAX_PAUSE_TIMEOUTS: u64 = 10;
@@ -71,6 +72,18 @@ impl Delay {
     }
 }
 
+/// False during the rollout that adds `Store::inner` to a wrapper, because a member without it stops
+/// at a no-op. Members report that from protocol version 9 on.
+fn all_take_wakes(core: &Core) -> bool {
+    // A member that this leader has never heard must not stop the timers, because it may be dead.
+    let takes_wakes = |member: &Member| match core.peers[member.raft_id].lacks_wakes {
+        Some(lacks_wakes) => !lacks_wakes,
+        None => member.raft_id == core.raft_id() || !core.is_new_leader(),
+    };
+    !core.store.is_wrapped
+        || (core.protocol() >= WAKE_REPORTS && core.members().iter().all(takes_wakes))
+}
+
 impl Timers {
     pub(in crate::consensus::node) fn on_deadline(&mut self, deadline: Option<u64>) {
         let has_changed = std::mem::replace(&mut self.deadline, deadline) != deadline;
@@ -107,7 +120,7 @@ impl Timers {
         }
 
         let is_unmoved = deadline <= self.last_no_op;
-        let delay = self.serve(core, timestamp.filter(|_| !is_held));
+        let delay = self.serve(core, timestamp.filter(|_| !is_held && all_take_wakes(core)));
         let is_late = now.saturating_sub(deadline) > core.limits.millis(core.limits.election_tick);
         self.track(core, (is_late || is_unmoved).then_some(delay));
     }

@@ -295,6 +295,11 @@ fn refusal(target: &str, refused: &pb::Refused) -> Result<Attempt> {
     // The two zeros are a size and its limit, which matter only for `TooLarge`.
     match outcomes::error(refused, 0, 0) {
         e @ (Error::Membership(_) | Error::WrongCluster(_)) => Err(e),
+        // The leader names what it waits for, such as the moves of groups.
+        Error::NoLeader if !refused.message.is_empty() => Ok(Attempt::Later(format!(
+            "{}. If this persists, check the health of that node",
+            refused.message
+        ))),
         e => Ok(Attempt::Later(format!("{e}. If this persists, check the health of that node"))),
     }
 }

@@ -37,6 +37,7 @@ use crate::runtime::host::introduction::Introduction;
 use crate::runtime::host::peer_reports::foreign::ListedBy;
 use crate::status::Role;
 use crate::status::alarm::Kind;
+use crate::status::gate::{Refusal, State};
 use crate::types::ClusterId;
 use conflict::{Conflict, Origin, is_alone, serves_by_itself, sole_voter};
 
@@ -236,11 +237,14 @@ impl Watch {
 
         let conflicts = || findings.values().filter_map(|found| found.conflict.as_ref());
         let describe = |conflict: &Conflict| format!("{}{served}", conflict.detail);
-        let refusal = conflicts().next().map(describe);
-        if refusal.is_some() != replica.host.check_serving().is_err() {
+        let refusal = conflicts().next().map(|conflict| Refusal {
+            cause: conflict.kind.cause(),
+            ..State::Forked.because(format!("{}: {}", describe(conflict), conflict.kind.remedy()))
+        });
+        if refusal.is_some() != replica.host.gate.has(&[State::Forked]) {
             replica.inbox.complete(Event::Forked(refusal.is_some()));
         }
-        replica.host.set_refusal(refusal);
+        replica.host.gate.replace(&[State::Forked], refusal);
         for kind in [Kind::RestoredAlone, Kind::MemberElsewhere, Kind::CopyRuns] {
             replica
                 .set_alarm(kind, conflicts().find(|conflict| conflict.kind == kind).map(describe));

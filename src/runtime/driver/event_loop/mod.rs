@@ -238,7 +238,8 @@ impl EventLoop {
         self.effects = effects;
 
         // This precedes the Store's jobs, so a caller that has seen a restore is not refused (R86).
-        if self.handle.holds_calls() && !self.replica.node().may_await_restore() {
+        let may_await = self.handle.may_await_restore() && !self.handle.is_catalogue();
+        if may_await && !self.replica.node().may_await_restore() {
             self.handle.end_wait_for_restore();
         }
         Ok(())

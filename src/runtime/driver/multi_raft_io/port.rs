@@ -28,6 +28,7 @@ use crate::runtime::driver::metrics::groups::Share;
 use crate::runtime::driver::parts::Parts;
 use crate::runtime::driver::tenures::Seat;
 use crate::status::Role;
+use crate::status::gate::Call;
 use crate::storage::log::shared::{GroupId, ReplicaId};
 use crate::types::{Index, Position};
 
@@ -155,7 +156,7 @@ impl Port for ReplicaPort {
             let known = lock(&self.parts.replica.replicas);
             self.share.published(metrics, &status, &known, node);
             // A leader that differs must not act on its state while it hands over (R49).
-            let is_sound_leader = status.role == Role::Leader && !known.is_avoided;
+            let is_sound_leader = status.role == Role::Leader && !known.stops(Call::Source);
             self.seat.hold(is_sound_leader.then_some(status.term));
         }
 

@@ -162,6 +162,9 @@ impl HostedReplicas {
                 (Some(Objection::Refused(reason)), Event::Change { reply, .. }) => {
                     reply.send(Err(Error::Membership(reason)));
                 }
+                (Some(Objection::Postponed(reason)), Event::Change { reply, .. }) => {
+                    reply.send(Err(Error::not_ready(reason)));
+                }
                 (Some(_), Event::Change { reply, .. }) if reply.is_closed() => {}
                 (Some(_), event) => self.undecided.push(event),
             }

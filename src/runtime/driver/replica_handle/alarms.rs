@@ -18,7 +18,7 @@ use crate::config::Durability;
 use crate::error::{Error, Result};
 use crate::runtime::host::Phase;
 use crate::status::alarm::{Alarm, Kind};
-use crate::status::comparison::ReplayHold;
+use crate::status::gate::{Call, Verdict};
 use crate::status::{
     Audience, BRIEF_OUTAGE, Caveats, HealthReport, Level, Role, Status, lacks_quorum,
     may_have_lost_quorum,
@@ -62,7 +62,8 @@ impl ReplicaHandle {
     pub(super) fn caveats(&self, status: &Status) -> Caveats {
         let of_groups = *lock(&self.alarms.groups_spare);
         let known = lock(&self.replicas);
-        let of_links = (!known.unproven_links.is_empty()).then(|| known.spare(status));
+        let knows_more = !known.unproven_links.is_empty() || !known.held.is_empty();
+        let of_links = (knows_more && status.is_leader()).then(|| known.spare(status));
         let restorable_until = self.restorable_until.load(Ordering::Relaxed);
         Caveats {
             spare: of_groups.into_iter().chain(of_links).min(),
@@ -90,16 +91,14 @@ impl ReplicaHandle {
         self.alarms.knows_restores.store(true, Ordering::Release);
     }
 
-    /// Fails if a restore may be due or unfinished. It would replace what clients write (R86).
-    fn check_no_restore(&self) -> Result<()> {
-        if self.may_await_restore() && !self.is_hosted() {
-            return Err(self.awaited_restore());
-        }
+    /// Fails while the catalogue may lack an unfinished restore (R86).
+    fn check_knows_restores(&self) -> Result<()> {
         if self.is_catalogue() && !self.alarms.knows_restores.load(Ordering::Acquire) {
-            let reason = "the catalogue of this node has not caught up since its start".to_owned();
-            return Err(Error::NotReady { reason });
+            return Err(Error::not_ready(
+                "the catalogue of this node has not caught up since its start",
+            ));
         }
-        self.alarm(Kind::RestoreUnfinished).map_or(Ok(()), |reason| Err(Error::NotReady { reason }))
+        Ok(())
     }
 
     /// Fails while this node waits for its promotion. A rollout that went on to the next machine
@@ -121,7 +120,14 @@ impl ReplicaHandle {
                 differs, resync it. If it cannot keep up, demote it, so that it serves as a learner"
                 .to_owned(),
         };
-        Err(Error::NotReady { reason })
+        Err(Error::not_ready(reason))
+    }
+
+    /// Makes the node unready and unfit, while it still serves calls (R62).
+    #[cfg(any(feature = "service", all(feature = "internal", not(test))))]
+    pub(crate) fn announce_stop(&self) {
+        self.host.is_about_to_stop.store(true, Ordering::Relaxed);
+        self.inbox.complete(crate::consensus::node::event::Event::AboutToStop);
     }
 
     /// As `Mailbox::ready`.
@@ -150,23 +156,24 @@ impl ReplicaHandle {
         let is_behind = lock(&self.replicas).is_catching_up
             || self.alarms.groups_behind.load(Ordering::Relaxed);
 
-        let hold = lock(&self.replicas).replay_hold;
-        let reason = match health.level {
+        // A state that ends by itself is named last, because it may only wait for another problem.
+        let passing = match self.find(Call::Ready, Verdict::Refuses) {
+            Some(refusal) if refusal.needs_operator && !drops_entries => return Err(refusal.into()),
+            passing => passing,
+        };
+        let reason = match (health.level, passing) {
             _ if drops_entries => "the disk of this node is full: free some space".to_owned(),
-            _ if hold == Some(ReplayHold::Opposed) => ReplayHold::Opposed.reason().to_owned(),
-            _ if self.alarm(Kind::AwaitsRestore).is_some() => return Err(self.awaited_restore()),
-            Level::Unavailable => health.summary,
+            (Level::Unavailable, None) => health.summary,
+            (Level::Unavailable, _) if !status.has_leader() => health.summary,
+            (_, Some(refusal)) => return Err(refusal.into()),
             _ if is_loading => "the replicas of this node are starting".to_owned(),
             _ if is_behind => "this node has not caught up since its start".to_owned(),
-            Level::Healthy | Level::Degraded | Level::AtRisk => {
-                self.check_no_restore()?;
-                self.check_no_pending_vote(&status)?;
-                // A replay that is still being checked keeps the node unready (R57).
-                let Some(hold) = hold else { return Ok(()) };
-                hold.reason().to_owned()
+            _ => {
+                self.check_knows_restores()?;
+                return self.check_no_pending_vote(&status);
             }
         };
-        Err(Error::NotReady { reason })
+        Err(Error::not_ready(reason))
     }
 
     /// The details of a hung command, a failed migration and a full disk, which a summary leaves out.
@@ -287,11 +294,11 @@ impl ReplicaHandle {
 #[test]
 fn r60_a_catalogue_that_has_not_caught_up_does_not_rule_out_a_restore() {
     let replica = ReplicaHandle::for_tests(crate::config::Config::default());
-    assert!(replica.check_no_restore().is_ok());
+    assert!(replica.check_knows_restores().is_ok());
     replica.host.has_groups.store(true, Ordering::Relaxed);
-    assert!(replica.check_no_restore().is_err());
+    assert!(replica.check_knows_restores().is_err());
     replica.set_knows_restores();
-    assert!(replica.check_no_restore().is_ok());
+    assert!(replica.check_knows_restores().is_ok());
 }
 
 #[test]

@@ -25,6 +25,7 @@ use tokio::task::JoinSet;
 
 use super::replica_handle::ReplicaHandle;
 use super::replica_handle::link::Link;
+use super::replica_handle::transfers::OWN_TRANSFER;
 use crate::base::lock::lock;
 use crate::base::tasks;
 use crate::consensus::node::effect::Obsolete;
@@ -37,8 +38,11 @@ use crate::transport::{Held, Refusal, SnapshotStream};
 use crate::types::{Index, Message, NodeId, Position, RaftId, SnapshotMeta};
 use incoming::{Incoming, Slot};
 
-/// Maximum number of concurrent outgoing transfers. Further ones wait.
+/// Maximum number of concurrent outgoing transfers that are no repairs. Further ones wait.
 const MAX_SENDING: usize = 2;
+/// The same for repairs, which go beside those. It is above the number of voters of a single Raft.
+const MAX_REPAIRS: usize = 8;
+const QUEUED: &str = "it waits behind other transfers of the leader";
 /// Timeout for a transfer without progress. It is long because the receiver syncs the whole file at
 /// the end.
 const STALL: Duration = Duration::from_secs(60);
@@ -48,6 +52,7 @@ const STALL: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(crate) struct SendPermits {
     files: Semaphore,
+    repairs: Semaphore,
     /// For snapshots below `small_size` bytes, which must not wait behind large ones.
     small: Semaphore,
     small_size: u64,
@@ -59,12 +64,18 @@ impl SendPermits {
     pub(crate) fn new(small_size: u64, small: usize) -> Arc<Self> {
         let files = Semaphore::new(MAX_SENDING);
         let small = Semaphore::new(small);
-        Arc::new(Self { files, small, small_size })
+        Arc::new(Self { files, repairs: Semaphore::new(MAX_REPAIRS), small, small_size })
     }
 
-    fn of(&self, message: &Message) -> &Semaphore {
+    fn of(&self, message: &Message, is_repair: bool) -> &Semaphore {
         let is_small = message.snapshot.as_ref().is_some_and(|meta| meta.size < self.small_size);
-        if is_small { &self.small } else { &self.files }
+        if is_small {
+            &self.small
+        } else if is_repair {
+            &self.repairs
+        } else {
+            &self.files
+        }
     }
 }
 
@@ -105,7 +116,7 @@ impl Snapshotter {
 
     /// Streams a `MsgSnapshot` and the file it names to a peer, then posts `SnapshotEvent::Sent`.
     /// Never blocks; must be called in the node's runtime.
-    pub(crate) fn send(self: &Arc<Self>, to: RaftId, message: Message) {
+    pub(crate) fn send(self: &Arc<Self>, to: RaftId, message: Message, is_repair: bool) {
         let Some(meta) = message.snapshot.as_deref() else {
             warn!(self.replica.logger, "dropped a snapshot message that names no snapshot");
             let broken = SnapshotEvent::Sent { to, how: Transferred::Broken };
@@ -120,7 +131,7 @@ impl Snapshotter {
             position: meta.position,
             how: Transferred::Broken,
         };
-        self.tasks().spawn(sending.run(message).boxed());
+        self.tasks().spawn(sending.run(message, is_repair).boxed());
     }
 
     /// How much of a peer's snapshot file this node has kept from an interrupted transfer, so that
@@ -165,6 +176,7 @@ impl Snapshotter {
         });
 
         let stored = slot.store(self.snapshots.clone(), displaced, body).await;
+        self.replica.note_transfer(OWN_TRANSFER, stored.as_ref().err().map(Refusal::to_string));
         let message = stored.inspect_err(|refusal| {
             warn!(self.replica.logger, "failed to receive a snapshot"; "from" => sender,
                 "index" => position.index, "error" => %refusal);
@@ -253,20 +265,32 @@ impl Drop for Sending {
 }
 
 impl Sending {
-    async fn run(mut self, message: Message) {
+    async fn run(mut self, message: Message, is_repair: bool) {
         let Snapshotter { replica, snapshots, permits, .. } = &*self.snapshotter;
+        let permits = permits.of(&message, is_repair);
+        let is_queued = permits.available_permits() == 0;
+        if is_queued {
+            replica.note_transfer(self.to, Some(QUEUED.to_owned()));
+        }
         // Fails only if the semaphore is closed, which never happens.
-        let Ok(_permit) = permits.of(&message).acquire().await else { return };
+        let Ok(_permit) = permits.acquire().await else { return };
+        if is_queued {
+            replica.note_transfer(self.to, None);
+        }
+
         let reading = Arc::new(Reading::default());
         match self.send(message, &reading).await {
             Ok(bytes) => {
                 info!(replica.logger, "snapshot sent"; "to" => self.node,
                     "index" => self.position.index, "term" => self.position.term, "bytes" => bytes);
                 self.how = Transferred::Arrived;
+                replica.note_transfer(self.to, None);
             }
             Err(reason) => {
                 warn!(replica.logger, "snapshot not sent; it will be retried"; "to" => self.node,
-                    "index" => self.position.index, "error" => reason);
+                    "index" => self.position.index, "error" => &reason);
+                replica
+                    .note_transfer(self.to, Some(format!("the last attempt has failed: {reason}")));
                 self.how = reading.failure.get().copied().unwrap_or(self.how);
                 if let Transferred::Unreadable(position) = self.how {
                     let snapshots = snapshots.clone();

@@ -23,8 +23,7 @@ use crate::error::{Error, Result};
 use crate::offline::numbering;
 use crate::runtime::host::Scope;
 use crate::storage::snapshot::dir::{SnapshotDir, SnapshotWriter};
-use crate::store::SnapshotCheck;
-use crate::store::stream::BoxError;
+use crate::store::stream::{BoxError, Snapshot};
 use crate::types::{BackupId, SnapshotMeta, Term};
 use trial::Trial;
 
@@ -82,7 +81,7 @@ impl State {
     pub(crate) fn take(
         &mut self,
         scope: &Scope,
-        check: SnapshotCheck,
+        check: impl FnOnce(Snapshot) -> Result<()> + Send + 'static,
         dir: &SnapshotDir,
         backup: BackupId,
         step: Step,

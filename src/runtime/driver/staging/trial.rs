@@ -33,7 +33,7 @@ impl Trial {
     /// # Errors
     /// If no thread can be started.
     pub(crate) fn begin(
-        check: fn(&mut Snapshot) -> Result<()>,
+        check: impl FnOnce(Snapshot) -> Result<()> + Send + 'static,
         dir: SnapshotDir,
         backup: BackupId,
     ) -> std::io::Result<Self> {
@@ -43,7 +43,7 @@ impl Trial {
                 let position = reader.meta().position;
                 let size = reader.meta().size;
                 let snapshot = Snapshot::new(position.index, size, reader.into_body());
-                check(&mut snapshot.beside(&dir.path(position)))
+                check(snapshot.beside(&dir.path(position)))
             });
 
             let outcome = checked.map_err(|error| match OutOfSpace::find(&error) {

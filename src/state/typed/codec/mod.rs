@@ -31,7 +31,7 @@ use super::dropped::{self, Notes};
 use super::marks::{LATER_FORMAT, PACKED_SUFFIX, READABLE, READABLE_PREFIX};
 use super::narrow::{Narrow, Style};
 use super::nils;
-use super::shape::{Shape, is_too_deep, reply_digest, written_names};
+use super::shape::{Naming, Shape, is_too_deep, reply_digest, written_names};
 use super::unwritten;
 use crate::base::protocol::{NIL_IN_SOME, NIL_UNITS, NeedsProtocol, PACKED_REPLIES};
 use explain::CHANGED;
@@ -477,6 +477,26 @@ impl Unchecked {
         Self::written::<T, C>(Call { formats, subject, notes_fields, ..Call::OWN }, value, None)
     }
 
+    /// As [`Unchecked::new`], for a reply whose shape may be bare. That saves a second walk, unless
+    /// the reply needs the check of a round trip.
+    fn of_reply<T: Serialize, C: Codec>(
+        subject: Subject,
+        reply: &T,
+        shape: Option<Shape>,
+    ) -> Result<Self, String> {
+        if shape.is_some_and(|shape| !shape.has_two_forms && !shape.has_nil_in_some) {
+            let packs = subject == Subject::Packable;
+            let formats = if packs { Formats::Packed } else { Formats::Compact };
+            let written =
+                Self::written::<T, C>(Call { formats, subject, ..Call::OWN }, reply, shape)?;
+            // A `Serialize` that calls the codec itself can also bring a nil in a `Some`.
+            if !written.has_nil_in_some {
+                return Ok(written);
+            }
+        }
+        Self::new::<T, C>(subject, reply)
+    }
+
     /// Writes the value as `call` says, and then its other candidates.
     #[inline(always)]
     fn written<T: Serialize, C: Codec>(
@@ -660,17 +680,20 @@ pub(super) fn encode_reply<T: Serialize + DeserializeOwned, C: Codec>(
     reply: &T,
     protocol: u32,
 ) -> (Result<Vec<u8>, String>, u64) {
+    let naming = Naming::of(protocol);
     // A common reply, whose bytes are known. The compiler decides this condition.
     if type_name::<T>() == type_name::<()>() && is_default::<C>() {
-        return (Ok(vec![NIL]), reply_digest(reply));
+        return (Ok(vec![NIL]), reply_digest(reply, naming));
     }
 
     let subject = if protocol >= PACKED_REPLIES { Subject::Packable } else { Subject::Message };
-    let mut encoded = match Unchecked::new::<T, C>(subject, reply) {
+    let walk = || Shape::with(naming, reply, subject.max_depth()).ok();
+    let shape = if is_default::<C>() { walk() } else { None };
+    let digest = shape.map_or_else(|| reply_digest(reply, naming), |shape| shape.digest);
+    let mut encoded = match Unchecked::of_reply::<T, C>(subject, reply, shape) {
         Ok(encoded) => encoded,
-        Err(reason) => return (Err(reason), reply_digest(reply)),
+        Err(reason) => return (Err(reason), digest),
     };
-    let digest = encoded.shape.map_or_else(|| reply_digest(reply), |shape| shape.digest);
 
     if encoded.has_nil_in_some && protocol < NIL_IN_SOME {
         let what = "a value such as Some(None)".to_owned();

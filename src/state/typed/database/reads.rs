@@ -33,6 +33,7 @@ use crate::mailbox::Mailbox;
 use crate::state::typed::codec::encode_reply;
 use crate::state::typed::{Codec, Handle, Machine, MessagePack, Queryable};
 use crate::status::alarm::Kind;
+use crate::status::gate;
 use crate::storage::vfs::check_free_descriptors;
 use crate::store::durable::{Durable, Mark, partly_applied};
 use crate::store::space::OutOfSpace;
@@ -127,7 +128,7 @@ impl<R: Readers> Pool<R> {
 
         if read.is_some() && opened.as_ref().is_err_and(|error| OutOfSpace::find(error).is_some()) {
             let reason = "the disk has no space to open the database: free some".to_owned();
-            return Err(Error::NotReady { reason });
+            return Err(Error::not_ready(reason));
         }
         // If a read cannot open the database, the replica fails. The error of a read reaches only
         // its caller, so without this report a group that is only read would stay healthy.
@@ -151,7 +152,7 @@ impl<R: Readers> Pool<R> {
             None => open().map_err(|error| match error {
                 Error::Fatal(why) if check_free_descriptors(TO_OPEN).is_err() => {
                     let reason = format!("the process has too few free file descriptors: {why}");
-                    Error::NotReady { reason }
+                    Error::not_ready(reason)
                 }
                 other => other,
             }),
@@ -368,7 +369,7 @@ impl<T, C: Codec> Handle<T, C> {
     where
         T: Backend,
     {
-        self.mailbox.replica.check_serves()?;
+        self.mailbox.replica.admit(gate::Call::Peek)?;
         let queue = self.pool()?.queue(|| ReadPermits::new(MAX_READS, None)).clone();
 
         let halfway = Halfway::of(limit);

@@ -1,7 +1,7 @@
 //! Hashes a long list of bytes in a state, such as a `Vec<u8>`, without a call for each byte.
 //!
 //! Invariant: the digest is the one that the walk would compute item by item, unless the order
-//! counts and the format is [`StateFormat::Blocks`].
+//! counts and the format is not [`StateFormat::Items`].
 
 use rmp_serde::encode::Error;
 use serde::ser::Error as _;
@@ -34,7 +34,7 @@ pub(super) fn digest(
             state.is_partial.set(true);
         }
         digest = match (order, state.format) {
-            (Order::Counts, StateFormat::Blocks) => mix_bytes(digest, block),
+            (Order::Counts, StateFormat::Blocks | StateFormat::Bare) => mix_bytes(digest, block),
             (Order::Counts, StateFormat::Items) => {
                 bytes.map(|byte| number(BYTE, byte.into())).fold(digest, mix)
             }

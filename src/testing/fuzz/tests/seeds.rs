@@ -126,8 +126,7 @@ fn wire() -> Vec<Vec<u8>> {
         message: "no".into(),
         leader_id: 2,
         leader_addr: "b:1".into(),
-        disk: None,
-        limit: 0,
+        ..pb::Refused::default()
     };
     let outcome = |kind| pb::Outcome { index: 4, kind: Some(kind) };
     let outcomes = vec![

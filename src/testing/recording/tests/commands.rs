@@ -60,14 +60,28 @@ twice!(early_field 2 (serde(default)) 2);
 twice!(no_default 2 () 2 needs Add { twice: true, .. });
 twice!(unused_required 0 () 1);
 twice!(unused_optional 0 (serde(default)) 1);
+program! {
+    retired 1 {
+        #[derive(Default)] struct State { total: u64 }
+        enum Command {
+            Add {
+                by: u64,
+                #[serde(default, skip_serializing, rename = "twice")]
+                _twice: serde::de::IgnoredAny,
+            },
+            Reset,
+        }
+    }
+    |s| -> u64 { Add { by, .. } => { s.total += by; s.total }, Reset => take(&mut s.total) }
+    [Add { by: 2, _twice: serde::de::IgnoredAny }, Reset]
+}
 
 #[test]
 fn a_new_field_needs_the_new_version_where_it_matters() {
     compatible(&base::version(), &gated_field::version());
-    let both = "recorded:     8\n  this program: 5";
     let command = r#"command: {"Add": {"by": 3, "twice": true}}"#;
-    let parts = [both, command, "must need program version 2"];
-    fails(base::version().reads(&early_field::version()), (2, Some("reply")), &parts);
+    let parts = ["does not know fields", "twice", command, "must need program version 2"];
+    fails(base::version().reads(&early_field::version()), (2, None), &parts);
 }
 
 #[test]
@@ -83,7 +97,9 @@ fn a_field_is_removed_in_two_releases_and_must_be_declared() {
     let (old, new) = (unused_optional::version(), base::version());
     fails(new.reads(&old), (1, Some(FIELD)), &[r#".ignore("command.Add.twice")"#]);
     fails(unused_required::version().reads(&new), (1, None), &["missing field `twice`"]);
-    compatible(&old.ignoring(FIELD), &new.ignoring(FIELD));
+    let old = old.ignoring(FIELD);
+    fails(new.ignoring(FIELD).reads(&old), (2, None), &["twice", "IgnoredAny"]);
+    compatible(&old, &retired::version().ignoring(FIELD));
 }
 
 /// A version of `base` with other names in Rust.

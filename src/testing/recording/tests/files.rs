@@ -17,7 +17,7 @@ fn check(bytes: &[u8]) -> Result<(), RecordingError> {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("program.rec");
     fs::write(&path, bytes).unwrap();
-    (base::version().check)(&path, None)
+    (base::version().check)(&path, None, 0)
 }
 
 #[track_caller]
@@ -35,7 +35,8 @@ fn format_1_is_written_and_read() {
     assert_eq!(recorded.logs.pop().unwrap().needs, 1);
     let path = path.with_extension("first");
     create(&path, &recorded).unwrap();
-    assert_eq!(fs::read(path).unwrap(), format_1());
+    // Behind the checksum and the length, a new file only has more at its end.
+    assert!(fs::read(path).unwrap()[22..].starts_with(&format_1()[22..]));
     check(&format_1()).unwrap();
 }
 
@@ -61,7 +62,7 @@ fn the_kinds_of_value_keep_their_numbers_in_format_1() {
 fn an_existing_file_is_never_overwritten() {
     let (_dir, path) = base::version().recorded();
     fs::write(&path, "mine").unwrap();
-    let error = (base::version().record)(&path).unwrap_err();
+    let error = (base::version().record)(&path, 0).unwrap_err();
     assert!(matches!(error, RecordingError::Exists { .. }), "{error}");
     assert_eq!(fs::read_to_string(path).unwrap(), "mine");
 }
@@ -69,9 +70,9 @@ fn an_existing_file_is_never_overwritten() {
 #[test]
 fn a_missing_file_and_a_directory_are_errors() {
     let (dir, path) = new_path();
-    let error = (base::version().check)(&path, None).unwrap_err();
+    let error = (base::version().check)(&path, None, 0).unwrap_err();
     assert!(matches!(error, RecordingError::Missing { .. }), "{error}");
-    let error = (base::version().check)(dir.path(), None).unwrap_err();
+    let error = (base::version().check)(dir.path(), None, 0).unwrap_err();
     assert!(matches!(error, RecordingError::Io { .. }), "{error}");
 }
 

@@ -57,14 +57,15 @@ mod timers;
 mod values;
 
 type Checked = Result<(), RecordingError>;
-type Record = Box<dyn Fn(&Path) -> Checked>;
-type Check = Box<dyn Fn(&Path, Option<&str>) -> Checked>;
+type Record = Box<dyn Fn(&Path, u32) -> Checked>;
+type Check = Box<dyn Fn(&Path, Option<&str>, u32) -> Checked>;
 
 /// A program and its commands, without their types.
 struct Version {
     record: Record,
     check: Check,
     ignored: Option<&'static str>,
+    reply_format: u32,
 }
 
 impl Version {
@@ -73,11 +74,17 @@ impl Version {
         commands: impl Fn() -> Vec<C> + 'static,
     ) -> Self {
         Self {
-            record: Box::new(move |path| program().record(path, commands())),
-            check: Box::new(move |path, ignored| {
-                ignored.into_iter().fold(program(), Recording::ignore).check(path)
+            record: Box::new(move |path, format| {
+                program().reply_format(format).record(path, commands())
+            }),
+            check: Box::new(move |path, ignored, format| {
+                ignored
+                    .into_iter()
+                    .fold(program().reply_format(format), Recording::ignore)
+                    .check(path)
             }),
             ignored: None,
+            reply_format: 0,
         }
     }
 
@@ -85,15 +92,19 @@ impl Version {
         Self { ignored: Some(field), ..self }
     }
 
+    fn reformatted(self) -> Self {
+        Self { reply_format: 1, ..self }
+    }
+
     fn recorded(&self) -> (TempDir, PathBuf) {
         let (dir, path) = new_path();
-        (self.record)(&path).unwrap();
+        (self.record)(&path, self.reply_format).unwrap();
         (dir, path)
     }
 
     /// Checks this program against a recording of `other`.
     fn reads(&self, other: &Self) -> Checked {
-        (self.check)(&other.recorded().1, self.ignored)
+        (self.check)(&other.recorded().1, self.ignored, self.reply_format)
     }
 }
 

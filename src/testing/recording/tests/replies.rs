@@ -29,9 +29,23 @@ replying!(
     Reply::Hit { len: 1 }
 );
 
+replying!(blank 2 { Found { size: u64, #[serde(default)] age: Option<u8> } } Reply::Found { size: 1, age: None });
+replying!(zero 2 { Found { size: u8, #[serde(default)] age: Option<u8> } } Reply::Found { size: 1, age: Some(0) });
+replying!(optional 2 { Found { size: Option<u8> } } Reply::Found { size: Some(1) });
+
 #[test]
-fn a_new_field_needs_only_a_default() {
-    compatible(&old::version(), &added::version());
+fn a_reply_that_would_hold_a_node_needs_another_reply_format() {
+    for new in [added::version, zero::version, optional::version] {
+        let parts = ["a node would be held", "Checks::reply_format", "Recording::reply_format"];
+        fails(new().reads(&old::version()), (1, None), &parts);
+        fails(new().ignoring("reply").reads(&old::version()), (1, None), &parts);
+        compatible(&old::version(), &new().reformatted());
+    }
+}
+
+#[test]
+fn a_new_blank_field_needs_only_a_default() {
+    compatible(&old::version(), &blank::version());
     fails(no_default::version().reads(&old::version()), (1, None), &["missing field `age`"]);
 }
 
@@ -40,7 +54,9 @@ fn a_field_is_removed_after_it_has_a_default() {
     const FIELD: &str = "reply.Found.age";
     fails(removed::version().reads(&added::version()), (1, Some(FIELD)), &["recorded:     5"]);
     fails(no_default::version().reads(&removed::version()), (1, None), &["missing field `age`"]);
-    compatible(&added::version().ignoring(FIELD), &removed::version().ignoring(FIELD));
+    let (old, new) = (added::version().ignoring(FIELD), removed::version().ignoring(FIELD));
+    fails(new.reads(&old), (1, None), &["Checks::reply_format"]);
+    compatible(&old, &new.reformatted());
 }
 
 #[test]

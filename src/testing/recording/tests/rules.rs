@@ -75,6 +75,10 @@ fn the_old_rule_can_go_with_the_file_of_the_version_that_changed_it() {
 fn a_file_of_an_earlier_release_is_checked_at_its_own_version() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let path = root.join("src/testing/recording/tests/format-1.rec");
-    (capped::<2>(2).check)(&path, None).unwrap();
-    fails((capped::<1>(2).check)(&path, None), THIRD_REPLY, &["cluster was at program version 1"]);
+    (capped::<2>(2).check)(&path, None, 0).unwrap();
+    fails(
+        (capped::<1>(2).check)(&path, None, 0),
+        THIRD_REPLY,
+        &["cluster was at program version 1"],
+    );
 }

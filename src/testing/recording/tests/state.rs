@@ -88,7 +88,7 @@ fn a_renamed_field_with_only_a_default_is_caught() {
 #[test]
 fn ignoring_the_old_name_does_not_hide_a_lost_value() {
     let new = with_default::version().ignoring("state.total");
-    fails(new.reads(&base::version()), (1, Some("state.sum")), &["from the log: 2"]);
+    fails(new.reads(&base::version()), (3, None), &["a node would be held", "State.total"]);
 }
 
 #[test]
@@ -116,6 +116,19 @@ macro_rules! unused {
 }
 unused!(required 0);
 unused!(optional 0 serde(default));
+program! {
+    retired 1 {
+        #[derive(Default)]
+        struct State {
+            total: u64,
+            #[serde(default, skip_serializing, rename = "last")]
+            _last: serde::de::IgnoredAny,
+        }
+        enum Command { Add { by: u64 }, Reset }
+    }
+    |s| -> u64 { Add { by } => { s.total += by; s.total }, Reset => take(&mut s.total) }
+    [Add { by: 2 }, Reset, Add { by: 3 }]
+}
 
 #[test]
 fn a_field_is_removed_in_two_releases_and_must_be_declared() {
@@ -124,7 +137,10 @@ fn a_field_is_removed_in_two_releases_and_must_be_declared() {
     let at = (3, Some("state.last"));
     fails(new.reads(&old), at, &["this program: no such field", r#".ignore("state.last")"#]);
     fails(old.reads(&new), at, &[r#".ignore("state.last")"#]);
-    compatible(&old.ignoring("state.last"), &new.ignoring("state.last"));
+    let old = old.ignoring("state.last");
+    let parts = ["a node would be held", "State.last", "IgnoredAny"];
+    fails(new.ignoring("state.last").reads(&old), (3, None), &parts);
+    compatible(&old, &retired::version().ignoring("state.last"));
 }
 
 #[test]

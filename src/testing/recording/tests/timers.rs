@@ -11,7 +11,7 @@ fn version(rule: Rule) -> Version {
 }
 
 fn record(rule: Rule) -> Checked {
-    (version(rule).record)(&new_path().1)
+    (version(rule).record)(&new_path().1, 0)
 }
 
 #[test]

@@ -119,7 +119,7 @@ fn a_flattened_struct_may_gain_a_field_and_a_skipped_field_is_not_a_new_one() {
 #[track_caller]
 fn is_refused(version: &Version, parts: &[&str]) {
     let (_dir, path) = new_path();
-    let error = (version.record)(&path).unwrap_err();
+    let error = (version.record)(&path, 0).unwrap_err();
     assert!(matches!(error, RecordingError::Invalid { .. }), "{error}");
     assert_says(&error, parts);
     assert!(!path.exists());

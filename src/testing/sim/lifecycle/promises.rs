@@ -61,6 +61,9 @@ pub(super) async fn promised(nodes: &BTreeMap<NodeId, Mailbox>, rng: &mut Rng) -
 
 impl World {
     pub(super) async fn act_on_promises(&mut self) {
+        if self.rng.one_in(5) {
+            return self.remove_beside_a_stop().await;
+        }
         if self.rng.one_in(2) {
             self.leave_behind().await;
         }
@@ -73,6 +76,23 @@ impl World {
         }
         let is_kept = stopped.is_empty() || self.takes_a_write().await;
         assert!(is_kept, "R62: no write succeeds without {stopped:?}: {}", self.describe());
+    }
+
+    /// A voter has announced its stop when another one is to be removed.
+    async fn remove_beside_a_stop(&mut self) {
+        let (stopping, removed) = (self.any(), self.any());
+        let nodes = self.mailboxes();
+        let Some(node) = nodes.get(&stopping).filter(|_| stopping != removed) else { return };
+        self.note("removals beside a stop", removed);
+        // Every voter must be known to be fit, because an unfit one may always be removed.
+        sleep(NOTICE).await;
+        node.replica.announce_stop();
+        sleep(Duration::from_millis(self.rng.below(2_000))).await;
+        if node.remove(removed).await.is_ok() {
+            self.power_off(removed).await;
+        }
+        self.power_off(stopping).await;
+        assert!(self.takes_a_write().await, "R62: a removal ends the writes: {}", self.describe());
     }
 
     async fn leave_behind(&mut self) {

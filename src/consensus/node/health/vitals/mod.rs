@@ -38,6 +38,8 @@ const MAX_DOUBLINGS: u32 = 8;
 
 /// `HeartbeatExtra::health` in a response: the sender is low on disk space or file descriptors.
 const DISK_LOW: u32 = 4;
+/// The same, for a sender that is about to stop. A full disk takes precedence.
+const STOPPING: u32 = 5;
 
 /// `HeartbeatExtra::health` in a heartbeat, for each health level.
 const LEVELS: [(u32, Level); 4] =
@@ -92,10 +94,11 @@ impl Vitals {
         use MessageType as T;
         let kind = message.inner.get_msg_type();
         if kind == T::MsgHeartbeatResponse {
+            let stopping = if core.is_about_to_stop { STOPPING } else { 0 };
             message.aside = HeartbeatExtra {
                 // The index travels plus one, because 0 means that the sender reports none.
                 applied: core.store.applied + 1,
-                health: if core.disk.refuses_commands() { DISK_LOW } else { 0 },
+                health: if core.disk.refuses_commands() { DISK_LOW } else { stopping },
                 protocol: core.limits.protocol,
                 program: crate::consensus::node::versions::offered_program(core),
             };
@@ -174,6 +177,7 @@ impl Vitals {
             slow_snapshot: core.store.slow_snapshot,
             snapshot: core.cache().snapshot_meta().map_or(0, |meta| meta.position.index),
             sqlite: core.database.sqlite,
+            lacks_wakes: core.store.lacks_wakes,
             store_free: core.disk.shortage_of_database(),
         })
     }
@@ -237,6 +241,9 @@ impl Vitals {
             // The applied index may decrease: a volatile Store is empty after a restart.
             peer.applied = extra.applied.checked_sub(1).or(peer.applied);
             peer.disk_low = extra.health == DISK_LOW;
+            let is_stopping = extra.health == STOPPING;
+            core.status_changed |=
+                std::mem::replace(&mut peer.is_stopping, is_stopping) != is_stopping;
             let versions = Versions { protocol: or_oldest(extra.protocol), program: extra.program };
             core.status_changed |= peer.versions.replace(versions) != Some(versions);
         }
@@ -244,6 +251,7 @@ impl Vitals {
             core.status_changed |= peer.calls_fail() != report.calls_fail;
             core.status_changed |=
                 peer.report.as_ref().and_then(|r| r.report.store_free) != report.store_free;
+            peer.lacks_wakes = Some(report.lacks_wakes);
             peer.report = Some(Received { report, tick: core.tick, clock: core.clock });
         }
     }

@@ -80,8 +80,7 @@ impl Core {
 
     /// Whether the settings consent to whatever would hold this replica.
     pub(super) fn accepts_changes(&self) -> bool {
-        // None is below every `Some`, so it accepts no version.
-        self.checks.accept_changed_replay >= Some(self.config.program_version)
+        self.checks.accepts(self.config.program_version)
     }
 
     /// Takes over the leader's report that this replica differs from an older program.

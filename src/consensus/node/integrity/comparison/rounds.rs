@@ -14,6 +14,7 @@
 use litemap::LiteMap;
 
 use super::verdict::{self, Groups, Sample};
+use crate::base::protocol::BARE_DIGESTS;
 use crate::base::zoo::{self, Bug};
 use crate::call::reply::Reply;
 use crate::consensus::node::core::Core;
@@ -88,8 +89,14 @@ pub(super) struct Round {
 
 impl Round {
     pub(super) fn new(core: &Core, number: u32, callers: Vec<Reply<Comparison>>) -> Self {
-        let id =
-            RoundId { term: core.term(), number, index: core.last_index(), hashes_blocks: true };
+        let id = RoundId {
+            term: core.term(),
+            number,
+            index: core.last_index(),
+            hashes_blocks: true,
+            // The leader chooses, because the members learn of a new version at different times.
+            is_bare: core.protocol() >= BARE_DIGESTS,
+        };
         let deadline = core.after_timeouts(LONGEST_TIMEOUTS);
         Self {
             id,

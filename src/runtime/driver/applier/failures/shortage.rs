@@ -197,7 +197,7 @@ impl Failures {
     fn fail_deferred(&mut self) {
         let Some((_, reason)) = lock(&self.shared.replica.failures.wait).clone() else { return };
         for read in self.space.deferred.drain(..) {
-            read.reply.send(Err(Error::NotReady { reason: reason.clone() }));
+            read.reply.send(Err(Error::not_ready(reason.clone())));
         }
     }
 

@@ -35,6 +35,7 @@ use crate::consensus::node::event::{Applied, Freshness};
 use crate::consensus::replica::outcomes;
 use crate::error::Error;
 use crate::runtime::driver::replica_handle::hosted_groups::HostedGroups;
+use crate::status::gate;
 use crate::storage::log::shared::GroupId;
 use crate::store::cursor::Cursor;
 use crate::store::feed::{ChangesError, Missed};
@@ -280,7 +281,7 @@ async fn answer(hub: &Hub, group: GroupId, node: RaftId, call: Call) -> Result<F
                     Err(failed @ Error::Invalid(_)) => {
                         return Ok(each(Err(failed), propose.commands.len()));
                     }
-                    Err(Error::NotReady { reason }) if patience.is_some() => {
+                    Err(Error::NotReady { reason, .. }) if patience.is_some() => {
                         return Ok(Frame::Chunk(reason.into()));
                     }
                     gate => gate.map_err(|error| Refusal::Busy(error.to_string()))?,
@@ -345,7 +346,7 @@ impl Hosted {
         freshness: Freshness,
         timeout: Option<Duration>,
     ) -> Result<Applied, Error> {
-        self.replica.check_sound()?;
+        self.replica.admit(gate::Call::Source)?;
         match query {
             Some(query) => self.service.query(query.into(), freshness, timeout).await,
             None => {

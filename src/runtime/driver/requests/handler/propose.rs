@@ -14,6 +14,7 @@ use crate::consensus::replica::forward::{self, commands, deadlines};
 use crate::consensus::replica::outcomes;
 use crate::error::{Error, Result};
 use crate::runtime::driver::spans;
+use crate::status::gate::{Call, Verdict};
 use crate::types::deadline::Deadline;
 
 /// For how many request timeouts a leader holds a command without a deadline. The caller's node
@@ -104,8 +105,13 @@ impl PeerHandler {
         if size > limit {
             return Err(Error::TooLarge { size, limit });
         }
-        self.replica.host.check_serving()?;
-        self.replica.check_restored()?;
+        self.replica.admit(Call::Write)?;
+        if let Some(refusal) = self.replica.find(Call::Write, Verdict::Waits)
+            && refusal.ends_writes_of_leader()
+            && self.replica.leads()
+        {
+            return Err(refusal.into());
+        }
         permit.extend(size)
     }
 }

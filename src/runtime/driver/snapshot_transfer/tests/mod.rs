@@ -52,7 +52,7 @@ impl Rig {
 
     /// Sends a snapshot to raft id 3, and returns the outcome.
     async fn send(&mut self, meta: SnapshotMeta) -> Transferred {
-        self.snapshotter.send(3, message(meta));
+        self.snapshotter.send(3, message(meta), true);
         let (to, how) = self.outcome().await;
         assert_eq!(to, 3);
         how
@@ -121,7 +121,7 @@ async fn every_transfer_ends_with_exactly_one_outcome() {
     for wire in [Wire::Refuses, Wire::Panics, Wire::Hangs] {
         let mut rig = Rig::new(wire);
         let meta = rig.write(9, b"state");
-        rig.snapshotter.send(3, message(meta));
+        rig.snapshotter.send(3, message(meta), true);
         rig.begun(1).await;
         if wire == Wire::Hangs {
             tokio::time::advance(STALL + Duration::from_secs(1)).await;
@@ -136,7 +136,7 @@ async fn every_transfer_ends_with_exactly_one_outcome() {
         Transferred::Unreadable(at(9)),
         "no such file"
     );
-    rig.snapshotter.send(4, Message::new(eraftpb::Message::default()));
+    rig.snapshotter.send(4, Message::new(eraftpb::Message::default()), true);
     assert_eq!(rig.outcome().await, (4, Transferred::Broken), "no meta");
     let meta = rig.write(9, b"state");
     rig.disk.fail(Some(Failing::Descriptor));
@@ -148,7 +148,7 @@ async fn closing_ends_what_is_under_way_and_what_waits() {
     let mut rig = Rig::new(Wire::Hangs);
     let meta = rig.write(9, b"state");
     for to in 3..6 {
-        rig.snapshotter.send(to, message(meta.clone()));
+        rig.snapshotter.send(to, message(meta.clone()), false);
     }
     rig.begun(MAX_SENDING).await;
     rig.snapshotter.close().await;
@@ -180,7 +180,7 @@ async fn few_transfers_run_at_a_time() {
     let mut rig = Rig::new(Wire::Waits);
     let meta = rig.write(9, b"state");
     for to in 3..7 {
-        rig.snapshotter.send(to, message(meta.clone()));
+        rig.snapshotter.send(to, message(meta.clone()), false);
     }
     rig.begun(MAX_SENDING).await;
     for _ in 0..100 {
@@ -194,13 +194,25 @@ async fn few_transfers_run_at_a_time() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_repair_does_not_wait_behind_additions() {
+    let rig = Rig::new(Wire::Waits);
+    let meta = rig.write(9, b"state");
+    for to in 3..7 {
+        rig.snapshotter.send(to, message(meta.clone()), false);
+    }
+    rig.begun(MAX_SENDING).await;
+    rig.snapshotter.send(7, message(meta), true);
+    rig.begun(MAX_SENDING + 1).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_file_that_is_being_sent_is_kept() {
     let mut rig = Rig::new(Wire::Waits);
     let meta = rig.write(5, b"old");
     for index in [6, 9] {
         rig.write(index, b"state");
     }
-    rig.snapshotter.send(3, message(meta));
+    rig.snapshotter.send(3, message(meta), true);
     rig.snapshotter.remove(Obsolete { below: 9, kept: Vec::new(), spare: false });
     rig.files(2).await;
     assert_eq!(rig.snapshots.indices(), [9, 5], "kept from the moment of the send");

@@ -10,7 +10,7 @@ async fn the_rate_holds_for_all_receivers_together_and_is_not_saved_up() {
     let meta = rig.write(9, &vec![7; 100_000]);
     for _ in 0..2 {
         let begin = Instant::now();
-        (3..6).for_each(|to| rig.snapshotter.send(to, message(meta.clone())));
+        (3..6).for_each(|to| rig.snapshotter.send(to, message(meta.clone()), false));
         for _ in 3..6 {
             assert_eq!(rig.outcome().await.1, Transferred::Arrived);
         }

@@ -184,7 +184,10 @@ fn a_packed_value_unpacks_to_its_plain_bytes_and_has_the_same_digest() {
         assert_eq!(unpack(&bytes), is_packed.then(|| rmp_serde::to_vec_named(&value).unwrap()));
         // A decoder that does not know the suffix reads the value too.
         assert_eq!(rmp_serde::from_slice(&bytes).ok(), Some(value));
-        assert_eq!(reply_digest(&list), reply_digest(&Vec::from_iter(&list)));
+        assert_eq!(
+            reply_digest(&list, Naming::Bare),
+            reply_digest(&Vec::from_iter(&list), Naming::Bare)
+        );
     }
     assert_eq!(
         as_command(&vec![200_u8; 64]).bytes,

@@ -58,7 +58,10 @@ fn digests_count_the_somes_around_a_nil() {
         .each_ref()
         .map(|field| state_digest(field, StateFormat::Blocks, &|_| Ok(())).unwrap().value);
     assert_eq!(HashSet::from(states).len(), 3);
-    assert_eq!(HashSet::from(fields.each_ref().map(reply_digest)).len(), 3);
+    assert_eq!(
+        HashSet::from(fields.each_ref().map(|field| reply_digest(field, Naming::Bare))).len(),
+        3
+    );
 }
 
 #[test]

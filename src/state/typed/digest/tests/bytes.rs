@@ -25,7 +25,13 @@ fn the_first_format_has_the_digests_of_a_walk_item_by_item() {
     {
         let items = || Vec::from_iter(list.iter().copied().map(Item));
         assert_eq!(in_items(&list), in_items(items()));
-        assert_eq!(reply(list.clone()), crate::state::typed::shape::reply_digest(&items()));
+        assert_eq!(
+            reply(list.clone()),
+            crate::state::typed::shape::reply_digest(
+                &items(),
+                crate::state::typed::shape::Naming::Bare
+            )
+        );
 
         // Where the order does not count, both formats agree.
         let (locked, set) = (Mutex::new(list.clone()), BTreeSet::from_iter(list.clone()));

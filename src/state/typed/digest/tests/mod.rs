@@ -20,7 +20,7 @@ use crate::state::typed::{Codec, MessagePack};
 use crate::types::digest::{StateDigest, StateFormat};
 
 fn state<T: Serialize>(value: T) -> StateDigest {
-    state_digest(&value, StateFormat::Blocks, &|_| Ok(())).unwrap()
+    state_digest(&value, StateFormat::Bare, &|_| Ok(())).unwrap()
 }
 
 fn reply<T: Serialize + DeserializeOwned>(value: T) -> u64 {
@@ -44,6 +44,8 @@ impl Codec for Json {
 macro_rules! types {
     ($($item:item)*) => { $(#[derive(Clone, Serialize, Deserialize)] $item)* };
 }
+
+mod bare;
 
 types! {
     struct Field<T> { value: T }
@@ -330,8 +332,15 @@ fn digests_are_the_same_everywhere() {
         Field { value: (numbers, BTreeMap::from([(1, texts)]), Variant::Tuple(0, Some(1))) }
     };
     let digests = (state(value()).value, reply(value()));
+    assert_eq!(digests, (0x2992_113f_2f4d_35ee, 0x4c09_a819_fede_8239));
+
+    // Those of protocol version 8.
+    fn named(value: impl Serialize) -> u64 {
+        state_digest(&value, StateFormat::Blocks, &|_| Ok(())).unwrap().value
+    }
+    let digests = (named(value()), encode_reply::<_, MessagePack>(&value(), 8).1);
     assert_eq!(digests, (0xd4f5_9f0c_67f3_7b38, 0x8e64_3688_5f1b_c2ce));
-    assert_eq!(state(beside(json!({ "key": ["text", true] }))).value, 0x0987_e540_b929_9d37);
+    assert_eq!(named(beside(json!({ "key": ["text", true] }))), 0x0987_e540_b929_9d37);
 }
 
 #[test]

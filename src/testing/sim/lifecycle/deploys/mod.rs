@@ -291,7 +291,7 @@ impl Deploys {
         for id in self.ids.clone() {
             let read = self.read(id).await;
             self.history = mix(self.history, read.is_ok().into());
-            if let Err(Error::NotReady { reason }) = read
+            if let Err(Error::NotReady { reason, .. }) = read
                 && reason.starts_with("this node refuses calls")
             {
                 let has_way_out =

@@ -7,7 +7,7 @@ use crate::base::protocol::released::{BIG, assert_bytes, assert_messages};
 #[test]
 fn questions_and_answers_have_the_released_bytes() {
     let (round, verdict) = (
-        Some(RoundId { term: 1, number: 2, index: BIG, hashes_blocks: false }),
+        Some(RoundId { term: 1, number: 2, index: BIG, ..RoundId::default() }),
         Some(Verdict::default()),
     );
     let range = |after| Some(Range { after, through: BIG, sums: vec![3] });

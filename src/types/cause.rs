@@ -1,7 +1,7 @@
 //! The kinds of health problems. docs/troubleshooting.md explains each under its code.
 //!
 //! Some problems follow from the public fields of a status. The others are *alarms*, which the node
-//! or the driver raises, and which have a row in `alarm/wording.rs`. Programs see both as a [`Cause`].
+//! or the driver raises, and which have a row in `status/alarm/wording.rs`. Programs see both as a [`Cause`].
 
 use serde::Serialize;
 
@@ -14,6 +14,7 @@ macro_rules! causes {
     ) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+        #[cfg_attr(any(feature = "client", feature = "groups"), derive(serde::Deserialize))]
         #[serde(rename_all = "kebab-case")]
         #[non_exhaustive]
         pub enum Cause {
@@ -30,9 +31,9 @@ macro_rules! causes {
         }
 
         impl Kind {
-            pub(super) const COUNT: usize = [$(Self::$alarm),*].len();
+            pub(crate) const COUNT: usize = [$(Self::$alarm),*].len();
 
-            pub(super) fn cause(self) -> Cause {
+            pub(crate) fn cause(self) -> Cause {
                 match self {
                     $(Self::$alarm => Cause::$alarm,)*
                 }
@@ -41,8 +42,28 @@ macro_rules! causes {
     };
 }
 
+impl Cause {
+    /// The code under which it travels, such as `restored-alone`.
+    pub(crate) fn to_code(self) -> String {
+        struct Code(Cause);
+        impl std::fmt::Display for Code {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                self.0.serialize(f)
+            }
+        }
+        Code(self).to_string()
+    }
+
+    /// None for the code of a later release.
+    #[cfg(any(feature = "client", feature = "groups"))]
+    pub(crate) fn from_code(code: &str) -> Option<Self> {
+        let code = serde::de::value::StrDeserializer::<serde::de::value::Error>::new(code);
+        serde::Deserialize::deserialize(code).ok()
+    }
+}
+
 causes! {
-    /// The kind of a [`Finding`](super::Finding). It serializes as its code, such as `clock-skew`.
+    /// The kind of a [`Finding`](crate::Finding). It serializes as its code, such as `clock-skew`.
     ///
     /// The level is *unavailable* for a missing quorum or leader, `calls-fail`, `store-disk-full`,
     /// `out-of-files`, `restored-alone`, `member-elsewhere`, `copy-runs`, `isolated`, `no-schema` and
@@ -90,6 +111,11 @@ causes! {
         SecondCluster,
         /// This node was removed from its cluster.
         Removed,
+        /// A member is about to stop.
+        MemberStopping,
+        /// Commands wait, because the cluster has not risen to the protocol version that this release
+        /// writes. Only an error has this cause.
+        OldProtocol,
     }
     alarms {
         /// Writes or reads through this node do not reach the leader.
