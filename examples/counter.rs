@@ -20,7 +20,7 @@ impl StateMachine for Counter {
     type Reply = u64;
 
     fn apply(&mut self, step: u64, _: &Context) -> u64 {
-        self.0 += step;
+        self.0 = self.0.saturating_add(step);
         self.0
     }
 }

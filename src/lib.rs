@@ -16,7 +16,7 @@
 //!     type Command = u64;
 //!     type Reply = u64;
 //!     fn apply(&mut self, step: u64, _: &Context) -> u64 {
-//!         self.0 += step; // on every node, in the same order
+//!         self.0 = self.0.saturating_add(step); // on every node, in the same order
 //!         self.0
 //!     }
 //! }

@@ -1,4 +1,5 @@
 //! The leader's task, which gives every shard an owner, and evens out the load.
+#![expect(clippy::print_stderr, reason = "it reports a failure")]
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +18,7 @@ async fn rebalance(plane: &Handle<Plane>) {
     loop {
         newest = round(plane, newest).await.unwrap_or_else(|error| {
             // The command may have been applied, so the last token is unknown.
-            tracing::warn!(%error, "a round of the rebalancer has failed");
+            eprintln!("a round of the rebalancer has failed: {error}");
             None
         });
         tokio::time::sleep(Duration::from_secs(1)).await;

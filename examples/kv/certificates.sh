@@ -17,7 +17,7 @@ cd "$dir"
 
 curve=(-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes)
 if [ ! -e ca.key ]; then
-  openssl req -x509 "${curve[@]}" -keyout ca.key -out ca.pem -days 3650 -subj '/CN=raftline CA' \
+  openssl req -x509 "${curve[@]}" -keyout ca.key -out ca.pem -days 3650 -subj "/CN=raftline CA $(openssl rand -hex 4)" \
     -addext 'basicConstraints=critical,CA:TRUE' -addext 'keyUsage=critical,keyCertSign,cRLSign' 2>/dev/null
 fi
 for names in "$@"; do

@@ -89,7 +89,7 @@ pub(crate) async fn deliver(accounts: Kind<Account>, webhook: impl Webhook) {
 
 async fn retry(leadership: Leadership<Account>, accounts: &Kind<Account>, webhook: &dyn Webhook) {
     while let Err(error) = work(&leadership, accounts, webhook).await {
-        tracing::warn!(account = leadership.group().name(), error, "the outbox will try again");
+        eprintln!("the outbox of {:?} will try again: {error}", leadership.group().name());
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
 }

@@ -3,6 +3,7 @@
 //! `cargo run --example outbox --features groups`
 #![allow(clippy::print_stdout, reason = "an example")]
 
+#[expect(clippy::print_stderr, reason = "it reports a failure")]
 mod account;
 
 use account::{Account, Command, Webhook, deliver};

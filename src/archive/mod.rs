@@ -31,7 +31,7 @@ pub(crate) mod program;
 mod reader;
 mod service;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -60,6 +60,8 @@ pub struct Archive {
     max_backlog: usize,
     /// Why the destination may not be the intended one.
     doubt: Option<String>,
+    /// The path of a directory, as it was written.
+    written: Option<PathBuf>,
 }
 
 impl Archive {
@@ -98,13 +100,20 @@ impl Archive {
         if keep < Duration::from_secs(1) {
             return Err(invalid("it must keep at least a second of history".to_owned()));
         }
-        let (destination, doubt) = destination::open(url.as_ref()).map_err(invalid)?;
-        Ok(Self { doubt, ..Self::at(destination, keep) })
+        let (destination, doubt, written) = destination::open(url.as_ref()).map_err(invalid)?;
+        Ok(Self { doubt, written, ..Self::at(destination, keep) })
     }
 
     pub(crate) fn at(destination: Arc<dyn Destination>, keep: Duration) -> Self {
         let objects = Objects::new(destination);
-        Self { objects, keep, interval: Duration::from_secs(1), max_backlog: 64 << 20, doubt: None }
+        Self {
+            objects,
+            keep,
+            interval: Duration::from_secs(1),
+            max_backlog: 64 << 20,
+            doubt: None,
+            written: None,
+        }
     }
 
     /// Why the archive might not be found after a disaster, although its requests succeed.

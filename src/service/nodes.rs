@@ -187,6 +187,12 @@ impl Service {
             config.data_dir = config.data_dir.and(Some(dir));
             Raft::new(addr, store, logger, config)
         })?;
+        let Config { data_dir, durability, .. } = &self.settings.config;
+        if let Some(written) =
+            data_dir.as_ref().filter(|_| *durability == crate::config::Durability::Fsync)
+        {
+            raft.mailbox().replica.host.note_path("data_dir", written);
+        }
         self.complete(raft, move |dir| open(dir).map_err(Error::fatal))
     }
 

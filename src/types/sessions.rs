@@ -6,7 +6,8 @@
 //! Every replica records the numbers that it has applied. Invariants:
 //! - This state is derived from the log alone, so it is identical on all replicas at the same
 //!   index. Only `restored_at` may lack a restore from before protocol version 5. `recovered_in`
-//!   is written by the recovery, whose replica is the source of all later ones.
+//!   is also written by a recovery, whose replica is the source of all later ones, and lacks the
+//!   restores that a release before 0.10 has applied.
 //! - Once a later session of a member is known, commands of an earlier one are refused. So are
 //!   commands of a removed member.
 //! - A number below `settled` is never retried, so it is not recorded.
@@ -105,7 +106,7 @@ pub(crate) struct Sessions {
     last_command: Option<Index>,
     /// The index of the last entry that has restored a backup, or 0 (R60).
     pub(crate) restored_at: Index,
-    /// The term in which the last recovery has continued the log, or 0 (R81).
+    /// The term in which the last recovery or restore has continued the log, or 0 (R81).
     pub(crate) recovered_in: Term,
 }
 

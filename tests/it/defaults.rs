@@ -160,3 +160,40 @@ async fn r21_a_durable_store_without_belongs_to_is_refused_as_soon_as_it_has_an_
     let error = isolated(store, on_disk(&dir)).spawn_lead(1).error().await;
     assert!(matches!(error, Error::Config { field: "belongs_to", .. }), "{error}");
 }
+
+#[real(sockets)]
+async fn r75_a_node_on_a_network_creates_no_cluster_in_a_relative_directory_but_resumes_there() {
+    let absolute = tempfile::tempdir_in(".").unwrap();
+    let relative = std::path::PathBuf::from(absolute.path().file_name().unwrap());
+    let raft = |data_dir| {
+        let advertise_addr = Some("127.0.0.1:1".into());
+        let config =
+            Config { advertise_addr, insecure: true, data_dir: Some(data_dir), ..config() };
+        let config = Config { bootstrap_expect: Some(1), ..config };
+        Raft::new("0.0.0.0:0", Journal::default(), logger(), config).unwrap()
+    };
+    let error =
+        assert_err!(raft(relative.clone()).lead(1).await, Error::Config { field: "data_dir", .. });
+    let printed = std::path::absolute(&relative).unwrap();
+    assert_contains(error, &[printed.to_str().unwrap()]);
+
+    for (data_dir, count) in [(printed, 1), (relative, 2)] {
+        let node = raft(data_dir).spawn_lead(1);
+        node.put("a").await;
+        assert_eq!(node.count().await, count);
+        node.stop().await;
+    }
+}
+
+#[simulated(multi_thread)]
+async fn a_volatile_node_refuses_the_directory_of_a_durable_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let in_memory = || Config { data_dir: Some(dir.path().into()), ..volatile() };
+    for config in [in_memory(), on_disk(&dir)] {
+        let node = isolated(Journal::default(), config).spawn_lead(1);
+        node.put("a").await;
+        node.stop().await;
+    }
+    let ended = isolated(Journal::default(), in_memory()).lead(1).await;
+    assert_contains(assert_err!(ended, Error::DataDir { .. }), &["durable node", "volatile"]);
+}

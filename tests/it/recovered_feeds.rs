@@ -170,3 +170,34 @@ async fn r81_a_group_misses_changes_after_its_recovery() {
 async fn r81_the_client_of_a_group_misses_changes_after_its_recovery() {
     recover_a_group(true).await;
 }
+
+#[simulated(multi_thread)]
+async fn r81_a_cursor_of_a_lost_cluster_is_missed_after_a_foreign_restore() {
+    let root = tempfile::tempdir().unwrap();
+    let start = |disk: &str| {
+        let machine = Machine::<Stamps>::new(Stamps::default());
+        let raft = isolated(machine.clone(), on_disk(root.path().join(disk)));
+        let handle: Handle<Stamps> = machine.handle(raft.mailbox());
+        handle.mailbox().keep_changes();
+        (raft.spawn_lead(1), handle)
+    };
+    let backup = root.path().join("backup");
+    let (node, handle) = start("lost");
+    write(&handle, 1).await;
+    node.backup(std::fs::File::create(&backup).unwrap()).await.unwrap();
+    write(&handle, NEW_WRITES).await;
+    let lost = stored(&handle).await;
+    node.stop().await;
+
+    let (node, handle) = start("new");
+    node.until(|status| status.is_leader()).await;
+    node.restore_foreign(&backup).await.unwrap();
+    write(&handle, 2 * NEW_WRITES).await;
+    assert_starts_over(&handle, &[lost]).await;
+    node.stop().await;
+
+    let (node, handle) = start("new");
+    stored(&handle).await;
+    assert_starts_over(&handle, &[lost]).await;
+    node.stop().await;
+}

@@ -263,3 +263,26 @@ fn assert_refused(result: &Result<String>, part: &str) {
         "{result:?}: {part}"
     );
 }
+
+#[cfg(unix)]
+#[test]
+fn the_files_of_a_database_are_private_in_a_folder_that_is_not() {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    struct Empty;
+    impl StateMachine for Empty {
+        type Command = ();
+        type Reply = ();
+        const MIGRATIONS: &[(u32, &str)] = &[(1, "CREATE TABLE t(a)")];
+
+        fn apply(&self, _: &Transaction, (): (), _: &Context) -> Result<()> {
+            Ok(())
+        }
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let _store = sqlite::open_migrated(dir.path(), Empty).unwrap();
+    for name in ["state.db", "state.db-wal", "state.db-shm"] {
+        let mode = dir.path().join(name).metadata().unwrap().permissions().mode();
+        assert_eq!(mode & 0o777, 0o600, "{name}");
+    }
+}

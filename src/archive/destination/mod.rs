@@ -58,10 +58,13 @@ pub(crate) trait Destination: fmt::Debug + Send + Sync {
     }
 }
 
+type Opened = (Arc<dyn Destination>, Option<String>, Option<std::path::PathBuf>);
+
 /// Opens the destination that `url` names. Also returns a warning if that may not be the place that
-/// the operator has meant. An error never repeats the URL, which may hold a password.
-pub(super) fn open(url: &str) -> Result<(Arc<dyn Destination>, Option<String>), String> {
+/// the operator has meant, and the path of a directory. An error never repeats the URL, which may hold a password.
+pub(super) fn open(url: &str) -> Result<Opened, String> {
     let (place, doubt) = place::parse(url)?;
+    let written = if let Place::Directory(path) = &place { Some(path.into()) } else { None };
     let destination: Arc<dyn Destination> = match place {
         Place::Directory(path) => {
             let root = std::path::absolute(path).map_err(|error| error.to_string())?;
@@ -72,7 +75,7 @@ pub(super) fn open(url: &str) -> Result<(Arc<dyn Destination>, Option<String>), 
         #[cfg(not(feature = "s3"))]
         Place::Bucket(_place) => return Err("build raftline with the feature `s3`".to_owned()),
     };
-    Ok((destination, doubt))
+    Ok((destination, doubt, written))
 }
 
 /// A destination, or the folder of one cluster in it, with timeouts, retries and the library's

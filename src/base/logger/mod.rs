@@ -1,8 +1,9 @@
-//! Wraps the user's logger, so that it can neither panic nor be flooded.
+//! Wraps the user's logger, so that it can neither panic nor be flooded, and no value forges a line.
 //!
 //! raft-rs logs every vote at info level and every message at trace level. Only its warnings and
 //! errors are passed on, so a healthy cluster logs only roles, membership and snapshots.
 
+mod escape;
 mod rate;
 pub(crate) mod to_tracing;
 
@@ -47,11 +48,11 @@ impl Drain for Harmless {
         drop(sites);
 
         let write = || match admitted {
-            _ if record.tag() == ALWAYS => Drain::log(&self.logger, record, values),
-            None => Ok(()),
-            Some(0) => Drain::log(&self.logger, record, values),
+            _ if record.tag() == ALWAYS => escape::log(&self.logger, record, values),
+            None => {}
+            Some(0) => escape::log(&self.logger, record, values),
             Some(count) => {
-                Drain::log(&self.logger.new(o!("left_out_before" => count)), record, values)
+                escape::log(&self.logger.new(o!("left_out_before" => count)), record, values);
             }
         };
         // The line is lost: a failure of the log cannot be logged.

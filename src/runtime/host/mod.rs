@@ -19,6 +19,7 @@ mod view;
 
 use std::fmt;
 use std::ops::Deref;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, Weak};
 use std::time::Duration;
@@ -75,6 +76,10 @@ pub(crate) struct Host {
     pub(crate) transport: OnceLock<Weak<dyn Transport>>,
     /// The states that concern every replica of this node.
     pub(crate) gate: Gate,
+    /// A setting that was written as a relative path, and the absolute path that it has led to.
+    pub(crate) relative_path: OnceLock<(&'static str, PathBuf)>,
+    /// Whether other machines can reach this node (R75).
+    pub(crate) is_exposed: AtomicBool,
     caller: RwLock<Option<Caller>>,
     reports: Mutex<PeerReports>,
     boot_counters: Mutex<BootCounters>,
@@ -104,6 +109,8 @@ impl Host {
             published: watch::Sender::new(metadata::Values::new()),
             transport: OnceLock::new(),
             gate: Gate::default(),
+            relative_path: OnceLock::new(),
+            is_exposed: AtomicBool::new(false),
             caller: RwLock::default(),
             reports: Mutex::default(),
             boot_counters: Mutex::default(),
@@ -112,6 +119,28 @@ impl Host {
             removed: AtomicBool::new(false),
             departure: Notify::new(),
         })
+    }
+
+    /// Records the path of a setting as it was written, if that follows the working directory.
+    pub(crate) fn note_path(&self, setting: &'static str, written: &Path) {
+        if !written.has_root() {
+            let absolute = std::path::absolute(written).unwrap_or_else(|_| written.to_owned());
+            self.relative_path.get_or_init(|| (setting, absolute));
+        }
+    }
+
+    /// Refuses to create a cluster on a network in a place that follows the working directory,
+    /// because the node may only have been started in another folder than before (R75).
+    pub(crate) fn check_creation(&self) -> Result<()> {
+        let relative = self.relative_path.get().filter(|_| self.is_exposed.load(Ordering::Relaxed));
+        let Some((field, path)) = relative else { return Ok(()) };
+        let reason = format!(
+            "this node would create a new cluster, but the path is relative, and the data of an \
+             earlier run may be below another working directory. Give an absolute path: that of \
+             the earlier run, or {} for a new cluster",
+            path.display()
+        );
+        Err(Error::Config { field, reason })
     }
 
     /// Starts the clock of [`Host::uptime`]. The event loop calls this when its own uptime is zero.

@@ -121,6 +121,13 @@ pub(super) fn open_with(
 ) -> Result<Connection> {
     let name = format!("raftline_{}", random().ok_or_else(|| failure(ffi::SQLITE_CANTOPEN))?);
     let vfs = Arc::new(register(&name, directory, space, index)?);
+    // SQLite would let everybody read a new file, and gives its other files the mode of this one.
+    // If the file exists or cannot be created, SQLite finds that too.
+    #[cfg(unix)]
+    if flags.contains(OpenFlags::SQLITE_OPEN_CREATE) && path.has_root() {
+        use std::os::unix::fs::OpenOptionsExt as _;
+        drop(fs::File::options().write(true).create_new(true).mode(0o600).open(path));
+    }
     let db = Connection::open_with_flags_and_vfs(path, flags, name.as_str())?;
 
     // The VFS must outlive the files of the connection. SQLite drops the SQL functions of a

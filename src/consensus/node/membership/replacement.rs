@@ -38,8 +38,16 @@ pub(super) fn prepare(core: &mut Core) -> Result<(), Error> {
 pub(in crate::consensus::node) fn apply(core: &mut Core, index: Index, backup: BackupId) -> bool {
     if backup.names_a_file() {
         core.replacements.entries.insert(index, backup);
-        core.sessions.on_replacement(index);
         core.status_changed = true;
+        // The backup may be of another cluster, whose cursors have the indices that follow (R81). A
+        // hosted group has another id than its former self, which its cursors name.
+        if let Some(term) =
+            core.raw.raft.raft_log.term(index).ok().filter(|_| !core.hosting.is_hosted())
+        {
+            core.sessions.current.recovered_in = term;
+            core.report_recovery(term);
+        }
+        core.sessions.on_replacement(index);
     }
 
     // Every such entry, aborted or not, becomes the last change of the membership. The members stay

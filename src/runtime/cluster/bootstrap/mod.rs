@@ -406,6 +406,9 @@ impl Bootstrap<'_> {
     /// Durably agrees to a bootstrap record. None withdraws the agreement.
     async fn agree(self, record: Option<Membership>) -> Result<Self> {
         let Self { mut opened, cx, mut me, .. } = self;
+        if record.is_some() {
+            cx.host().check_creation()?;
+        }
         me.agreed.clone_from(&record);
         let opened = blocking(move || opened.agree(record.as_ref()).map(|()| opened)).await?;
         if let Some(record) = &me.agreed {

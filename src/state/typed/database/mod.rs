@@ -168,12 +168,14 @@ pub(crate) fn node<T: Backend>(
     };
 
     // The working directory may change even before the start opens the log.
+    let written = directory.clone();
     let path = absolute(&directory.join(name));
     *directory = path.parent().unwrap_or(&path).to_owned();
     let store = open(&path)?;
     let reader = store.reader();
     let raft = Raft::new(listen, store, logger, config)?;
     let handle = reader.handle(raft.mailbox());
+    handle.mailbox().replica.host.note_path("data_dir", &written);
     Ok((raft, handle))
 }
 

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
-use super::frame::{FRAME_HEADER, FrameHeader, Salt};
+use super::frame::{FRAME_HEADER, FrameHeader, Salt, u64_at};
 use super::record::{Record, decode};
 use super::segment::{SEGMENT_HEADER, SegmentHeader};
 use super::{StorageError, corrupt, io_error};
@@ -157,6 +157,23 @@ impl Scan {
             Some(last) if last.left > 0 => last.write,
             Some(last) => last.write.saturating_add(1),
         }
+    }
+
+    /// How many bytes the file lacks, at least, if it ends inside the frame that follows the valid
+    /// ones. No crash causes that, because a file has its length before it is used.
+    pub(super) fn lost_bytes(&self, bytes: &[u8], salt: Salt) -> Option<u64> {
+        let rest = bytes.get(self.end..)?;
+        let (generation, write) = (self.header.generation, self.next_write());
+        let needed = match FrameHeader::parse(salt, rest) {
+            Some(frame) if (frame.generation, frame.previous) == (generation, self.checksum) => {
+                frame.length.saturating_add(FRAME_HEADER as u64)
+            }
+            None if (u64_at(rest, 8), u64_at(rest, 16)) == (Some(generation), Some(write)) => {
+                FRAME_HEADER as u64
+            }
+            _ => 0,
+        };
+        needed.checked_sub(rest.len() as u64).filter(|lost| *lost > 0)
     }
 
     /// Whether the bytes after the last valid frame look like the rest of an unfinished write.

@@ -168,8 +168,9 @@ impl Files {
     /// Parses the files `ca` and `client_ca`, and checks that their CAs do not overlap.
     fn trust(&self, tls: &Tls, roles: &[Role]) -> Result<Arc<Trust>, String> {
         let load = |path: &Path, bytes| {
-            let roots = certificates(path, &parse(path, bytes)?)?;
-            Trust::new(roots).map_err(|e| format!("{}: {e}", path.display()))
+            let pem = parse(path, bytes)?;
+            Trust::new(certificates(path, &pem)?, pem.revocation_lists())
+                .map_err(|e| format!("{}: {e}", path.display()))
         };
         let members = load(&tls.ca, &self.ca)?;
         let Some((path, bytes)) = tls.client_ca.as_ref().zip(self.client_ca.as_ref()) else {
@@ -245,8 +246,6 @@ pub(super) struct Loaded {
     /// An error if the identity is not valid for a node. A program that only sends requests can
     /// still use it.
     pub(super) validity: Result<Validity, String>,
-    /// The file `ca` has a revocation list, which has no effect.
-    pub(super) has_revocation_list: bool,
 }
 
 /// What the files are checked against.
@@ -265,8 +264,7 @@ impl Requirements<'_> {
     /// The file, what is wrong with it, and what to do.
     pub(super) fn load(&self, files: &Files) -> Result<Loaded, String> {
         let loaded = self.combine(files.identity(self.tls)?, files.trust(self.tls, self.roles)?)?;
-        let has_revocation_list = parse(&self.tls.ca, &files.ca)?.has_revocation_list();
-        Ok(Loaded { source: Some(files.clone()), has_revocation_list, ..loaded })
+        Ok(Loaded { source: Some(files.clone()), ..loaded })
     }
 
     /// Applies as much of the new files as is valid. Returns what to use from now on, unless
@@ -339,7 +337,6 @@ impl Requirements<'_> {
             trust,
             server: Arc::new(server),
             client: Arc::new(client),
-            has_revocation_list: false,
         })
     }
 }

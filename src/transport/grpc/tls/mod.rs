@@ -275,11 +275,10 @@ impl Security {
         // A fault of the certificate in use takes precedence over a warning about its expiry.
         let in_use = Requirements { tls, roles: self.roles, member, now }.fault(&loaded);
         let in_use = in_use.or_else(|| loaded.validity.as_ref().ok()?.warning(tls, now));
-        let ignored = loaded.has_revocation_list.then(|| {
-            let ca = tls.ca.display();
-            format!(
-                "the revocation list in {ca} has no effect: to revoke a certificate, replace the CA"
-            )
+        let ignored = loaded.trust.has_unusable_list().then(|| {
+            "a revocation list among the CAs of Config::tls has no effect, because it is damaged or \
+             not of version 2: generate it again, with a CRL number"
+                .to_owned()
         });
 
         let reload_error = lock(&self.reload_error).clone();

@@ -64,10 +64,17 @@ pub(super) fn verify(
 
 fn explain(tls: &Tls, chain: &[Certificate], error: &Error) -> String {
     use CertificateError as E;
+    if let Error::InvalidCertRevocationList(error) = error {
+        let ca = tls.ca.display();
+        return format!(
+            "does not fit a revocation list in {ca} ({error:?}): remove the list of an earlier CA of that name, or of one that may not sign lists"
+        );
+    }
     let Error::InvalidCertificate(error) = error else { return format!("is refused: {error}") };
     let cert = tls.cert.display();
     let ca = tls.ca.display();
     match error {
+        E::Revoked => format!("is revoked by a list in {ca}: issue a new one"),
         E::UnknownIssuer => {
             let is_last = |c: &&Certificate| {
                 c.issuer == c.subject || chain.iter().all(|other| other.subject != c.issuer)

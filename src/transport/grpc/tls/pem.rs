@@ -5,7 +5,9 @@
 //! - a certificate is returned or the file is refused, unless its lines are commented out with `#`.
 
 use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::pki_types::{
+    CertificateDer, CertificateRevocationListDer, PrivateKeyDer,
+};
 
 use crate::config::ascii;
 
@@ -112,9 +114,10 @@ impl Pem {
         Err(format!("no private key in PEM: {}", self.content()))
     }
 
-    /// Whether the file has a certificate revocation list.
-    pub(super) fn has_revocation_list(&self) -> bool {
-        self.blocks.iter().any(|block| block.label == "X509CRL")
+    /// The certificate revocation lists. None stands for one that is damaged.
+    pub(super) fn revocation_lists(&self) -> Vec<Option<CertificateRevocationListDer<'static>>> {
+        let lists = self.blocks.iter().filter(|block| block.label == "X509CRL");
+        lists.map(|block| block.decode("X509 CRL", 0).ok()).collect()
     }
 
     /// Describes what the file holds, for an error about something that it lacks.

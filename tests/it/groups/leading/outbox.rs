@@ -1,6 +1,7 @@
 //! The outbox of the manual.
 
 #[path = "../../../../examples/outbox/account.rs"]
+#[expect(clippy::print_stderr, reason = "it reports a failure")]
 mod account;
 
 use std::collections::BTreeMap;

@@ -186,7 +186,43 @@ fn only_the_certificates_in_use_are_reported() {
 }
 
 #[test]
-fn a_revocation_list_is_not_ignored_in_silence() {
+fn a_revocation_list_refuses_only_what_it_names_even_after_its_expiry() {
+    let (ca, other) = (Ca::new(), Ca::new());
+    let numbered =
+        |file, number: u64| ca.issue_with(file, |p| p.serial_number = Some(number.into()));
+    let (stolen, kept) = (numbered("stolen", 1), numbered("kept", 2));
+    let long_ago = date_time_ymd(2001, 1, 1);
+    let list = rcgen::CertificateRevocationListParams {
+        this_update: long_ago,
+        next_update: date_time_ymd(2002, 1, 1),
+        crl_number: 1.into(),
+        issuing_distribution_point: None,
+        revoked_certs: vec![rcgen::RevokedCertParams {
+            serial_number: 1.into(),
+            revocation_time: long_ago,
+            reason_code: None,
+            invalidity_date: None,
+        }],
+        key_identifier_method: rcgen::KeyIdMethod::Sha256,
+    };
+    let list = list.signed_by(&ca.issuer).unwrap().pem().unwrap();
+    let chains =
+        [&stolen, &kept, &other.node()].map(|tls| with(tls).loaded().unwrap().identity.clone());
+    std::fs::write(&kept.ca, ca.pem() + &other.pem() + &list).unwrap();
+
+    let node = with(&kept);
+    assert_eq!(node.notice(), None);
+    let trust = node.loaded().unwrap().trust.clone();
+    for role in [Role::Client, Role::Server] {
+        let passes =
+            chains.each_ref().map(|id| trust.verify(&id.chain, role, chain::now()).is_ok());
+        assert_eq!(passes, [false, true, true], "{role:?}");
+    }
+    assert!(refusal(&stolen).contains("is revoked"));
+}
+
+#[test]
+fn a_damaged_revocation_list_is_not_ignored_in_silence() {
     let ca = Ca::new();
     let list = "-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n";
     let tls = ca.node();
