@@ -171,7 +171,7 @@ impl From<Refusal> for Error {
     }
 }
 
-/// The states that are in force. While there is none, a call takes no lock.
+/// The states that are in force. A call takes the lock only if at least one state is set.
 #[derive(Debug, Default)]
 pub(crate) struct Gate {
     bits: AtomicU16,
